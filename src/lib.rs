@@ -22,8 +22,8 @@
 //! 4. [`run`] orders a node to start the run. That node writes to its runs log that it has accepted
 //!    the order, and then asks the [`launcher`] for a process.
 //! 5. When the process has ended, the leader appends a `Finished` record.
-//! 6. [`store::DueTime`] decides the outcome over all nodes, attempts and reruns. The API, the
-//!    metrics and the notifications read that.
+//! 6. [`store::DueTime`] decides the outcome over all nodes, attempts and reruns. Work that is left
+//!    undone becomes a [`store::Incident`], which the API, the metrics and the notifications read.
 //!
 //! [`agent`] is the event loop around all this. A request arrives through [`http`] and [`api`] and
 //! continues with step 2. Messages from other nodes arrive through [`mesh`]. The agent reads

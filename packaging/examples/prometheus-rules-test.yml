@@ -7,8 +7,7 @@ tests:
   input_series:
   - {series: 'bellwether_leader{instance="a"}', values: '1x20 0x40'}
   - {series: 'bellwether_leader{instance="b"}', values: '0x24 1x36'}
-  - {series: 'bellwether_last_run_timestamp_seconds{instance="a",outcome="missed"}', values: '-9000x20 stale'}
-  - {series: 'bellwether_last_run_timestamp_seconds{instance="b",outcome="missed"}', values: '_x24 360x36'}
+  - {series: 'bellwether_job_incidents{instance="b",job_name="sync",kind="missed"}', values: '_x24 1x36'}
   - {series: 'bellwether_job_success_due_timestamp_seconds{instance="a",job_name="backup"}', values: '200x20 stale'}
   - {series: 'bellwether_job_success_due_timestamp_seconds{instance="b",job_name="backup"}', values: '_x24 200x36'}
   # A silenced job has no alert.
@@ -19,7 +18,7 @@ tests:
   - {eval_time: 4m, alertname: BellwetherRunsUnaccounted}
   - eval_time: 8m
     alertname: BellwetherRunsUnaccounted
-    exp_alerts: [{exp_labels: {severity: warning, outcome: missed}, exp_annotations: {summary: "A run was missed in the last 15 minutes"}}]
+    exp_alerts: [{exp_labels: {severity: warning, job_name: sync, outcome: missed}, exp_annotations: {summary: "A run of sync was missed; see: bellwether why sync"}}]
   - {eval_time: 3m, alertname: BellwetherJobSuccessOverdue}
   # The alert has the same labels under each leader.
   - eval_time: 4m
@@ -104,17 +103,6 @@ tests:
     alertname: BellwetherCertificateExpiring
     exp_alerts: [{exp_labels: {severity: warning, instance: a}, exp_annotations: {summary: "The TLS certificate of a expires within 14 days; renew it and reload"}}]
   - {eval_time: 12m, alertname: BellwetherCertificateExpiring}
-# A job file on a is invalid from minute 1 to minute 10. On b, one is corrected after two minutes.
-- interval: 15s
-  input_series:
-  - {series: 'bellwether_invalid_job_files{instance="a"}', values: '0x3 1x35 0x20'}
-  - {series: 'bellwether_invalid_job_files{instance="b"}', values: '0x19 1x7 0x32'}
-  alert_rule_test:
-  - {eval_time: 4m, alertname: BellwetherJobFileInvalid}
-  - eval_time: 7m
-    alertname: BellwetherJobFileInvalid
-    exp_alerts: [{exp_labels: {severity: warning, instance: a}, exp_annotations: {summary: "A job file on a has an error; see there: bellwether status"}}]
-  - {eval_time: 12m, alertname: BellwetherJobFileInvalid}
 # The leader of one cluster does not hide that another one has none, or is down.
 - interval: 15s
   input_series:
@@ -127,18 +115,44 @@ tests:
     exp_alerts:
     - {exp_labels: {severity: critical, job: east}, exp_annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}}
     - {exp_labels: {severity: critical, job: west}, exp_annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}}
-# A dependent job fails twice, and then succeeds. It has no time at which a success is due.
+# A dependent job fails twice, and is then acknowledged or disabled.
 - interval: 15s
   input_series:
-  - {series: 'bellwether_job_failures_in_a_row{instance="a",job_name="upload"}', values: '0x3 1x3 2x3 0x8'}
-  - {series: 'bellwether_job_failures_in_a_row{instance="a",job_name="known"}', values: '5x20'}
+  - {series: 'bellwether_job_failures_in_a_row{instance="a",job_name="upload"}', values: '0x3 1x3 2x12'}
+  - {series: 'bellwether_job_incidents{instance="a",job_name="upload",kind="failed"}', values: '_x4 1x7 stale'}
+  - {series: 'bellwether_job_incidents{instance="a",job_name="known",kind="failed"}', values: '5x20'}
   - {series: 'bellwether_job_silenced_until_timestamp_seconds{instance="a",job_name="known"}', values: '9000x20'}
   alert_rule_test:
   - {eval_time: 30s, alertname: BellwetherJobFailing}
   - eval_time: 2m30s
     alertname: BellwetherJobFailing
-    exp_alerts: [{exp_labels: {severity: warning, job_name: upload}, exp_annotations: {summary: "upload has failed; failures in a row: 2"}}]
+    exp_alerts: [{exp_labels: {severity: warning, job_name: upload}, exp_annotations: {summary: "upload has failed; see: bellwether why upload"}}]
   - {eval_time: 4m, alertname: BellwetherJobFailing}
+# Each overdue job has one alert, which time does not end. e is silenced, and the run of f is not long.
+- interval: 1m
+  input_series:
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="a"}', values: '60x30'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="b"}', values: '60x30'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="c"}', values: '60x30'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="d"}', values: '60x30'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="e"}', values: '60x30'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="f"}', values: '60x30'}
+  - {series: 'bellwether_job_incidents{job_name="a",kind="failed"}', values: '1x30'}
+  - {series: 'bellwether_job_incidents{job_name="b",kind="lost"}', values: '1x30'}
+  - {series: 'bellwether_job_incidents{job_name="c",kind="missed"}', values: '1x30'}
+  - {series: 'bellwether_job_incidents{job_name="e",kind="missed"}', values: '1x30'}
+  - {series: 'bellwether_job_end_due_timestamp_seconds{job_name="d"}', values: '60x30'}
+  - {series: 'bellwether_job_end_due_timestamp_seconds{job_name="f"}', values: '9000x30'}
+  - {series: 'bellwether_job_silenced_until_timestamp_seconds{job_name="e"}', values: '9000x30'}
+  promql_expr_test:
+  - expr: count by (alertname, job_name) (ALERTS{job_name!=""})
+    eval_time: 30m
+    exp_samples:
+    - {labels: '{alertname="BellwetherJobFailing",job_name="a"}', value: 1}
+    - {labels: '{alertname="BellwetherRunsUnaccounted",job_name="b"}', value: 1}
+    - {labels: '{alertname="BellwetherRunsUnaccounted",job_name="c"}', value: 1}
+    - {labels: '{alertname="BellwetherJobRunningLong",job_name="d"}', value: 1}
+    - {labels: '{alertname="BellwetherJobSuccessOverdue",job_name="f"}', value: 1}
 # A user is missing in a policy for eight minutes.
 - interval: 1m
   input_series:

@@ -12,31 +12,35 @@ groups:
     for: 1m
     labels: {severity: critical}
     annotations: {summary: "Nothing is being started: no leader, or what is due is not decided"}
+  # An incident or a long run explains why a success is overdue, and has an alert of its own.
   - alert: BellwetherJobSuccessOverdue
     expr: >-
       max by (job, job_name) (time() - bellwether_job_success_due_timestamp_seconds) > 0
+      unless on (job, job_name) bellwether_job_incidents
+      unless on (job, job_name) bellwether_job_end_due_timestamp_seconds < time()
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} has not succeeded in time, {{ $value | humanizeDuration }} late"}
-  # Also for a job that is never late, because it has no schedule.
   - alert: BellwetherJobFailing
     expr: >-
-      max by (job, job_name) (bellwether_job_failures_in_a_row) > 0
+      max by (job, job_name) (bellwether_job_incidents{kind="failed"}) > 0
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
-    annotations: {summary: "{{ $labels.job_name }} has failed; failures in a row: {{ $value }}"}
+    annotations: {summary: "{{ $labels.job_name }} has failed; see: bellwether why {{ $labels.job_name }}"}
   - alert: BellwetherJobRunningLong
     expr: >-
       max by (job, job_name) (time() - bellwether_job_end_due_timestamp_seconds) > 0
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} runs much longer than it usually does"}
-  # A counter would not do: runs are missed when the leader dies, and the counter of the next leader
-  # begins with them, so that increase() sees nothing.
   - alert: BellwetherRunsUnaccounted
-    expr: time() - max by (job, outcome) (bellwether_last_run_timestamp_seconds{outcome=~"missed|lost"}) < 900
+    expr: >-
+      max by (job, job_name, outcome) (
+        label_replace(bellwether_job_incidents{kind=~"missed|lost"}, "outcome", "$1", "kind", "(.*)")
+      ) > 0
+      unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
-    annotations: {summary: "A run was {{ $labels.outcome }} in the last 15 minutes"}
+    annotations: {summary: "A run of {{ $labels.job_name }} was {{ $labels.outcome }}; see: bellwether why {{ $labels.job_name }}"}
   - alert: BellwetherNotReady
     expr: max by (instance, reason) (bellwether_not_ready) == 1
     for: 2m
@@ -59,11 +63,6 @@ groups:
       or sum by (job) (increase(bellwether_notices_total{result="failed"}[1h])) > 0
     labels: {severity: warning}
     annotations: {summary: "A notification could not be delivered; see the log of the leader"}
-  - alert: BellwetherJobFileInvalid
-    expr: max by (instance) (bellwether_invalid_job_files) > 0
-    for: 5m
-    labels: {severity: warning}
-    annotations: {summary: "A job file on {{ $labels.instance }} has an error; see there: bellwether status"}
   - alert: BellwetherStandingProblems
     expr: max by (job, kind) (bellwether_standing_problems) > 0
     for: 5m

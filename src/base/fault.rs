@@ -114,6 +114,26 @@ pub enum InjectedFault {
     CorrectedClockRepeats,
     /// The original of a rerun is guessed from its second.
     RerunIsGuessed,
+    /// The rerun of an older due time ends an incident.
+    OldRerunEndsIncident,
+    /// A success with other values of the parameters ends an incident.
+    OtherValuesEndIncident,
+    /// A success on another node ends the incident of a node.
+    OtherNodeEndsIncident,
+    /// One success ends all misses, even under `catchup = all`.
+    SuccessEndsOwedMisses,
+    /// A run with nothing to do ends a failure.
+    SkipCodeEndsFailure,
+    /// The incidents of a removed node stay open.
+    IncidentOutlivesNode,
+    /// A returning node catches up acknowledged work.
+    AcknowledgedIsCaughtUp,
+    /// A job is late for acknowledged work.
+    AcknowledgedIsLate,
+    /// A job is late while its process is alive and not long.
+    LiveRunIsLate,
+    /// A new leader calls a job late before it has heard its nodes.
+    LeaderJudgesUnheard,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

@@ -99,6 +99,8 @@ pub enum Feature {
     FullNodes,
     /// The state knows whether a client has chosen the `run_on` of a job.
     DefaultRunOn,
+    /// The state has the incidents of each job, and they can be acknowledged.
+    Incidents,
 }
 
 impl Feature {
@@ -139,7 +141,7 @@ impl Feature {
             | Self::MasksByType
             | Self::Privacy
             | Self::SystemdReasons => 10,
-            Self::OneOffs | Self::FullNodes | Self::DefaultRunOn => 11,
+            Self::OneOffs | Self::FullNodes | Self::DefaultRunOn | Self::Incidents => 11,
         }
     }
 

@@ -71,6 +71,7 @@ impl Schedule {
             }
             StateChange::Claimed(job, _)
             | StateChange::Skipped(job)
+            | StateChange::Silenced(job)
             | StateChange::Void(Some(job)) => {
                 if !replica.unapplied().changes(job, state) {
                     self.scheduler.arm(state, job);
@@ -87,7 +88,6 @@ impl Schedule {
             | StateChange::Released(..)
             | StateChange::Killed(..)
             | StateChange::Cleared(_)
-            | StateChange::Silenced(_)
             | StateChange::Checkpoint
             | StateChange::Staged
             | StateChange::Noted

@@ -9,12 +9,11 @@ use std::time::Duration;
 use serde_json::json;
 use tempfile::TempDir;
 
+use super::idle::proportional_kib;
 use super::lateness::unix_time;
 use super::load::pass;
 use super::numbers::Spread;
-use crate::common::{
-    Agent, Certificate, DEADLINE, Keeper, LOCAL, Pid, raise_descriptors, wait_until,
-};
+use crate::common::{Agent, Certificate, DEADLINE, Keeper, LOCAL, raise_descriptors, wait_until};
 
 const CALLS: usize = 1_000;
 const MANY_CALLS: usize = 10_000;
@@ -80,13 +79,9 @@ fn open_memory(flags: &[&str]) -> f64 {
         open.extend(silent.incoming().map_while(Result::ok));
         (open.len() == OPEN_CALLS).then_some(())
     });
-    agent.others().into_iter().chain([agent.pid()]).filter_map(proportional_mb).sum()
-}
-
-fn proportional_mb(pid: Pid) -> Option<f64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).ok()?;
-    let kib: f64 = text.split_once("Pss:")?.1.split_whitespace().next()?.parse().ok()?;
-    Some(kib * 1_024.0 / 1e6)
+    let processes = agent.others().into_iter().chain([agent.pid()]);
+    let kib: u64 = processes.filter_map(proportional_kib).sum();
+    kib as f64 * 1_024.0 / 1e6
 }
 
 /// nginx, whose CA follows those of the system in `roots.pem`.

@@ -68,13 +68,18 @@ fn look(pid: Pid, switches_before: u64) -> Found {
     // Before the memory is looked at, which takes locks of the process.
     let wake_ups = switches(pid) - switches_before;
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
-    let rollup = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).expect("it runs");
     Found {
         rss_kib: field(&status, "VmRSS:"),
         anonymous_kib: field(&status, "RssAnon:"),
-        proportional_kib: field(&rollup, "Pss:"),
+        proportional_kib: proportional_kib(pid).expect("it runs"),
         wake_ups,
     }
+}
+
+/// The proportional set size of `pid`; `None` if it has ended.
+pub(crate) fn proportional_kib(pid: Pid) -> Option<u64> {
+    let rollup = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).ok()?;
+    if rollup.is_empty() { None } else { Some(field(&rollup, "Pss:")) }
 }
 
 /// How often any thread of `pid` was switched away from: a thread that was never woken never was.

@@ -1,6 +1,7 @@
 //! This version beside the one that `BENCH_BASE` names: their memory for the same directories, and
 //! how long they take for the same questions, which they get in turns.
 
+use super::idle::field;
 use super::large;
 use super::numbers::{Sample, Spread};
 use crate::common::{Agent, program};
@@ -11,6 +12,7 @@ use std::process::Command;
 use std::time::Instant;
 use tempfile::TempDir;
 
+/// `BENCH_JOBS` sets another number.
 const JOBS: u64 = 100_000;
 /// How many of them have a history, and its length. The last run of every other one has failed.
 const OLD_JOBS: u64 = 2_000;
@@ -26,6 +28,8 @@ const FIGURES: [&str; 6] = [
     "status, ms",
     "status again, ms",
 ];
+/// Those for jobs that have all run once, with the same result.
+const UNIFORM_FIGURES: [&str; 3] = ["bytes per job", "status, ms", "status again, ms"];
 
 struct Version {
     program: PathBuf,
@@ -41,8 +45,22 @@ pub(crate) fn measure(runs: usize) {
     let programs = [program(), base.into()];
     let states = [large::begun(), state(0), state(EXECUTIONS)];
     let turns: Vec<_> = (0..runs).map(|_| turn(&programs, &states)).collect();
-    println!("\n{JOBS} jobs beside {}", programs[1].display());
-    for (at, name) in FIGURES.into_iter().enumerate() {
+    println!("\n{} jobs beside {}", jobs(), programs[1].display());
+    print(FIGURES, &turns);
+    for (what, end) in [("succeeded", FinalState::Succeeded), ("failed", FinalState::Failed)] {
+        let state = uniform_state(end);
+        let turns: Vec<_> = (0..runs).map(|_| uniform_turn(&programs, &state)).collect();
+        println!("\nafter each has {what} once");
+        print(UNIFORM_FIGURES, &turns);
+    }
+}
+
+fn jobs() -> u64 {
+    std::env::var("BENCH_JOBS").map_or(JOBS, |jobs| jobs.parse().expect("a number"))
+}
+
+fn print<const N: usize>(names: [&str; N], turns: &[[[f64; 2]; N]]) {
+    for (at, name) in names.into_iter().enumerate() {
         let own = Spread::of(turns.iter().map(|turn| turn[at][0]));
         let ratio = Spread::of(turns.iter().map(|turn| turn[at][0] / turn[at][1]));
         println!("{name:22} {own}, / base: {ratio}");
@@ -58,8 +76,8 @@ fn turn(programs: &[PathBuf; 2], [empty, idle, used]: &[State; 3]) -> [[f64; 2];
     let versions = start(used);
     let of_used = memory(&versions);
     [
-        [0, 1].map(|at| (of_idle[at] - of_empty[at]) / JOBS as f64),
-        [0, 1].map(|at| (of_used[at] - of_idle[at]) / (OLD_JOBS * EXECUTIONS) as f64),
+        [0, 1].map(|at| (of_idle[at] - of_empty[at]) / jobs() as f64),
+        [0, 1].map(|at| (of_used[at] - of_idle[at]) / (OLD_JOBS.min(jobs()) * EXECUTIONS) as f64),
         median_ms(&versions, 1, Version::first_page),
         median_ms(&versions, ASKED, Version::first_page),
         median_ms(&versions, 1, Version::status),
@@ -67,9 +85,29 @@ fn turn(programs: &[PathBuf; 2], [empty, idle, used]: &[State; 3]) -> [[f64; 2];
     ]
 }
 
+/// The [`UNIFORM_FIGURES`], each for both programs.
+fn uniform_turn(programs: &[PathBuf; 2], state: &State) -> [[f64; 2]; 3] {
+    let of_empty = programs.each_ref().map(|it| Version::start(it, &large::begun()).memory());
+    let versions = programs.each_ref().map(|program| Version::start(program, state));
+    [
+        [0, 1].map(|at| (versions[at].memory() - of_empty[at]) / jobs() as f64),
+        median_ms(&versions, 1, Version::status),
+        median_ms(&versions, ASKED, Version::status),
+    ]
+}
+
+fn uniform_state(end: FinalState) -> State {
+    let mut state = large::begun();
+    for number in 0..jobs() {
+        let job = large::put(&mut state, number);
+        large::add_run(&mut state, job, end);
+    }
+    state
+}
+
 fn state(executions: u64) -> State {
     let mut state = large::begun();
-    for number in 0..JOBS {
+    for number in 0..jobs() {
         let job = large::put(&mut state, number);
         if number >= OLD_JOBS {
             continue;
@@ -105,10 +143,7 @@ impl Version {
     /// The bytes of memory that are no pages of a file.
     fn memory(&self) -> f64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.agent.pid()));
-        let status = status.expect("it lives");
-        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-        let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());
-        kib.expect("a size") * 1_024.0
+        field(&status.expect("it lives"), "RssAnon:") as f64 * 1_024.0
     }
 
     fn first_page(&self) {

@@ -133,6 +133,7 @@ fn every_route_of_the_document_answers_as_it_says() {
                 }
                 ("/v1/restore", _) => Some("[]"),
                 ("/v1/jobs/a/silence", _) => Some(r#"{"for":"1h"}"#),
+                ("/v1/jobs/a/ack", _) => Some(r#"{"reason":"done"}"#),
                 ("/v1/voters", "post") => Some(r#"{"add":"n1"}"#),
                 ("/v1/voters/replace", _) => Some(r#"{"old":"n1","new":"n1"}"#),
                 _ => None,

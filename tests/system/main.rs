@@ -28,6 +28,7 @@ mod golden;
 mod harness;
 mod import;
 mod import_timer;
+mod incidents;
 mod journal_tools;
 mod metrics;
 mod next;

@@ -17,7 +17,7 @@ const LABELS: [&str; 12] = [
     "cause", "code", "job_name", "kind", "le", "outcome", "reason", "result", "state", "status",
     "tzdata", "version",
 ];
-/// Fewer series than this do not belong to single jobs.
+/// Most series that do not belong to single jobs.
 const FIXED_MAX: usize = 100;
 
 /// Runs `promtool` with these words and this input. Returns what it says.
@@ -87,12 +87,20 @@ fn prometheus_accepts_the_metrics_and_nothing_else_is_a_label() {
         r#"dkron_job_executions_failed_total{job_name="bad.é-1"} 1"#,
         r#"bellwether_job_failures_in_a_row{job_name="bad.é-1"} 1"#,
         r#"bellwether_job_failures_in_a_row{job_name="good"} 0"#,
+        r#"bellwether_job_incidents{job_name="bad.é-1",kind="failed"} 1"#,
     ] {
         assert!(samples.contains(&of_job), "{of_job} is missing in {text}");
     }
     for (what, example) in [("rules", RULES), ("board", BOARD)] {
         let missing: Vec<_> = named(example).difference(&described(&text)).copied().collect();
         assert_eq!(missing, [""; 0], "the {what} use metrics that are not there");
+    }
+    for (action, body, is_served) in
+        [("disable", "", false), ("enable", "", true), ("ack", r#"{"reason": "x"}"#, false)]
+    {
+        agent.post(&format!("/v1/jobs/bad.%C3%A9-1/{action}"), body).expect(200);
+        let text = metrics(&tcp, "/metrics");
+        assert_eq!(text.contains("bellwether_job_incidents{"), is_served, "after {action}");
     }
     agent.delete("/v1/jobs/bad.%C3%A9-1", "").expect(200);
     assert!(!metrics(&tcp, "/metrics").contains("bad.é-1"), "the series of a deleted job end");

@@ -56,7 +56,7 @@ async function begin(action, isByShortcut) {
   try {
     const dialog = new Confirmation(await action.refine?.() ?? action);
     await dialog.tryOut();
-    const isPlain = action.isLight && !isByShortcut && !dialog.previews.some(needsConsent);
+    const isPlain = dialog.action.isLight && !isByShortcut && !dialog.previews.some(needsConsent);
     if (!isPlain || !await dialog.send()) dialog.show();
   } catch (failure) {
     if (failure.status === undefined) throw failure;
@@ -186,7 +186,8 @@ class Confirmation {
 function remarksOn({ change, failure, obstacle, awaited, response, body }, all) {
   const { consequences = [], changes = [] } = body?.effect ?? {};
   const isOneOfMany = all.length > 1;
-  const startsParent = (other) => other.change.subject === body?.parent_job && !other.failure;
+  const startsParent = ({ change: { subject, job = subject }, failure: refusal }) =>
+    job === body?.parent_job && !refusal;
   const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
     && all.some(startsParent);
   const after = runsTwice ? body.parent_job : awaited && nextSuccessOf(awaited);

@@ -116,7 +116,16 @@ export function runButton(job, attributes) {
  * @param {object} [attributes]
  * @returns {Element | false}
  */
-export const rerunButton = (job, { id }, attributes) => may("run", job) && button({
+export const rerunButton = (job, { id }, attributes) =>
+  may("run", job) && button(rerunOfRun(job, id), attributes);
+
+/**
+ * The action of that button.
+ * @param {object} job
+ * @param {string} id
+ * @returns {import("./dialog.js").Action}
+ */
+export const rerunOfRun = (job, id) => ({
   verb: "Rerun",
   title: `Rerun ${job.name}`,
   text: `This repeats the due time of run ${id}, with the definition that the job has now.`,
@@ -128,7 +137,7 @@ export const rerunButton = (job, { id }, attributes) => may("run", job) && butto
     done: `A rerun of ${job.name} was requested.`,
     then: (response) => openStartedRun(job.name, response),
   }],
-}, attributes);
+});
 
 /**
  * Kills a run that is open.

@@ -1,11 +1,13 @@
-// Reruns of what jobs still owe: a failure that stands, or due times that were missed.
+// Reruns of the work that jobs have left undone. The agent decides what that is.
 
-import { get, path, query } from "../base/api.js";
+import { get, path } from "../base/api.js";
+import { checkbox } from "../base/dom.js";
 import { may } from "../base/roles.js";
-import { count, listed, short } from "../base/text.js";
+import { count, listed, short, withValues } from "../base/text.js";
 import { button } from "./dialog.js";
+import { rerunOfRun } from "./jobs.js";
 
-/** How many of the jobs a dialog names. */
+/** How many of the jobs or due times a dialog names. */
 const NAMED_MAX = 20;
 /** More requests would wait in the browser, where their time runs out. */
 const AT_ONCE = 4;
@@ -19,13 +21,13 @@ const AT_ONCE = 4;
 export const rerunAction = (names, then) => ({
   verb: "Rerun",
   title: `Rerun ${names.length > 1 ? count(names.length, "job") : names[0]}`,
-  text: `${listed(names, NAMED_MAX)}. A job repeats the due time with which it has last failed, or`
-    + " else those that it has missed.",
+  text: `${listed(names, NAMED_MAX)}. A job repeats the last failure of each open incident, and`
+    + " the due times that it has missed.",
   command: () => `bellwether rerun ${names.join(" ")}`,
   async changes() {
     const changes = [];
     for (let first = 0; first < names.length; first += AT_ONCE) {
-      const turn = names.slice(first, first + AT_ONCE).map((name) => refusedIf(name, owedBy(name)));
+      const turn = names.slice(first, first + AT_ONCE).map((name) => changesOf(name));
       changes.push(...(await Promise.all(turn)).flat());
     }
     return changes.map((change) => ({ ...change, then: () => then?.(change.job) }));
@@ -33,43 +35,72 @@ export const rerunAction = (names, then) => ({
 });
 
 /**
- * Reruns the due times that a job has missed.
+ * The same for one job. A single failure needs no dialog.
  * @param {object} job
- * @param {object} state its state `missed`
+ * @param {object} state its state `failing` or `missed`
  * @returns {Element | false}
  */
-export const rerunMissesButton = (job, state) => may("run", job) && button({
-  verb: "Rerun",
-  title: `Rerun the missed due times of ${job.name}`,
-  text: "They run one after another, with the definition that the job has now.",
-  command: () => `bellwether rerun ${job.name} --since ${sinceOf(state)}`,
-  changes: () => refusedIf(job.name, missesOf(job.name, state)),
-}, {}, `Rerun ${count(state.count ?? 1, "due time")}`);
-
-// A leader of 0.3.0 names only the last one.
-const sinceOf = (state) => state.first_scheduled_for ?? state.scheduled_for;
-
-async function owedBy(name) {
-  const { states } = await get(`${path("jobs", name)}?fields=states`);
-  const [failing, missed] =
-    ["failing", "missed"].map((word) => states.find(({ state }) => state === word));
-  if (!failing?.execution_id) return missed ? missesOf(name, missed) : [];
-  return [rerun(name, name, path("jobs", name, "executions", failing.execution_id, "rerun"))];
+export function rerunUndoneButton(job, state) {
+  const action = rerunAction([job.name]);
+  const refine = async () => {
+    const undone = await readUndone(job.name);
+    const { due_times: dueTimes, earlier } = undone;
+    const omissions = omissionsOf(undone);
+    if (!dueTimes.length) return null;
+    const all = dueTimes.length + earlier.length;
+    if (all === 1 && dueTimes[0].state !== "missed" && !omissions.length) {
+      return { ...rerunOfRun(job, dueTimes[0].execution_id), isLight: !job.silence };
+    }
+    const since = earlier[0]?.scheduled_for;
+    const offer = () => [checkbox("all",
+      `Rerun ${count(all, "due time")}, with the earlier failures since ${short(since)}`)];
+    return {
+      ...action,
+      fields: since && offer,
+      changes: (values) => changesOf(job.name, Boolean(values.all)),
+      command: (values) => action.command() + (values.all ? ` --since ${since}` : ""),
+      title: since ? action.title : `Rerun ${count(all, "due time")} of ${job.name}`,
+      text: [listed(dueTimes.map(nameOf), NAMED_MAX), ...omissions,
+        "They run one after another, with the definition that the job has now."].join(". "),
+    };
+  };
+  const label = state.state === "missed" ? `Rerun ${count(state.count ?? 1, "due time")}` : "Rerun";
+  return may("run", job) && button({ ...action, refine }, {}, label);
 }
 
-async function missesOf(name, state) {
-  const route = path("jobs", name, "rerun");
-  const { due_times: dueTimes } = await get(route + query({ since: sinceOf(state) }));
-  return dueTimes.filter((due) => due.state === "missed").map(({ scheduled_for: at }) =>
-    ({ ...rerun(name, `${name} for ${short(at)}`, route), parameters: { at } }));
+async function readUndone(name) {
+  const { undone } = await get(`${path("jobs", name, "rerun")}?consistent`);
+  return undone ?? { due_times: [], earlier: [], doubtful: [] };
 }
 
-const rerun = (job, subject, route) =>
-  ({ job, subject, path: route, startsRun: true, done: `A rerun of ${subject} was requested.` });
+const nameOf = ({ scheduled_for: at, params }) => `${short(at)} ${withValues(params)}`.trim();
+
+const omissionsOf = (undone) => [
+  ...undone.doubtful.map(({ execution_id: id, state }) =>
+    `The run ${id} was ${state}, so it is repeated only from its own page`),
+  undone.open && `A run is open for ${count(undone.open, "due time")}`,
+  undone.without_node && `No node is left for ${count(undone.without_node, "due time")}`,
+  undone.incomplete && "Older misses are no longer kept",
+  undone.more && "Further due times can be rerun when these have ended",
+].filter(Boolean);
 
 // The dialog names a job that has no change, with the reason.
-async function refusedIf(name, found) {
-  const refusal = (failure) => [{ subject: name, failure }];
-  const changes = await found.catch(refusal);
-  return changes.length ? changes : refusal(new Error("There is nothing that can be rerun now"));
+async function changesOf(name, withEarlier) {
+  try {
+    const undone = await readUndone(name);
+    const dueTimes = [...(withEarlier ? undone.earlier : []), ...undone.due_times];
+    dueTimes.sort((one, next) => Date.parse(one.scheduled_for) - Date.parse(next.scheduled_for));
+    if (dueTimes.length) return dueTimes.map((due) => rerun(name, due));
+    throw new Error(omissionsOf(undone)[0] ?? "There is nothing that can be rerun now");
+  } catch (failure) {
+    return [{ subject: name, failure }];
+  }
+}
+
+function rerun(job, due) {
+  const subject = `${job} for ${nameOf(due)}`;
+  const target = due.execution_id
+    ? { path: path("jobs", job, "executions", due.execution_id, "rerun") }
+    : { path: path("jobs", job, "rerun"), parameters: { at: due.scheduled_for } };
+  return { job, subject, ...target, startsRun: true, done: `A rerun of ${subject} was requested.` };
 }

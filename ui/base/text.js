@@ -219,3 +219,13 @@ export const sentence = (clause) =>
  * @returns {string}
  */
 export const words = (word) => word.replaceAll("_", " ");
+
+/**
+ * The values of parameters, such as `with DAY="1 May"`; empty if there are none.
+ * @param {Object<string, string>} [params]
+ * @returns {string}
+ */
+export function withValues(params = {}) {
+  const pairs = Object.entries(params).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+  return pairs.length ? `with ${pairs.join(" ")}` : "";
+}

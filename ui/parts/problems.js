@@ -5,7 +5,7 @@ import {
   actionOn, forgetButton, killButton, rerunButton, runButton, silenceButton,
 } from "../actions/jobs.js";
 import { readAwaited } from "../actions/requests.js";
-import { rerunAction, rerunMissesButton } from "../actions/reruns.js";
+import { rerunAction, rerunUndoneButton } from "../actions/reruns.js";
 import { parameter, remember } from "../base/address.js";
 import { getOptional, path, query } from "../base/api.js";
 import { card, h, joined } from "../base/dom.js";
@@ -13,7 +13,7 @@ import { groupLink, namesIn, partLine } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
 import { banner, colourOf, isOpen, mark } from "../base/states.js";
 import {
-  count, jobLink, runPath, sentence, short, withLinks, withLocalTime,
+  count, jobLink, runPath, sentence, short, withLinks, withLocalTime, withValues,
 } from "../base/text.js";
 import { background, draw } from "../shell/page.js";
 import { OUTPUT_END_BYTES, lastLine } from "./run-table.js";
@@ -26,7 +26,7 @@ const CAUSES_MAX = 3;
 /** The summary estimates a higher number of jobs with problems. */
 const COUNTED_MAX = 100;
 const DETAILS_MAX_AGE_MS = 45_000;
-const DETAIL_KEYS = `${SCOPE_KEYS},note,params,planned_silences,parent_job`;
+const DETAIL_KEYS = `${SCOPE_KEYS},note,params,silence,planned_silences,parent_job`;
 // The words before the time in `since`, where they are not "since".
 const BEFORE_SINCE = {
   late: "should have succeeded by", long: "should have ended by", lost: "at", missed: "at",
@@ -81,7 +81,7 @@ const groupsOf = ({ problem_groups: groups, problems }) =>
 export const troubled = ({ parts }) => parts.filter(({ states }) => states.length > 0);
 
 /**
- * Keeps what `read` finds out about each job with a problem, until it has another one.
+ * Keeps what `read` finds out about each job with a problem, until that or its silence changes.
  * @param {(name: string, runId?: string) => Promise<any>} read
  * @returns {{poll: (jobs: object[]) => void, of: (job: {job_name: string}) => any}}
  */
@@ -89,9 +89,9 @@ export function detailsOfJobs(read) {
   let known = new Map();
   return {
     poll(jobs) {
-      known = new Map(jobs.map(({ job_name: name, states: [worst] }) => {
-        const part = known.get(name) ?? background((id) => read(name, id));
-        part.poll(DETAILS_MAX_AGE_MS, worst.execution_id);
+      known = new Map(jobs.map(({ job_name: name, states: [worst], silenced_until: until }) => {
+        const part = known.get(name) ?? background((key) => read(name, JSON.parse(key).id));
+        part.poll(DETAILS_MAX_AGE_MS, JSON.stringify({ id: worst.execution_id, until }));
         return [name, part];
       }));
     },
@@ -144,7 +144,8 @@ export function circumstancesOf(state) {
   const { state: word, until, count: number, node_name: node, nodes, reason } = state;
   const since = word === "missed" ? state.scheduled_for : state.since;
   const before = BEFORE_SINCE[word] ?? "since";
-  const counted = word === "failing" ? "times in a row" : before === "at" && "due times in all";
+  const times = state.params ? "times" : "times in a row";
+  const counted = word === "failing" ? times : before === "at" && "due times in all";
   const share = nodes > 1 ? ` (${state.failed_nodes} of ${nodes})` : "";
   return [
     since && `${before} ${short(since)}`,
@@ -153,6 +154,7 @@ export function circumstancesOf(state) {
     state.nodes_in_all ? `on ${state.nodes_in_all} nodes, last on ${node}`
       : node && !reason.split(/,? /).includes(node)
         && `${before === "at" && number > 1 ? "last " : ""}on ${node}${share}`,
+    state.params && `${number > 1 ? "last " : ""}${withValues(state.params)}`,
   ].filter(Boolean).join(", ");
 }
 
@@ -215,10 +217,13 @@ function problemItem({ job_name: name, states, silenced_until: silencedUntil }, 
       h("p.cause", causeOf(worst, run)),
       others.map((other) =>
         h("p", headline(other), other.reason !== worst.reason && [": ", causeOf(other)])),
-      noteOf(job)),
+      silencedUntil && silenceOf(job), noteOf(job)),
     h("div.tools", { role: "group", "aria-label": `Actions for ${name}` },
       remedies(worst, job, run, details), silenceButton(job, Boolean(silencedUntil))));
 }
+
+const silenceOf = ({ silence }) => silence && h("p.note",
+  h("b", `Silenced by ${silence.author}`), silence.note && [": ", withLinks(silence.note)]);
 
 const noteOf = ({ note }) => note && h("p.note", h("b", "Note: "), withLinks(note));
 
@@ -256,7 +261,7 @@ function groupItem(group, detailsOf) {
       parts.slice(0, CAUSES_MAX).map((part) => problemLine(group, part, detailsOf(part)?.run)),
       parts.length > CAUSES_MAX && h("p", h("a", { href: `#/jobs${query({ group: group.name })}` },
         count(parts.length - CAUSES_MAX, "more cause"))),
-      noteOf(job)),
+      !loud.length && silenceOf(job), noteOf(job)),
     h("div.tools", { role: "group", "aria-label": `Actions for ${group.name}` },
       h("a.button", { href: `#/runs${query({ job: group.name })}` }, "Runs"),
       owing.length > 0 && may("run", job) && button(rerunAction(namesIn(group, owing))),
@@ -270,11 +275,12 @@ function remedies(worst, job, run, details) {
   if (!id || ["missed", "late"].includes(state)) {
     const href = `#${path("jobs", job.name)}${query({ why: dueAt }) || "?why"}`;
     return [h("a.button", { href }, "Explain"),
-      state === "missed" ? rerunMissesButton(job, worst) : details && runOrCause(job, details)];
+      state === "missed" ? rerunUndoneButton(job, worst) : details && runOrCause(job, details)];
   }
   return [
     h("a.button", { href: runPath({ job_name: job.name, id }) }, "Output"),
-    state === "long" ? run && killButton(run, job) : rerunButton(job, { id }),
+    state === "long" ? run && killButton(run, job)
+      : state === "failing" ? rerunUndoneButton(job, worst) : rerunButton(job, { id }),
   ];
 }
 

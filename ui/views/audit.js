@@ -14,7 +14,7 @@ const REQUESTS_MAX = 8;
 const CHANGES_UNFOLDED_MAX = 3;
 const JOB_ACTIONS = [
   "create", "change", "rollback", "enable", "disable", "silence", "unsilence", "delete",
-  "clear_history", "clear_versions",
+  "clear_history", "clear_versions", "acknowledge",
 ];
 const CLUSTER_ACTIONS = [
   "forget", "restore", "pause", "unpause", "drain", "undrain", "remove_node", "change_voters",

@@ -1,15 +1,15 @@
 // One job: its state, what it runs when and where, its history, and its versions.
 
 import {
-  deleteButton, disableButton, rerunButton, runButton, silenceButton,
+  deleteButton, disableButton, runButton, silenceButton,
 } from "../actions/jobs.js";
-import { rerunMissesButton } from "../actions/reruns.js";
+import { rerunUndoneButton } from "../actions/reruns.js";
 import { get, getOptional, getRuns, path, query } from "../base/api.js";
 import { card, facts, form, h, input } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
-import { banner, isOpen, isProblem, outcomeOf, shownStates } from "../base/states.js";
+import { banner, isOpen, isProblem, mark, outcomeOf, shownStates } from "../base/states.js";
 import {
-  away, ownZone, runPath, sentence, short, span, stamp, time, withLinks, zoneOf,
+  away, count, ownZone, runPath, sentence, short, span, stamp, time, withLinks, withValues, zoneOf,
 } from "../base/text.js";
 import { commandOf, jobFacts } from "../parts/job-facts.js";
 import { historyPlot, readHistory } from "../parts/plot.js";
@@ -23,6 +23,7 @@ import { refresh } from "../shell/page.js";
 
 const RUNS_SHOWN = 10;
 const DUE_TIMES_SHOWN = 5;
+const INCIDENTS_SHOWN = 20;
 const MASK = "********";
 
 /**
@@ -63,7 +64,7 @@ export function jobView(name, why) {
         throw failure;
       }
       const failedId = present?.states.find(({ state }) => state === "failing")?.execution_id;
-      const key = JSON.stringify([job, runs.tag, failedId, isMasked]);
+      const key = JSON.stringify([job, runs.tag, present?.states.filter(isProblem), isMasked]);
       if (details.key !== key) {
         details = { key, ...await readDetails(name, failedId, why, isMasked) };
       }
@@ -72,9 +73,10 @@ export function jobView(name, why) {
       return { ...details, job: { ...job, ...details.derived, ...present, ...standing }, runs };
     },
     tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
-    render: ({ job, runs, dueTimes, history, failure, explanation }) => (job ? [
+    render: ({ job, runs, dueTimes, history, failure, explanation, incidents }) => (job ? [
       job.states ? status(job, failure) : statesUnknown(),
       job.states?.some(({ state }) => state === "failing") && versions.sinceSuccess(job),
+      incidentList(job, incidents),
       standingProblems(job),
       job.silence && silenceBanner("Silenced", job.silence),
       job.planned_silences?.map((one) =>
@@ -99,14 +101,15 @@ const hasProblem = ({ states = [] }) => states.some(isProblem);
 
 async function readDetails(name, failedId, why, masked) {
   const own = path("jobs", name);
-  const [derived, dueTimes, history, failure, explanation] = await Promise.all([
+  const [derived, dueTimes, history, failure, explanation, incidents] = await Promise.all([
     get(own + query({ fields: "schedule_text,file", masked })),
     get(`${own}/next?count=${DUE_TIMES_SHOWN}`),
     readHistory(name),
     readRun(name, failedId),
     why !== undefined && get(`${own}/why${query({ at: why, timezone: ownZone })}`),
+    getOptional(`/incidents${query({ job: name, _end: INCIDENTS_SHOWN + 1 })}`),
   ]);
-  return { derived, dueTimes, history, failure, explanation };
+  return { derived, dueTimes, history, failure, explanation, incidents };
 }
 
 const definition = (job, isMasked, toggle) => card("Definition",
@@ -147,11 +150,30 @@ function status(job, failure) {
 }
 
 function remedies(state, job, isWorst) {
-  const { state: word, execution_id: id } = state;
   const buttons = (isWorst && nodeRemedies(state, job))
-    || (word === "failing" && id && rerunButton(job, { id }))
-    || (word === "missed" && rerunMissesButton(job, state));
+    || (["failing", "missed"].includes(state.state) && rerunUndoneButton(job, state));
   return buttons && h("div.tools", buttons);
+}
+
+// A state says all about a single one.
+const incidentList = (job, incidents) => incidents?.length > (job.disabled ? 0 : 1)
+  && card("Open incidents",
+    incidents.length > INCIDENTS_SHOWN && h("span.off", `the first ${INCIDENTS_SHOWN}`),
+    h("ul.problems", incidents.slice(0, INCIDENTS_SHOWN).map(incidentItem)),
+    h("div.card-foot", "If nothing is left to do: ",
+      h("code", `bellwether ack ${job.name} --reason TEXT`)));
+
+function incidentItem(incident) {
+  const { job_name: name, execution_id: id } = incident;
+  const circumstances = [
+    `${count(incident.count, "due time")} since ${short(incident.first_scheduled_for)}`,
+    incident.per_node && `on ${incident.node_name}`,
+    withValues(incident.params),
+  ];
+  return h("li", h("div.problem-text",
+    h("p", mark(incident.kind), " ", circumstances.filter(Boolean).join(", ")),
+    h("p.cause", sentence(incident.reason), " ",
+      id && h("a", { href: runPath({ job_name: name, id }) }, "Show the run"))));
 }
 
 const silenceBanner = (head, { until, author, note }) => banner("silenced",

@@ -24,9 +24,9 @@ use crate::{ApiView, Scope};
 
 /// Most lists that are kept.
 const LISTS_MAX: usize = 16;
-/// Most jobs in all lists together, each of which takes about 120 bytes: the three lists of the
+/// Most jobs in all lists together, each of which takes about 120 bytes: the four lists of the
 /// summary and that of the lanes, with as many jobs as there may be.
-const ENTRIES_MAX: usize = 4 * JOBS_MAX + DELETED_MAX;
+const ENTRIES_MAX: usize = 5 * JOBS_MAX + DELETED_MAX;
 /// How long a list is kept after the last request for it.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
 
@@ -39,6 +39,8 @@ pub(crate) enum ListQuery {
     Runs(RunQuery),
     /// For the jobs that need attention, in the order of the time from which they do.
     Attention { is_paused: bool },
+    /// For the jobs with an incident that is not part of a streak of failures, by its last record.
+    OtherIncidents,
     /// For the lanes of a timeline: all jobs, by what has happened to them in the period.
     Lanes(Period),
 }
@@ -50,6 +52,7 @@ impl ListQuery {
             Self::Jobs(query) => query.rank(view, job, budget),
             Self::Runs(query) => query.rank(view, job, budget),
             Self::Attention { is_paused } => attention::rank(view, job, *is_paused, budget),
+            Self::OtherIncidents => attention::rank_by_other_incidents(job),
             Self::Lanes(period) => Some(period.rank(view, job, budget)),
         }
     }
@@ -119,9 +122,10 @@ impl SortedJobs {
     /// Gives a job the place that it has now.
     fn update(&mut self, view: &ApiView<'_>, id: JobId, budget: &mut Budget) {
         let job = match self.query {
-            ListQuery::Jobs(_) | ListQuery::Attention { .. } | ListQuery::Lanes(_) => {
-                view.state.job(id)
-            }
+            ListQuery::Jobs(_)
+            | ListQuery::Attention { .. }
+            | ListQuery::OtherIncidents
+            | ListQuery::Lanes(_) => view.state.job(id),
             ListQuery::Runs(_) => view.state.job_or_deleted(id),
         };
         budget.spend(1);
@@ -256,6 +260,7 @@ impl JobLists {
         // The jobs after it are late when it is, and may have been missed.
         let mut jobs = state.descendants(job);
         jobs.push(job);
+        jobs.extend(state.changed_incidents());
         for list in &mut self.lists {
             list.changed.extend(jobs.iter().filter(|job| list.cursor.has_passed(**job)));
         }

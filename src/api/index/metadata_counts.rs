@@ -14,7 +14,6 @@ use bellwether_core::store::{Job, JobCursor};
 use bellwether_job::SpecReader;
 
 use crate::ApiView;
-use crate::jobs::state::misses;
 use crate::router::params::SET;
 use crate::types::{MetadataKey, MetadataSummary, MetadataValue};
 
@@ -90,11 +89,11 @@ struct Counts {
 }
 
 impl Counts {
-    fn of(view: &ApiView<'_>, job: &Job) -> Self {
+    fn of(job: &Job) -> Self {
         let mut counts = Self { jobs: 1, ..Self::default() };
         if job.is_failing() {
             counts.failing = 1;
-        } else if !misses(view, job).is_empty() {
+        } else if !job.active_incidents().is_empty() {
             counts.missed = 1;
         } else if job.facts.disabled {
             counts.disabled = 1;
@@ -132,7 +131,7 @@ impl MetadataCounter {
                 continue;
             }
             budget.scan_entries(job.history_len());
-            let counts = Counts::of(view, job);
+            let counts = Counts::of(job);
             for (key, value) in metadata {
                 budget.spend(1);
                 self.count(key, value, counts);

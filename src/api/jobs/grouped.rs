@@ -97,7 +97,7 @@ impl GroupedPage {
         self.blocked.step(view, budget, 0)?;
         self.troubled.extend(self.blocked.affected.drain(..));
         let lists = self.candidates.lists(view)?;
-        for list in [lists.of_health, lists.of_misses] {
+        for list in [lists.of_health, lists.of_incidents] {
             while let Some(RankedJob { id, .. }) = next_within(budget, list)? {
                 budget.scan_entries(2);
                 self.troubled.insert(id);

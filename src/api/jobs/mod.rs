@@ -5,9 +5,10 @@
 //! recipients; `versions` rolls it back; `silence` suspends its notifications until an `expiry`.
 //! `definition` reads a job from a request and `stored` from the state, `locks` checks its lock and
 //! `takeover` a change of its user, and `render` writes it, with its `dependents` and its `state`.
-//! `grouped` makes the list for people.
+//! `acknowledge` ends its incidents. `grouped` makes the list for people.
 //! `node_files` is no route: it makes the changes that the files of a node ask for.
 
+pub(super) mod acknowledge;
 pub(super) mod definition;
 pub(super) mod dependents;
 pub(super) mod dry_run;

@@ -87,13 +87,23 @@ fn terms(silence: &Silence) -> Terms<'_> {
     Terms { noun: "silence", until: Some(silence.until), reason: &silence.note }
 }
 
-fn change(call: &Call<'_>, job: &Job, operation: Operation, response: Response) -> ApiAction {
+pub(super) fn change(
+    call: &Call<'_>,
+    job: &Job,
+    operation: Operation,
+    response: Response,
+) -> ApiAction {
     let lock = ChangeKey::Job(job.name.to_string());
     call.change(lock, Change::Operation(operation), OnApplied::Fixed(response))
 }
 
 /// Responds after the earlier changes of `job`, and does not record `operation`.
-fn unchanged(call: &Call<'_>, job: &Job, operation: Operation, response: Response) -> ApiAction {
+pub(super) fn unchanged(
+    call: &Call<'_>,
+    job: &Job,
+    operation: Operation,
+    response: Response,
+) -> ApiAction {
     let mut action = change(call, job, operation, response.clone());
     if let ApiAction::Change(change) = &mut action {
         change.instead = Some(response.header("X-Unchanged", "true"));

@@ -12,20 +12,21 @@ use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
     JobHealth, RecentRuns, deadline_source, departed_nodes, is_node_of, replaced_in_a_row,
 };
-use bellwether_core::store::{FinalState, Fire, Job, SkipReason};
+use bellwether_core::store::{
+    DueTime, Execution, Fire, Incident, IncidentKind, Job, SkipReason, WorkValues,
+};
+use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
+use bellwether_report::reason;
 
 use super::stored::stored_spec;
 use crate::ApiView;
 use crate::runs::activity::{Activity, OpenRun, unknown_since};
 use crate::runs::history::id_of;
-use crate::runs::outcomes::{self, decisive, node_of, reason_of, unaccounted};
+use crate::runs::outcomes::{self, decisive, node_of, reason_of};
 use crate::runs::render::HistoryEntry;
 use crate::status::standing;
 use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateName};
-
-/// How long a run that was missed or lost needs attention, in milliseconds.
-const UNACCOUNTED_MS: i64 = 24 * 3_600_000;
 
 /// The keys of the job object with its state.
 pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
@@ -66,10 +67,9 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     let health = health(view, job, &recent);
     let mut states = of_open_runs(view, job);
     states.extend(blocked(view, job));
-    if let Some(since) = health.failing_since {
-        states.push(failing(view, job, &recent, since));
+    for incidents in job.active_incidents().chunk_by(|one, next| one.kind == next.kind) {
+        states.extend(of_incidents(view, job, incidents));
     }
-    states.extend(misses(view, job));
     if let Some(since) = health.long_from
         && let Some((_, run)) = recent.long_run(job, &|run| view.running_since(run))
         && let Some(execution) = job.execution(run)
@@ -108,14 +108,13 @@ fn problems(mut states: Vec<JobState>) -> Vec<JobState> {
 
 /// Whether `job` is failing, late or long now.
 pub(crate) fn health(view: &ApiView<'_>, job: &Job, recent: &RecentRuns) -> JobHealth {
-    let health =
-        JobHealth::of(view.state, view.scheduler, job, recent, &|run| view.running_since(run), 1);
+    let starts = |run: &Execution| view.presumed_start(run);
+    let mut health = JobHealth::of(view.state, view.scheduler, job, recent, &starts, 1);
+    if view.leads.is_none() {
+        // A run is long only if it is known to have a process.
+        health.long_from = None;
+    }
     health.active(view.state.paused().is_some()).at(view.now.wall.second())
-}
-
-/// The time from which runs that were missed or lost still need attention.
-pub(crate) fn unaccounted_since(view: &ApiView<'_>) -> Wall {
-    Wall(view.now.wall.0.saturating_sub(UNACCOUNTED_MS))
 }
 
 /// The name of a node that could run `job` if it were not drained.
@@ -193,28 +192,42 @@ fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
     })
 }
 
-fn failing(view: &ApiView<'_>, job: &Job, recent: &RecentRuns, since: Wall) -> JobState {
-    let name = JobStateName::Failing;
-    let mut state = match recent.last.and_then(|(run, _)| job.execution(run)) {
-        Some(execution) => about(view, job, name, &HistoryEntry::Run(execution)),
-        None => {
-            let reason = "the failed run is no longer kept".into();
-            JobState { state: name.into(), reason, ..JobState::default() }
+/// The state that the open `incidents` of one kind give `job`. The newest is its example.
+fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option<JobState> {
+    let newest = incidents.iter().max_by_key(|incident| incident.last.record)?;
+    let mut state = of_incident(view, job, newest);
+    let count = due_time_count(incidents);
+    let more = incidents.iter().any(|incident| incident.due.more);
+    if newest.kind != IncidentKind::Failed {
+        let first_scheduled_for = incidents.iter().map(|incident| incident.due.first.wall()).min();
+        let since = Some(newest.last.at);
+        return Some(JobState { since, count: Some(count), more, first_scheduled_for, ..state });
+    }
+    state.since = incidents.iter().map(|incident| incident.since).min();
+    state.count = if more { None } else { Some(count) };
+    state.overtaken = newest.is_overtaken;
+    if let Some(run) = newest.last.run()
+        && let Some(due) = job.ended_due_time_of(run.group)
+    {
+        state.nodes = due.results().count();
+        state.failed_nodes = due.results().filter(|(_, ending)| ending.is_error()).count();
+    }
+    if state.nodes <= 1 && state.params.is_empty() {
+        let nodes = failed_nodes(job, state.since?);
+        state.nodes_in_all = if nodes > 1 { nodes } else { 0 };
+    }
+    Some(state)
+}
+
+/// Nodes share their due times, while runs with other values do not.
+fn due_time_count(incidents: &[Incident]) -> u64 {
+    let mut count = 0;
+    for same in incidents.chunk_by(|one, next| one.values == next.values) {
+        for part in same.chunk_by(|one, next| one.node.is_some() == next.node.is_some()) {
+            count += u64::from(part.iter().map(Incident::count).max().unwrap_or(0));
         }
-    };
-    state.since = Some(since);
-    state.count = recent.exact_failures().map(u64::from);
-    if let Some(last) = job.last_result() {
-        let mut results = job.ended_due_times().filter(|due| due.verdict().is_some());
-        let newest = results.find(|due| *due == last || !job.is_other_work(due));
-        state.overtaken = newest.is_some_and(|newest| newest != last);
-        state.nodes = last.results().count();
-        state.failed_nodes = last.results().filter(|(_, ending)| ending.is_error()).count();
     }
-    if state.nodes <= 1 {
-        state.nodes_in_all = Some(failed_nodes(job, since)).filter(|&count| count > 1).unwrap_or(0);
-    }
-    state
+    count
 }
 
 /// On how many nodes `job` has failed from `since` on.
@@ -228,53 +241,55 @@ fn failed_nodes(job: &Job, since: Wall) -> usize {
     nodes.len()
 }
 
-/// The states `lost` and `missed`, as far as they apply.
-pub(crate) fn misses(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
-    // Most jobs have no such entry, and this search is much faster than reading the due times.
-    let is_miss = |end: FinalState| matches!(end, FinalState::Missed | FinalState::Lost);
-    let mut endings = job.newest_executions().filter_map(|it| it.run.outcome());
-    if !job.skips().any(|entry| is_miss(entry.skip.reason.outcome()))
-        && !endings.any(|ending| is_miss(ending.end))
-    {
-        return Vec::new();
+/// What has happened last in `incident`: the cause, the node, the execution and its due time.
+pub(crate) fn of_incident(view: &ApiView<'_>, job: &Job, incident: &Incident) -> JobState {
+    let name = match incident.kind {
+        IncidentKind::Failed => JobStateName::Failing,
+        IncidentKind::Lost => JobStateName::Lost,
+        IncidentKind::Missed => JobStateName::Missed,
+    };
+    let skip_reason = incident.last.skip_reason();
+    let mut state = match last_entry(job, incident) {
+        Some(shown) => about(view, job, name, &shown),
+        None => {
+            let reason =
+                skip_reason.map_or("the failed run is no longer kept".into(), reason::of_skip);
+            JobState {
+                state: name.into(),
+                reason: reason.into_owned().into(),
+                ..JobState::default()
+            }
+        }
+    };
+    if incident.is_unstarted() {
+        let last = incident.last_lacking();
+        let range = job.skips().rfind(|entry| entry.skip.until == last && incident.end.is_none());
+        let due = view.past().last_due_time(job, &DueTime::new(last, range));
+        state.scheduled_for = Some(due.wall());
     }
-    let lost = missing(view, job, FinalState::Lost, JobStateName::Lost);
-    lost.into_iter().chain(missing(view, job, FinalState::Missed, JobStateName::Missed)).collect()
+    if let WorkValues::Other(values) = &incident.values {
+        state.params = ParamValues((**values).clone());
+    }
+    if matches!(skip_reason, Some(SkipReason::NoNode | SkipReason::Drained)) {
+        state.advice = advice_without_node(view, job).unwrap_or_default().into();
+    }
+    if skip_reason == Some(SkipReason::NoNode)
+        && let Some(node) = drained_node(view, job)
+    {
+        state.reason = format!("{}; {node} is drained", state.reason.raw()).into();
+    }
+    state
 }
 
-/// The due times that have lately ended as `end` on some node, with the newest of them.
-fn missing(view: &ApiView<'_>, job: &Job, end: FinalState, name: JobStateName) -> Option<JobState> {
-    let since = unaccounted_since(view);
-    let mut state = None;
-    let mut count = 0;
-    let mut more = false;
-    let mut first = None::<Second>;
-    for due in job.due_times() {
-        let is_meant = |(other, shown): &(FinalState, HistoryEntry<'_>)| {
-            *other == end && shown.finished_at() >= Some(since)
-        };
-        let Some((_, shown)) = unaccounted(&due).into_iter().find(is_meant) else { continue };
-        count += u64::from(due.count);
-        more |= due.range().is_some_and(|skip| skip.more);
-        first = first.into_iter().chain([due.range().map_or(due.at, |skip| skip.first)]).min();
-        if state.is_none() {
-            let at = view.past().last_due_time(job, &due);
-            let mut shown =
-                JobState { since: shown.finished_at(), ..about(view, job, name, &shown) };
-            let reason = due.range().map(|skip| skip.reason);
-            if matches!(reason, Some(SkipReason::NoNode | SkipReason::Drained)) {
-                shown.advice = advice_without_node(view, job).unwrap_or_default().into();
-            }
-            if reason == Some(SkipReason::NoNode)
-                && let Some(node) = drained_node(view, job)
-            {
-                shown.reason = format!("{}; {node} is drained", shown.reason.raw()).into();
-            }
-            state = Some(JobState { scheduled_for: Some(at.wall()), ..shown });
-        }
+/// The last run or skip of `incident`, as the history has it if it still does.
+pub(crate) fn last_entry<'a>(job: &'a Job, incident: &Incident) -> Option<HistoryEntry<'a>> {
+    if let Some(execution) = incident.last.run().and_then(|run| job.execution(run)) {
+        return Some(HistoryEntry::Run(execution));
     }
-    let first_scheduled_for = first.map(Second::wall);
-    Some(JobState { count: Some(count), more, first_scheduled_for, ..state? })
+    match job.skip_of(incident) {
+        Some(entry) => Some(HistoryEntry::Skip(entry.index, entry.wall, &entry.skip)),
+        None => incident.last.execution().map(HistoryEntry::Run),
+    }
 }
 
 /// The worst of the `others` that has a cause is why the job is late.

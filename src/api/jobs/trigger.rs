@@ -14,13 +14,14 @@ use bellwether_core::schedule::{
 };
 use bellwether_core::store::{
     Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, OWED_WAITING_MAX, Overlap,
-    Queue, Reason, RunState, State,
+    Queue, Reason, Repeat, RunState, State, WorkValues,
 };
 use bellwether_cron as cron;
 use bellwether_http::{Body, Response};
 use bellwether_job::fields::params::read_values;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{Feature, RunOn, Spec, SpecReader};
+use bellwether_report::execution::values_of_dropped;
 
 use super::definition::{known_body, optional_object};
 use super::stored::stored_spec;
@@ -127,9 +128,7 @@ pub(crate) fn claim_manually(
         check_alone(view, job)?;
         let parent_due = view.state.last_origin(job, None).map(|origin| origin.due);
         let mut inputs = Inputs::new(params, parent_due);
-        inputs.is_other_work = *inputs.params() != spec.params.defaults()
-            && !cron::parse(&job.timing.schedule).is_ok_and(|it| it.schedule.is_manual())
-            && view.state.supports(Feature::OwedWork);
+        inputs.is_other_work = is_other_work(view, job, &spec, &inputs);
         if inputs.is_other_work {
             check_queue(job)?;
         }
@@ -154,9 +153,7 @@ pub(crate) fn claim_rerun(
     let claimed = || {
         check_not_paused(view, force)?;
         let spec = stored_spec(job)?;
-        let inputs = rerun_inputs(view.state, job, &spec, due, false).map_err(|error| {
-            conflict(&format!("the job no longer takes the values of that run: {error}"))
-        })?;
+        let inputs = inputs_of_rerun(view, job, &spec, due)?;
         let mut claim = claim(view, job, Some(rerun), inputs)?;
         if view.state.supports(Feature::Outcomes) {
             let drained = rerun.drained_nodes(view.state, &spec, due.at, claim.targets.len());
@@ -166,6 +163,40 @@ pub(crate) fn claim_rerun(
         Ok(Claim { due: Some(due.at), ..claim })
     };
     claimed().map_err(|error: ApiError| error.of_job(&*job.name))
+}
+
+fn is_other_work(view: &ApiView<'_>, job: &Job, spec: &Spec, inputs: &Inputs) -> bool {
+    *inputs.params() != spec.params.defaults()
+        && !cron::parse(&job.timing.schedule).is_ok_and(|it| it.schedule.is_manual())
+        && view.state.supports(Feature::OwedWork)
+}
+
+/// Those that `due` had, which an incident knows if the history has dropped its runs.
+fn inputs_of_rerun(
+    view: &ApiView<'_>,
+    job: &Job,
+    spec: &Spec,
+    due: &DueTime<'_>,
+) -> Result<Inputs, ApiError> {
+    let refused =
+        |error| conflict(&format!("the job no longer takes the values of that run: {error}"));
+    let values = match due.first_execution().and_then(|run| values_of_dropped(job, run)) {
+        Some(WorkValues::Other(values)) => {
+            spec.params.values((**values).clone()).map_err(refused)?
+        }
+        Some(WorkValues::Various) => {
+            return Err(conflict("the values of that run are no longer kept"));
+        }
+        Some(WorkValues::Defaults) | None => {
+            return rerun_inputs(view.state, job, spec, due, false).map_err(refused);
+        }
+    };
+    let mut inputs = Inputs::new(values, None);
+    if !view.state.supports(Feature::OwedWork) {
+        return Ok(inputs);
+    }
+    inputs.is_other_work = is_other_work(view, job, spec, &inputs);
+    Ok(inputs.repeating(Repeat { original: job.original_of(due), is_node_catchup: false }))
 }
 
 /// Whether `job` has nodes, but none for `rerun`, even if all of them respond.

@@ -108,7 +108,9 @@ impl ExecutionItem {
         let shown = match self {
             // The run may have moved to another node since the list was made.
             Self::Run(id) => HistoryEntry::Run(
-                job.execution(id).or_else(|| job.moved_execution(id.group, id.attempt))?,
+                job.execution(id)
+                    .or_else(|| job.moved_execution(id.group, id.attempt))
+                    .or_else(|| job.incidents().execution(id))?,
             ),
             Self::Skip(wanted) => {
                 let entry = job.skips().find(|entry| entry.index == wanted)?;

@@ -191,6 +191,15 @@ pub(crate) const UNTIL: Param = time("until", "Only executions that started then
 pub(crate) const BEFORE: Param =
     text("before", "Only executions that follow this one in the list: its id, or its group");
 
+pub(crate) const ENDED_SINCE: Param = time("since", "Add the incidents that ended then or later");
+pub(crate) const EXECUTION: Param =
+    text("execution", "Only the incident whose first or last run has this id");
+pub(crate) const INCIDENT_STATE: Param = Param {
+    key: "state",
+    kind: ParamKind::Words(&["open", "recovered", "acknowledged", "ended"]),
+    help: "Only incidents in these states; without since, the default is open",
+};
+
 pub(super) const LOCAL_ZONE: Param =
     text("timezone", "The time zone of times without an offset; by default that of the server");
 pub(crate) const DUE_UNTIL: Param = time("until", "The last due time; in 24 hours by default");
@@ -289,6 +298,7 @@ pub(crate) const VERSION: Param =
 pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");
 pub(crate) const REASON: Param =
     text("reason", "Why the job is disabled; kept until it is enabled");
+pub(crate) const ACK_REASON: Param = text("reason", "Why nothing is left to do; required");
 pub(crate) const ADD: Param = names("add", "The servers to add as voters");
 pub(crate) const REMOVE: Param = names("remove", "The voters to remove");
 pub(crate) const OLD: Param = text("old", "The voter to replace");
@@ -296,7 +306,7 @@ pub(crate) const NEW: Param = text("new", "The server that replaces it");
 pub(crate) const TO: Param = text("to", "The voter that is to lead; by default any");
 
 /// The actions of the entries in all parts of the audit log.
-pub const ACTIONS: [&str; 32] = [
+pub const ACTIONS: [&str; 33] = [
     "create",
     "change",
     "enable",
@@ -317,6 +327,7 @@ pub const ACTIONS: [&str; 32] = [
     "rerun",
     "silence",
     "unsilence",
+    "acknowledge",
     "clear_versions",
     "leave",
     "recover",

@@ -12,14 +12,15 @@ use bellwether_json::object::ToJson;
 use super::idempotency::RoutedPath;
 use super::openapi;
 use super::params::{
-    ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY, CLUSTER,
-    COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDS_AFTER, ENDS_AT,
-    ENTRIES, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, JOB,
-    JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL,
-    MASKED, MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX,
-    OWED_SINCE, PAGE, PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE,
-    RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP,
-    TIMEZONE, TO, UNTIL, USER, VERSION, WAIT, WITHOUT_NEXT,
+    ACK_REASON, ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE, BEFORE_ENTRY,
+    CLUSTER, COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL, END, ENDED_SINCE,
+    ENDS_AFTER, ENDS_AT, ENTRIES, EXECUTION, EXPLAIN, EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN,
+    FREQUENT, FROM, GROUPED, INCIDENT_STATE, JOB, JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED,
+    KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED, MEMBER_SORT, NAME, NAME_PART, NEW, NODE,
+    NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS, PARTIAL, PRUNE,
+    REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SET,
+    SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER, VERSION, WAIT,
+    WITHOUT_NEXT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
@@ -28,14 +29,14 @@ use crate::auth::whoami;
 use crate::cluster::operations::{forget, kill};
 use crate::cluster::{audit, operations, voters};
 use crate::error::{ApiError, ErrorCode};
-use crate::jobs::{edit, notify, preview, silence, trigger, versions, why};
+use crate::jobs::{acknowledge, edit, notify, preview, silence, trigger, versions, why};
 use crate::runs::{all_jobs, leftovers, output, rerun};
-use crate::status::{lanes, locks, metadata, stats, summary, suspensions, timeline};
+use crate::status::{incidents, lanes, locks, metadata, stats, summary, suspensions, timeline};
 use crate::types::{
-    AllowedMethods, AttentionItem, AuditItem, DeletedJob, DueTimeOutcome, Explanation, Health,
-    HeldLock, Identity, JobVersion, JsonStr, Lanes, LeftoverList, MetadataSummary, NodeStatus,
-    NotifyResult, PauseState, RerunPreview, RestoredJob, Stats, Summary, Suspension, Timeline,
-    UpcomingJob, VoterList,
+    Acknowledgement, AllowedMethods, AttentionItem, AuditItem, DeletedJob, DueTimeOutcome,
+    Explanation, Health, HeldLock, Identity, IncidentItem, JobVersion, JsonStr, Lanes,
+    LeftoverList, MetadataSummary, NodeStatus, NotifyResult, PauseState, RerunPreview, RestoredJob,
+    Stats, Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
 use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
 
@@ -61,6 +62,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         leftover_routes(),
         overview_routes(),
         control_routes(),
+        incident_routes(),
         cluster_routes(),
         data_routes(),
         audit_routes(),
@@ -295,6 +297,22 @@ fn control_routes() -> Vec<Route> {
             .does("List the locks that are held", Refused)
             .served_by(Source::Copy)
             .takes(&[START, END]),
+    ]
+}
+
+fn incident_routes() -> Vec<Route> {
+    let list = json::<Vec<IncidentItem>>("the incidents");
+    let done = json::<Acknowledgement>("what was acknowledged");
+    let path = "/v1/jobs/{job}/ack";
+    let ack = changes(Method::Post, path, Role::Write, done, acknowledge::acknowledge);
+    vec![
+        reads("/v1/incidents", list, incidents::list)
+            .does("List the work that has failed, was lost or was missed", Filtered)
+            .served_by(Source::Copy)
+            .takes(&[START, END, ENDED_SINCE, LOCAL_ZONE, INCIDENT_STATE, JOB, EXECUTION, OF_USER]),
+        Route { schema: Feature::Incidents.schema(), ..ack }
+            .does("Acknowledge the open incidents of a job", Filtered)
+            .with(BodyKind::Keys(&[ACK_REASON])),
     ]
 }
 

@@ -43,6 +43,14 @@ impl<'a> ApiView<'a> {
         let since = self.leads?.dispatch.running_since(execution)?;
         self.responds(execution.run.node).then_some(since)
     }
+
+    /// The same for judging a job. Only the leader knows of processes, so elsewhere each open run
+    /// counts as started in time.
+    pub(crate) fn presumed_start(&self, execution: &Execution) -> Option<Wall> {
+        let Some(leads) = self.leads else { return Some(execution.recorded_start()) };
+        let since = leads.dispatch.presumed_start(execution, self.now)?;
+        (since == self.now.wall || self.responds(execution.run.node)).then_some(since)
+    }
 }
 
 /// Whether a node is reachable, and when it last responded. Only the leader knows this of other

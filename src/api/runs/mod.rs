@@ -4,11 +4,12 @@
 //! runs from the `history` of a job. `render` makes an object of each, with its `activity`, the
 //! `holders` of its lock, or the `contact` with its node. `outcomes` shows what has become of each
 //! due time, and `rerun` repeats those that lack a success. `leftovers` lists and ends the
-//! processes of ended runs.
+//! processes of ended runs. Incidents keep some runs that the history has `dropped`.
 
 pub(super) mod activity;
 pub(super) mod all_jobs;
 pub(super) mod contact;
+pub(super) mod dropped;
 pub(super) mod history;
 pub(super) mod holders;
 pub(super) mod leftovers;
@@ -99,7 +100,7 @@ pub(super) fn show(call: &Call<'_>) -> Handled {
 /// The execution `id` of the job `name`, or of a deleted job that had this name.
 ///
 /// # Errors
-/// 404 if it is in none of their histories.
+/// 404 if it is in none of their histories or incidents.
 pub(super) fn find_named<'a>(
     call: &Call<'a>,
     name: &str,
@@ -115,9 +116,13 @@ pub(super) fn find_named<'a>(
         |shown: &HistoryEntry<'_>| Some(shown.group()) == group && id_of(view, shown) == id;
     let found = owner.and_then(|job| {
         let moved = || moved_from(view, job, id).map(HistoryEntry::Run);
-        Some((job, newest_first(job).find(is_meant).or_else(moved)?))
+        let kept = || dropped::find(view, job, id).map(HistoryEntry::Run);
+        Some((job, newest_first(job).find(is_meant).or_else(moved).or_else(kept)?))
     });
-    found.ok_or_else(|| existing_job(call, name).err().unwrap_or_else(unknown))
+    found.ok_or_else(|| {
+        let referral = owner.and_then(|job| dropped::refer_to_last(view, job, id));
+        referral.or_else(|| existing_job(call, name).err()).unwrap_or_else(unknown)
+    })
 }
 
 /// The run that may have had the id `id` before it moved.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::{Budget, JobHealth, RecentRuns, earliest_start};
+use bellwether_core::schedule::{Budget, JobHealth, RecentRuns};
 use bellwether_core::store::Job;
 
 use crate::ApiView;
@@ -19,7 +19,7 @@ use crate::types::AttentionItem;
 /// Since when a job is failing, late or long.
 pub(crate) struct JobAlerts {
     job_name: Rc<str>,
-    /// `None` if the history no longer has all of them.
+    /// `None` if their number is not known.
     failures: Option<u32>,
     failing_since: Option<Second>,
     late_since: Option<Second>,
@@ -51,12 +51,13 @@ impl JobAlerts {
             return None;
         }
         let failing_since = health.failing_since;
-        let failure = failing_since.and(recent.last).map(|(run, _)| run);
+        let failure =
+            failing_since.and(job.incidents().last_failure()).and_then(|it| it.last.run());
         let long = health.long_from.and(recent.long_run(job, &|run| view.running_since(run)));
         let run = failure.or(long.map(|(_, run)| run));
         Some(Self {
             job_name: Rc::clone(&job.name),
-            failures: failing_since.and(recent.exact_failures()),
+            failures: failing_since.and(recent.exact_failures()).map(|count| count.max(1)),
             failing_since: failing_since.map(Wall::second),
             late_since: health.late_from,
             long_since: health.long_from,
@@ -75,8 +76,14 @@ pub(crate) fn rank(
     budget: &mut Budget,
 ) -> Option<Rank> {
     budget.read_job(view.scheduler, job);
-    let recent = RecentRuns::of(job);
-    let health = JobHealth::of(view.state, view.scheduler, job, &recent, &earliest_start, 1);
+    let health = JobHealth::earliest(view.state, view.scheduler, job);
     let first = health.active(is_paused).times().into_iter().flatten().min()?;
     Some(Rank { number: first.0, text: job.name.clone() })
+}
+
+/// The place of `job` among those with incidents that [`rank`] leaves out, such as misses.
+pub(crate) fn rank_by_other_incidents(job: &Job) -> Option<Rank> {
+    let others = job.active_incidents().iter().filter(|incident| !incident.holds_alert);
+    let record = others.map(|incident| incident.last.record).max()?;
+    Some(Rank { number: record.0 as i64, text: job.name.clone() })
 }

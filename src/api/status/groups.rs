@@ -10,7 +10,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_core::run::last_line::gist;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{FinalState, GroupName, Job, Reason, State};
+use bellwether_core::store::{FinalState, GroupName, IncidentKind, Job, Reason, State};
 use bellwether_job::fields::value::Word;
 
 use crate::ApiView;
@@ -82,14 +82,16 @@ struct FailureKind {
 
 impl FailureKind {
     fn of(view: &ApiView<'_>, job: &Job, node: &str) -> Option<Self> {
-        let last =
-            job.last_result().filter(|last| last.verdict().is_some_and(|it| it.is_failure()));
-        let (run, ending) = last?.worst_started()?;
+        let failed = job.active_incidents().iter().filter(|it| it.kind == IncidentKind::Failed);
+        let incident = failed.max_by_key(|incident| incident.last.record)?;
+        let execution = incident.last.execution()?;
+        let run = execution.id();
+        let ending = execution.run.outcome()?;
         // Only a node that does not work causes a worse problem.
         let works = view.state.member(run.node).is_some_and(|member| member.name == node)
             && !view.has_failed(run.node)
             && !view.state.is_unable(run.node);
-        (works && !job.facts.disabled && view.leads.is_some()).then(|| Self {
+        (works && view.leads.is_some()).then(|| Self {
             end: ending.end,
             reason: ending.reason,
             exit_code: ending.exit_code,

@@ -1,10 +1,11 @@
 //! The routes about all jobs at once: the `summary`, the `timeline` and its `lanes` for a
 //! `period`, the `stats` by day, the jobs that need `attention`, the `standing` problems, and their
-//! `groups`, `metadata`, `locks` and `suspensions`.
+//! `incidents`, `groups`, `metadata`, `locks` and `suspensions`.
 
 pub(super) mod attention;
 pub(super) mod blocked;
 pub(super) mod groups;
+pub(super) mod incidents;
 pub(super) mod lanes;
 pub(super) mod locks;
 pub(super) mod metadata;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
-use bellwether_core::schedule::Budget;
+use bellwether_core::schedule::{Budget, RecentRuns};
 use bellwether_core::store::GroupName;
 
 use super::groups::GroupTally;
@@ -14,9 +14,8 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::{RankedJob, Snapshot};
-use crate::jobs::state::{problems_of, unaccounted_since};
+use crate::jobs::state::{health, problems_of};
 use crate::response::incremental::{next_within, once};
-use crate::runs::query::RunQuery;
 use crate::types::{JobGroup, JobProblems, JobStateName};
 
 /// Most jobs and groups that are examined of each list of candidates. The others are only counted.
@@ -28,14 +27,15 @@ const LEADING: usize = 5;
 #[derive(Default)]
 pub(crate) struct Candidates {
     of_health: Option<Snapshot>,
-    of_misses: Option<Snapshot>,
+    of_incidents: Option<Snapshot>,
 }
 
 /// The candidates that have not been read yet.
 pub(crate) struct CandidateLists<'a> {
     /// The jobs that are failing, late or long.
     pub(crate) of_health: &'a mut Snapshot,
-    pub(crate) of_misses: &'a mut Snapshot,
+    /// Those with an incident that does not make them so.
+    pub(crate) of_incidents: &'a mut Snapshot,
 }
 
 impl Candidates {
@@ -48,10 +48,9 @@ impl Candidates {
         let now = view.now.wall.second().0.saturating_add(1);
         let of_health =
             once(&mut self.of_health, || newest(ListQuery::Attention { is_paused }, now))?;
-        let unaccounted = RunQuery::unstarted(unaccounted_since(view)).for_jobs();
-        let of_misses =
-            once(&mut self.of_misses, || newest(ListQuery::Runs(unaccounted), i64::MAX))?;
-        Ok(CandidateLists { of_health, of_misses })
+        let of_incidents =
+            once(&mut self.of_incidents, || newest(ListQuery::OtherIncidents, i64::MAX))?;
+        Ok(CandidateLists { of_health, of_incidents })
     }
 }
 
@@ -83,7 +82,7 @@ pub(super) struct ProblemList {
 enum Source {
     FailedNode,
     Health,
-    Misses,
+    Incidents,
 }
 
 #[derive(Default)]
@@ -109,12 +108,14 @@ impl ProblemList {
         while let Some(RankedJob { id, .. }) =
             next_within(budget, self.candidates.lists(view)?.of_health)?
         {
-            self.examine(view, Source::Health, id, budget);
+            if is_unhealthy(view, id, budget) {
+                self.examine(view, Source::Health, id, budget);
+            }
         }
         while let Some(RankedJob { id, .. }) =
-            next_within(budget, self.candidates.lists(view)?.of_misses)?
+            next_within(budget, self.candidates.lists(view)?.of_incidents)?
         {
-            self.examine(view, Source::Misses, id, budget);
+            self.examine(view, Source::Incidents, id, budget);
         }
         while let Some(tally) = self.tallies.front_mut() {
             let group = tally.step(view, budget)?;
@@ -172,6 +173,19 @@ impl ProblemList {
         }
         self.found.jobs.push(problems);
     }
+}
+
+/// The index does not know which runs have a process, and so which jobs are late or long.
+fn is_unhealthy(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
+    if view.state.open_runs().len() == 0 {
+        return true;
+    }
+    let Some(job) = view.state.job(id) else { return false };
+    if job.is_failing() {
+        return true;
+    }
+    budget.read_job(view.scheduler, job);
+    health(view, job, &RecentRuns::of(job)).times() != [None; 3]
 }
 
 /// The worst problem has the lowest rank, and a silenced one the highest.

@@ -4,7 +4,7 @@
 //! next, see [`crate::index::job_lists`].
 
 use bellwether_base::ident::JobId;
-use bellwether_base::time::Second;
+use bellwether_base::time::{Second, Wall};
 use bellwether_json::object::ToJson;
 
 use super::attention::JobAlerts;
@@ -18,7 +18,6 @@ use crate::index::job_lists::ListQuery;
 use crate::index::order::Rank;
 use crate::jobs::recipients::without_recipient;
 use crate::jobs::render::undelivered;
-use crate::jobs::state::unaccounted_since;
 use crate::response::etag::Responder;
 use crate::response::incremental;
 use crate::response::incremental::once;
@@ -34,13 +33,15 @@ use crate::{ApiView, Call, Handled};
 
 /// Most objects in each list.
 const SHOWN_MAX: usize = 20;
+/// For how long the list `unstarted` has a run, in milliseconds.
+const UNSTARTED_MS: i64 = 24 * 3_600_000;
 
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let page = Page::first(SHOWN_MAX);
     let responder = Responder::of(call);
     let style = call.job_style();
     let wants_next = !call.has(&WITHOUT_NEXT);
-    let since = unaccounted_since(call.view);
+    let since = Wall(call.view.now.wall.0.saturating_sub(UNSTARTED_MS));
     let mut runs = NewestRuns::new(RunQuery::unstarted(since), page);
     let mut alerts = AlertList::new(page);
     let mut attention = None;

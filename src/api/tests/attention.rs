@@ -21,6 +21,7 @@ fn run(world: &mut World, job: &str, end: FinalState) {
 #[test]
 fn jobs_that_fail_are_late_or_hang_are_listed_newest_first() {
     let mut world = World::new();
+    world.hear_nodes();
     for job in ["good", "bad", "off", "hangs"] {
         world.body(&put(job, ""), 201);
     }
@@ -61,7 +62,8 @@ fn jobs_that_fail_are_late_or_hang_are_listed_newest_first() {
     world.body("PATCH /v1/jobs/good\n\n{\"keep\":1}", 201);
     run(&mut world, "good", FinalState::Failed);
     run(&mut world, "good", FinalState::Failed);
-    let good = r#"{"job_name":"good","failing_since":"2026-06-01T12:00:01Z","execution_id""#;
+    wait(&mut world, 1);
+    let good = r#""good","failing_since":"2026-06-01T12:11:01Z","execution_id""#;
     world.talk(&[("GET /v1/attention", &format!("200 | ~ {good}"))]);
     world.body("DELETE /v1/jobs/good", 200);
     let id = world.state.job_named("late").unwrap().id;

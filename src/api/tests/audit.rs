@@ -83,6 +83,7 @@ fn each_route_for_a_change_leaves_an_entry_or_has_a_reason_not_to() {
         ("", "POST /v1/jobs/a/rollback", "rollback a"),
         ("ends", "POST /v1/jobs/a/rerun?at=12:01", "rerun a"),
         ("ends", "POST /v1/jobs/a/executions/9-n1-1/rerun", "rerun a"),
+        ("ends", incidents::ACK, "acknowledge a"),
         ("", silence, "silence a"),
         (silence, "POST /v1/jobs/a/unsilence", "unsilence a"),
         ("", "GET /v1/leave", "leave here"),

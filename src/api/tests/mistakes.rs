@@ -258,7 +258,7 @@ fn a_backup_restores_after_any_accepted_changes() {
     let routes: Vec<_> =
         routes.filter(|route| route.path.contains("/jobs") || route.is_streamed).collect();
     let mut accepted = 0;
-    for seed in 0..16 {
+    for seed in 0..18 {
         let rng = &mut Rng::new(seed);
         let mut world = if seed % 4 == 0 { World::new() } else { upgraded() };
         for step in 0..60 {

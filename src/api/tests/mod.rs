@@ -19,6 +19,7 @@ mod effects;
 mod groups;
 mod guard;
 mod health;
+mod incidents;
 mod jobs;
 mod keys;
 mod lanes;
@@ -445,6 +446,13 @@ impl World {
                 assert!(holds, "wanted {part}\n{shown}");
             }
             check_always(&response, &shown);
+        }
+    }
+
+    /// Lets the time pass in which a new leader waits for the reports of its nodes.
+    fn hear_nodes(&mut self) {
+        while !self.dispatch.has_reported_ends(node(1), self.now.mono) {
+            self.now.mono = self.now.mono + Duration::from_secs(1);
         }
     }
 

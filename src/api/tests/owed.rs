@@ -83,6 +83,9 @@ fn a_miss_says_whether_it_will_be_caught_up() {
         assert_eq!(why.contains(promise), is_caught_up, "{why}");
         assert_eq!(why.contains("bellwether rerun"), !is_caught_up, "{why}");
         assert_eq!(why.contains("node undrain n2"), is_drained, "{why}");
+        let cancelled = world.body(incidents::ACK, 200)["cancelled_catchups"].to_string();
+        assert_eq!(cancelled.contains(r#"["n2"]"#), is_caught_up, "{cancelled}");
+        world.talk(&[("GET /v1/jobs/a/why?at=13:00", "200 | ~ acknowledged | ! is caught up")]);
     }
 }
 

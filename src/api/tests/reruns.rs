@@ -377,9 +377,11 @@ fn a_backfill_between_missed_due_times_hides_none_of_them() {
             world.talk(&[(&format!("POST /v1/{path}"), "200")]);
         }
         miss(&mut world, 3, 3);
-        rerun(&mut world, "rerun?at=13:00");
-        rerun(&mut world, "rerun?all&at=14:00");
+        let reruns = ["rerun?at=13:00", "rerun?all&at=14:00"].map(|it| rerun(&mut world, it));
         assert_eq!(planned(&mut world, ""), [3]);
+        for (group, _) in reruns {
+            world.end(group, 1, Succeeded, b"");
+        }
         let job = world.body("GET /v1/jobs/a?fields=states", 200);
         assert_eq!(
             (&job["states"][0]["state"], &job["states"][0]["count"]),

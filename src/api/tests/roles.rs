@@ -60,6 +60,7 @@ fn only_a_caller_with_the_role_of_a_route_has_an_effect() {
     assert!(refused > 100 && changed > 30, "{refused} {changed}");
     // What these request is so already, or is no change of the state.
     let expected = [
+        incidents::ACK,
         "POST /v1/jobs/a/enable",
         "POST /v1/jobs/a/notify-test",
         "POST /v1/jobs/a/unsilence",

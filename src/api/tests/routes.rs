@@ -54,6 +54,8 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("POST /v1/jobs/a/executions/4-n1-1/rerun", "run", 409, "POST"),
     ("POST /v1/jobs/a/silence\n\n{\"for\":\"1h\"}", "write", 200, "POST"),
     ("POST /v1/jobs/a/unsilence", "write", 200, "POST"),
+    (incidents::ACK, "write", 200, "POST"),
+    ("GET /v1/incidents", "read", 200, "GET, HEAD"),
     ("GET /v1/deleted-jobs", "read", 200, "GET, HEAD"),
     ("GET /v1/suspensions", "read", 200, "GET, HEAD"),
     ("GET /v1/locks", "read", 200, "GET, HEAD"),

@@ -469,7 +469,7 @@ fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
             && route.query.iter().any(|param| param.key == "user")
     };
     let paths: Vec<&str> = table::ROUTES.iter().filter(takes_user).map(|it| it.path).collect();
-    assert_eq!(paths.len(), 13, "{paths:?}");
+    assert_eq!(paths.len(), 14, "{paths:?}");
     let mut world = planted();
     let mut body = |scope: &Scope, text: String| {
         world.peer.set_scope(scope.clone());

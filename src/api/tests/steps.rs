@@ -255,6 +255,7 @@ fn many_open_runs_are_sorted_in_steps() {
 fn a_search_ends_although_time_passes_and_its_lists_displace_each_other() {
     let mut world = world_of(2_000, |_| scheduled("* * * * * *"));
     run_all(&mut world, Some(FinalState::Lost));
+    run_all(&mut world, Some(FinalState::Missed));
     world.overview.lists.entries_max = 2_000;
     for target in ["summary", "upcoming", "executions?until=0s&fields=id", "timeline?step=2m"] {
         let (turns, body) = get_while(&mut world, target, |world| world.now.wall.0 += 60_000);
@@ -310,4 +311,15 @@ fn a_large_restore_is_checked_in_steps_and_compares_a_limited_number_of_jobs() {
     assert_eq!(pruned, [name(JOBS)]);
     let body = String::from_utf8(world.read(&mut restore.answer(replaced).1)).unwrap();
     assert_eq!(body.matches("\"changes\"").count(), COMPARED_MAX);
+}
+
+#[test]
+fn incidents_are_listed_in_turns_and_pages() {
+    let mut world = world_of(2_500, |_| scheduled("@daily"));
+    run_all(&mut world, Some(FinalState::Failed));
+    for (query, first, count) in [("", 0, 1_000), ("?_start=2000", 2_000, 500)] {
+        let page = check(&mut world, &format!("incidents{query}"), 2);
+        assert_eq!(page.as_array().map(Vec::len), Some(count));
+        assert_eq!(page[0]["job_name"], name(first));
+    }
 }

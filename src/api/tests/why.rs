@@ -262,7 +262,13 @@ fn a_missed_run_is_explained_by_what_kept_the_cluster_from_deciding() {
             SkipReason::WindowPassed,
             cause(InterruptionCause::NoLeader(node(1))),
             "no_leader",
-            "its last record before is from 2026-06-01 12:50, and n1 took over at 2026-06-01 13:04",
+            "The agent on n1 was not running: its last record before is from 2026-06-01 12:50",
+        ),
+        (
+            SkipReason::WindowPassed,
+            cause(InterruptionCause::NoLeader(node(2))),
+            "no_leader",
+            "before is from 2026-06-01 12:50, and a server took over at 2026-06-01 13:04",
         ),
         (
             SkipReason::WindowPassed,

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::ExecutionState::{self, Ended};
-use bellwether_api::types::{self, ConsequenceKind, DryRunKeys, Job, JobStateName};
+use bellwether_api::types::{self, ConsequenceKind, DryRunKeys, IncidentItem, Job, JobStateName};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
@@ -22,6 +22,7 @@ use bellwether_sys::file::wait_readable;
 use bellwether_sys::random;
 use bellwether_sys::signal::{Signal, SignalPipe};
 
+use super::incidents::ENDED_STATES;
 use super::states::word_of_run;
 use super::{groups, leftovers, selection};
 use crate::client::failure::Failure;
@@ -625,6 +626,13 @@ pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution
     }
     if cx.client.has_job(id)? {
         return Ok(None);
+    }
+    // An older server has no incidents.
+    let target = format!("/v1/incidents?state=open,{ENDED_STATES}&execution={}", in_path(id));
+    if let Some(incident) = cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default().first()
+    {
+        let job = job_path(incident.job_name.raw());
+        return cx.client.get(&format!("{job}/executions/{}?output_size_limit=0", in_path(id)));
     }
     Err(Failure::refused(format!("no run {} is kept; see: bellwether runs", escape_control(id))))
 }

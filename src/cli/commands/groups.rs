@@ -5,7 +5,7 @@ use bellwether_api::ErrorCode;
 use bellwether_api::types::{GroupPart, Job, JobGroup, JobStateName, JsonStr};
 use bellwether_base::text::abridged;
 
-use super::states::{Detail, advice, cause};
+use super::states::{Detail, advice, cause, values};
 use crate::client::failure::Failure;
 use crate::client::in_path;
 use crate::context::Context;
@@ -42,7 +42,7 @@ pub(super) fn clause(cx: &Context<'_>, part: &GroupPart, detail: Detail) -> Stri
         } else if let Some(since) = worst.since {
             text += &format!(" {}", cx.since(since));
         }
-        text += &format!(": {cause}{}", advice(worst));
+        text += &format!("{}: {cause}{}", values(worst), advice(worst));
     } else if cause == worst.reason.raw() {
         text += &format!(": {cause}");
     } else {

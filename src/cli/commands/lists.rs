@@ -3,12 +3,13 @@
 use std::process::ExitCode;
 
 use bellwether_api::types::{
-    ATTENTION, DeletedJob, Execution, ExecutionState, Job, JobGroup, JobState, JobStateName,
-    Member, SkippedCount,
+    ATTENTION, DeletedJob, Execution, ExecutionState, IncidentItem, IncidentKindName, Job,
+    JobGroup, JobState, JobStateName, Member, SkippedCount,
 };
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::run::last_line::SEARCHED_BYTES;
+use bellwether_cron::moment::{self, Direction};
 use bellwether_cron::{self as cron, Zones};
 use bellwether_job::fields::value::Word;
 use bellwether_job::{Feature, Status};
@@ -445,8 +446,9 @@ pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !cx.line.has("count") {
         target += &format!("&_end={RUNS}");
     }
+    let mut jobs = Vec::new();
     if let Some(name) = cx.line.option("job") {
-        let jobs = cx.client.jobs_named(name)?;
+        jobs = cx.client.jobs_named(name)?;
         // The agent takes the name of a group.
         target += &format!("&job={}", in_path(if let [only] = &jobs[..] { only } else { name }));
     }
@@ -456,7 +458,30 @@ pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Format::Name => names(cx, response, |run: Execution<'static>| run.id)?,
         Format::Columns | Format::Wide => run_table(cx, response)?,
     }
+    if cx.line.has("failed") {
+        warn_of_dropped_failures(cx, &jobs);
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Says so if the incidents of `jobs`, or else of all, have failures that the list lacks.
+fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
+    let Some(text) = cx.line.option("since") else { return };
+    let Ok(since) = moment::parse(text, cx.now, cx.zone(), Direction::Past) else { return };
+    let time = cron::civil::format_in(since.at.second(), cx.zone());
+    let user = in_path(cx.line.option("user").unwrap_or_default());
+    let job = if let [only] = jobs { in_path(only) } else { String::new() };
+    let target = format!("/v1/incidents?since={}&user={user}&job={job}", in_path(&time));
+    let is_lacking = |it: &IncidentItem| {
+        it.first_execution_dropped
+            && !it.kind.is(IncidentKindName::Missed)
+            && it.scheduled_for.max(it.since) >= since.at
+            && (jobs.is_empty() || jobs.iter().any(|name| name == it.job_name.raw()))
+    };
+    // An older server has no incidents.
+    if cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default().iter().any(is_lacking) {
+        log::warn!("some failed runs are no longer kept; see: bellwether status --since {time}");
+    }
 }
 
 fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {

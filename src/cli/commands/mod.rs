@@ -15,6 +15,7 @@ pub(super) mod edit;
 pub(super) mod follow;
 mod groups;
 pub(super) mod import_timer;
+pub(super) mod incidents;
 pub(super) mod jobs;
 pub mod keygen;
 pub(super) mod leftovers;

@@ -1,9 +1,11 @@
 //! `bellwether rerun`: repeats a run, one due time, or the due times of a period.
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 use bellwether_api::types::{
-    Backfill, Execution, ExecutionState, Job, JobStateName, PauseState, RerunPlan, RerunPreview,
+    Backfill, Execution, ExecutionState, FailedDueTime, Job, JobStateName, JsonStr, PauseState,
+    RerunPlan, RerunPreview, UndoneDueTime, UndoneWork,
 };
 use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
@@ -25,12 +27,33 @@ use crate::context::Context;
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
 const MISSED: ExecutionState = ExecutionState::Ended(FinalState::Missed);
 
-/// What a job that is named without a time has to repeat.
-enum Owed {
-    Failure(Box<Execution<'static>>),
-    /// Its missed due times from this one on.
-    Misses(Wall),
-    Nothing,
+/// One rerun that is to be requested.
+struct Planned {
+    at: Wall,
+    /// It ends where another parameter may follow.
+    target: String,
+    /// What follows the due time in a message.
+    remark: String,
+}
+
+impl Planned {
+    fn by_time(name: &str, at: Wall, outcome: &dyn Display) -> Self {
+        Self { at, target: due_path(name, at) + "&", remark: format!(" ({outcome})") }
+    }
+
+    fn of_undone(name: &str, due: &UndoneDueTime) -> Self {
+        let mut planned = Self::by_time(name, due.scheduled_for, &due.state);
+        if !due.execution_id.is_empty() {
+            planned.target = run_path(name, due.execution_id.raw());
+        }
+        if !due.state.is(MISSED) {
+            planned.remark.clear();
+        }
+        if !due.params.is_empty() {
+            planned.remark += &format!(" with {}", due.params);
+        }
+        planned
+    }
 }
 
 pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -102,11 +125,7 @@ fn rerun_one(cx: &Context<'_>, word: &str) -> Result<Option<u8>, Failure> {
         (Some(_), true) => return Err(Failure::usage("--since and --at need a JOB, not a RUN")),
         (Some(run), false) => repeat(cx, &run)?,
         (None, true) => by_time(cx, word)?,
-        (None, false) => match owed(cx, word)? {
-            Owed::Failure(run) => repeat(cx, &run)?,
-            Owed::Misses(first) => repeat_misses(cx, word, first)?,
-            Owed::Nothing => return Ok(None),
-        },
+        (None, false) => return repeat_undone(cx, word),
     };
     Ok(Some(code))
 }
@@ -119,37 +138,82 @@ fn nothing_owed(job: &str) -> Failure {
     ))
 }
 
-/// Reruns the due times from `first` on that were missed. Returns the exit code.
-fn repeat_misses(cx: &Context<'_>, name: &str, first: Wall) -> Result<u8, Failure> {
-    warn_of(cx, name);
-    let since = in_path(&civil::format_utc(first));
-    let preview: RerunPreview =
-        cx.client.get(&format!("{}/rerun?since={since}", job_path(name)))?;
-    let missed = preview.plan.due_times.iter().filter(|due| due.state.is(MISSED));
-    let due_times: Vec<_> = missed.map(|due| (due.scheduled_for, due.state.to_string())).collect();
-    warn_of_nodes(&preview);
+/// Reruns what the agent lists for the open incidents of a job. Returns the exit code; `None` if
+/// there is nothing.
+fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {
+    let preview = cx.client.get(&format!("{}/rerun?consistent", job_path(name)));
+    let preview: RerunPreview = preview.map_err(|failure| cx.client.or_unknown(name, failure))?;
+    let undone = match preview.undone {
+        Some(undone) => undone,
+        None => undone_of_older_agent(cx, name)?,
+    };
     let shown_name = escape_control(name);
-    if due_times.is_empty() {
+    warn_of_rest(&undone);
+    let doubtful: Vec<String> = undone.doubtful.iter().map(only_by_id).collect();
+    if undone.due_times.is_empty() {
+        if !doubtful.is_empty() {
+            return Err(Failure::usage(doubtful.join("\n")));
+        }
+        if undone.open + undone.without_node == 0 && !undone.more && !undone.incomplete {
+            return Ok(None);
+        }
         return Err(Failure::refused(format!(
-            "no missed due time of {shown_name} can be rerun now; see: bellwether why {shown_name}"
+            "no due time of {shown_name} can be rerun now; see: bellwether why {shown_name}"
         )));
     }
-    if let Some((newest, _)) = due_times.last()
-        && let Some(why) = why_twice(cx, Request::post(&due_path(name, *newest)))
+    warn_of(cx, name);
+    warn_of_earlier(cx, &shown_name, &undone);
+    for message in doubtful {
+        log::warn!("{message}");
+    }
+    let planned: Vec<_> = undone.due_times.iter().map(|it| Planned::of_undone(name, it)).collect();
+    if let Some(newest) = undone.due_times.iter().rfind(|due| due.state.is(MISSED))
+        && let Some(why) = why_twice(cx, Request::post(&due_path(name, newest.scheduled_for)))
     {
-        let first = shown(cx, first);
+        let first = shown(cx, planned[0].at);
         return Err(Failure::refused(format!(
             "{shown_name} was missed, but {why}; to repeat it anyway: bellwether rerun \
              {shown_name} --since {first}"
         )));
     }
-    let code = rerun_each(cx, name, &due_times, None)?;
-    if preview.plan.more {
+    let code = rerun_each(cx, name, &planned, None)?;
+    if undone.more {
         log::error!(
             "{shown_name} has further due times; when these have ended, repeat the command"
         );
     }
-    Ok(if code == 0 && preview.plan.more { REFUSED } else { code })
+    Ok(Some(if code == 0 && undone.more { REFUSED } else { code }))
+}
+
+fn only_by_id(FailedDueTime { execution_id: id, state, .. }: &FailedDueTime) -> String {
+    format!("the run {id} was {state}, so it is repeated only by its ID: bellwether rerun {id}")
+}
+
+fn warn_of_earlier(cx: &Context<'_>, name: &str, undone: &UndoneWork) {
+    if undone.failures < 2 {
+        return;
+    }
+    let mut text = format!("this repeats the last of {} failures in a row", undone.failures);
+    if let Some(first) = undone.earlier.first() {
+        let since = shown(cx, first.scheduled_for);
+        text += &format!("; for the earlier due times: bellwether rerun {name} --since {since}");
+    }
+    log::warn!("{text}");
+}
+
+fn warn_of_rest(undone: &UndoneWork) {
+    warn_of_nodes(&undone.left_out_nodes);
+    warn_of_left_out(undone.open, "with an open run");
+    warn_of_left_out(undone.without_node, "for which no node is left");
+    if undone.incomplete {
+        log::warn!("older misses are no longer kept; --since with --all takes each one");
+    }
+}
+
+fn warn_of_left_out(count: u64, which: &str) {
+    if count > 0 {
+        log::warn!("left out {} {which}", counted(count, "due time"));
+    }
 }
 
 /// Reruns the due time of `run`. Returns the exit code.
@@ -157,48 +221,43 @@ fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
     let name = run.job_name.raw();
     warn_of(cx, name);
     // The rerun itself says what is wrong, and an older agent does not know `at`.
-    if let Ok(preview) = cx.client.get(&due_path(name, run.scheduled_for)) {
-        warn_of_nodes(&preview);
+    if let Ok(preview) = cx.client.get::<RerunPreview>(&due_path(name, run.scheduled_for)) {
+        warn_of_nodes(&preview.left_out_nodes);
         warn_of_success(run, &preview.plan);
     }
     let due = shown(cx, run.scheduled_for);
-    let target = format!("{}/executions/{}/rerun?", job_path(name), in_path(run.id.raw()));
+    let target = run_path(name, run.id.raw());
     conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)
 }
 
-/// The failed run that no success has followed, or else the misses. A run that is lost or killed
-/// must be named: it may have done its work, or be unwanted.
-fn owed(cx: &Context<'_>, name: &str) -> Result<Owed, Failure> {
-    let job = match cx.client.get(&format!("{}?fields=states,last_outcome", job_path(name))) {
-        // An older agent does not have these keys.
+/// An agent of version 0.4 or older has only the states: the last failure, or else the misses.
+fn undone_of_older_agent(cx: &Context<'_>, name: &str) -> Result<UndoneWork, Failure> {
+    let path = job_path(name);
+    let job = match cx.client.get(&format!("{path}?fields=states,last_outcome")) {
         Err(failure) if failure.is(ErrorCode::BadQuery) => Job::default(),
-        job => job.map_err(|failure| cx.client.or_unknown(name, failure))?,
+        job => job?,
     };
     let state = |name| job.states.iter().flatten().find(|it| it.state.is(name));
-    // A disabled job is not failing.
     let last = job.last_outcome.as_ref().map(|it| it.execution_id.clone());
     let id = state(JobStateName::Failing).map(|it| it.execution_id.clone()).or(last);
+    let mut undone = UndoneWork::default();
     if let Some(run) = run_with_id(cx, id.unwrap_or_default().raw())?
-        && let Some(ExecutionState::Ended(end)) = run.state.known()
+        && let Some(ExecutionState::Ended(FinalState::Failed | FinalState::TimedOut)) =
+            run.state.known()
     {
-        if matches!(end, FinalState::Failed | FinalState::TimedOut) {
-            if let Some(count @ 2..) = state(JobStateName::Failing).and_then(|it| it.count) {
-                log::warn!(
-                    "this repeats the last of {count} failures in a row; --since takes all but \
-                     manual runs"
-                );
+        let Execution { scheduled_for, state, id: execution_id, params, .. } = run;
+        undone.due_times.push(UndoneDueTime { scheduled_for, state, execution_id, params });
+    } else if let Some(first) = state(JobStateName::Missed).and_then(|it| it.first_scheduled_for) {
+        let since = in_path(&civil::format_utc(first));
+        let plan: RerunPlan = cx.client.get(&format!("{path}/rerun?since={since}"))?;
+        undone.more = plan.more;
+        for FailedDueTime { scheduled_for, state, .. } in plan.due_times {
+            if state.is(MISSED) {
+                undone.due_times.push(UndoneDueTime { scheduled_for, state, ..Default::default() });
             }
-            return Ok(Owed::Failure(Box::new(run)));
-        }
-        if matches!(end, FinalState::Lost | FinalState::Killed) {
-            let Execution { id, state, .. } = run;
-            return Err(Failure::usage(format!(
-                "the run {id} was {state}, so it is repeated only by its ID: bellwether rerun {id}"
-            )));
         }
     }
-    let first = state(JobStateName::Missed).and_then(|missed| missed.first_scheduled_for);
-    Ok(first.map_or(Owed::Nothing, Owed::Misses))
+    Ok(undone)
 }
 
 /// Warns of what may surprise about a rerun of the job `name`.
@@ -248,10 +307,10 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     let RerunPreview { plan, backfill, .. } = &preview;
     let mut due_times = Vec::new();
     for due in &plan.due_times {
-        due_times.push((due.scheduled_for, due.state.to_string()));
+        due_times.push(Planned::by_time(name, due.scheduled_for, &due.state));
     }
     for due in backfill.iter().flat_map(|backfill| &backfill.due_times) {
-        due_times.push((due.scheduled_for, due.outcome.to_string()));
+        due_times.push(Planned::by_time(name, due.scheduled_for, &due.outcome));
     }
     // The agent then says what is wrong with this time.
     if let Some(at) = cx.line.option("at")
@@ -261,10 +320,9 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
         return conclude_start(cx, (name, &format!(" for {}", escape_control(at))), response);
     }
     warn_of_omissions(cx, plan);
-    warn_of_nodes(&preview);
-    if preview.open > 0 {
-        log::warn!("left out {} with an open run", counted(preview.open, "due time"));
-    }
+    warn_of_nodes(&preview.left_out_nodes);
+    warn_of_left_out(preview.open, "with an open run");
+    warn_of_left_out(preview.acknowledged, "that somebody has acknowledged; --all takes each one");
     if let Some(backfill) = backfill {
         warn_of_gaps(cx, backfill);
     }
@@ -275,7 +333,9 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     if due_times.is_empty() && !plan.more {
         let what = match backfill {
             Some(_) => "due time to rerun in that period",
-            None if plan.lost + plan.killed + preview.open > 0 => "other due time to rerun",
+            None if plan.lost + plan.killed + preview.open + preview.acknowledged > 0 => {
+                "other due time to rerun"
+            }
             None => "failed or missed due time to rerun; --all also takes the others",
         };
         let nothing = format!("{} has no {what}", escape_control(name));
@@ -283,9 +343,9 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     }
     if backfill.is_none()
         && cx.line.has("since")
-        && let Some((first, _)) = due_times.first()
+        && let Some(first) = due_times.first()
     {
-        confirm_repetition(cx, name, Request::post(&due_path(name, *first)))?;
+        confirm_repetition(cx, name, Request::post(&due_path(name, first.at)))?;
     }
     let code = rerun_each(cx, name, &due_times, backfill.as_ref())?;
     if plan.more {
@@ -300,18 +360,18 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     Ok(if code == 0 && plan.more { REFUSED } else { code })
 }
 
-/// Reruns `due_times`, each of which has its outcome so far. Returns the exit code.
+/// Reruns `due_times`. Returns the exit code.
 fn rerun_each(
     cx: &Context<'_>,
     name: &str,
-    due_times: &[(Wall, String)],
+    due_times: &[Planned],
     backfill: Option<&Backfill>,
 ) -> Result<u8, Failure> {
     let all = if backfill.is_some() { "all&" } else { "" };
     let mut started = Vec::new();
-    for (index, (at, outcome)) in due_times.iter().enumerate() {
-        let due = format!(" for {} ({outcome})", shown(cx, *at));
-        let response = request(cx, name, &format!("{}&{all}", due_path(name, *at)));
+    for (index, Planned { at, target, remark }) in due_times.iter().enumerate() {
+        let due = format!(" for {}{remark}", shown(cx, *at));
+        let response = request(cx, name, &format!("{target}{all}"));
         if response.is_err()
             && index > 0
             && let Some(backfill) = backfill
@@ -359,8 +419,8 @@ fn warn_of_gaps(cx: &Context<'_>, backfill: &Backfill) {
     }
 }
 
-fn warn_of_nodes(preview: &RerunPreview) {
-    let names: Vec<&str> = preview.left_out_nodes.iter().map(|name| name.raw()).collect();
+fn warn_of_nodes(nodes: &[JsonStr<'_>]) {
+    let names: Vec<&str> = nodes.iter().map(|name| name.raw()).collect();
     if !names.is_empty() {
         let names = escape_control(&listed(&names));
         log::warn!(
@@ -386,14 +446,8 @@ fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {
         let lost = counted(plan.lost, "lost due time");
         log::warn!("{lost} may have succeeded; rerun repeats such a one only with --at or as RUN");
     }
-    if plan.killed > 0 {
-        let killed = counted(plan.killed, "due time");
-        log::warn!("left out {killed} that a user has killed; --at or RUN repeats such a one");
-    }
-    if plan.without_node > 0 {
-        let left = counted(plan.without_node, "due time");
-        log::warn!("left out {left} for which no node is left");
-    }
+    warn_of_left_out(plan.killed, "that a user has killed; --at or RUN repeats such a one");
+    warn_of_left_out(plan.without_node, "for which no node is left");
 }
 
 /// Requests one rerun. `target` ends where another parameter may follow.
@@ -401,6 +455,10 @@ fn request(cx: &Context<'_>, name: &str, target: &str) -> Result<ClientResponse,
     let target = format!("{target}{}", if cx.line.has("force") { "force" } else { "" });
     let started = start(cx, || Request::post(target.trim_end_matches(['?', '&'])));
     started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))
+}
+
+fn run_path(name: &str, id: &str) -> String {
+    format!("{}/executions/{}/rerun?", job_path(name), in_path(id))
 }
 
 fn due_path(name: &str, due: Wall) -> String {

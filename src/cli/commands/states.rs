@@ -55,6 +55,15 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
     };
     let head = match state.state.known() {
         Some(JobStateName::Blocked) => return format!("blocked: {reason}{}", advice(state)),
+        // Other values may have succeeded in between, and since.
+        Some(JobStateName::Failing) if !state.params.is_empty() => {
+            let word = if detail == Detail::Since { "failing" } else { "failed" };
+            let last = if times.is_empty() { times } else { format!("{times}, last") };
+            let place = place(cx, &JobState { overtaken: false, ..state.clone() });
+            let at = cx.time(state.scheduled_for);
+            let cause = cause(cx, name, state, detail);
+            return format!("{word}{last}{} at {at}{place}: {cause}", values(state));
+        }
         // A list has the time of the last run in another column.
         Some(JobStateName::Failing) if detail != Detail::Since => {
             let count = state.count.filter(|count| *count > 1);
@@ -77,7 +86,7 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
             let last = if times.is_empty() { "" } else { ", last" };
             let is_lost = state.state.is(JobStateName::Lost) && !node_name.is_empty();
             let at = if is_lost { state.since } else { state.scheduled_for };
-            format!("{}{times}{last} at {}{on}", state.state, cx.time(at))
+            format!("{}{times}{last} at {}{on}{}", state.state, cx.time(at), values(state))
         }
         Some(JobStateName::Long) => return format!("running longer than usual{since}{on}"),
         Some(JobStateName::Late) => format!("late{since}"),
@@ -92,6 +101,11 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
     };
     let reason = if cx.is_for_people() && !state.kind.is_empty() { &state.note } else { reason };
     if reason.is_empty() { head } else { format!("{head}: {reason}") }
+}
+
+/// The values of `state` that differ from the defaults, after "with".
+pub(super) fn values(state: &JobState) -> String {
+    if state.params.is_empty() { String::new() } else { format!(" with {}", state.params) }
 }
 
 /// What an operator can do about `state`, after a full stop.

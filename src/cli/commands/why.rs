@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{ExecutionState, Explanation, JobGroup, JsonStr, Offsets};
+use bellwether_api::types::{
+    ExecutionState, Explanation, IncidentKindName, JobGroup, JsonStr, Offsets,
+};
 use bellwether_core::run::last_line::gist;
 use bellwether_cron::{self as cron, Zones};
 
 use super::follow::{run_with_id, runs_of};
-use super::groups;
 use super::lists::is_foreign;
 use super::states::word_of_run;
+use super::{groups, incidents};
 use crate::client::failure::Failure;
 use crate::client::{in_path, job_path};
 use crate::context::Context;
@@ -107,6 +109,33 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     }
     for run in started(cx, why) {
         lines += &format!("  Output: bellwether output {run}\n");
+    }
+    lines + &incident_lines(cx, why)
+}
+
+/// The open incidents, and the commands that end them.
+fn incident_lines(cx: &Context<'_>, why: &Explanation<'_>) -> String {
+    let name = &why.job_name;
+    let mut lines = String::new();
+    let mut can_rerun = false;
+    for incident in &why.incidents {
+        lines += &cx.wrap(format!("  Open incident: {}", incidents::clause(cx, incident)));
+        let id = &incident.execution_id;
+        if !incident.kind.is(IncidentKindName::Lost) {
+            // A single miss may wait for its node, and otherwise has the hint.
+            can_rerun |= incident.kind.is(IncidentKindName::Failed) || incident.count > 1;
+        } else if !incident.first_execution_id.is_empty() && !id.is_empty() {
+            lines += &format!("    If it has not done its work: bellwether rerun {id}\n");
+        }
+    }
+    if why.further_incidents > 0 {
+        lines += &format!("  and {} more\n", why.further_incidents);
+    }
+    if can_rerun {
+        lines += &format!("  To repeat the work: bellwether rerun {name}\n");
+    }
+    if !why.incidents.is_empty() {
+        lines += &format!("  If nothing is left to do: bellwether ack {name} --reason TEXT\n");
     }
     lines
 }

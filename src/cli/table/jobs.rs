@@ -4,8 +4,8 @@ use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::Invocation;
 use crate::command::{Arg, DRY_RUN, Kind, Opt, Values};
 use crate::commands::{
-    apply, cluster, edit, follow, jobs, leftovers, lists, locks, rerun, silence, status, ui,
-    upcoming, versions, why,
+    apply, cluster, edit, follow, incidents, jobs, leftovers, lists, locks, rerun, silence, status,
+    ui, upcoming, versions, why,
 };
 use crate::crontab::{self, migrate};
 
@@ -55,7 +55,14 @@ pub(super) const INSPECT: &[Row] = &[
                 .short('q')
                 .help("Prints nothing if the exit code is 0. For health checks."),
             Opt::flag("all").help("Shows all problems, hosts, suspensions and open runs."),
-            OUTPUT_JSON.help("json for the response to GET /v1/summary; on a worker, to GET /v1."),
+            Opt::value("since", "TIME")
+                .sent()
+                .excludes("quiet")
+                .help("Adds the incidents that have ended since TIME, such as 12h."),
+            OUTPUT_JSON.help(
+                "json for the response to GET /v1/summary; with --since, to GET /v1/incidents; on \
+                 a worker, to GET /v1.",
+            ),
         ])
         .guesses(&["ps", "top", "health", "info"])
         .for_one_job("job show")
@@ -75,7 +82,8 @@ callers without a role get it too.",
     reads("jobs", "list the jobs with their next run and state")
         .args(&[Arg::new("WORD|KEY=VALUE", Kind::Text).optional().repeated()])
         .takes(&[
-            Opt::flag("failing").help("Only enabled jobs whose last run has failed on some node."),
+            Opt::flag("failing")
+                .help("Only enabled jobs with a failed or lost run that is undone."),
             Opt::value("state", "STATE").kind(Kind::TextOf(&[Values::JobStates])).help(
                 "Only jobs in this state; attention selects all with a problem. See: bellwether \
                  help states",
@@ -277,8 +285,8 @@ first nonzero code counts, but one of skip_codes only if no node had work.",
         .guesses(&["retry", "repeat", "backfill", "replay", "job retry"])
         .help(
             "Repeats a run, with its due time in BELLWETHER_SCHEDULED_FOR and the job's current
-definition. JOB alone repeats the last failure if no success has followed, and otherwise the
-missed due times:
+definition. JOB alone repeats the last failure of each open incident, with the values of its
+parameters, and the missed due times:
   bellwether rerun 8123-db1-1 -f
   bellwether rerun invoices --since 3d --dry-run
 
@@ -289,6 +297,25 @@ The reruns of a job run one at a time, in order, and at most 100 may be open. If
 more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellwether(1).",
         )
         .remote(rerun::rerun),
+    changes("ack", "acknowledge failed, lost or missed work")
+        .args(JOBS)
+        .takes(&[
+            SET,
+            USER,
+            ALL,
+            Opt::value("reason", "TEXT").help("Says why nothing is left to do. Required."),
+        ])
+        .aliases(&["job ack"])
+        .guesses(&["acknowledge", "dismiss", "resolve", "reset-failed"])
+        .help(
+            "Ends the open incidents of jobs, and their alerts. That work is not caught up, no
+longer makes the job late, and starts no child job. Open runs continue, and the next failure is a
+new incident:
+  bellwether ack backup --reason 'copied by hand'
+
+Several jobs can be selected as for the command silence.",
+        )
+        .remote(incidents::ack),
     changes("kill", "end a run, or all runs of a job")
         .args(&[JOB_OR_RUN.kind(Kind::NameOf(&[Values::Jobs, Values::OpenRuns])).repeated()])
         .takes(&[Opt::flag("forget")
@@ -344,7 +371,7 @@ any text.",
             Opt::value("reason", "TEXT").alias("note").help("Says why."),
         ])
         .aliases(&["job silence"])
-        .guesses(&["mute", "snooze", "ack", "job mute"])
+        .guesses(&["mute", "snooze", "job mute"])
         .help(
             "Suspends the notifications about jobs for up to 366 days. The jobs continue to run.
 --from plans a later silence, in addition to the others. A job that still fails when its silence

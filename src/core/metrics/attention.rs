@@ -10,8 +10,8 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 
 use super::runs::RunCounts;
-use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler, earliest_start};
-use crate::store::{JobCursor, State, StateChange};
+use crate::schedule::{Budget, JobHealth, Scheduler};
+use crate::store::{Job, JobCursor, State, StateChange};
 
 /// The jobs that need someone, or may need someone soon.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -19,9 +19,9 @@ pub(super) struct Attention {
     /// The first scan of all jobs.
     cursor: JobCursor,
     disabled: BTreeSet<JobId>,
-    health: BTreeMap<JobId, JobHealth>,
-    /// The entries of `health`, by kind and time.
-    in_order: [BTreeSet<(Second, JobId)>; 3],
+    times: BTreeMap<JobId, [Option<Second>; 4]>,
+    /// The entries of `times`, by kind and time.
+    in_order: [BTreeSet<(Second, JobId)>; 4],
 }
 
 impl Default for Attention {
@@ -29,10 +29,24 @@ impl Default for Attention {
         Self {
             cursor: JobCursor::START,
             disabled: BTreeSet::new(),
-            health: BTreeMap::new(),
+            times: BTreeMap::new(),
             in_order: Default::default(),
         }
     }
+}
+
+/// Since when `job` has been failing and has had any incident, and from when it can be late, and
+/// long.
+pub(super) fn attention_times(
+    state: &State,
+    scheduler: &Scheduler,
+    job: &Job,
+    is_paused: bool,
+) -> [Option<Second>; 4] {
+    let health = JobHealth::earliest(state, scheduler, job).active(is_paused);
+    let since = job.active_incidents().iter().map(|incident| incident.since.second()).min();
+    let [failing, late, long] = health.times();
+    [failing, since, late, long]
 }
 
 impl Attention {
@@ -59,35 +73,32 @@ impl Attention {
         if self.cursor == JobCursor::START {
             return;
         }
+        let mut jobs = BTreeSet::new();
         match change {
             // Other runs of the same fire have not ended.
             StateChange::Ended(job, run) if state.fire(*job, run.group).is_some() => {}
             // The runs of a node may be lost, and those that wait for their offset cancelled.
             StateChange::Members | StateChange::Paused => {
-                let jobs: BTreeSet<JobId> = state.ended().iter().map(|run| run.job).collect();
-                for job in jobs {
-                    self.read_chain(state, scheduler, job);
-                }
+                jobs.extend(state.ended().iter().map(|run| run.job));
             }
-            StateChange::Restored(_) => *self = Self::default(),
-            _ => {
-                if let Some(job) = change.job() {
-                    self.read_chain(state, scheduler, job);
-                }
+            StateChange::Restored(_) => {
+                *self = Self::default();
+                return;
             }
+            _ => jobs.extend(change.job()),
         }
-    }
-
-    /// A job is late when the one above it is.
-    fn read_chain(&mut self, state: &State, scheduler: &Scheduler, id: JobId) {
-        self.read(state, scheduler, id);
-        for child in state.descendants(id) {
-            self.read(state, scheduler, child);
+        jobs.extend(state.changed_incidents());
+        for job in jobs {
+            self.read(state, scheduler, job);
+            // They are late when it is.
+            for child in state.descendants(job) {
+                self.read(state, scheduler, child);
+            }
         }
     }
 
     fn read(&mut self, state: &State, scheduler: &Scheduler, id: JobId) {
-        let before = self.health.remove(&id).unwrap_or_default().times();
+        let before = self.times.remove(&id).unwrap_or_default();
         for (times, at) in self.in_order.iter_mut().zip(before) {
             if let Some(at) = at {
                 times.remove(&(at, id));
@@ -98,12 +109,11 @@ impl Attention {
         if job.facts.disabled {
             self.disabled.insert(id);
         }
-        // Not only the active problems: a job that failed keeps its series when it is disabled.
-        let health = JobHealth::of(state, scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
-        if health.times() != [None; 3] {
-            self.health.insert(id, health);
+        let after = attention_times(state, scheduler, job, false);
+        if after != [None; 4] {
+            self.times.insert(id, after);
         }
-        for (times, at) in self.in_order.iter_mut().zip(health.times()) {
+        for (times, at) in self.in_order.iter_mut().zip(after) {
             times.extend(at.map(|at| (at, id)));
         }
     }
@@ -113,14 +123,15 @@ impl Attention {
         self.disabled.len()
     }
 
-    /// At most `max` jobs that need someone at `now`: those that fail, then those that are late,
-    /// then those with a run that takes too long. Of each kind, the oldest come first.
+    /// At most `max` jobs that need someone at `now`: those that fail, then those with other
+    /// incidents, then those that are late, then those with a run that takes too long. Of each
+    /// kind, the oldest come first.
     pub(super) fn worst(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
-        let [failing, late, long] = &self.in_order;
+        let [failing, others, late, long] = &self.in_order;
         let none = BTreeSet::new();
         let late = if state.paused().is_some() { &none } else { late };
         let late = late.range(..(now.plus(1), JobId(0)));
-        let others = late.chain(long.range(..(now.plus(1), JobId(0))));
+        let others = others.iter().chain(late).chain(long.range(..(now.plus(1), JobId(0))));
         let mut known = BTreeSet::new();
         let mut worst = Vec::new();
         for &(_, job) in failing.iter().chain(others) {

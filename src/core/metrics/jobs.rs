@@ -9,9 +9,14 @@ use bellwether_base::time::{Now, Second, Wall};
 use super::text::Metric;
 use crate::run::dispatch::Dispatch;
 use crate::schedule::{RecentRuns, Scheduler};
-use crate::store::State;
+use crate::store::{Execution, IncidentKind, State};
 
-/// The metrics of a job. The last ones are those of Dkron.
+const INCIDENTS: Metric = Metric::gauge(
+    "bellwether_job_incidents",
+    "Open incidents of the job. Missing if it has none of this kind, or is disabled.",
+);
+
+/// The metrics of a job with one value each. The last ones are those of Dkron.
 const METRICS: [Metric; 11] = [
     Metric::gauge(
         "bellwether_job_success_due_timestamp_seconds",
@@ -64,6 +69,8 @@ pub struct JobSeries {
     name: Rc<str>,
     /// In the order of [`METRICS`].
     values: [Option<f64>; METRICS.len()],
+    /// In the order of [`IncidentKind::ALL`].
+    incidents: [usize; IncidentKind::ALL.len()],
 }
 
 impl JobSeries {
@@ -79,10 +86,11 @@ impl JobSeries {
         let recent = RecentRuns::of(job);
         let counts = job.counts();
         let at = |second: Second| second.0 as f64;
+        let starts = |run: &Execution| dispatch.presumed_start(run, now);
         let late_from = if state.paused().is_some() {
             None
         } else {
-            scheduler.late_from(state, job, &recent, 1)
+            scheduler.success_due(state, job, &recent, &starts, 1)
         };
         let values = [
             late_from.map(at),
@@ -90,30 +98,51 @@ impl JobSeries {
             recent.last_success.map(|Wall(ms)| ms as f64 / 1_000.0),
             recent.last.map(|(_, ending)| ending.duration_ms as f64 / 1_000.0),
             recent.last.and_then(|(_, ending)| ending.exit_code).map(f64::from),
-            Some(recent.failures.into()),
+            if job.facts.disabled { None } else { Some(recent.failures.into()) },
             scheduler.next_run(state, job, now).map(at),
             job.silence_at(now.wall).map(|silence| at(silence.until.second())),
             job.silences().planned_after(now.wall).next().map(|it| at(it.since.second())),
             Some(counts.success_count as f64),
             Some(counts.error_count as f64),
         ];
-        Some(Self { name: Rc::clone(&job.name), values })
+        let open = job.active_incidents();
+        let incidents =
+            IncidentKind::ALL.map(|kind| open.iter().filter(|it| it.kind == kind).count());
+        Some(Self { name: Rc::clone(&job.name), values, incidents })
     }
 
     /// The number of metrics that [`JobSeries::write`] knows, with those of Dkron or without them.
     pub fn metrics(with_dkron: bool) -> usize {
-        if with_dkron { METRICS.len() } else { METRICS.len() - OF_DKRON }
+        let all = 1 + METRICS.len();
+        if with_dkron { all } else { all - OF_DKRON }
     }
 
     /// Appends the metric with the number `metric` for these of the `jobs`. The description comes
     /// before the first one.
     pub fn write(jobs: &[Self], metric: usize, range: Range<usize>, out: &mut Vec<u8>) {
+        let Some(metric) = metric.checked_sub(1) else {
+            return Self::write_incidents(jobs, range, out);
+        };
         if range.start == 0 {
             METRICS[metric].describe(out);
         }
-        for Self { name, values } in &jobs[range] {
+        for Self { name, values, .. } in &jobs[range] {
             if let Some(value) = values[metric] {
                 METRICS[metric].sample(out, &[("job_name", name)], value);
+            }
+        }
+    }
+
+    fn write_incidents(jobs: &[Self], range: Range<usize>, out: &mut Vec<u8>) {
+        if range.start == 0 {
+            INCIDENTS.describe(out);
+        }
+        for job in &jobs[range] {
+            for (kind, count) in IncidentKind::ALL.into_iter().zip(job.incidents) {
+                if count > 0 {
+                    let labels = [("job_name", &*job.name), ("kind", kind.name())];
+                    INCIDENTS.sample(out, &labels, count as f64);
+                }
             }
         }
     }

@@ -4,8 +4,9 @@
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Now;
 
+use super::attention::attention_times;
 use super::leader::{write_job_counts, write_paused};
-use crate::schedule::{Budget, JobHealth, RecentRuns, Scheduler, earliest_start};
+use crate::schedule::{Budget, Scheduler};
 use crate::store::{Job, JobCursor, State};
 
 /// A scan of all jobs, in steps.
@@ -51,10 +52,9 @@ impl ScopedJobs {
             if self.first.len() < self.max {
                 self.first.push(job.id);
             }
-            let health =
-                JobHealth::of(state, scheduler, job, &RecentRuns::of(job), &earliest_start, 1);
-            let times = health.active(state.paused().is_some()).at(now.wall.second()).times();
-            if times != [None; 3] && self.unhealthy.len() < self.max {
+            let times = attention_times(state, scheduler, job, state.paused().is_some());
+            let needs_attention = times.into_iter().flatten().any(|at| at <= now.wall.second());
+            if needs_attention && self.unhealthy.len() < self.max {
                 self.unhealthy.push(job.id);
             }
         }

@@ -106,3 +106,8 @@ pub(super) fn acceptance_is_durable_first() -> bool {
 pub(super) fn lost_run_stays_lost() -> bool {
     !is_injected(InjectedFault::LostIsRetried)
 }
+
+/// Whether a run may have a process while its node has not been heard.
+pub(super) fn leader_hears_nodes_first() -> bool {
+    !is_injected(InjectedFault::LeaderJudgesUnheard)
+}

@@ -17,8 +17,7 @@ pub fn register(member: &mut Member, running_max: usize) {
     if running_max == usize::from(UNTAGGED) {
         return;
     }
-    let at = member.tags.partition_point(|(key, _)| key.as_str() < TAG);
-    member.tags.insert(at, (TAG.into(), running_max.to_string()));
+    let at = member.insert_tag(TAG, running_max.to_string());
     if member.to_bytes().len() > MEMBER_MAX_BYTES {
         member.tags.remove(at);
     }

@@ -16,8 +16,7 @@ const TAG: &str = "bellwether.tracking";
 pub fn register(member: &mut Member, method: Tracking) {
     member.tags.retain(|(key, _)| key != TAG);
     if method != Tracking::Session && has_room(member) {
-        let at = member.tags.partition_point(|(key, _)| key.as_str() < TAG);
-        member.tags.insert(at, (TAG.into(), method.name().into()));
+        member.insert_tag(TAG, method.name().into());
     }
 }
 

@@ -20,8 +20,10 @@ use crate::store::{
 
 /// How many of the last successful runs say how long a run takes.
 const SUCCESSES: usize = 20;
-/// With fewer of them, nobody knows how long a run usually takes, and none takes too long.
+/// With fewer of them, nobody knows how long a run usually takes.
 const SUCCESSES_MIN: usize = 3;
+/// A run is then long after this time.
+const LONG_WITHOUT_HISTORY: Duration = Duration::from_secs(6 * 3_600);
 /// How many of the newest runs are searched for them. This is little, because a list shows the
 /// usual duration with each of its runs.
 const LISTED_SEARCHED_MAX: usize = 100;
@@ -63,6 +65,14 @@ pub struct RecentRuns {
     unsettled: Option<Second>,
     /// When that due time was claimed, if it is being caught up.
     caught_up: Option<Second>,
+    /// When the first process since the last success started, among those that have ended without
+    /// doing their work.
+    first_start: Option<Wall>,
+    /// Whether the history is full, and has no success. It may then have dropped that start.
+    is_cut_short: bool,
+    /// When somebody last acknowledged the incidents of the job, or killed its run, or a run had
+    /// nothing to do. The due times that had ended by then are not awaited.
+    excused: Option<Wall>,
     /// Whether a due time has had nothing to do. The older ones are then not awaited any more.
     was_idle: bool,
     /// The last success, or the creation of the job, if the history no longer has all runs since
@@ -73,7 +83,7 @@ pub struct RecentRuns {
 impl RecentRuns {
     /// Reads the due times of `job`, newest first, as far as needed.
     pub fn of(job: &Job) -> Self {
-        let mut recent = Self::default();
+        let mut recent = Self { excused: acknowledged_at(job), ..Self::default() };
         for duration_ms in job.success_durations().take(SEARCHED_MAX).flatten().take(SUCCESSES) {
             recent.successes += 1;
             recent.longest = recent.longest.max(Duration::from_millis(duration_ms));
@@ -99,16 +109,21 @@ impl RecentRuns {
                 }
                 Some(_) => recent.add_failure(&due),
                 None if job.is_other_work(&due) => {}
-                None => recent.was_idle |= !due.is_open() && due.is_done(),
+                None if !due.is_open() && due.is_done() => recent.add_idle(&due),
+                None => {}
             }
-            if recent.last_success.is_none() && !recent.was_idle && is_expected_in_time(&due) {
+            if !recent.was_idle && is_expected_in_time(&due) {
+                recent.add_unsettled(&due);
                 unsettled.push(due);
             }
         }
+        recent.is_cut_short =
+            recent.last_success.is_none() && !recent.was_idle && job.has_full_history();
         if recent.last_success.is_none() && has_more_results_than(job, counted_runs) {
             let ran = unsettled.iter().filter(|due| due.skip.is_none() && !due.is_open());
             recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
         }
+        recent.add_overtaken(job);
         recent.unsettled = recent.first_unsettled(&unsettled, success_is_rerun);
         for fire in job.open_fires() {
             if fire.kind == FireKind::CaughtUp && fire.due == recent.unsettled {
@@ -125,6 +140,39 @@ impl RecentRuns {
         let failed_at = if is_overtaken { due.finished() } else { due.first_failure() };
         self.failures += 1;
         self.failing_since = earliest(self.failing_since, failed_at);
+    }
+
+    /// Adds the failures of older due times that have ended after the last success.
+    fn add_overtaken(&mut self, job: &Job) {
+        for due in job.overtaken_failures() {
+            if self.failures == 0 {
+                self.last = due.worst_started();
+            }
+            self.add_failure(&due);
+        }
+    }
+
+    /// Adds a due time that has had nothing to do. Like a success, it settles those that have
+    /// passed while it ran.
+    fn add_idle(&mut self, due: &DueTime<'_>) {
+        self.was_idle = true;
+        if due.reruns() == 0 {
+            self.excused = self.excused.max(due.finished());
+        }
+    }
+
+    /// Adds the next older due time that lacks a success.
+    fn add_unsettled(&mut self, due: &DueTime<'_>) {
+        if let Some((_, ending)) = due.worst()
+            && ending.is_killed_on_request()
+        {
+            self.excused = self.excused.max(Some(ending.finished));
+        }
+        for ending in due.executions().filter_map(|execution| execution.run.outcome()) {
+            if ending.was_tried() && !ending.is_done() && Some(ending.finished) > self.excused {
+                self.first_start = earliest(self.first_start, Some(ending.started));
+            }
+        }
     }
 
     /// The number of failures, unless the history has dropped some.
@@ -154,7 +202,15 @@ impl RecentRuns {
         let is_after_success = |at: Second| success.is_none_or(|success| at > success);
         let mut first_unsettled = None;
         for due in newer {
-            let first = due.range().map_or(due.at, |skip| skip.first);
+            let mut first = due.range().map_or(due.at, |skip| skip.first);
+            if let Some(excused) = self.excused.map(Wall::second)
+                && (!due.is_open() || due.reruns() > 0)
+            {
+                if due.at <= excused {
+                    continue;
+                }
+                first = first.max(excused);
+            }
             let survives_rerun = is_rerun && due.outcome() != Some(FinalState::Skipped);
             if is_after_success(first) {
                 first_unsettled = earliest(first_unsettled, Some(first));
@@ -166,25 +222,67 @@ impl RecentRuns {
     }
 
     /// The run of `job` that has been running longest, and the time from which it takes much longer
-    /// than usual. `None` if no run is known to be running, or too few have succeeded.
+    /// than usual. `None` if no run is known to be running.
     pub fn long_run(&self, job: &Job, starts: RunStarts<'_>) -> Option<(Second, RunId)> {
-        let starts = if rules::long_run_has_process() { starts } else { &earliest_start };
-        let open = job.open_fires().flat_map(Fire::executions);
-        let open = open.filter(|execution| execution.run.state == RunState::Open);
-        let (started, run) = open.filter_map(|it| Some((starts(&it)?, it.id()))).min()?;
+        let (started, run) = oldest_process(job.open_fires(), starts)?;
+        Some(((started + self.time_allowed(job, run)).second(), run))
+    }
+
+    /// Until when a live process keeps `job` from being late. The time counts from the first start,
+    /// so that a job is reported whose runs are all cut off.
+    fn postponed_until(&self, job: &Job, starts: RunStarts<'_>) -> Option<Second> {
+        let scheduled = job.open_fires().filter(|fire| fire.kind != FireKind::OtherWork);
+        let (started, run) = oldest_process(scheduled, starts)?;
+        let mut first = self.first_start.map_or(started, |first| first.min(started));
+        if self.first_start.is_some() && self.is_cut_short {
+            first = first.min(self.last_success.max(self.excused).unwrap_or(job.created));
+        }
+        rules::process_postpones_late().then(|| (first + self.time_allowed(job, run)).second())
+    }
+
+    /// After which time `run` is long.
+    fn time_allowed(&self, job: &Job, run: RunId) -> Duration {
         if let Some(warn_after) = SpecReader::new(&job.spec).warn_after().get() {
-            return Some(((started + warn_after).second(), run));
+            return warn_after;
         }
         // One success is enough to measure a run that a later one has overtaken.
         let is_overtaken = self.last.is_some_and(|(last, ending)| {
             last.group > run.group && ending.end == FinalState::Succeeded
         });
-        if self.successes < SUCCESSES_MIN && !is_overtaken {
-            return None;
-        }
-        let allowed = (3 * self.longest).max(SPARE_MIN);
-        Some(((started + allowed).second(), run))
+        let is_known = self.successes >= SUCCESSES_MIN || is_overtaken;
+        (3 * self.longest).max(if is_known { SPARE_MIN } else { LONG_WITHOUT_HISTORY })
     }
+}
+
+/// The run of `fires` that has been running longest, and since when.
+fn oldest_process<'a>(
+    fires: impl Iterator<Item = &'a Fire>,
+    starts: RunStarts<'_>,
+) -> Option<(Wall, RunId)> {
+    let starts = if rules::long_run_has_process() { starts } else { &earliest_start };
+    let open = fires.flat_map(Fire::executions).filter(|it| it.run.state == RunState::Open);
+    open.filter_map(|execution| Some((starts(&execution)?, execution.id()))).min()
+}
+
+/// Until when the run that has the lock of `job` is on time, if `job` waits for that lock or has
+/// just got it.
+fn lock_deadline(state: &State, job: &Job, starts: RunStarts<'_>) -> Option<Second> {
+    let run = match job.lock_waiter() {
+        Some(waiter) => state.awaited_lock(waiter)?.1.last()?,
+        None => job.open_runs().filter(|run| state.held_lock(*run).is_some()).last()?,
+    };
+    let holder = state.job_or_deleted(state.open_run(run)?)?;
+    let execution = holder.execution(run)?;
+    let start_deadline = SpecReader::new(&holder.spec).start_deadline().try_get()?;
+    let mut deadline = execution.recorded_start() + start_deadline;
+    if let Some(started) = starts(&execution) {
+        deadline = deadline.max(started + RecentRuns::of(holder).time_allowed(holder, run));
+    }
+    Some(deadline.second())
+}
+
+fn acknowledged_at(job: &Job) -> Option<Wall> {
+    job.incidents().acknowledged_at().filter(|_| rules::acknowledged_work_is_excused())
 }
 
 /// Whether the run is among the successes or errors of its job, as it is before its fire has ended.
@@ -281,24 +379,38 @@ fn judged_job<'a>(state: &'a State, job: &'a Job, recent: &RecentRuns) -> (&'a J
 }
 
 impl Scheduler {
-    /// Like [`Scheduler::late_from`], but only for a job that is already expected to succeed: a due
-    /// time has passed without a success, or the job itself says how often it must succeed.
+    /// Like [`Scheduler::success_due`], but only for a job that is already expected to succeed: a
+    /// due time has passed without a success, or the job itself says how often it must succeed.
     pub(super) fn overdue_from(
         &self,
         state: &State,
         job: &Job,
         recent: &RecentRuns,
+        starts: RunStarts<'_>,
         after: u32,
     ) -> Option<Second> {
         let (job, recent) = judged_job(state, job, recent);
         let is_expected =
             recent.unsettled.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
-        if is_expected { self.own_late_from(job, &recent, after) } else { None }
+        if is_expected { self.own_late_from(state, job, &recent, starts, after) } else { None }
     }
 
     /// The time from which a success of `job` is overdue. `None` for disabled jobs, and for those
     /// that have no `expect`, due times or [`deadline_source`]. While the cluster is paused, the
     /// caller must not call a job late.
+    pub fn success_due(
+        &self,
+        state: &State,
+        job: &Job,
+        recent: &RecentRuns,
+        starts: RunStarts<'_>,
+        after: u32,
+    ) -> Option<Second> {
+        let (job, recent) = judged_job(state, job, recent);
+        self.own_late_from(state, job, &recent, starts, after)
+    }
+
+    /// [`Scheduler::success_due`] if no process is alive.
     pub fn late_from(
         &self,
         state: &State,
@@ -306,16 +418,29 @@ impl Scheduler {
         recent: &RecentRuns,
         after: u32,
     ) -> Option<Second> {
-        let (job, recent) = judged_job(state, job, recent);
-        self.own_late_from(job, &recent, after)
+        self.success_due(state, job, recent, &|_| None, after)
     }
 
-    fn own_late_from(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
+    fn own_late_from(
+        &self,
+        state: &State,
+        job: &Job,
+        recent: &RecentRuns,
+        starts: RunStarts<'_>,
+        after: u32,
+    ) -> Option<Second> {
         if job.facts.disabled {
             return None;
         }
-        match (SpecReader::new(&job.spec).expect().get(), recent.last_success) {
-            (None, _) => self.late_by_schedule(job, recent, after),
+        let last_done = recent.last_success.max(acknowledged_at(job));
+        match (SpecReader::new(&job.spec).expect().get(), last_done) {
+            (None, _) => {
+                let mut late_from = Some(self.late_by_schedule(job, recent, after)?);
+                if recent.first_start.is_none() {
+                    late_from = late_from.max(lock_deadline(state, job, starts));
+                }
+                late_from.max(recent.postponed_until(job, starts))
+            }
             (Some(expect), Some(success)) => Some((success + expect).second()),
             // A job that is new, or whose history was cleared, first gets a chance to run.
             (Some(expect), None) => {
@@ -333,7 +458,9 @@ impl Scheduler {
     fn late_by_schedule(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
         let timeline = timeline(self.jobs.get(&job.id)?.plan_of(job)?, job);
         let dropped = match recent.dropped_since {
-            Some(since) if recent.failures > 0 => timeline.next_after(since.second()),
+            Some(since) if recent.failures > 0 => {
+                timeline.next_after(recent.excused.map_or(since, |at| at.max(since)).second())
+            }
             Some(_) | None => None,
         };
         let first = match earliest(dropped, recent.unsettled) {

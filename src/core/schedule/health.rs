@@ -3,14 +3,13 @@
 
 use bellwether_base::time::{Second, Wall};
 
-use super::{RecentRuns, RunStarts, Scheduler};
+use super::{RecentRuns, RunStarts, Scheduler, earliest_start};
 use crate::store::{Job, State};
 
 /// The problems that a job has, or will have unless a record changes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct JobHealth {
-    /// When the first due time after the last success failed. If the history has dropped that one,
-    /// the time of the success.
+    /// When its streak of failures began.
     pub failing_since: Option<Wall>,
     /// The time from which a success is overdue.
     pub late_from: Option<Second>,
@@ -30,13 +29,21 @@ impl JobHealth {
         starts: RunStarts<'_>,
         after: u32,
     ) -> Self {
-        let failing_since = recent.failing_since.map(|since| recent.dropped_since.unwrap_or(since));
+        let streak = job.incidents().streak().filter(|streak| streak.count >= after);
         Self {
-            failing_since: if recent.failures >= after { failing_since } else { None },
-            late_from: scheduler.overdue_from(state, job, recent, after),
+            failing_since: streak.map(|streak| streak.since),
+            late_from: scheduler.overdue_from(state, job, recent, starts, after),
             long_from: recent.long_run(job, starts).map(|(from, _)| from),
             is_disabled: job.facts.disabled,
         }
+    }
+
+    /// The earliest times from which `job` can have these problems, whichever of its runs have a
+    /// process. They change only with a record, so an index can keep them.
+    pub fn earliest(state: &State, scheduler: &Scheduler, job: &Job) -> Self {
+        let recent = RecentRuns::of(job);
+        let long_from = recent.long_run(job, &earliest_start).map(|(from, _)| from);
+        Self { long_from, ..Self::of(state, scheduler, job, &recent, &|_| None, 1) }
     }
 
     /// Without the problems that an operator has suspended: a disabled job is not failing, and no

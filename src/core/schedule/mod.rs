@@ -38,7 +38,7 @@ use crate::store::{DueRange, Job, JobCursor, JobTiming, Record, SkipReason, Stat
 
 use backlog::{Backlog, runs_in};
 pub use budget::Budget;
-pub use catchup::{AwaitedCatchup, CatchupView, NodeCatchups, awaited_catchup};
+pub use catchup::{AwaitedCatchup, CatchupView, NodeCatchups, awaited_catchup, awaited_catchups};
 pub use deadlines::{
     RecentRuns, RunStarts, deadline_source, earliest_start, replaced_in_a_row, usual_duration,
 };

@@ -100,3 +100,18 @@ pub(super) fn nodes_catch_up() -> bool {
 pub(super) fn long_run_has_process() -> bool {
     !is_injected(InjectedFault::UnstartedRunIsLong)
 }
+
+/// Whether acknowledged work is left out of a catch-up.
+pub(super) fn acknowledged_work_rests() -> bool {
+    !is_injected(InjectedFault::AcknowledgedIsCaughtUp)
+}
+
+/// Whether no success is awaited of acknowledged work.
+pub(super) fn acknowledged_work_is_excused() -> bool {
+    !is_injected(InjectedFault::AcknowledgedIsLate)
+}
+
+/// Whether a live process keeps its job from being late until it is long.
+pub(super) fn process_postpones_late() -> bool {
+    !is_injected(InjectedFault::LiveRunIsLate)
+}

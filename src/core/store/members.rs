@@ -19,10 +19,24 @@ pub const FORMER_NAMES_MAX: usize = 1_000;
 /// Each former name, by its node and the record that ended it.
 pub(super) type FormerNames = BTreeMap<(NodeId, Index), String>;
 
+impl Member {
+    /// Adds a tag in its order, and returns its position.
+    pub(crate) fn insert_tag(&mut self, key: &str, value: String) -> usize {
+        let at = self.tags.partition_point(|(other, _)| other.as_str() < key);
+        self.tags.insert(at, (key.into(), value));
+        at
+    }
+}
+
 impl State {
     /// All registered nodes, in order of node id.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &Member> {
         self.members.values()
+    }
+
+    /// Whether no other server could have led in place of `node`.
+    pub fn is_only_server(&self, node: NodeId) -> bool {
+        !self.members().any(|member| member.server && member.id != node)
     }
 
     /// The registered node `id`.

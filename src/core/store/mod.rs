@@ -14,6 +14,7 @@ mod clock;
 mod conditions;
 mod deprecated;
 mod idempotency;
+mod incidents;
 mod interruptions;
 mod jobs;
 mod members;
@@ -33,6 +34,12 @@ pub use clock::RELEASE;
 #[allow(deprecated, reason = "it was released")]
 pub use deprecated::SkipEntry;
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
+pub use incidents::list::Incidents;
+pub use incidents::{
+    Closure, ENDED_INCIDENTS_MAX, FailureStreak, Incident, IncidentEnd, IncidentKind,
+    JOB_ENDED_INCIDENTS_MAX, JOB_OPEN_INCIDENTS_MAX, OPEN_INCIDENTS_MAX, Occurrence, Removed,
+    WorkValues,
+};
 pub use interruptions::{
     INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
 };
@@ -87,6 +94,7 @@ use std::rc::Rc;
 
 use audit::AuditTrail;
 use idempotency::StoredResponses;
+use incidents::apply::IncidentTotals;
 use interruptions::Interruptions;
 use jobs::Timings;
 use jobs::controls::Expiries;
@@ -141,6 +149,8 @@ pub struct State {
     versions: Versions,
     expiries: Expiries,
     one_offs: ClaimedOneOffs,
+    stores_incidents: bool,
+    incident_totals: IncidentTotals,
     /// Deleted jobs that may still have live runs, or are among the newest deletions.
     deleted: BTreeMap<JobId, Box<Job>>,
     /// The newest deletions: the record of each, and the job.
@@ -229,6 +239,7 @@ impl State {
     fn complete_record(&mut self, change: &StateChange, index: Index, wall: Wall) {
         assert_eq!(index, self.applying(), "invariant: applied records have consecutive indexes");
         self.grant_locks(wall);
+        self.complete_incidents(wall);
         self.applied = index;
         if self.owed_since == Index(0) && self.supports(Feature::OwedWork) {
             self.owed_since = index;
@@ -549,6 +560,7 @@ impl State {
         assert!(self.audit.len() <= 2 * AUDIT_MAX, "invariant: the audit trail is limited");
         self.check_locks();
         self.check_sets();
+        self.check_incidents();
         assert!(self.versions_are_sound(), "invariant: former versions belong to jobs");
         let mut expiries = Expiries::default();
         for job in self.jobs() {

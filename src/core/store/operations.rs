@@ -85,6 +85,7 @@ impl State {
                 self.silence(job, Some(start), until, note, wall)
             }
             Operation::Unsilence(job) => self.unsilence(job, wall),
+            Operation::Acknowledge(job, seen, reason) => self.acknowledge(job, seen, &reason, wall),
             Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
         }
     }
@@ -105,6 +106,7 @@ impl State {
         } else {
             self.lose_runs(node, Reason::NodeRemoved, index, wall);
         }
+        self.end_incidents_of_node(node, wall);
         StateChange::Members
     }
 

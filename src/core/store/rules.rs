@@ -120,3 +120,33 @@ pub(super) fn original_is_read() -> bool {
 pub(super) fn snapshot_has_open_fires() -> bool {
     !is_injected(InjectedFault::SnapshotWithoutOpenRuns)
 }
+
+/// Whether a rerun of an older due time leaves an incident open.
+pub(super) fn rerun_has_age_of_original() -> bool {
+    !is_injected(InjectedFault::OldRerunEndsIncident)
+}
+
+/// Whether an incident needs a success with its own values of the parameters.
+pub(super) fn values_are_apart() -> bool {
+    !is_injected(InjectedFault::OtherValuesEndIncident)
+}
+
+/// Whether the incident of a node needs a success on that node.
+pub(super) fn nodes_are_apart() -> bool {
+    !is_injected(InjectedFault::OtherNodeEndsIncident)
+}
+
+/// Whether each missed due time needs its own success under `catchup = all`.
+pub(super) fn each_miss_is_owed() -> bool {
+    !is_injected(InjectedFault::SuccessEndsOwedMisses)
+}
+
+/// Whether a run with nothing to do leaves a failure open.
+pub(super) fn failure_needs_success() -> bool {
+    !is_injected(InjectedFault::SkipCodeEndsFailure)
+}
+
+/// Whether the removal of a node ends its incidents.
+pub(super) fn incidents_go_with_node() -> bool {
+    !is_injected(InjectedFault::IncidentOutlivesNode)
+}

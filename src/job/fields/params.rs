@@ -16,6 +16,7 @@ use super::expression;
 use super::process::Executor;
 use super::value::{FieldType, Invalid, Texts, check_text};
 use crate::error::DefinitionError;
+use crate::spec::reader::FromStored;
 
 /// Most parameters of a job.
 pub const PARAMS_MAX: usize = 32;
@@ -250,6 +251,14 @@ fn check_size(values: &Texts) -> Result<(), DefinitionError> {
 fn is_name(name: &str) -> bool {
     (1..=NAME_MAX_BYTES).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+impl FromStored for Params {
+    fn from_stored(json: &[u8]) -> Option<Self> {
+        let mut params = Self::default();
+        params.read(&serde_json::from_slice(json).ok()?, &()).ok()?;
+        Some(params)
+    }
 }
 
 impl FieldType for Params {

@@ -15,6 +15,8 @@ use super::{journal, streams};
 /// Selects the messages of systemd such as "Main process exited, code=exited, status=203/EXEC":
 /// `SD_MESSAGE_UNIT_PROCESS_EXIT` of sd-messages.h.
 const PROCESS_EXIT_MATCH: &str = "MESSAGE_ID=98e322203f7a4ed290d09fe03c09fe15";
+/// Leaves out syslog, to which sudo and runuser report the end of their session after the error.
+const CAUSE_MATCHES: [&str; 2] = ["_TRANSPORT=stdout", "_TRANSPORT=journal"];
 /// How much of the last line is repeated, in bytes.
 const LAST_LINE_MAX_BYTES: usize = 400;
 
@@ -25,21 +27,13 @@ pub(super) struct Output {
     dir: PathBuf,
     /// `None` until the first output is printed.
     reader: Option<journal::Reader>,
-    /// That of the messages of the unit.
-    last_line: LastLine,
     /// Why the journal may lack the last output.
     sync_error: Option<journal::Failure>,
 }
 
 impl Output {
     pub(super) fn new(unit: &str, dir: &Path) -> Self {
-        Self {
-            unit: unit.into(),
-            dir: dir.into(),
-            reader: None,
-            last_line: LastLine::default(),
-            sync_error: None,
-        }
+        Self { unit: unit.into(), dir: dir.into(), reader: None, sync_error: None }
     }
 
     /// Begins to note the streams of the unit, so that their messages are printed, too.
@@ -89,7 +83,12 @@ impl Output {
 
     /// The last line of the unit, or else what systemd has said about the exit of its last process.
     fn cause(&self, attempt: &Attempt, until: Option<Wall>) -> Option<String> {
-        if let Some(line) = self.last_line.get() {
+        let mut last_line = LastLine::default();
+        let mut reader = journal::Reader::new(&attempt.namespace, attempt.since);
+        reader
+            .read(&self.matches(&CAUSE_MATCHES), until, &mut |bytes| last_line.add(bytes))
+            .ok()?;
+        if let Some(line) = last_line.get() {
             return Some(line);
         }
         let mut last_exit = LastLine::default();
@@ -119,6 +118,7 @@ impl Output {
         attempt: &Attempt,
         until: Option<Wall>,
     ) -> Result<(), journal::Failure> {
+        let matches = self.matches(&[]);
         let reader = match &mut self.reader {
             Some(reader) => reader,
             None => {
@@ -126,16 +126,19 @@ impl Output {
                 self.reader.insert(journal::Reader::new(&attempt.namespace, attempt.since))
             }
         };
+        reader.read(&matches, until, &mut journal::write_output)
+    }
+
+    /// Selects the messages of the unit that `filters` match, and all in its streams.
+    fn matches(&self, filters: &[&str]) -> Vec<String> {
         let mut matches = vec![format!("_SYSTEMD_UNIT={}", self.unit)];
+        matches.extend(filters.iter().map(|&filter| filter.to_owned()));
         for id in streams::noted(&self.dir) {
             // For journalctl, a plus means "or".
             matches.push("+".into());
             matches.push(format!("_STREAM_ID={id}"));
         }
-        reader.read(&matches, until, &mut |bytes| {
-            journal::write_output(bytes);
-            self.last_line.add(bytes);
-        })
+        matches
     }
 }
 
@@ -203,6 +206,7 @@ PATH=/usr/bin:/bin
 case $* in
 *MESSAGE_ID=98e322203f7a4ed290d09fe03c09fe15*) file=exit ;;
 *_PID=1*) file=systemd ;;
+*_TRANSPORT=stdout*) file=printed ;;
 *--until*) file=late ;;
 *) file=early ;;
 esac
@@ -243,9 +247,14 @@ echo '-- cursor: 1'
         fs::write(&program, JOURNALCTL).unwrap();
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
         let systemd = format!("{exit}pid 1\n");
-        for (file, text) in
-            [("early", early), ("late", late), ("exit", exit), ("systemd", &systemd)]
-        {
+        let printed = format!("{early}{late}").replace("syslog\n", "");
+        for (file, text) in [
+            ("printed", &*printed),
+            ("early", early),
+            ("late", late),
+            ("exit", exit),
+            ("systemd", &systemd),
+        ] {
             fs::write(dir.path().join(file), text).unwrap();
         }
         let child = Command::new(env::current_exe().unwrap())
@@ -291,6 +300,13 @@ echo '-- cursor: 1'
             ),
             ("failed", "full\n", "", "", "full\npid 1\nours; last message:\nfull\n"),
             ("failed", "full\n", " \n\n", "", "full\n \n\npid 1\nours; last message:\nfull\n"),
+            (
+                "failed",
+                "full\n",
+                "syslog\n",
+                "",
+                "full\nsyslog\npid 1\nours; last message:\nfull\n",
+            ),
             ("out of memory", "", "a\n", "", "a\npid 1\nours; last message:\na\n"),
             ("failed", "", "", "203/EXEC\n", "203/EXEC\npid 1\nours; last message:\n203/EXEC\n"),
             ("failed", "", "", "", "pid 1\nours\n"),

@@ -16,6 +16,9 @@ use bellwether_base::time::{Mono, Now, Wall};
 
 use super::witness::{ProcessEnd, Witness};
 
+/// No simulated process lasts longer, whatever a clock that was set makes of it.
+const DURATION_MAX_MS: i64 = 150_000;
+
 pub(super) struct Launcher {
     /// The launcher that is running, if there is one.
     alive: Option<Alive>,
@@ -430,7 +433,7 @@ fn ended(slot: &Slot, status: ExitStatus, cause: EndCause, now: Now) -> ListedRu
         cause,
         started: slot.started,
         finished: now.wall,
-        duration_ms: 1,
+        duration_ms: (now.wall.0 - slot.started.0).clamp(1, DURATION_MAX_MS) as u64,
         cpu_ms: 1,
         max_rss_bytes: 0,
         output_bytes: 4,

@@ -16,6 +16,8 @@ pub(super) const EDITION: &str = "EDITION";
 /// An optional variable: how many of 100 processes that do not fail exit with [`IDLE_CODE`].
 pub(super) const IDLE_PERCENT: &str = "IDLE_PERCENT";
 pub(super) const IDLE_CODE: i32 = 75;
+/// The name of the parameter that a job may have.
+pub(super) const PARAMETER: &str = "DAY";
 
 #[derive(Clone, Debug)]
 pub(super) struct Witness {
@@ -27,6 +29,7 @@ pub(super) struct Witness {
     pub(super) node: String,
     pub(super) attempt: u64,
     pub(super) edition: u64,
+    pub(super) value: Option<String>,
     pub(super) started: Wall,
     pub(super) lasts: Duration,
     /// How it ends unless it is killed.
@@ -71,6 +74,7 @@ impl Witness {
             node: text("BELLWETHER_NODE_NAME")?,
             attempt: number("BELLWETHER_ATTEMPT")?,
             edition: number(EDITION)?,
+            value: order.variable(&format!("BELLWETHER_PARAM_{PARAMETER}")).map(str::to_owned),
             started,
             lasts: Duration::from_millis(lasts_ms),
             fate,

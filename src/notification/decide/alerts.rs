@@ -9,19 +9,20 @@ use bellwether_core::schedule::{
     JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start,
 };
 use bellwether_core::store::{
-    DueTime, Execution, FinalState, Job, Notification, NotifiedAlert, Silence, State, Status,
+    Execution, FailureStreak, Job, Notification, NotifiedAlert, Silence, State,
 };
 use bellwether_job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
+use super::misses;
 use super::subscribers::is_subscribed;
 
 /// A job that changes more often between failures and successes within [`DAY`] is unstable.
 const CHANGES_MAX: usize = 6;
 /// The time in which changes count, and after which it is repeated that a job is unstable.
 const DAY: Duration = Duration::from_secs(86_400);
-/// How often a job is examined while one of its runs would be long if it were running. No record
-/// says when a run starts, or when its node responds again.
+/// How often a job is examined while one of its runs would be long if it were running, or keeps it
+/// from being late. No record says when a run starts, or whether its node responds.
 const START_CHECK_SECONDS: i64 = 5;
 
 /// The notifications that are due about a job now.
@@ -49,7 +50,11 @@ impl Resolver<'_> {
         if !notified.kind.is_alert() || !is_subscribed(self.state, self.rules, self.job, to) {
             return None;
         }
-        Some(Notification {
+        Some(self.end(to, notified))
+    }
+
+    fn end(self, to: RecipientId, notified: NotifiedAlert) -> Notification {
+        Notification {
             job: self.job,
             recipient: to,
             kind: NotificationKind::Resolved,
@@ -59,7 +64,7 @@ impl Resolver<'_> {
             run: None,
             report: None,
             first: Some(notified.first),
-        })
+        }
     }
 }
 
@@ -118,10 +123,13 @@ pub(super) fn examine(
         .map(|(recipient, notified)| (recipient, *notified))
         .collect();
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
-    let forgotten = ended_misses(state, id, rules, wall);
-    let mut findings = Examination { forgotten, ..Examination::default() };
+    let job = notifying_job(state, id);
+    let mut findings = Examination::default();
+    findings.notifications = misses::examine(state, id, job, rules, wall, &mut findings.forgotten);
+    // The alerts depend on these, but are sent first.
+    let miss_count = findings.notifications.len();
     if !rules.is_empty()
-        && let Some(job) = notifying_job(state, id)
+        && let Some(job) = job
     {
         // For people, a disabled job keeps the alert that it had.
         if job.facts.disabled {
@@ -165,57 +173,52 @@ pub(super) fn examine(
         findings = examined.findings;
     }
     for (to, notified) in known {
-        match resolver.resolve(to, notified) {
-            Some(resolved) => findings.notifications.push(resolved),
+        match last_recovery(resolver, to, notified).or_else(|| resolver.resolve(to, notified)) {
+            Some(end) => findings.notifications.push(end),
             None => findings.forgotten.push((id, to)),
         }
     }
+    findings.notifications.rotate_left(miss_count);
     findings
 }
 
 /// The job `id`, unless it is deleted, or about to be because the node of its file was removed.
-pub(super) fn notifying_job(state: &State, id: JobId) -> Option<&Job> {
+fn notifying_job(state: &State, id: JobId) -> Option<&Job> {
     let job = state.job(id)?;
-    let is_orphan = state.nodes_with_files().next().is_some()
+    let is_about_to_go = state.nodes_with_files().next().is_some()
         && state.supports(Feature::OwedWork)
-        && job.source().is_some_and(|it| state.members().all(|member| member.name != it.node));
-    if is_orphan { None } else { Some(job) }
+        && is_orphan(state, job);
+    if is_about_to_go { None } else { Some(job) }
 }
 
-/// The keys of the notified misses of the job `id` that are over, or whose recipient has left.
-fn ended_misses(
-    state: &State,
-    id: JobId,
-    rules: &[NotificationRule],
-    now: Wall,
-) -> Vec<(JobId, RecipientId)> {
-    let is_named = |to| rules.iter().flat_map(recipients).any(|one| one.id() == to);
-    let mut ended = Vec::new();
-    for (key @ (_, to), notified) in state.notifications().notified_misses(id) {
-        let is_over = |job| has_made_good(job, notified.since, now);
-        if !is_named(to) || state.job(id).is_none_or(is_over) {
-            ended.push(key);
-        }
-    }
-    ended
+/// Whether the node with the file of `job` was removed.
+pub(super) fn is_orphan(state: &State, job: &Job) -> bool {
+    job.source().is_some_and(|it| state.members().all(|member| member.name != it.node))
 }
 
-/// Whether `job` has succeeded, or had nothing to do, on all its nodes after the miss at `since`.
-/// For the health of the job, those on which it did not start do not count.
-fn has_made_good(job: &Job, since: Wall, now: Wall) -> bool {
-    // A miss by a clock that was ahead is older than any result of the corrected one.
-    let is_after =
-        |at: Option<Wall>| at >= Some(since) || now < since && at.is_some_and(|at| at <= now);
-    // Without a history, the counts are all that is known.
-    if job.facts.keep == 0 {
-        return is_after(job.counts().last_success);
+/// The recovery of an ephemeral job, which its success has deleted.
+fn last_recovery(
+    resolver: Resolver<'_>,
+    to: RecipientId,
+    notified: NotifiedAlert,
+) -> Option<Notification> {
+    let job = resolver.state.job_or_deleted(resolver.job)?;
+    let streak = job.incidents().streaks().last()?;
+    let run = streak.recovery()?;
+    if streak.end.as_ref()?.record != job.deletion()?.index {
+        return None;
     }
-    let is_good = |due: DueTime<'_>| due.is_done() && is_after(due.finished());
-    let counts = |due: &DueTime<'_>| {
-        due.is_done() || due.outcome().is_some_and(|end| end != FinalState::Skipped)
-    };
-    let mut ended = job.due_times().filter(counts);
-    ended.next().is_some_and(is_good) || ended.take_while(|due| due.at.wall() > since).any(is_good)
+    let [rules, _] = resolver.rules;
+    let wanting =
+        rules.iter().filter(|rule| !rule.each_run && rule.on.contains(&NotificationKind::Recovery));
+    if wanting.flat_map(recipients).all(|recipient| recipient.id() != to) {
+        return None;
+    }
+    Some(Notification {
+        kind: NotificationKind::Recovery,
+        run: Some(run),
+        ..resolver.end(to, notified)
+    })
 }
 
 impl Examined<'_> {
@@ -226,7 +229,7 @@ impl Examined<'_> {
         let health =
             JobHealth::of(self.state, self.scheduler, self.job, &self.recent, self.starts, after);
         let health = health.active(self.state.paused().is_some());
-        if let Some(since) = health.failing_since.and(self.recent.failing_since) {
+        if let Some(since) = health.failing_since {
             let wants_failure = wants(NotificationKind::Failure);
             if wants_failure && (!self.reports(rule) || self.last_failure_was_silenced()) {
                 return Some(Alert { kind: NotificationKind::Failure, since });
@@ -240,18 +243,20 @@ impl Examined<'_> {
         }
         let late_from = if self.hears_of_parent(rule) { None } else { health.late_from };
         let times =
-            [(NotificationKind::Late, late_from), (NotificationKind::Long, health.long_from)];
+            [(NotificationKind::Long, health.long_from), (NotificationKind::Late, late_from)];
+        if wants(NotificationKind::Late)
+            && late_from > Some(self.now)
+            && let Some(from) = self.late_without_process(after)
+        {
+            self.look_from(from);
+        }
         if wants(NotificationKind::Long)
             && health.long_from.is_none_or(|from| from > self.now)
             && let Some(from) = self.may_be_long_from()
         {
-            self.look_again(if from > self.now {
-                from
-            } else {
-                self.now.plus(START_CHECK_SECONDS)
-            });
+            self.look_from(from);
         }
-        let mut found = None;
+        let mut found: Option<Alert> = None;
         for (kind, at) in times {
             let Some(at) = at else { continue };
             if !wants(kind) {
@@ -259,7 +264,7 @@ impl Examined<'_> {
             }
             if at > self.now {
                 self.look_again(at);
-            } else if found.is_none() {
+            } else if found.is_none_or(|other| at.wall() < other.since) {
                 found = Some(Alert { kind, since: at.wall() });
             }
         }
@@ -273,6 +278,21 @@ impl Examined<'_> {
             .is_some_and(|giver| rules_of(&giver.spec, defaults).contains(rule))
     }
 
+    /// The time from which the job is late unless a process is alive.
+    fn late_without_process(&self, after: u32) -> Option<Second> {
+        JobHealth::of(self.state, self.scheduler, self.job, &self.recent, &|_| None, after)
+            .late_from
+    }
+
+    /// Whether only a process has ended the lateness. Its result is worth waiting for.
+    fn is_still_late(&self, notified: NotifiedAlert) -> bool {
+        let late_from =
+            || self.scheduler.success_due(self.state, self.job, &self.recent, self.starts, 1);
+        notified.kind == NotificationKind::Late
+            && self.late_without_process(1).is_some_and(|from| from <= self.now)
+            && late_from() > Some(self.now)
+    }
+
     /// The earliest time from which an open run can be long, whether or not it is known to run.
     fn may_be_long_from(&self) -> Option<Second> {
         self.recent.long_run(self.job, &earliest_start).map(|(from, _)| from)
@@ -284,15 +304,18 @@ impl Examined<'_> {
         if notified.kind != NotificationKind::Long {
             return false;
         }
-        let unknown = |run: &Execution| (self.starts)(run).is_none().then(|| run.recorded_start());
+        let unknown = |run: &Execution| {
+            let is_known = (self.starts)(run).is_some_and(|start| start < self.now.wall());
+            if is_known { None } else { earliest_start(run) }
+        };
         let long = self.recent.long_run(self.job, &unknown);
         long.is_some_and(|(from, _)| from <= notified.since.second())
     }
 
-    /// Whether reruns have only left fewer failures than it takes to begin the alert.
+    /// Whether the job fails again, though less often than it takes to begin the alert.
     fn is_still_failing(&self, notified: NotifiedAlert) -> bool {
         notified.kind == NotificationKind::Failure
-            && self.recent.failures > 0
+            && self.job.incidents().streak().is_some()
             && self.job.updated < notified.at
     }
 
@@ -303,7 +326,7 @@ impl Examined<'_> {
 
     /// Whether nobody got a report of the last failure.
     fn last_failure_was_silenced(&self) -> bool {
-        let failed = self.recent.last.map(|(_, ending)| ending.finished);
+        let failed = self.job.incidents().last_failure().map(|incident| incident.last.at);
         failed.is_some_and(|at| self.job.silence_at(at).is_some())
     }
 
@@ -311,6 +334,11 @@ impl Examined<'_> {
     fn recovers(&self, rule: &NotificationRule) -> bool {
         let reports_success = self.reports(rule) && rule.on.contains(&NotificationKind::Success);
         rule.on.contains(&NotificationKind::Recovery) && !reports_success
+    }
+
+    /// Examines the job again and again from `from` on.
+    fn look_from(&mut self, from: Second) {
+        self.look_again(if from > self.now { from } else { self.now.plus(START_CHECK_SECONDS) });
     }
 
     fn look_again(&mut self, at: Second) {
@@ -373,6 +401,9 @@ impl Examined<'_> {
                 if self.changes() <= CHANGES_MAX {
                     match alert {
                         Some(alert) => self.notify(to, alert.kind, alert.since, Some(notified)),
+                        None if !self.has_succeeded_since(notified) => {
+                            self.end(recovers, to, notified);
+                        }
                         None => self.notify(
                             to,
                             NotificationKind::Recovery,
@@ -388,6 +419,7 @@ impl Examined<'_> {
             }
             (Some(notified), None) if self.is_still_open(notified) => {}
             (Some(notified), None) if self.is_still_failing(notified) => {}
+            (Some(notified), None) if self.is_still_late(notified) => {}
             (Some(notified), None) => self.end(recovers, to, notified),
             // Being late or long is new only for those who know of no alert.
             (Some(notified), Some(alert))
@@ -414,7 +446,8 @@ impl Examined<'_> {
     }
 
     /// Notifies that the alert is over if the job has succeeded since. Otherwise, somebody has
-    /// changed the job, cleared its history, paused the cluster or ended the long run.
+    /// acknowledged or changed the job, cleared its history, paused the cluster or ended the long
+    /// run.
     fn end(&mut self, recovers: bool, to: RecipientId, notified: NotifiedAlert) {
         let has_succeeded = self.has_succeeded_since(notified);
         if has_succeeded && recovers {
@@ -422,7 +455,10 @@ impl Examined<'_> {
             let kind =
                 if is_unstable { NotificationKind::Unstable } else { NotificationKind::Recovery };
             self.notify(to, kind, notified.since, Some(notified));
-        } else if has_succeeded || self.state.paused().is_none() {
+        } else if has_succeeded
+            || notified.kind == NotificationKind::Failure
+            || self.state.paused().is_none()
+        {
             match self.resolver.resolve(to, notified) {
                 Some(resolved) if recovers => self.findings.notifications.push(resolved),
                 _ => self.findings.forgotten.push((self.job.id, to)),
@@ -431,16 +467,21 @@ impl Examined<'_> {
     }
 
     fn has_succeeded_since(&self, notified: NotifiedAlert) -> bool {
-        let Some(success) = self.recent.last_success else { return false };
-        match notified.kind {
+        match (notified.kind, self.job.incidents().streaks().last()) {
+            (NotificationKind::Late | NotificationKind::Long, _) | (_, None) => {
+                self.recent.last_success >= Some(notified.since)
+            }
             // The order of the records tells this, not the clocks of the nodes.
-            NotificationKind::Failure | NotificationKind::Silent => self.recent.failures == 0,
-            _ => success >= notified.since,
+            (_, Some(streak)) => streak.recovery().is_some(),
         }
     }
 
     /// Whether `to` has heard of missed due times that go on, and no silence has ended since.
     fn knows_misses(&self, to: RecipientId) -> bool {
+        let mut new = self.findings.notifications.iter();
+        if new.any(|it| it.kind == NotificationKind::Missed && it.recipient == to) {
+            return true;
+        }
         self.state.notifications().notified_misses(self.job.id).any(|(key, notified)| {
             key.1 == to
                 && !self.findings.forgotten.contains(&key)
@@ -455,14 +496,15 @@ impl Examined<'_> {
         since: Wall,
         notified: Option<NotifiedAlert>,
     ) {
+        let incidents = self.job.incidents();
         let last = self.recent.last.map(|(run, _)| run);
         let run = match kind {
             NotificationKind::Long => {
                 self.recent.long_run(self.job, self.starts).map(|(_, run)| run)
             }
             NotificationKind::Late => None,
-            NotificationKind::Recovery => self.last_success().or(last),
-            _ => last,
+            NotificationKind::Recovery => self.recovery(notified).or(last),
+            _ => incidents.last_failure().map_or(last, |incident| incident.last.run()),
         };
         self.findings.notifications.push(Notification {
             job: self.job.id,
@@ -470,7 +512,7 @@ impl Examined<'_> {
             kind,
             at: self.now.wall(),
             since,
-            count: self.recent.failures,
+            count: incidents.streak().map_or(0, |streak| streak.count),
             run,
             report: None,
             first: notified
@@ -479,26 +521,17 @@ impl Examined<'_> {
         });
     }
 
-    /// The run that has succeeded last, which may be that of an older due time.
-    fn last_success(&self) -> Option<RunId> {
-        let good = self.job.ended_due_times().filter(|due| due.verdict() == Some(Status::Success));
-        let runs = good.flat_map(|due| due.runs).map(|run| run.execution);
-        let has_succeeded = |execution: &Execution| {
-            execution.run.outcome().is_some_and(|ending| ending.end == FinalState::Succeeded)
-        };
-        runs.filter(has_succeeded).max_by_key(|it| it.run.record).map(|it| it.id())
+    /// The run that has ended the failures of which `notified` tells. It may be a rerun.
+    fn recovery(&self, notified: Option<NotifiedAlert>) -> Option<RunId> {
+        if !matches!(notified?.kind, NotificationKind::Failure | NotificationKind::Silent) {
+            return None;
+        }
+        self.job.incidents().streaks().last().and_then(FailureStreak::recovery)
     }
 
     /// How often the job has changed between failures and successes within a day.
     fn changes(&self) -> usize {
         let from = Wall(self.now.wall().0.saturating_sub(DAY.as_millis() as i64));
-        let verdicts = self.job.verdicts().map(|it| (it.verdict, it.due.finished()));
-        let streak: Vec<_> = verdicts.take_while(|(it, _)| *it != Some(Status::Success)).collect();
-        let older = self.job.due_times().skip(streak.len());
-        let all = streak.into_iter().chain(older.map(|due| (due.verdict(), due.finished())));
-        let results = all.filter_map(|(verdict, finished)| verdict.zip(finished));
-        let recent = results.take_while(|(_, finished)| *finished >= from);
-        let outcomes: Vec<bool> = recent.map(|(verdict, _)| verdict.is_failure()).collect();
-        outcomes.windows(2).filter(|pair| pair[0] != pair[1]).count()
+        self.job.incidents().changes_since(from)
     }
 }

@@ -2,10 +2,9 @@
 
 mod alerts;
 mod cluster;
-mod deleted;
 mod misses;
 pub(crate) mod nodes;
-mod params;
+mod notable;
 pub(crate) mod problems;
 mod runs;
 pub(crate) mod subscribers;

@@ -18,7 +18,7 @@ use bellwether_core::store::{
 use bellwether_job::fields::recipient::{own_rules, recipients, rules};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
-use super::{deleted, params};
+use super::notable::{self, Notability, NotableRun};
 
 /// Most events that wait for a decision. Further ones are dropped and counted.
 const RUN_EVENTS_MAX: usize = 100_000;
@@ -62,10 +62,8 @@ struct RunEvent {
 enum Purpose {
     /// Rules ask for such events.
     Rules,
-    /// It is the failure of a deleted job, for the recipients of alerts.
-    DeletedJob,
-    /// It is a failure with parameters, for the recipients of an open alert.
-    Params,
+    /// It is for the recipients of alerts.
+    Notable(Notability),
 }
 
 impl RunEvents {
@@ -101,8 +99,6 @@ impl RunEvents {
                 self.push(index, RunEvent::end(job, execution, is_last, at));
             }
         }
-        self.note_deleted_failures(state, change);
-        self.note_failed_params(state);
         for &(job, run) in state.dequeued().iter().filter(|(_, run)| run.attempt == 1) {
             if let Some(execution) = self.execution(state, job, run) {
                 self.push(index, RunEvent::start(job, execution, at));
@@ -140,15 +136,15 @@ impl RunEvents {
     /// Adds the events of `job` that the former leader has left.
     pub(super) fn catch_up(&mut self, state: &State, job: &Job, defaults: &[NotificationRule]) {
         let Some(position) = state.notifications().position() else { return };
-        for (index, failure) in deleted::failures_in_history(state, job) {
-            if position.index < index && index <= self.began {
-                let finished = failure.run.outcome().map(|ending| ending.finished);
-                let at = finished.max(job.deletion().map(|it| it.until)).unwrap_or_default();
-                self.push(index, RunEvent::deleted_failure(job.id, failure, at));
+        let undecided = Index(position.index.0 + 1)..=self.began;
+        self.note_incidents(job, &undecided);
+        for run in notable::lost_runs(job).filter(|run| undecided.contains(&run.record)) {
+            // The late report of a node has a record of its own, which is no second loss.
+            let is_reported = run.execution.run.outcome().is_some_and(|it| it.is_given_up())
+                && state.lost_run(run.execution.id()).is_none();
+            if !is_reported {
+                self.note_notable(job.id, run);
             }
-        }
-        if state.notifications().notified(job.id).next().is_some() {
-            self.push_failed_params(job, Index(position.index.0 + 1)..=self.began);
         }
         if !self.concerns(state, job.id) {
             return;
@@ -183,18 +179,30 @@ impl RunEvents {
 
     /// Notes the rules of a job, so that the position is recorded before the job runs.
     pub(super) fn see(&mut self, rules: &[NotificationRule]) {
-        self.is_wanted |= rules.iter().any(|rule| rule.is_about_runs() || deleted::is_wanted(rule));
+        self.is_wanted |= rules.iter().any(|rule| rule.is_about_runs() || notable::is_wanted(rule));
     }
 
-    /// The notifications about the oldest events.
+    /// The notifications about the oldest events. The `notable` runs among them are left to the
+    /// examination of their jobs.
     pub(super) fn decide(
         &mut self,
         state: &State,
         defaults: &[NotificationRule],
+        notable: &mut BTreeMap<JobId, Vec<NotableRun>>,
     ) -> Vec<Notification> {
         let mut decided = Vec::new();
         for _ in 0..DECIDED_AT_ONCE {
-            let Some((_, event)) = self.queue.pop_first() else { break };
+            let Some(((record, ..), event)) = self.queue.pop_first() else { break };
+            if let Purpose::Notable(why) = event.purpose {
+                let RunEvent { execution, at, .. } = event;
+                notable.entry(event.job).or_default().push(NotableRun {
+                    execution,
+                    why,
+                    record,
+                    at,
+                });
+                continue;
+            }
             let Some(job) = state.job_or_deleted(event.job) else {
                 self.dropped += 1;
                 continue;
@@ -204,12 +212,7 @@ impl RunEvents {
             }
             let defaults = if event.is_before_settings { &[] } else { defaults };
             let rules = rules(&job.spec, defaults);
-            let RunEvent { execution, at, .. } = event;
-            decided.extend(match event.purpose {
-                Purpose::Rules => event.notifications(state, &rules),
-                Purpose::DeletedJob => deleted::reports(state, job, &rules, execution, at),
-                Purpose::Params => params::notifications(state, job, &rules, execution, at),
-            });
+            decided.extend(event.notifications(state, &rules));
             if decided.len() >= DECIDED_AT_ONCE {
                 break;
             }
@@ -226,51 +229,16 @@ impl RunEvents {
         (is_needed && state.supports(Feature::Reports)).then_some(position)
     }
 
-    /// Notes the failures of deleted jobs that the record that was just applied has made final.
-    fn note_deleted_failures(&mut self, state: &State, change: &StateChange) {
-        let mut failures = Vec::new();
-        if let StateChange::JobDeleted(id) = *change {
-            if let Some(job) = state.job_or_deleted(id) {
-                failures.push((id, deleted::failure_at_deletion(state, job)));
-            }
-        } else {
-            for ended in state.ended().iter().filter(|ended| state.job(ended.job).is_none()) {
-                if let Some(job) = state.job_or_deleted(ended.job) {
-                    failures.push((job.id, deleted::failure_of_fire(state, job, ended.execution)));
-                }
-            }
-        }
-        for (job, failure) in failures {
-            if let Some(failure) = failure {
-                let event = RunEvent::deleted_failure(job, failure, state.newest_wall());
-                self.push(state.applied(), event);
-            }
+    /// Notes the runs of `job` that one of the `records` has made notable.
+    pub(super) fn note_incidents(&mut self, job: &Job, records: &RangeInclusive<Index>) {
+        for run in notable::runs_of(job, records) {
+            self.note_notable(job.id, run);
         }
     }
 
-    /// Notes the failures with parameters that the record that was just applied has made final.
-    fn note_failed_params(&mut self, state: &State) {
-        let mut seen = BTreeSet::<JobId>::new();
-        for ended in state.ended() {
-            if let Some(job) = state.job(ended.job)
-                && let Some(inputs) = job.inputs(ended.execution.group)
-                && !inputs.params().is_empty()
-                && seen.insert(job.id)
-            {
-                self.push_failed_params(job, state.applied()..=state.applied());
-            }
-        }
-    }
-
-    fn push_failed_params(&mut self, job: &Job, records: RangeInclusive<Index>) {
-        for (index, failure) in params::candidates(job) {
-            if records.contains(&index)
-                && let Some(ending) = failure.run.outcome()
-            {
-                let event = RunEvent::end(job.id, failure, true, ending.finished);
-                self.push(index, RunEvent { purpose: Purpose::Params, ..event });
-            }
-        }
+    pub(super) fn note_notable(&mut self, job: JobId, run: NotableRun) {
+        let event = RunEvent::end(job, run.execution, true, run.at);
+        self.push(run.record, RunEvent { purpose: Purpose::Notable(run.why), ..event });
     }
 
     /// Ends the failed runs that will get no retry after all.
@@ -324,10 +292,6 @@ impl RunEvent {
             is_before_settings: false,
             purpose: Purpose::Rules,
         }
-    }
-
-    fn deleted_failure(job: JobId, execution: Execution, at: Wall) -> Self {
-        Self { purpose: Purpose::DeletedJob, ..Self::end(job, execution, true, at) }
     }
 
     fn end(job: JobId, execution: Execution, is_last: bool, at: Wall) -> Self {

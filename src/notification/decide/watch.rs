@@ -5,7 +5,6 @@
 //! it could send its notifications.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use bellwether_base::codec::Codec;
 use bellwether_base::exec::DELIVERY;
@@ -13,14 +12,14 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::{RunStarts, Scheduler};
 use bellwether_core::store::{
-    Job, JobCursor, Notification, NotificationChanges, SkippedTimes, State, StateChange,
+    FinalState, Job, JobCursor, Notification, NotificationChanges, State, StateChange,
 };
 use bellwether_job::SpecReader;
 use bellwether_job::fields::recipient::rules;
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_job::{NotificationKind, NotificationRule};
 
-use super::alerts::{examine, notifying_job};
-use super::misses::{MissEvent, is_notified, missed_in_silence, missed_since, notify_misses};
+use super::alerts::examine;
+use super::notable::{self, Notability, NotableRun};
 use super::runs::RunEvents;
 use super::subscribers::subscriptions;
 
@@ -33,10 +32,6 @@ const CHANGES_MAX: usize = 5_000;
 const CHANGE_BYTES: usize = 63;
 /// Most jobs that wait for that. Beyond it, a scan finds them.
 const CHANGED_MAX: usize = 100_000;
-/// Most misses of one job that wait. Further lost runs are dropped and counted.
-const EVENTS_MAX: usize = 16;
-/// A new leader notifies of events of its predecessor that are not older than this.
-const CATCH_UP: Duration = Duration::from_secs(3_600);
 
 /// The jobs that may need a notification.
 #[derive(Debug)]
@@ -45,15 +40,11 @@ pub struct Watch {
     has_defaults: bool,
     /// The scan that examines each job for the first time.
     cursor: JobCursor,
-    /// The jobs whose history this scan has searched for misses.
-    searched: BTreeSet<JobId>,
     /// Whether the first scan has found all events of runs that the former leader has left.
     has_caught_up: bool,
     runs: RunEvents,
-    /// What happened before this time is not notified.
-    since: Wall,
-    changed: BTreeMap<JobId, Vec<MissEvent>>,
-    /// The jobs whose misses a silence may have hidden, with the start of that silence.
+    changed: BTreeMap<JobId, Vec<NotableRun>>,
+    /// The jobs whose notable runs a silence may have hidden, with the start of that silence.
     silenced: BTreeMap<JobId, Wall>,
     /// When jobs must be examined again, in order of time and by job.
     deadlines: BTreeSet<(Second, JobId)>,
@@ -63,15 +54,11 @@ pub struct Watch {
 impl Watch {
     /// A watch for a node that begins to lead.
     pub fn new(state: &State, defaults: &[NotificationRule]) -> Self {
-        let newest = state.newest_wall();
-        let oldest = Wall(newest.0.saturating_sub(CATCH_UP.as_millis() as i64));
         Self {
             has_defaults: !defaults.is_empty(),
             cursor: JobCursor::START,
-            searched: BTreeSet::new(),
             has_caught_up: false,
             runs: RunEvents::new(state, defaults),
-            since: oldest.max(state.notifications().until()),
             changed: BTreeMap::new(),
             silenced: silenced_jobs(state),
             deadlines: BTreeSet::new(),
@@ -86,47 +73,50 @@ impl Watch {
         if let StateChange::Restored(_) = change {
             self.cursor = JobCursor::START;
         } else if let Some(job) = change.job() {
-            self.note(state, job, None);
+            self.note(state, job);
             // They are late when it is.
             for child in state.descendants(job) {
-                self.note(state, child, None);
+                self.note(state, child);
             }
         }
+        let record = state.applied();
         for run in state.ended() {
-            self.note(state, run.job, MissEvent::of_run(at, &run.execution));
+            self.note(state, run.job);
+            if run.ending.end == FinalState::Lost && self.concerns(state, run.job) {
+                let execution = run.execution;
+                self.runs.note_notable(
+                    run.job,
+                    NotableRun { execution, why: Notability::Lost, record, at },
+                );
+            }
         }
-        for SkippedTimes { skip, runs, .. } in state.skipped() {
-            let count = u32::try_from(*runs).unwrap_or(u32::MAX);
-            self.note(
-                state,
-                skip.job,
-                is_notified(state, skip).then_some(MissEvent::new(at, count, None)),
-            );
+        for job in state.changed_incidents().filter_map(|id| state.job_or_deleted(id)) {
+            self.note(state, job.id);
+            if self.concerns(state, job.id) {
+                self.runs.note_incidents(job, &(record..=record));
+            }
         }
     }
 
-    /// A job has changed. Without an event, its alert may have changed.
-    fn note(&mut self, state: &State, job: JobId, event: Option<MissEvent>) {
-        // Most jobs concern nobody, and this is asked after each of their runs.
+    /// Most jobs concern nobody, and this is asked after each of their runs.
+    fn concerns(&self, state: &State, job: JobId) -> bool {
         let has_rules = |job: &Job| !SpecReader::new(&job.spec).notify().is_default();
-        let concerns = self.has_defaults
-            || state.job(job).is_some_and(has_rules)
+        self.has_defaults
+            || state.job_or_deleted(job).is_some_and(has_rules)
             || state.notifications().notified(job).next().is_some()
-            || state.notifications().notified_misses(job).next().is_some();
-        if !concerns {
+            || state.notifications().notified_misses(job).next().is_some()
+    }
+
+    /// A job has changed, and so its alert may have.
+    fn note(&mut self, state: &State, job: JobId) {
+        if !self.concerns(state, job) {
             return;
         }
         if self.changed.len() < CHANGED_MAX || self.changed.contains_key(&job) {
-            let events = self.changed.entry(job).or_default();
-            if events.len() < EVENTS_MAX {
-                events.extend(event);
-            } else if event.is_some_and(|event| event.is_lost()) {
-                self.runs.dropped += 1;
-            }
+            self.changed.entry(job).or_default();
         } else {
             // The next look at all jobs finds its alert.
             self.cursor.rewind_to(job);
-            self.searched.remove(&job);
         }
     }
 
@@ -162,14 +152,14 @@ impl Watch {
     ) -> NotificationChanges {
         let mut changes = NotificationChanges::default();
         let mut address_bytes = 0;
-        let jobs = self.next_jobs(state, defaults, now.second());
+        let mut jobs = self.next_jobs(state, defaults, now.second());
         if self.has_caught_up {
-            changes.decided = self.runs.decide(state, defaults);
+            changes.decided = self.runs.decide(state, defaults, &mut jobs);
         }
-        for (id, events) in jobs {
+        for (id, runs) in jobs {
             let count = changes.decided.len() + changes.forgotten.len();
             if count + address_bytes / CHANGE_BYTES >= CHANGES_MAX {
-                self.changed.entry(id).or_insert(events);
+                self.changed.entry(id).or_default().extend(runs);
                 continue;
             }
             let rules = state.job_or_deleted(id).map(|job| rules(&job.spec, defaults));
@@ -177,14 +167,17 @@ impl Watch {
             self.runs.see(&rules);
             let findings = examine(state, scheduler, starts, id, [&rules, defaults], now);
             self.watch(id, findings.again);
-            let mut new = findings.notifications;
-            let mut forgotten = findings.forgotten;
-            let events = self.unsilenced(state, id, events, now);
-            notify_misses(state, id, &rules, events, &mut new, &mut forgotten);
+            let mut new = Vec::new();
+            let silenced_since = self.silenced.remove(&id);
+            if let Some(job) = state.job_or_deleted(id) {
+                let runs = self.unsilenced(job, runs, silenced_since, now);
+                new = notable::notifications(state, job, &rules, runs, &findings.notifications);
+            }
+            new.extend(findings.notifications);
             let added = subscriptions(state, id, &rules, &new);
             address_bytes += added.iter().map(|one| one.to_bytes().len()).sum::<usize>();
             changes.addresses.extend(added);
-            changes.forgotten.extend(forgotten);
+            changes.forgotten.extend(findings.forgotten);
             changes.decided.extend(new);
         }
         remove_successes_that_recover(&mut changes.decided);
@@ -193,48 +186,47 @@ impl Watch {
         }
         if self.cursor.is_done() && self.changed.is_empty() {
             changes.until = state.newest_wall();
-            // A restore begins another scan, which must not find these events again.
-            self.since = self.since.max(changes.until);
         }
         changes
     }
 
-    /// The events of the job `id` that are to be notified now: those of `events` that no silence
-    /// hides, and those that a silence has hidden until now.
+    /// Those of the `runs` of `job` that no silence hides, and those that a silence has hidden from
+    /// `since` until now.
     fn unsilenced(
         &mut self,
-        state: &State,
-        id: JobId,
-        mut events: Vec<MissEvent>,
+        job: &Job,
+        mut runs: Vec<NotableRun>,
+        mut since: Option<Wall>,
         now: Wall,
-    ) -> Vec<MissEvent> {
-        let mut since = self.silenced.remove(&id);
-        let Some(job) = notifying_job(state, id) else { return Vec::new() };
-        for hidden in events.extract_if(.., |event| job.silence_at(event.at).is_some()) {
+    ) -> Vec<NotableRun> {
+        for hidden in runs.extract_if(.., |run| job.silence_at(run.at).is_some()) {
             let start = job.silence_at(hidden.at).map(|silence| silence.since);
             since = since.into_iter().chain(start).min();
         }
-        let Some(since) = since.filter(|_| state.supports(Feature::OwedWork)) else {
-            return events;
-        };
+        // A run may have failed before the silence in which its fire ends on the other nodes.
+        if job.silence_at(now).is_some() && job.deletion().is_none() {
+            for hidden in runs.drain(..) {
+                since = Some(since.map_or(hidden.at, |since| since.min(hidden.at)));
+            }
+        }
+        let Some(since) = since else { return runs };
         let Some(silence) = job.silence_at(now) else {
-            // The history also has the events after the silence.
-            let missed = missed_in_silence(job, since);
-            return if missed.is_empty() { events } else { missed };
+            runs.extend(notable::still_open(job, since));
+            return runs;
         };
-        self.silenced.insert(id, since);
+        self.silenced.insert(job.id, since);
         let end = Some(silence.until.second_rounded_up());
-        self.watch(id, self.deadline_of.get(&id).copied().into_iter().chain(end).min());
-        events
+        self.watch(job.id, self.deadline_of.get(&job.id).copied().into_iter().chain(end).min());
+        runs
     }
 
-    /// The jobs to examine now, with their misses.
+    /// The jobs to examine now, with their notable runs.
     fn next_jobs(
         &mut self,
         state: &State,
         defaults: &[NotificationRule],
         now: Second,
-    ) -> BTreeMap<JobId, Vec<MissEvent>> {
+    ) -> BTreeMap<JobId, Vec<NotableRun>> {
         let mut jobs = BTreeMap::new();
         while jobs.len() < JOBS_AT_ONCE {
             let due = self.deadlines.first().filter(|(at, _)| *at <= now);
@@ -242,30 +234,14 @@ impl Watch {
             self.watch(job, None);
             jobs.insert(job, Vec::new());
         }
-        while let Some((job, events)) = self.changed.pop_first() {
-            jobs.insert(job, events);
+        while let Some((job, runs)) = self.changed.pop_first() {
+            jobs.insert(job, runs);
             if jobs.len() >= JOBS_AT_ONCE {
                 break;
             }
         }
-        if self.cursor.is_done() {
-            return jobs;
-        }
-        self.read_on(state, defaults, &mut jobs);
-        // A job that has changed is examined before the scan comes to it.
-        for (id, events) in &mut jobs {
-            let Some(job) = state.job(*id) else { continue };
-            if !self.searched.insert(*id) {
-                continue;
-            }
-            let found = missed_since(state, job, self.since.max(job.updated));
-            // The history also has the misses under this leader.
-            if !found.is_empty() {
-                *events = found;
-            }
-        }
-        if self.cursor.is_done() {
-            self.searched.clear();
+        if !self.cursor.is_done() {
+            self.read_on(state, defaults, &mut jobs);
         }
         jobs
     }
@@ -275,7 +251,7 @@ impl Watch {
         &mut self,
         state: &State,
         defaults: &[NotificationRule],
-        jobs: &mut BTreeMap<JobId, Vec<MissEvent>>,
+        jobs: &mut BTreeMap<JobId, Vec<NotableRun>>,
     ) {
         // The scan goes on however many jobs have changed, because events of runs wait for it.
         for _ in 0..JOBS_AT_ONCE {
@@ -289,7 +265,9 @@ impl Watch {
             self.has_caught_up = true;
             // Recipients may know of alerts of jobs that no longer exist.
             let gone = state.notifications().alerted_jobs().filter(|id| state.job(*id).is_none());
-            jobs.extend(gone.map(|id| (id, Vec::new())));
+            for id in gone {
+                jobs.entry(id).or_default();
+            }
         }
     }
 

@@ -69,7 +69,7 @@ pub fn compose(
     }
     let output_of = |run: &Execution| by_record.get(&output_record(run)?).copied();
     let mut facts = Vec::new();
-    for (_, notification) in relevant(notifications.to_vec()) {
+    for (_, notification) in relevant(context.state, notifications.to_vec()) {
         facts.push(NotificationFacts::new(context, notification, output_of));
     }
     let id = match notifications.first() {

@@ -8,38 +8,41 @@ use std::time::Duration;
 
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
-use bellwether_base::time::{Mono, Now, Second, Wall};
+use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::run::blocked::{Blockage, advice};
 use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
-    DueTime, Ending, Execution, FinalState, FireTrigger, GroupName, InterruptionCause, Job,
-    JobTiming, Notification, Reason, RecordedSkip, RunState, Skip, SkipReason, State, Status,
-    subject_node, subject_problem,
+    Ending, Execution, FinalState, FireTrigger, GroupName, Incident, InterruptionCause, Job,
+    JobTiming, Notification, Reason, RunState, SkipReason, State, WorkValues, subject_node,
+    subject_problem,
 };
 use bellwether_cron::{self as cron, Zone};
 use bellwether_job::NotificationKind;
 use bellwether_job::SpecReader;
-use bellwether_job::fields::params::ParamValues;
 use bellwether_report::reason::{self, Cause};
 
 use super::cluster::{ClusterFacts, node_facts, problem_facts};
 use super::context::MessageContext;
+use super::incidents::{
+    QUOTE_MAX_BYTES, Resolution, execution_of, failures_before, incident_of, value_list,
+    values_left_open, values_text,
+};
 use super::readable::{LocalClock, between, spoken};
 
-/// Longest reason in a sentence, in bytes.
-const REASON_MAX_BYTES: usize = 500;
 const LOST: &str = "nobody knows how it ended";
 
 /// One notification, and what the state knows about its job and its run. Both may be gone.
 pub(crate) struct NotificationFacts<'a> {
+    state: &'a State,
     pub(crate) notification: &'a Notification,
     pub(crate) job: Option<&'a Job>,
     /// The name of the job, or a description if nothing is left of the job.
     pub(crate) name: String,
     pub(crate) execution: Option<Execution>,
     cause: Option<Cause>,
+    incident: Option<&'a Incident>,
     /// The name of the group of the job.
     pub(crate) group: Option<&'a GroupName>,
     /// The end of the output of the run; `None` if there is none, or if it is no longer kept.
@@ -54,9 +57,8 @@ pub(crate) struct NotificationFacts<'a> {
     /// What the recipient knows of if the notification is a reminder, and otherwise the
     /// notification itself.
     alert: NotificationKind,
-    missed_because: String,
-    /// Whether all missed runs are those of `node`, however many.
-    is_bound: bool,
+    /// The other values whose failures a recovery leaves open.
+    left_open: Vec<String>,
     /// Whether the recipient knows of missed due times that are not over.
     has_misses: bool,
     /// Whether it reports a failed or lost run of a deleted job.
@@ -97,9 +99,8 @@ impl<'a> NotificationFacts<'a> {
         let name = name.or_else(|| about_cluster.as_ref().map(|problem| problem.name.clone()));
         let run = execution.map(|execution| execution.id()).or(notification.run);
         let node = run.map(|run| node_name(state, run).into_owned());
-        let skip = job
-            .filter(|_| alert == NotificationKind::Missed)
-            .and_then(|job| skip_of(job, notification));
+        let incident = job.and_then(|job| incident_of(job, notification));
+        let skip = job.zip(incident).and_then(|(job, incident)| job.skip_of(incident));
         let of_skip = skip.and_then(|entry| skip_node_name(state, entry.index, &entry.skip));
         let node = node.or(of_skip.map(Cow::into_owned));
         let node = node.or_else(|| about_node.map(|node| node.name.clone()));
@@ -108,9 +109,12 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Missed | NotificationKind::Late | NotificationKind::Long
         );
         let mut misses = state.notifications().notified_misses(notification.job);
+        let recovered = job.filter(|_| alert == NotificationKind::Recovery);
         Self {
+            state,
             notification,
             job,
+            incident,
             name: name.unwrap_or_else(|| format!("deleted job {}", notification.job)),
             output: execution.as_ref().and_then(output),
             execution,
@@ -119,9 +123,7 @@ impl<'a> NotificationFacts<'a> {
             node: node.unwrap_or_default(),
             about_cluster,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
-            missed_because: job
-                .map_or_else(String::new, |job| missed(context, job, (execution, skip), &clock)),
-            is_bound: execution.is_none() && skip.is_some_and(|entry| entry.skip.node.is_some()),
+            left_open: recovered.map_or_else(Vec::new, |job| values_left_open(job, notification)),
             has_misses: misses.any(|((_, to), _)| to == notification.recipient),
             is_deleted_failure: notification.report.is_some()
                 && matches!(alert, NotificationKind::Failure | NotificationKind::Missed)
@@ -140,7 +142,9 @@ impl<'a> NotificationFacts<'a> {
         }
         match self.notification.kind {
             NotificationKind::Failure => "failing",
-            NotificationKind::Recovery if self.has_misses => "partly recovered",
+            NotificationKind::Recovery if self.has_misses || !self.left_open.is_empty() => {
+                "partly recovered"
+            }
             NotificationKind::Recovery => "recovered",
             NotificationKind::Missed if self.is_lost() => "lost",
             NotificationKind::Missed => "missed",
@@ -199,21 +203,24 @@ impl<'a> NotificationFacts<'a> {
         let notification = self.notification;
         let place =
             if self.node.is_empty() { name.clone() } else { format!("{name} on {}", self.node) };
+        let with = self.other_values().map_or_else(String::new, |it| format!(", with {it}"));
         match self.alert {
             NotificationKind::Failure | NotificationKind::Reminder => {
-                format!("{place}: {}{}", self.outcome(), self.times())
+                format!("{place}: {}{}{with}", self.outcome(), self.times())
             }
             NotificationKind::Recovery => format!("{name}: recovered {}", self.ended_alert()),
-            NotificationKind::Missed if self.is_lost() => format!("{place}: {}", self.outcome()),
+            NotificationKind::Missed if self.is_lost() => {
+                format!("{place}: {}{with}", self.outcome())
+            }
             NotificationKind::Missed => {
-                let because = match &*self.missed_because {
+                let because = match &*self.missed_because() {
                     "" => String::new(),
                     because => format!(", {because}"),
                 };
-                format!("{name}: {}{because}", runs(notification.count))
+                format!("{name}: {}{with}{because}", runs(notification.count))
             }
             NotificationKind::Late => format!("{name}: {}", self.no_success()),
-            NotificationKind::Long => format!("{place}: runs for {}", self.runs_for()),
+            NotificationKind::Long => format!("{place}: {}", self.runs_for("")),
             NotificationKind::Start => place,
             NotificationKind::Success => format!("{place}{}", self.took()),
             NotificationKind::Unstable => format!("{name}: flapping"),
@@ -230,8 +237,7 @@ impl<'a> NotificationFacts<'a> {
         let ended = self.ending().map(|ending| ending.finished);
         let at = self.clock.show(ended.unwrap_or(notification.at));
         let occasion = self.occasion();
-        let rest =
-            if self.has_misses { " The alert about its missed runs stays open." } else { "" };
+        let rest = self.still_open();
         let on = if self.node.is_empty() { String::new() } else { format!(" on {}", self.node) };
         match self.alert {
             _ if notification.kind == NotificationKind::Reminder => {
@@ -278,9 +284,9 @@ impl<'a> NotificationFacts<'a> {
                     self.reason(with_output)
                 )
             }
-            NotificationKind::Missed => self.missed_text(at, &on),
+            NotificationKind::Missed => self.missed_text(&on),
             NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
-            NotificationKind::Long => format!("{name} runs{on} for {}{occasion}.", self.runs_for()),
+            NotificationKind::Long => format!("{name} {}{occasion}.", self.runs_for(&on)),
             NotificationKind::Start => format!("{name} started{on} at {at}{occasion}."),
             NotificationKind::Success => {
                 format!("{name} succeeded{on} at {at}{occasion}{}.", self.took())
@@ -295,24 +301,96 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
-    /// `at` is the time of the notification, and `on` names the node of its run.
-    fn missed_text(&self, at: String, on: &str) -> String {
-        let because = &self.missed_because;
+    /// What the end of an alert leaves open, as sentences after a blank.
+    fn still_open(&self) -> String {
+        let mut text = String::new();
+        if !self.left_open.is_empty() {
+            text += &format!(" It has still not succeeded with {}.", value_list(&self.left_open));
+        }
+        if self.has_misses {
+            text += " The alert about its missed runs stays open.";
+        }
+        text
+    }
+
+    /// `on` names the node of the last missed run.
+    fn missed_text(&self, on: &str) -> String {
+        let because = self.missed_because();
         let colon = if because.is_empty() { "" } else { ": " };
         let count = self.notification.count;
-        let at = self.missed_due().map_or(at, |due| self.clock.show(due.wall()));
-        let on = if self.is_bound || count == 1 { on } else { "" };
+        let is_of_one_node = self.incident.is_some_and(|incident| {
+            (incident.node.is_some() || self.execution.is_none()) && count <= incident.due.count
+        });
+        let on = if is_of_one_node || count == 1 { on } else { "" };
+        let when = self.missed_when();
         format!(
-            "{} missed {} at {at}{on}{}{colon}{because}.",
+            "{} missed {} {when}{on}{}{colon}{because}.",
             self.name,
             runs(count),
             self.occasion()
         )
     }
 
+    /// The last due time that the notification counts, or the first if more have followed.
+    fn missed_when(&self) -> String {
+        let Notification { at, count, .. } = *self.notification;
+        let (preposition, time) = match (self.execution, self.incident) {
+            (Some(execution), _) => ("at", execution.scheduled_for()),
+            (None, None) => ("at", at),
+            (None, Some(incident)) if incident.last.at <= at => ("at", incident.last.due.wall()),
+            (None, Some(incident)) if count == 1 => ("at", incident.due.first.wall()),
+            (None, Some(incident)) => ("since", incident.due.first.wall()),
+        };
+        format!("{preposition} {}", self.clock.show(time))
+    }
+
+    /// Why the due times were missed, as a clause; empty if that is not known.
+    fn missed_because(&self) -> String {
+        let run = self.execution.or_else(|| self.incident?.last.execution());
+        if let Some((job, run)) = self.job.zip(run)
+            && let Some(cause) = Cause::of(self.state, job, &run)
+        {
+            return escape_control(&cause.describe(Some(&[])));
+        }
+        let Some(incident) = self.incident else { return String::new() };
+        let Some(reason) = incident.last.skip_reason() else { return String::new() };
+        if reason == SkipReason::WindowPassed
+            && let Some(outage) = outage(self.state, incident, &self.clock)
+        {
+            return outage;
+        }
+        reason::of_skip(reason).into()
+    }
+
     /// The id of the run for users.
-    pub(crate) fn execution_id(&self, state: &State) -> Option<String> {
-        self.execution.map(|execution| execution_id(state, execution.id()))
+    pub(crate) fn execution_id(&self) -> Option<String> {
+        self.execution.map(|execution| execution_id(self.state, execution.id()))
+    }
+
+    /// The same if the run has failed or was lost.
+    pub(crate) fn rerun_id(&self) -> Option<String> {
+        let is_lost = self.alert == NotificationKind::Missed && self.is_lost();
+        if self.is_failing() || is_lost { self.execution_id() } else { None }
+    }
+
+    /// Whether it tells of an incident that is still open.
+    pub(crate) fn is_about_open_incident(&self) -> bool {
+        !self.left_open.is_empty() || self.incident.is_some_and(|incident| incident.end.is_none())
+    }
+
+    /// The values of the undone work that differ from the defaults.
+    pub(crate) fn other_values(&self) -> Option<String> {
+        if !self.is_failing() && self.alert != NotificationKind::Missed {
+            return None;
+        }
+        let values = match self.incident {
+            Some(incident) if incident.values != WorkValues::Various => incident.values.clone(),
+            Some(_) | None => WorkValues::of(self.job?, &self.execution?),
+        };
+        match values {
+            WorkValues::Other(values) => Some(values_text(&values)),
+            WorkValues::Defaults | WorkValues::Various => None,
+        }
     }
 
     /// Whether [`Notification::count`] is a number of failures.
@@ -328,8 +406,8 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// Whether the job exists, so that users can do something with it.
-    pub(crate) fn is_live(&self, state: &State) -> bool {
-        state.job(self.notification.job).is_some()
+    pub(crate) fn is_live(&self) -> bool {
+        self.state.job(self.notification.job).is_some()
     }
 
     /// How the run has ended; `None` while it is open and without a run.
@@ -345,18 +423,9 @@ impl<'a> NotificationFacts<'a> {
         self.ending().is_some_and(|ending| ending.end == FinalState::Succeeded)
     }
 
-    /// When the job last succeeded. A message that says that it is late may be sent after the
-    /// success that has ended that.
+    /// When the job last succeeded.
     pub(crate) fn last_success(&self) -> Option<Wall> {
-        let job = self.job?;
-        let last = job.counts().last_success;
-        let since = self.notification.since;
-        if self.alert != NotificationKind::Late || last < Some(since) {
-            return last;
-        }
-        let endings = job.executions().filter_map(|execution| execution.run.outcome());
-        let successes = endings.filter(|ending| ending.end == FinalState::Succeeded);
-        successes.map(|ending| ending.finished).filter(|at| *at < since).max()
+        self.job?.counts().last_success
     }
 
     /// The note of the job; empty if it has none.
@@ -372,7 +441,7 @@ impl<'a> NotificationFacts<'a> {
         };
         let output = self.output.unwrap_or_default();
         if let Some(failure) = self.cause.as_ref().and_then(|cause| cause.request_failure(output)) {
-            return shortened(&escape_control(&failure), REASON_MAX_BYTES).to_owned();
+            return shortened(&escape_control(&failure), QUOTE_MAX_BYTES).to_owned();
         }
         match (ending.end, ending.exit_code, ending.signal) {
             _ if ending.reason.is_some_and(Reason::is_memory) => "out of memory".into(),
@@ -395,7 +464,7 @@ impl<'a> NotificationFacts<'a> {
         // Without an output, the reason would be that it was dropped.
         let output = self.output.unwrap_or_default();
         let reason = escape_control(&cause.describe(Some(output)));
-        let reason = shortened(&reason, REASON_MAX_BYTES);
+        let reason = shortened(&reason, QUOTE_MAX_BYTES);
         if reason.is_empty() {
             String::new()
         } else if with_output && cause.has_last_line() {
@@ -416,8 +485,9 @@ impl<'a> NotificationFacts<'a> {
             && let Some(inputs) = self.job.and_then(|job| job.inputs(run.group))
             && !inputs.params().is_empty()
         {
-            let values = ParamValues(inputs.params().clone()).to_string();
-            text += &format!(", with {}", shortened(&values, REASON_MAX_BYTES));
+            text += &format!(", with {}", values_text(inputs.params()));
+        } else if let Some(values) = self.other_values() {
+            text += &format!(", with {values}");
         }
         text
     }
@@ -439,70 +509,25 @@ impl<'a> NotificationFacts<'a> {
     fn ended_alert(&self) -> String {
         let since = self.notification.since;
         let time = spoken(between(since, self.notification.at));
-        let due_times = self.job.into_iter().flat_map(Job::due_times);
-        match due_times.filter(|due| due.first_failure() >= Some(since)).count() {
-            0 => format!("after {time}"),
-            count => format!("after {time} and {}{}", self.at_least(), counted(count, "failure")),
+        match self.job.and_then(|job| failures_before(job, self.notification)) {
+            Some(failures) => format!("after {time} and {failures}"),
+            None => format!("after {time}"),
         }
     }
 
-    /// How often the job has failed in a row, after a comma; empty for the first time.
+    /// How often the job has failed in a row, after a comma. It is empty for the first time, and
+    /// for other values, since the count is that of all values.
     fn times(&self) -> String {
-        match self.notification.count {
-            ..=1 => String::new(),
-            count => format!(", {}{count} times in a row", self.at_least()),
+        let count = self.notification.count;
+        if count <= 1 || self.other_values().is_some() {
+            return String::new();
         }
+        let least = if self.incident.is_some_and(|it| it.due.more) { "at least " } else { "" };
+        format!(", {least}{count} times in a row")
     }
 
-    /// What precedes a number of failures if the history may have dropped some of the alert.
-    fn at_least(&self) -> &'static str {
-        let Some(job) = self.job else { return "" };
-        let last_attempts = job.executions().filter(|execution| !execution.run.retried);
-        let kept = last_attempts.filter_map(|it| it.run.outcome()).filter(Ending::is_error).count();
-        let precedes = |due: DueTime<'_>| {
-            due.verdict() == Some(Status::Success)
-                && due.finished() <= Some(self.notification.since)
-        };
-        let is_whole = kept as u64 >= job.counts().error_count || job.due_times().any(precedes);
-        if is_whole { "" } else { "at least " }
-    }
-
-    /// The last due time that a notification of missed runs is about, if the history has it.
-    fn missed_due(&self) -> Option<Second> {
-        if let Some(execution) = self.execution {
-            return execution.due;
-        }
-        // The history folds a missed run into a skip, which later misses extend.
-        let at = self.notification.since.second();
-        let job = self.job?;
-        if let Some(entry) = job.skips().rfind(|entry| entry.wall.second() == at) {
-            return Some(entry.skip.until);
-        }
-        let covering =
-            job.skips().rfind(|entry| entry.skip.first <= at && at < entry.wall.second());
-        covering.map(|entry| entry.skip.first)
-    }
-
-    fn resolution(&self) -> Resolution {
-        // The time of a notification is rounded down to the second, that of a silence is not.
-        let at = self.notification.at.second().plus(1).wall();
-        match self.job.filter(|job| job.deletion().is_none()) {
-            None => Resolution::Deleted,
-            Some(job) if job.facts.disabled => Resolution::Disabled,
-            Some(job) if job.silence_at(at).is_some() => {
-                Resolution::Silenced { is_failing: job.is_failing() }
-            }
-            Some(job) if self.has_repeated_values(job) => Resolution::Repeated,
-            Some(_) => Resolution::Withdrawn,
-        }
-    }
-
-    /// Whether a run with other parameters has failed in the alert, and the last one has succeeded.
-    fn has_repeated_values(&self, job: &Job) -> bool {
-        let mut other_work = job.ended_due_times().filter(|due| job.is_other_work(due));
-        let Some(last) = other_work.next() else { return false };
-        let since = Some(self.notification.since);
-        last.is_done() && !job.is_failing() && other_work.any(|due| due.first_failure() >= since)
+    fn resolution(&self) -> Resolution<'a> {
+        Resolution::of(self.state, self.notification)
     }
 
     /// What a summary says of all its jobs or nodes that are like this one.
@@ -520,10 +545,14 @@ impl<'a> NotificationFacts<'a> {
     }
 
     fn no_success(&self) -> String {
-        let last = self.last_success().map(|at| self.clock.show(at));
-        let has_any = self.job.is_some_and(|job| job.counts().success_count > 1);
-        let unknown = if has_any { "in time" } else { "yet" };
-        let since = last.map_or(unknown.into(), |last| format!("since {last}"));
+        let since = match self.last_success() {
+            None => "yet".into(),
+            Some(last) if last < self.notification.since => {
+                format!("since {}", self.clock.show(last))
+            }
+            // The message is sent after the success that has ended its alert.
+            Some(_) => "in time".into(),
+        };
         format!("no success {since}{}", self.why_late())
     }
 
@@ -535,68 +564,23 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
-    /// How long the open run takes, and how long it usually takes.
-    fn runs_for(&self) -> String {
-        let execution = self.execution.filter(|execution| execution.run.is_open());
-        let started = execution.map(|open| open.recorded_start());
-        let time = spoken(between(started.unwrap_or(self.notification.since), self.now));
+    /// How long the run takes `on` its node, and how long it usually takes. It may have ended while
+    /// the message waited.
+    fn runs_for(&self, on: &str) -> String {
+        let text = match (self.execution, self.ending()) {
+            (_, Some(ending)) if ending.end.is_measured() => {
+                format!("ran{on} for {}", spoken(Duration::from_millis(ending.duration_ms)))
+            }
+            (Some(open), None) => {
+                format!("runs{on} for {}", spoken(between(open.recorded_start(), self.now)))
+            }
+            (Some(_) | None, _) => format!("ran{on} for too long"),
+        };
         match self.job.and_then(usual_duration) {
-            Some(usual) => format!("{time}, usually {}", spoken(usual)),
-            None => time,
+            Some(usual) => format!("{text}, usually {}", spoken(usual)),
+            None => text,
         }
     }
-}
-
-/// Why an alert has ended without a success of the scheduled work.
-#[derive(Clone, Copy)]
-enum Resolution {
-    Deleted,
-    Disabled,
-    Silenced { is_failing: bool },
-    Repeated,
-    Withdrawn,
-}
-
-impl Resolution {
-    fn clause(self) -> &'static str {
-        match self {
-            Self::Deleted => "the job was deleted",
-            Self::Disabled => "the job was disabled",
-            Self::Silenced { is_failing: true } => "the job was silenced, and is still failing",
-            Self::Silenced { is_failing: false } => "the job was silenced",
-            Self::Repeated => "the parameters that had failed have succeeded",
-            Self::Withdrawn => "it no longer applies, but the job has not succeeded since",
-        }
-    }
-
-    fn condition(self) -> &'static str {
-        match self {
-            Self::Deleted => "deleted",
-            Self::Disabled => "disabled",
-            Self::Silenced { is_failing: true } => "silenced, still failing",
-            Self::Silenced { is_failing: false } => "silenced",
-            Self::Repeated => "repeated with success",
-            Self::Withdrawn => "no longer reported, without a success",
-        }
-    }
-}
-
-/// The run that a notification is about, if it is still known. If the history has dropped the run
-/// of a failure while the message waited, a later failure tells the cause.
-pub(crate) fn execution_of(state: &State, notification: &Notification) -> Option<Execution> {
-    let kept = || state.job_or_deleted(notification.job)?.execution(notification.run?);
-    let later = || {
-        if !matches!(notification.kind, NotificationKind::Failure | NotificationKind::Reminder) {
-            return None;
-        }
-        let job = state.job_or_deleted(notification.job)?;
-        let failed =
-            job.ended_due_times().find(|due| due.verdict().is_some_and(Status::is_failure))?;
-        let (run, ending) = failed.worst_started()?;
-        job.execution(run)
-            .filter(|_| notification.run.is_some() && ending.finished >= notification.since)
-    };
-    notification.report.as_deref().copied().map(Execution::from).or_else(kept).or_else(later)
 }
 
 /// The name of the failed node that blocks the job or has the run of a notification, and sentences
@@ -638,38 +622,20 @@ fn zone(context: &MessageContext<'_>, job: Option<&Job>) -> Zone {
     context.zones.zone(own.as_deref().unwrap_or(timezone)).unwrap_or_else(Zone::utc)
 }
 
-/// The entry of the skips of `job` that `notification` is about, or else the newest missed one.
-fn skip_of<'a>(job: &'a Job, notification: &Notification) -> Option<&'a RecordedSkip> {
-    let missed = || job.skips().filter(|entry| entry.skip.reason.outcome() != FinalState::Skipped);
-    let at = notification.since.second();
-    missed().find(|entry| entry.wall.second() >= at).or_else(|| missed().next_back())
-}
-
-/// Why the last due times of the job were missed, as a clause.
-fn missed(
-    context: &MessageContext<'_>,
-    job: &Job,
-    (run, skip): (Option<Execution>, Option<&RecordedSkip>),
-    clock: &LocalClock,
-) -> String {
-    if let Some(cause) = run.and_then(|run| Cause::of(context.state, job, &run)) {
-        return escape_control(&cause.describe(Some(&[])));
-    }
-    let Some(RecordedSkip { skip, .. }) = skip else { return String::new() };
-    let covers = |skip: &Skip, from: Wall, until: Wall| {
-        from.second() <= skip.until && skip.first <= until.second()
-    };
-    let mut interruptions = context.state.interruptions().rev();
-    let found = interruptions.find(|one| covers(skip, one.from, one.until));
-    let one = match found {
-        Some(one) if skip.reason == SkipReason::WindowPassed => one,
-        _ => return reason::of_skip(skip.reason).into(),
-    };
+/// The last interruption that has cost due times of `incident`, as a clause.
+fn outage(state: &State, incident: &Incident, clock: &LocalClock) -> Option<String> {
+    let due = incident.due;
+    let one = state
+        .interruptions()
+        .rfind(|one| one.from.second() <= due.last && due.first <= one.until.second())?;
     let what = match one.cause {
+        InterruptionCause::NoLeader(node) if state.is_only_server(node) => {
+            "the agent was not running"
+        }
         InterruptionCause::NoLeader(_) => "no leader",
         InterruptionCause::Pause(_) => "the cluster was paused",
         InterruptionCause::DiskFull => "the disk of a server was full",
         InterruptionCause::ClockJump => "the leader slept or its clock was set",
     };
-    format!("{what} {}", clock.show_period(one.from, one.until))
+    Some(format!("{what} {}", clock.show_period(one.from, one.until)))
 }

@@ -113,7 +113,7 @@ fn folded(header: &str) -> String {
 /// The text of the mail.
 pub(crate) fn mail_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
     if let Some(facts) = message.about_output() {
-        return output_text(message, facts, limits.output);
+        return output_text(facts, limits.output);
     }
     match message.single() {
         Some(facts) => notification_text(message, facts, limits),
@@ -129,7 +129,7 @@ fn notification_text(
     let name = &facts.name;
     let clock = &facts.clock;
     // The output follows.
-    let mut text = NotificationMessage { has_output: false, ..*message }.text();
+    let mut text = message.text_without_output();
     if facts.is_failing()
         && let Some(last) = facts.last_success()
     {
@@ -147,14 +147,16 @@ fn notification_text(
     if let Some(next) = facts.next {
         line("Next run:", &clock.show(next));
     }
-    if let Some(id) = facts.execution_id(message.context.state) {
+    if let Some(id) = facts.execution_id() {
         line("All output:", &format!("bellwether output {id}"));
     }
-    if facts.is_live(message.context.state) {
-        if facts.is_failing() {
-            line("Run again:", &format!("bellwether run {name} -f"));
-        } else {
-            line("Details:", &format!("bellwether why {name}"));
+    if facts.is_live() {
+        match facts.rerun_id() {
+            Some(id) => line("Run again:", &format!("bellwether rerun {id} -f")),
+            None => line("Details:", &format!("bellwether why {name}")),
+        }
+        if facts.is_about_open_incident() && message.context.state.stores_incidents() {
+            line("Acknowledge:", &format!("bellwether ack {name} --reason TEXT"));
         }
     }
     let url = message.url(Some(facts));
@@ -169,7 +171,7 @@ fn notification_text(
 }
 
 fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
-    let mut text = format!("{}\n\n", NotificationMessage { has_output: false, ..*message }.text());
+    let mut text = format!("{}\n\n", message.text_without_output());
     for facts in message.facts.iter().take(limits.notifications) {
         text += &format!("[{}] {}\n", facts.label(), facts.headline());
         if let Some(problem) = facts.about_cluster.as_ref().and_then(ClusterFacts::problem) {

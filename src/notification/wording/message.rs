@@ -15,7 +15,8 @@ use bellwether_report::listed;
 
 use super::cluster::{ClusterFacts, voters_text};
 use super::context::MessageContext;
-use super::facts::{NotificationFacts, execution_of};
+use super::facts::NotificationFacts;
+use super::incidents::{execution_of, undone_values, value_list};
 
 /// Most outputs that one message shows.
 pub const OUTPUTS_MAX: usize = 5;
@@ -36,7 +37,7 @@ pub(crate) struct MessageLimits {
 /// The records with the outputs that a message about `notices` shows, at most [`OUTPUTS_MAX`].
 pub fn output_records(state: &State, notifications: &[&Notification]) -> Vec<Index> {
     let numbered = notifications.iter().map(|notification| (NotificationId(0), *notification));
-    let runs = relevant(numbered.collect())
+    let runs = relevant(state, numbered.collect())
         .into_iter()
         .filter_map(|(_, notification)| output_record(&execution_of(state, notification)?));
     runs.take(OUTPUTS_MAX).collect()
@@ -49,7 +50,7 @@ pub fn grouped_jobs(
 ) -> Vec<JobId> {
     let mut groups = BTreeSet::new();
     let mut jobs = Vec::new();
-    for (_, notification) in relevant(notifications.to_vec()) {
+    for (_, notification) in relevant(state, notifications.to_vec()) {
         let is_alert =
             changes_alert(notification.kind) || notification.kind == NotificationKind::Missed;
         // Each run may have a report.
@@ -74,22 +75,24 @@ pub(crate) fn changes_alert(kind: NotificationKind) -> bool {
 }
 
 /// The notifications that still matter, worst first: not the alert of a job that is over when the
-/// message is sent.
-pub(crate) fn relevant(
-    notifications: Vec<(NotificationId, &Notification)>,
-) -> Vec<(NotificationId, &Notification)> {
-    let mut newest = BTreeMap::<JobId, usize>::new();
-    for (at, (_, notification)) in notifications.iter().enumerate() {
-        if changes_alert(notification.kind) {
-            newest.insert(notification.job, at);
-        }
-    }
+/// message is sent. Each set of values that is still undone keeps its last failure.
+pub(crate) fn relevant<'n>(
+    state: &State,
+    notifications: Vec<(NotificationId, &'n Notification)>,
+) -> Vec<(NotificationId, &'n Notification)> {
+    let mut jobs = BTreeSet::new();
+    let mut undone = BTreeSet::new();
     let mut relevant = Vec::new();
-    for (at, (id, notification)) in notifications.into_iter().enumerate() {
-        if !changes_alert(notification.kind) || newest.get(&notification.job) == Some(&at) {
+    for (id, notification) in notifications.into_iter().rev() {
+        let job = notification.job;
+        let is_newest = !changes_alert(notification.kind) || jobs.insert(job);
+        let values = undone_values(state, notification);
+        let has_new_values = values.is_some_and(|values| undone.insert((job, values)));
+        if is_newest || has_new_values {
             relevant.push((id, notification));
         }
     }
+    relevant.reverse();
     relevant.stable_sort_by_key(|(_, notification)| match notification.kind {
         // The loss of a node may be the cause of all other alerts.
         NotificationKind::Failure if subject_node(notification.job).is_some() => -1,
@@ -174,12 +177,19 @@ impl<'m> NotificationMessage<'m, '_> {
     pub(crate) fn text(&self) -> String {
         let mut text = match self.single() {
             Some(facts) => facts.text(self.has_output),
-            None => self.summary() + &self.first_cause() + &self.about_cluster(),
+            None => {
+                self.summary() + &self.other_values() + &self.first_cause() + &self.about_cluster()
+            }
         };
         for group in self.context.groups {
             text += &format!(" {}.", escape_control(group));
         }
         text
+    }
+
+    /// The same without the last line of any output.
+    pub(crate) fn text_without_output(&self) -> String {
+        Self { has_output: false, ..*self }.text()
     }
 
     fn summary(&self) -> String {
@@ -194,6 +204,18 @@ impl<'m> NotificationMessage<'m, '_> {
             parts.push(self.uncounted());
         }
         parts.join("; ") + "."
+    }
+
+    /// The work of a summary that no later due time repeats, as a sentence after a blank.
+    fn other_values(&self) -> String {
+        let mut work = Vec::new();
+        for facts in self.facts {
+            if let Some(values) = facts.other_values() {
+                work.push(format!("{} with {values}", facts.name));
+            }
+        }
+        work.dedup();
+        if work.is_empty() { String::new() } else { format!(" Affected: {}.", value_list(&work)) }
     }
 
     /// Why the first job of a summary has failed, as a sentence after a blank.
@@ -239,7 +261,7 @@ impl<'m> NotificationMessage<'m, '_> {
         }
         let job = facts.filter(|facts| facts.job.is_some());
         let job = job.map_or_else(String::new, |facts| {
-            let run = facts.execution_id(self.context.state);
+            let run = facts.execution_id();
             let run = run.map(|run| format!("/runs/{}", percent_encoded(&run)));
             format!("jobs/{}{}", percent_encoded(&facts.name), run.unwrap_or_default())
         });

@@ -4,6 +4,7 @@ mod cluster;
 pub(crate) mod context;
 pub(crate) mod escaping;
 pub(crate) mod facts;
+mod incidents;
 pub(crate) mod mail;
 pub(crate) mod message;
 mod output;

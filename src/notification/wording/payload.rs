@@ -26,13 +26,23 @@ pub(crate) struct Payload<'a> {
 #[serde(untagged)]
 enum Content<'a> {
     Single(Box<JobEvent<'a>>),
-    Summary { event: &'a str, text: String, url: String, dropped: u32, jobs: Vec<JobEvent<'a>> },
+    Summary {
+        event: &'a str,
+        text: String,
+        text_without_output: String,
+        url: String,
+        dropped: u32,
+        jobs: Vec<JobEvent<'a>>,
+    },
 }
 
 #[derive(Serialize)]
 struct JobEvent<'a> {
     event: &'a str,
     text: String,
+    text_without_output: String,
+    /// Whether it is a report of one run, which begins no alert even if it is a `failure`.
+    standalone: bool,
     job_name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     node_name: Option<&'a str>,
@@ -60,6 +70,7 @@ impl<'a> Payload<'a> {
                 Content::Summary {
                     event: message.event(),
                     text: message.text(),
+                    text_without_output: message.text_without_output(),
                     url: message.url(None),
                     dropped: message.dropped.saturating_add(left_out),
                     jobs: shown.map(|facts| JobEvent::new(message, facts, limits)).collect(),
@@ -101,6 +112,12 @@ impl<'a> JobEvent<'a> {
             } else {
                 facts.text(message.has_output)
             },
+            text_without_output: if message.single().is_some() {
+                message.text_without_output()
+            } else {
+                facts.text(false)
+            },
+            standalone: notification.report.is_some(),
             job_name: if about.is_some() { "" } else { &facts.name },
             node_name: about.filter(|about| about.is_node()).map(|node| &*node.name),
             problem: about.and_then(ClusterFacts::problem),

@@ -25,10 +25,12 @@ const DKRON_NAMES: [&str; 8] = [
 ];
 
 /// The keys of the object about a single notification.
-const PAYLOAD_KEYS: [&str; 13] = [
+const PAYLOAD_KEYS: [&str; 15] = [
     "id",
     "event",
     "text",
+    "text_without_output",
+    "standalone",
     "job_name",
     "node_name",
     "note",

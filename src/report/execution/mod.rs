@@ -8,7 +8,8 @@ use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
 use bellwether_core::run::launch::{node_name, skip_node_name};
 use bellwether_core::schedule::usual_duration;
-use bellwether_core::store::{Execution, FireTrigger, Job, RunState, Skip, State};
+use bellwether_core::store::{Execution, FireTrigger, Job, RunState, Skip, State, WorkValues};
+use bellwether_job::fields::params::ParamValues;
 
 use crate::reason::{self, Cause};
 use crate::types::{self, ActivityName, ExecutionState};
@@ -114,7 +115,7 @@ pub fn run_object<'a>(
         last_lines(output.unwrap_or_default(), style.output_max, output_bytes).into()
     };
     let group = if progress.activity.is_some() { state.group_of(job.id) } else { None };
-    ExecutionFacts {
+    let facts = ExecutionFacts {
         job_name: &job.name,
         job_group: group.map_or("", |group| &group.section),
         activity: progress.activity,
@@ -139,8 +140,40 @@ pub fn run_object<'a>(
         unknown_since: progress.unknown_since,
         job_deleted: state.job(job.id).is_none(),
         contact: progress.contact,
+    };
+    let mut object = types::Execution::from(facts);
+    if let Some(WorkValues::Other(values)) = values_of_dropped(job, execution) {
+        object.params = ParamValues((**values).clone());
     }
-    .into()
+    object
+}
+
+/// The values of a run that only an incident keeps.
+#[doc(hidden)]
+pub fn values_of_dropped<'a>(job: &'a Job, execution: &Execution) -> Option<&'a WorkValues> {
+    if !execution.trigger.is_requested() || job.inputs(execution.group).is_some() {
+        return None;
+    }
+    let incident = job.incidents().all().find(|it| it.last.run() == Some(execution.id()))?;
+    Some(&incident.values)
+}
+
+/// The values of a run in the history, or of one that only an incident keeps.
+#[doc(hidden)]
+pub fn work_values(job: &Job, execution: &Execution) -> WorkValues {
+    match values_of_dropped(job, execution) {
+        Some(values) => values.clone(),
+        None => WorkValues::of(job, execution),
+    }
+}
+
+/// The values of a run that differ from the defaults.
+#[doc(hidden)]
+pub fn other_values(job: &Job, execution: &Execution) -> ParamValues {
+    match work_values(job, execution) {
+        WorkValues::Other(values) => ParamValues((*values).clone()),
+        WorkValues::Defaults | WorkValues::Various => ParamValues::default(),
+    }
 }
 
 /// The last lines of an output of `total` bytes, of which `tail` is the end. If one line is longer

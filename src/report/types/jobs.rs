@@ -6,10 +6,12 @@ use std::time::Duration;
 use bellwether_base::time::Wall;
 use bellwether_cron::duration;
 use bellwether_job::{RunTotals, Status};
-use bellwether_json::object::json_struct;
+use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
-use super::{DueTimeOutcome, JobGroup, JobState, JsonStr, Keyword, StandingProblemItem};
+use super::{
+    DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword, StandingProblemItem,
+};
 use crate::NAMED_MAX;
 
 json_struct! {
@@ -130,6 +132,12 @@ json_struct! {
         /// The standing problems that concern the job now.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub standing_problems: Vec<StandingProblemItem>,
+        /// The first 10 open incidents of the job, if the query names no time.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub incidents: Vec<IncidentItem>,
+        /// The number of further ones.
+        #[serde(skip_serializing_if = "is_default")]
+        pub further_incidents: usize,
     }
 
     /// How long after a due time the nodes of a job with spread start their runs.

@@ -12,6 +12,7 @@ mod controls;
 mod effect;
 mod error;
 mod groups;
+mod incidents;
 mod jobs;
 mod keyword;
 mod leftovers;
@@ -33,6 +34,9 @@ pub use controls::{
 pub use effect::{Consequence, ConsequenceKind, DryRunKeys, Effect};
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
 pub use groups::{GroupKeys, GroupPart, JobGroup};
+pub use incidents::{
+    Acknowledgement, CancelledCatchup, IncidentItem, IncidentKindName, IncidentState,
+};
 pub use jobs::{Explanation, Job, JobName, NodeOffset, NotifyResult, Offsets, SchedulePreview};
 pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
@@ -40,7 +44,7 @@ pub use outcomes::{
     ATTENTION, BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
     StandingProblemItem,
 };
-pub use reruns::{Backfill, PastDueTime, RerunPreview};
+pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};
 pub use runs::{
     ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount,
 };

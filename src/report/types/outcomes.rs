@@ -1,6 +1,7 @@
 //! The conclusions about a job: the outcome of each due time, and its present state.
 
 use bellwether_base::time::Wall;
+use bellwether_job::fields::params::ParamValues;
 use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
@@ -14,11 +15,11 @@ keywords! {
         Blocked = "blocked",
         /// A run is open, and nobody can tell whether it still runs.
         Unknown = "unknown",
-        /// Its newest due time that ran has failed on some node.
+        /// A failed run has an open incident.
         Failing = "failing",
-        /// A run was lost in the last 24 hours, and not repeated.
+        /// A lost run has an open incident.
         Lost = "lost",
-        /// A due time was missed in the last 24 hours, and not rerun.
+        /// A missed due time has an open incident.
         Missed = "missed",
         /// A success is overdue.
         Late = "late",
@@ -135,6 +136,9 @@ json_struct! {
         /// The execution that shows it.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub execution_id: JsonStr<'static>,
+        /// The values of that execution that differ from the defaults of the parameters.
+        #[serde(skip_serializing_if = "is_default")]
+        pub params: ParamValues,
         /// The due time of that execution.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]

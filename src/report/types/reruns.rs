@@ -1,10 +1,11 @@
 //! The response that says what a rerun would do.
 
 use bellwether_base::time::Wall;
-use bellwether_json::object::json_struct;
+use bellwether_job::fields::params::ParamValues;
+use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
-use super::{JsonStr, RerunPlan};
+use super::{ExecutionState, FailedDueTime, JsonStr, Keyword, RerunPlan};
 
 json_struct! {
     /// What a rerun would repeat.
@@ -21,6 +22,48 @@ json_struct! {
         /// What `all` selects.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub backfill: Option<Backfill>,
+        /// How many are left out because they are acknowledged.
+        #[serde(skip_serializing_if = "is_default")]
+        pub acknowledged: u64,
+        /// What a rerun of the job as a whole repeats, if the query names no time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub undone: Option<UndoneWork>,
+    }
+
+    /// The failed and missed work of the open incidents of a job.
+    pub struct UndoneWork {
+        /// The oldest due times, as many as can be rerun now.
+        pub due_times: Vec<UndoneDueTime>,
+        /// Whether there are further ones.
+        pub more: bool,
+        /// Whether the history has dropped older misses.
+        pub incomplete: bool,
+        /// How many are left out because they have an open run.
+        pub open: u64,
+        /// How many are left out because the job has no node on which they lack a success.
+        pub without_node: u64,
+        /// The most failures in one incident. Only the last one of each is among due_times.
+        pub failures: u32,
+        /// The oldest failed due times before these, as many as can be rerun in addition.
+        pub earlier: Vec<UndoneDueTime>,
+        /// The nodes that are left out, because they are drained or the job no longer has them.
+        pub left_out_nodes: Vec<JsonStr<'static>>,
+        /// Lost and killed runs, which are repeated only by their ids.
+        pub doubtful: Vec<FailedDueTime>,
+    }
+
+    /// One rerun of such work.
+    pub struct UndoneDueTime {
+        /// The due time.
+        #[serde(with = "rfc3339")]
+        pub scheduled_for: Wall,
+        /// How it has ended.
+        pub state: Keyword<ExecutionState>,
+        /// The execution to rerun; empty if it had no run, and is to be rerun by its time.
+        pub execution_id: JsonStr<'static>,
+        /// The values that differ from the defaults of the parameters.
+        #[serde(skip_serializing_if = "is_default")]
+        pub params: ParamValues,
     }
 
     /// The due times of a schedule in a past period.

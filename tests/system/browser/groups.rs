@@ -161,6 +161,18 @@ fn at_a_terminal_a_group_is_one_line_and_its_name_works() {
     for job in fleet.names("group=logrotate") {
         assert_eq!(fleet.starts(&job).len(), 1 + usize::from(ON_THREE.contains(&&*job)), "{job}");
     }
+    fleet.wait_for_jobs("group=cert-renew&state=failing", WORKERS);
+    shows(
+        server,
+        "ack cert-renew file=cert-renew.conf --reason renewed",
+        &["1 incident of cert-renew.n4"],
+    );
+    fleet.wait_for_jobs("group=cert-renew&state=failing", 0);
+    shows(
+        server,
+        "ack cert-renew file=cert-renew.conf --reason again",
+        &["12 jobs have nothing to acknowledge"],
+    );
 }
 
 /// The headings of the problems that are wholly on the screen.
@@ -249,17 +261,18 @@ fn the_due_times_that_a_drained_host_has_missed_are_found_and_rerun_once() {
     let Some(browser) = Browser::start() else { return };
     let mut fleet = Fleet::new(|server| server);
     let keys = format!("schedule = * * * * * *\nshell = true\ncommand = {}", fleet.command());
-    fleet
-        .write_file("beat.conf", &format!("[beat]\n{keys}\nstart_deadline = 1s\ncatchup = skip\n"));
+    let catchup = "start_deadline = 1s\ncatchup = all\ncatchup_max = 1";
+    fleet.write_file("beat.conf", &format!("[beat]\n{keys}\n{catchup}\n"));
     fleet.add_worker(Agent::builder());
     fleet.wait_for_jobs("", 1);
     let server = fleet.follower();
     // The only job of a group has its name too.
     assert!(command(server, "job show beat").1.starts_with("[beat.n4]"));
-    shows(server, "node drain n4 --dry-run", &["bellwether silence tags.node=n4"]);
+    shows(server, "node drain n4 --dry-run", &["bellwether node drain n4 --for"]);
     assert_eq!(command(server, "node drain n4").0, Some(0));
     wait_for_text(server, "runs --node n4 --state missed", "beat.n4");
     wait_for_text(server, "status", "n4 is drained");
+    wait_for_text(server, "status", " times, last at ");
     assert_eq!(command(server, "node undrain n4").0, Some(0));
     let before = fleet.starts("beat.n4").len();
     wait_until(SETTLES_WITHIN, "it runs", || {
@@ -273,7 +286,7 @@ fn the_due_times_that_a_drained_host_has_missed_are_found_and_rerun_once() {
 
     let tab = open(&browser, server, "");
     tab.sees("Explain");
-    tab.click_on("document.querySelector('.problems [data-command*=\"--since\"]')");
+    tab.click_on("document.querySelector('.problems [data-command*=rerun]')");
     tab.confirm("Rerun");
     tab.sees("No job needs attention");
     wait_until(SETTLES_WITHIN, "all are rerun", || (missed() == 0).then_some(()));

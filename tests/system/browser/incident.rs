@@ -40,6 +40,48 @@ fn a_failure_is_understood_in_one_click_and_run_again_in_two() {
 }
 
 #[test]
+fn each_value_that_has_failed_is_shown_and_repeated() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "pay", json!({"command": "false", "params": {"N": {"default": "0"}}}));
+    for value in ["1", "2"] {
+        agent.post("/v1/jobs/pay/run?wait=1m", json!({"params": {"N": value}})).expect(200);
+    }
+    agent.patch("/v1/jobs/pay", json!({"command": "true"})).expect(201);
+    let tab = open(&browser, &agent, "");
+    tab.sees("last with N=\"2\"");
+    tab.go("#/jobs/pay", "Open incidents");
+    tab.sees("with N=\"1\"");
+    inspect(&tab, "job-incidents");
+    tab.click(".banner", "Rerun");
+    tab.sees("Rerun 2 due times of pay");
+    tab.confirm("Rerun");
+    tab.go("#/", "No job needs attention");
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+#[test]
+fn the_earlier_failures_of_a_schedule_are_offered() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "pay", json!({"command": "false"}));
+    agent.patch("/v1/jobs/pay", json!({"schedule": "@every 1s"})).expect(201);
+    wait_for_text(&agent, "rerun pay --dry-run", "due times: bellwether rerun pay --since 2");
+    agent.patch("/v1/jobs/pay", json!({"schedule": "@manually"})).expect(201);
+    wait_for_text(&agent, "status", "Running: nothing");
+    agent.patch("/v1/jobs/pay", json!({"command": "true"})).expect(201);
+    let tab = open(&browser, &agent, "");
+    tab.click(".problems", "Rerun");
+    tab.sees("due times, with the earlier failures since");
+    tab.click_on("document.querySelector('dialog [name=all]')");
+    tab.confirm("Rerun");
+    wait_until(DEADLINE, "each is repeated once", || {
+        let job = agent.get("/v1/jobs/pay").json();
+        (job["success_count"] == job["error_count"]).then_some(())
+    });
+}
+
+#[test]
 fn a_bad_edit_is_silenced_and_rolled_back() {
     let Some(browser) = Browser::start() else { return };
     let cluster = Cluster::start();
@@ -57,6 +99,7 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
     tab.write("looking into it");
     tab.press("Enter");
     tab.sees("silenced until");
+    tab.wait("/Silenced by .*: looking into it/.test(document.body.innerText)");
     assert_eq!(job()["silence"]["note"], "looking into it");
     tab.click(".problems", "report");
     tab.sees("The job was changed since its last success");

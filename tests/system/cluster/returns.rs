@@ -129,7 +129,8 @@ fn check_caught_up(agent: &Agent, (name, keys, wanted): &Row, first: i64) {
     }
     let in_turn: Vec<_> = wanted.iter().flat_map(|&due| [(due, false), (due, true)]).collect();
     assert_eq!(found, in_turn, "{name} in {}", agent.id());
-    let has_misses = wanted.len() < DUE_S.len();
+    // Under `latest`, the success of the newest due time ends the incident.
+    let has_misses = keys["catchup"] != "latest" && wanted.len() < DUE_S.len();
     let (_, status) = command(agent, "status");
     let is_listed = status.lines().any(|line| line.trim_start().starts_with(name));
     assert_eq!(is_listed, has_misses, "{name}: {status}");

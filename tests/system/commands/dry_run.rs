@@ -53,6 +53,7 @@ const EXAMPLES: &[(&str, Needs)] = &[
     ("run a --force", Needs::After("pause")),
     ("kill a", Needs::OpenRun),
     ("rerun child --since 1h", Needs::Failure),
+    ("ack child --reason done", Needs::Failure),
     ("silence a child --for 1h", Needs::Nothing),
     ("unsilence a", Needs::After("silence a --for 1h")),
     ("pause", Needs::Nothing),

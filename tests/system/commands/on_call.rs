@@ -192,7 +192,7 @@ fn a_miss_is_repeated_only_by_its_time_once_a_manual_run_has_succeeded() {
     let agent = Agent::start();
     add(&agent, "a", json!({"schedule": "@every 1s", "tags": {"role": "none"}}));
     wait_for_stdout(&agent, "runs a", "missed");
-    add(&agent, "a", json!({"schedule": "@every 1000h"}));
+    add(&agent, "a", json!({"schedule": "@every 1000h", "catchup": "all"}));
     // The manual run must be of a later second than the last miss.
     pass(Duration::from_millis(1_100));
     succeed(&agent, "run a -f", &[], &[]);

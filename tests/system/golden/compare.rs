@@ -1,6 +1,7 @@
 //! Compares text with what was recorded. JSON objects may have new keys; all else is the same.
 
 use super::baselines::Baseline;
+use bellwether::rng::stable_hash;
 use std::fs;
 use std::path::Path;
 
@@ -54,11 +55,24 @@ pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
 pub(crate) fn check_answers(baseline: &Baseline, name: &str, got: &str) {
     let wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
     let mut recorded = wanted.split("\n\n");
-    let known = got.split("\n\n").map(|part| match recorded.next() {
-        Some(recorded) if recorded.starts_with(['{', '[']) => without_new_keys(part, recorded),
-        _ => part.to_owned(),
-    });
-    check(baseline, name, &known.collect::<Vec<_>>().join("\n\n"));
+    let mut parts: Vec<String> = Vec::new();
+    for part in got.split("\n\n") {
+        let known = match recorded.next() {
+            Some(recorded) if recorded.starts_with(['{', '[']) => without_new_keys(part, recorded),
+            _ => part.to_owned(),
+        };
+        // A tag that is the hash of the body covers its new keys, too.
+        if let Some(head) = parts.last_mut() {
+            *head = head.replace(&tag_of(part), &tag_of(&known));
+        }
+        parts.push(known);
+    }
+    check(baseline, name, &parts.join("\n\n"));
+}
+
+/// The header with the hash of `body`, which was sent as one line.
+fn tag_of(body: &str) -> String {
+    format!("etag: \"{:016x}\"", stable_hash(body.replace('\n', "").as_bytes()))
 }
 
 /// `text` without the digests that also cover keys that are new since then: that in the tag of a

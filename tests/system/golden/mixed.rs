@@ -8,6 +8,7 @@ use super::baselines::{Baseline, selected};
 use super::program;
 use crate::callbacks::Receivers;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
+use crate::notify::incidents::Alerts;
 use crate::processes::programs::check_upgrade_from;
 use crate::survival::audit::{Job, Losses, audit};
 use crate::survival::jobs::{by_hand, every_second, is_busy};
@@ -160,6 +161,56 @@ fn servers_of_two_versions_run_each_due_time_once() {
     wait_until(AGAIN_WITHIN, "every run has ended", || (!is_busy(&unix)).then_some(()));
     let seen = observer.stop();
     audit(&unix, &jobs, &seen, Losses::None);
+}
+
+/// The last release without incidents.
+const BEFORE_INCIDENTS: &str = "f2510e77";
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn an_upgrade_of_a_single_node_neither_repeats_nor_raises_alerts() {
+    if baseline().commit != BEFORE_INCIDENTS {
+        return;
+    }
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let link = home.path().join("bellwether");
+    symlink(Version::Released.program(), &link).expect("it is new");
+    let mut agent = Agent::builder().program(&link).start();
+    let mut alerts = Alerts::raise(&agent);
+    fs::remove_file(&link).and_then(|()| symlink(program(), &link)).expect("it is ours");
+    agent.restart();
+    alerts.check(&agent);
+    alerts.end(&agent);
+    agent.restart();
+    alerts.check_ended(&agent);
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn a_rolling_upgrade_neither_repeats_nor_raises_alerts() {
+    if baseline().commit != BEFORE_INCIDENTS {
+        return;
+    }
+    let mut cluster = Cluster::found();
+    cluster.transfer_to(0);
+    let mut alerts = Alerts::raise(&cluster.agents[0]);
+    for at in 0..2 {
+        cluster.replace(at, Version::This, false);
+        for leader in [at, 2, at] {
+            cluster.transfer_to(leader);
+            alerts.check(&cluster.agents[leader]);
+            cluster.agents[at].wait_until_ready_again();
+            let refusal = cluster.agents[at].post("/v1/jobs/by-hand/ack", json!({"reason": "x"}));
+            let refusal = refusal.expect(503).text();
+            assert!(refusal.contains("upgrade all servers first"), "{refusal}");
+        }
+    }
+    cluster.replace(2, Version::This, false);
+    cluster.transfer_to(2);
+    alerts.check(&cluster.agents[2]);
+    alerts.end(&cluster.agents[2]);
+    cluster.transfer_to(0);
+    alerts.check_ended(&cluster.agents[0]);
 }
 
 /// An older leader would ignore the keys that it does not know.

@@ -8,6 +8,7 @@ use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::incidents::acknowledge;
 use super::notice;
 use crate::common::{Agent, DEADLINE, wait_until};
 
@@ -81,20 +82,21 @@ fn the_alerts_of_many_jobs_all_fire_and_all_resolve() {
         let what = format!("{firing} alerts fire");
         wait_until(DEADLINE, &what, || (alertmanager.firing() == firing).then_some(()));
     };
-    // Two more jobs never recover.
-    for number in 0..jobs + 2 {
+    // Three more jobs never recover.
+    for number in 0..jobs + 3 {
         let name = format!("j{number}");
         let command = format!("test -e {}", mended.display());
         let job = json!({ "name": name, "schedule": "@manually", "command": command });
         agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
     }
-    check(&mut agent, "failed", jobs + 2, jobs + 2);
+    check(&mut agent, "failed", jobs + 3, jobs + 3);
     fs::write(&mended, "").expect("a file");
     for number in 0..jobs {
         agent.post(&format!("/v1/jobs/j{number}"), "").expect(200);
     }
     agent.delete(&format!("/v1/jobs/j{jobs}"), "").expect(200);
     agent.patch(&format!("/v1/jobs/j{}", jobs + 1), json!({ "disabled": true })).expect(201);
+    acknowledge(&agent, &format!("j{}", jobs + 2));
     check(&mut agent, "succeeded", jobs, 0);
 }
 

@@ -2,6 +2,7 @@
 //! servers on this host.
 
 mod alertmanager;
+pub(crate) mod incidents;
 
 use crate::common::server::read_request;
 use crate::common::{Agent, DEADLINE, wait_until, write_program};
@@ -95,13 +96,16 @@ fn run_script(name: &str, config: &str, json: &Value) {
     assert!(output.status.success(), "{name}: {output:?}");
 }
 
-/// Runs a script to its end.
-fn output_of(name: &str, config: &str, json: &Value) -> Output {
+/// Runs a script, whose name an option may follow, to its end.
+fn output_of(words: &str, config: &str, json: &Value) -> Output {
+    let mut words = words.split(' ');
+    let name = words.next().expect("a name");
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("options");
     fs::write(&file, config).expect("a file");
     let script = format!("{}/packaging/notify/{name}", env!("CARGO_MANIFEST_DIR"));
     let mut child = Command::new(script)
+        .args(words)
         .arg(&file)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -182,6 +186,56 @@ fn each_script_sends_what_its_service_wants() {
             assert!(script != "ntfy" || body.len() <= 4_096, "{}", body.len());
         }
     }
+}
+
+#[test]
+fn a_script_sends_output_only_on_request() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
+    let mut failure = notice("failure", "a", "failed: hush");
+    failure["text_without_output"] = "failed".into();
+    failure["execution"]["output"] = "hush".into();
+    failure["url"] = "".into();
+    let mut summary = failure.clone();
+    summary["jobs"] = json!([failure]);
+    for (option, mail_text) in [("", "failed\n\n"), (" --with-output", "failed: hush\n\nhush\n\n")]
+    {
+        for script in ["slack", "ntfy", "matrix", "healthchecks", "alertmanager"] {
+            for json in [&failure, &summary] {
+                let (address, requests) = serve();
+                let config = format!("url = \"http://{address}/a\"\n");
+                run_script(&format!("{script}{option}"), &config, json);
+                let (_, body) = requests.recv_timeout(DEADLINE).expect("a request");
+                assert!(body.contains("failed"), "{script}{option}: {body}");
+                assert_eq!(body.contains("hush"), !option.is_empty(), "{script}{option}: {body}");
+            }
+        }
+        let (address, mails) = serve_mail();
+        let config = format!("url = \"smtp://{address}\"\nmail-rcpt = \"ann@a.example\"\n");
+        run_script(&format!("mail{option}"), &config, &failure);
+        let mail = mails.recv_timeout(DEADLINE).expect("a mail");
+        let encoded = bellwether::text::to_base64(mail_text.as_bytes());
+        assert!(mail.contains(&format!("\n\n{encoded}\n")), "{option}: {mail}");
+    }
+}
+
+#[test]
+fn a_standalone_failure_fires_for_an_hour_beside_the_alert_of_its_job() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
+    let (address, requests) = serve();
+    let mut failure = notice("failure", "a", "x");
+    failure["standalone"] = true.into();
+    run_script("alertmanager", &format!("url = \"http://{address}/\"\n"), &failure);
+    let (_, body) = requests.recv_timeout(DEADLINE).expect("a request");
+    let alerts: Value = serde_json::from_str(&body).expect("JSON");
+    assert_eq!(alerts[0]["labels"]["alertname"], "BellwetherRunFailed");
+    let end: jiff::Timestamp =
+        alerts[0]["endsAt"].as_str().expect("a text").parse().expect("a time");
+    let seconds = end.as_second() - jiff::Timestamp::now().as_second();
+    assert!((3_000..=3_600).contains(&seconds), "{alerts}");
 }
 
 /// The agent tries again only if the script fails. A redirection delivers nothing.

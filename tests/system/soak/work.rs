@@ -114,7 +114,7 @@ pub(crate) fn outcome(parts: &BTreeMap<String, Tries>) -> Outcome {
 }
 
 /// The problems that `status` must name: `failing` if the newest due time with a process has
-/// failed, and `missed` if a part of any has had no process.
+/// failed, and `missed` if a part has had no process for a due time after its newest success.
 pub(crate) fn problems(work: &Work) -> BTreeSet<&'static str> {
     let is_untried = |tries: &Tries| *tries == Tries::default();
     let newest = work.values().rfind(|parts| !parts.values().all(is_untried));
@@ -122,7 +122,15 @@ pub(crate) fn problems(work: &Work) -> BTreeSet<&'static str> {
     if newest.is_some_and(|parts| outcome(parts) == Outcome::Failed) {
         problems.insert("failing");
     }
-    if work.values().flat_map(BTreeMap::values).any(is_untried) {
+    let mut missing = BTreeSet::new();
+    for (part, tries) in work.values().flatten() {
+        if is_untried(tries) {
+            missing.insert(part);
+        } else if tries.successes > 0 {
+            missing.remove(part);
+        }
+    }
+    if !missing.is_empty() {
         problems.insert("missed");
     }
     problems

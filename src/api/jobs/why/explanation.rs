@@ -97,6 +97,8 @@ pub(super) enum Note {
     },
     /// Another run decides the due time. That has this result; `None` while it is open.
     Superseded(Option<RunResult>),
+    /// The account is about a deleted job of the same name, which had this due time too.
+    StoredAgain(Second),
     RerunOf(Second),
     OlderVersion(u64),
     Params(ParamValues),
@@ -230,6 +232,8 @@ pub(super) struct Holder {
 pub(super) enum Outage {
     /// With the server that took over.
     NoLeader(Option<String>),
+    /// The agent of this server, which no other one could replace, was not running.
+    Stopped(String),
     DiskFull,
     Clock,
 }
@@ -275,6 +279,8 @@ pub(super) enum Sequel {
     },
     NotCaughtUp(CatchupLimit),
     ForgottenRerun,
+    /// By whom and why, if that is still known.
+    Acknowledged(Option<Act>, String),
     /// The run that was in the way still waits, for what this clause says.
     AwaitedLock(String),
 }
@@ -365,7 +371,9 @@ impl Event {
             Self::Forgotten(_) => "forgotten",
             Self::Skipped(skipped) => skip_slug(skipped.reason),
             Self::DecidedLate(_) => "too_late",
-            Self::Interrupted { cause: Outage::NoLeader(_), .. } => "no_leader",
+            Self::Interrupted { cause: Outage::NoLeader(_) | Outage::Stopped(_), .. } => {
+                "no_leader"
+            }
             Self::Interrupted { cause: Outage::DiskFull, .. } => "disk_full",
             Self::Interrupted { cause: Outage::Clock, .. } => "clock",
             Self::Open { run, .. } => match run.state {

@@ -1,7 +1,7 @@
 //! What the history of a job says about a due time.
 
+use std::cmp::Reverse;
 use std::ops::RangeBounds;
-
 use std::time::Duration;
 
 use bellwether_base::time::{Second, Wall};
@@ -9,8 +9,8 @@ use bellwether_core::run::blocked::advice;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{AwaitedCatchup, awaited_catchup, is_node_of};
 use bellwether_core::store::{
-    DueTime, Ending, Execution, FinalState, FireTrigger, InterruptionCause, Job, Overlap, Reason,
-    Role, RunState, Skip, SkipReason, State,
+    Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
+    Overlap, Reason, Role, RunState, Skip, SkipReason, State, WorkValues,
 };
 use bellwether_job::Catchup;
 use bellwether_job::fields::params::ParamValues;
@@ -18,15 +18,17 @@ use bellwether_job::{Lock, Spec, Status, ValidJob};
 
 use super::WhyQuestion;
 use super::explanation::{
-    Account, CatchupLimit, Ended, Event, Holder, Note, Outage, ParentEnd, ParentResult, Remedy,
-    RerunOf, RunResult, Sequel, Skipped, Unstarted,
+    Account, Act, CatchupLimit, Ended, Event, Holder, Note, Outage, ParentEnd, ParentResult,
+    Remedy, RerunOf, RunResult, Sequel, Skipped, Unstarted,
 };
 use crate::jobs::state;
 use crate::jobs::stored::stored_spec;
 use crate::runs::activity::OpenRun;
+use crate::runs::dropped::{self, is_dropped};
 use crate::runs::holders::holder_name;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::render::HistoryEntry;
+use bellwether_report::execution::{other_values, values_of_dropped, work_values};
 use bellwether_report::reason::Cause;
 
 /// Most jobs of a lock, and most runs of each, that are searched for a former holder.
@@ -34,8 +36,11 @@ const SEARCHED_MAX: usize = 200;
 
 /// How a user names `due` for a rerun.
 pub(super) fn rerun_of(state: &State, job: &Job, due: &DueTime<'_>) -> RerunOf {
+    let needs_id = |run: &Execution| {
+        is_manual(due) || is_dropped(job, run.id()) || !other_values(job, run).is_empty()
+    };
     match due.worst() {
-        Some((run, _)) if is_manual(due) => RerunOf::Run(execution_id(state, run.id())),
+        Some((run, _)) if needs_id(run) => RerunOf::Run(execution_id(state, run.id())),
         Some(_) | None => RerunOf::DueTime { job: job.name.to_string(), at: due.at },
     }
 }
@@ -69,12 +74,92 @@ impl<'a> WhyQuestion<'a> {
         account
     }
 
-    /// The failure that stands, or else the newest due time that was missed or lost, and not rerun.
+    /// The due time that a question without a time is about: the newest one without a success.
+    /// If a success has followed that, work that is still undone says more.
+    pub(super) fn most_telling(&self) -> Option<DueTime<'a>> {
+        let newest = self.newest(..);
+        let is_settled = |due: DueTime<'_>| !due.is_open() && due.is_done();
+        if self.job.has_open_fire() || !self.job.due_times().next().is_none_or(is_settled) {
+            return newest;
+        }
+        self.last_undone().or(newest)
+    }
+
+    /// The last due time of the newest open incident of the worst kind.
+    fn last_undone(&self) -> Option<DueTime<'a>> {
+        let open = self.job.incidents().open().iter();
+        self.last_of(open.max_by_key(|it| (Reverse(it.kind), it.last.record))?)
+    }
+
+    fn last_of(&self, incident: &Incident) -> Option<DueTime<'a>> {
+        if let HistoryEntry::Run(run) = state::last_entry(self.job, incident)? {
+            let due = dropped::due_time_of(self.job, &run);
+            if !due.is_done() {
+                return Some(due);
+            }
+        }
+        let due = self.newest(incident.due.first..=incident.due.last)?;
+        if due.is_done() { None } else { Some(due) }
+    }
+
+    /// The due time of the question, if only an incident still has its run.
+    pub(super) fn kept_by_incident(&self) -> Option<Account> {
+        let is_meant = |it: &&Incident| (self.from..self.until).contains(&it.last.due);
+        let run = self.job.incidents().all().rfind(is_meant)?.last.execution()?;
+        Some(self.of_due_time(&dropped::due_time_of(self.job, &run)))
+    }
+
+    /// What a deleted job of the same name has done at the only due time of this one.
+    pub(super) fn ran_before(&self) -> Option<Account> {
+        if self.view.scheduler.next_due(self.job, self.view.now).is_some() {
+            return None;
+        }
+        let (schedule, zone) = self.view.past().schedule(&self.job.timing)?;
+        let is_own = |due: &DueTime<'_>| {
+            !due.runs.is_empty() && self.about(due.at, 1).due_by(&schedule, &zone).is_some()
+        };
+        let deleted = self.view.deleted_named(&self.job.name);
+        let (job, due) =
+            deleted.filter_map(|it| Some((it, it.due_times().find(is_own)?))).last()?;
+        let mut account = Self { job, ..*self }.of_due_time(&due);
+        account.notes = vec![Note::StoredAgain(due.at)];
+        account.remedy = None;
+        Some(account)
+    }
+
+    /// Who has acknowledged `due` and why, as long as its incident is kept.
+    fn acknowledgement(&self, due: &DueTime<'_>) -> Option<Sequel> {
+        if due.is_open() || due.is_done() {
+            return None;
+        }
+        let values = match due.first_execution() {
+            Some(run) => work_values(self.job, run),
+            None => WorkValues::Defaults,
+        };
+        let is_of_schedule = values == WorkValues::Defaults;
+        if is_of_schedule && !self.job.is_acknowledged(due) {
+            return None;
+        }
+        for incident in self.job.incidents().all().rev() {
+            if incident.values != values || !incident.due.contains(due.at) {
+                continue;
+            }
+            if let Some(end) = &incident.end
+                && let Closure::Acknowledged { author, reason } = &end.closure
+            {
+                let by = Act { at: end.at.second(), actor: author.to_string() };
+                return Some(Sequel::Acknowledged(Some(by), reason.to_string()));
+            }
+            if !is_of_schedule {
+                return None;
+            }
+        }
+        if is_of_schedule { Some(Sequel::Acknowledged(None, String::new())) } else { None }
+    }
+
+    /// What is still undone.
     pub(super) fn last_problem(&self) -> Option<Account> {
-        let failure = self.job.last_result().filter(|last| last.verdict() != Some(Status::Success));
-        let miss = || self.job.due_times().find(|due| !outcomes::unaccounted(due).is_empty());
-        let due = failure.or_else(miss)?;
-        let due = DueTime { at: self.view.past().last_due_time(self.job, &due), ..due };
+        let due = self.last_undone()?;
         let mut account = self.of_due_time(&due);
         account.notes.insert(0, Note::Due { at: due.at, is_manual: is_manual(&due) });
         Some(account)
@@ -96,6 +181,7 @@ impl<'a> WhyQuestion<'a> {
         };
         let mut account = self.of_run(&run, &[]);
         account.executions = vec![execution_id(self.view.state, run.id())];
+        account.sequel = self.acknowledgement(&dropped::due_time_of(self.job, &run));
         let role =
             |due: &DueTime<'_>| due.runs.iter().find(|it| it.execution.id() == run.id()).copied();
         let found = self.job.due_times().find_map(|due| Some((role(&due)?.role, due)));
@@ -119,7 +205,9 @@ impl<'a> WhyQuestion<'a> {
         };
         let ids = due.executions().map(|run| execution_id(self.view.state, run.id()));
         account.executions = ids.collect();
-        if let Some(catchup) = self.awaited_catchup(due) {
+        if let Some(acknowledged) = self.acknowledgement(due) {
+            account.sequel = Some(acknowledged);
+        } else if let Some(catchup) = self.awaited_catchup(due) {
             self.add_catchup(&mut account, &catchup);
         } else if account.remedy.is_none() {
             account.remedy = self.remedy_after_miss(due);
@@ -196,6 +284,8 @@ impl<'a> WhyQuestion<'a> {
         }
         if let Some(inputs) = self.job.inputs(run.group).filter(|it| !it.params().is_empty()) {
             account.notes.push(Note::Params(ParamValues(inputs.params().clone())));
+        } else if let Some(WorkValues::Other(values)) = values_of_dropped(self.job, run) {
+            account.notes.push(Note::Params(ParamValues((**values).clone())));
         }
         account
     }
@@ -358,7 +448,11 @@ impl<'a> WhyQuestion<'a> {
         let Some(found) = found else { return Event::DecidedLate(decided.second()) };
         let cause = match &found.cause {
             InterruptionCause::NoLeader(node) => {
-                Outage::NoLeader(self.view.state.member(*node).map(|node| node.name.clone()))
+                let state = self.view.state;
+                match state.member(*node).map(|node| node.name.clone()) {
+                    Some(name) if state.is_only_server(*node) => Outage::Stopped(name),
+                    name => Outage::NoLeader(name),
+                }
             }
             InterruptionCause::DiskFull => Outage::DiskFull,
             InterruptionCause::ClockJump | InterruptionCause::Pause(_) => Outage::Clock,

@@ -17,7 +17,7 @@ mod words;
 use crate::jobs::offsets;
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
-use crate::status::standing;
+use crate::status::{incidents, standing};
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{Job, JobTiming, Paused, Revision};
@@ -29,6 +29,9 @@ use explanation::{Account, Act, End, Event, Explained, Note, Remedy};
 use moment::Subject;
 use reply::WhyReply;
 use words::Wording;
+
+/// Most open incidents in a response.
+const INCIDENTS_MAX: usize = 10;
 
 /// The question: a job, and a time of at most a day.
 #[derive(Clone, Copy)]
@@ -76,7 +79,13 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
     }
     let reader = view.zones.zone(call.text(&READER_ZONE).unwrap_or(view.default_zone));
     let wording = Wording { zone: moment::zone_of(view, &job.timing), reader };
-    let reply = question.reply(explained, wording);
+    let mut reply = question.reply(explained, wording);
+    if matches!(subject, Subject::Latest) {
+        let open = job.incidents().open();
+        let listed = open.iter().take(INCIDENTS_MAX);
+        reply.incidents = listed.map(|incident| incidents::object(view, job, incident)).collect();
+        reply.further_incidents = open.len() - reply.incidents.len();
+    }
     let Some(record) = reply.explained.awaited_output() else {
         let mut body = Vec::new();
         reply.write(None, &mut body);
@@ -114,11 +123,13 @@ impl WhyQuestion<'_> {
             return (self, self.explained(obstacle, self.last_problem(), true));
         }
         let mut question = self;
-        let account = if let Some(due) = self.newest(..) {
+        let account = if let Some(due) = self.most_telling() {
             question = self.about(due.at, 1);
             question.of_latest(&due)
         } else if self.is_deleted() {
             Event::Deleted(self.deletion()).into()
+        } else if let Some(account) = self.ran_before() {
+            account
         } else if let Some(at) = self.passed_unrun() {
             question = self.about(at, 1);
             let mut account = question.account();
@@ -160,6 +171,8 @@ impl WhyQuestion<'_> {
             next: scheduler.next_due(self.job, now).map(Second::wall),
             next_run: scheduler.next_run(state, self.job, now).map(Second::wall),
             offsets: offsets::of(self.view, self.job, usize::MAX),
+            incidents: Vec::new(),
+            further_incidents: 0,
             standing_problems: standing::of_job(self.view, self.job),
         }
     }
@@ -168,6 +181,7 @@ impl WhyQuestion<'_> {
         self.ran()
             .or_else(|| self.not_owed())
             .or_else(|| self.skipped())
+            .or_else(|| self.kept_by_incident())
             .or_else(|| self.undecided().map(Account::from))
             .unwrap_or_else(|| self.forgotten())
     }

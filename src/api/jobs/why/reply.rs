@@ -7,7 +7,7 @@ use bellwether_json::object::ToJson;
 
 use super::explanation::Explained;
 use super::words::{self, Wording};
-use crate::types::{Explanation, JsonStr, Offsets, StandingProblemItem};
+use crate::types::{Explanation, IncidentItem, JsonStr, Offsets, StandingProblemItem};
 
 /// The response to a question.
 #[derive(Debug)]
@@ -21,6 +21,8 @@ pub(crate) struct WhyReply {
     pub(super) next_run: Option<Wall>,
     pub(super) offsets: Option<Offsets>,
     pub(super) standing_problems: Vec<StandingProblemItem>,
+    pub(super) incidents: Vec<IncidentItem>,
+    pub(super) further_incidents: usize,
 }
 
 impl WhyReply {
@@ -44,6 +46,8 @@ impl WhyReply {
             outcome: account.outcome,
             offsets: self.offsets,
             standing_problems: self.standing_problems,
+            incidents: self.incidents,
+            further_incidents: self.further_incidents,
         };
         object.write_json(out);
     }

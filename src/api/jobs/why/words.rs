@@ -101,6 +101,10 @@ impl Wording {
                 let outcome = outcome.map_or("is still open", result);
                 format!("Another run decides its due time, which {outcome}.")
             }
+            Note::StoredAgain(due) => format!(
+                "The job was stored again after its run for {}, which is not repeated.",
+                self.time(*due)
+            ),
             Note::RerunOf(due) => format!("The due time {} was rerun.", self.time(*due)),
             Note::OlderVersion(version) => {
                 format!("The run has version {version}; the job was changed since.")
@@ -239,6 +243,10 @@ impl Wording {
                  over at {until}.",
                 node.as_deref().unwrap_or("a server")
             ),
+            Outage::Stopped(node) => format!(
+                "The agent on {node} was not running: its last record before is from {from}, and \
+                 it was back at {until}."
+            ),
             Outage::DiskFull => format!("The disk of a server was full from {from} to {until}."),
             Outage::Clock => format!(
                 "The leader's clock went from {from} to {until} at once: its machine slept, or the \
@@ -330,6 +338,10 @@ impl Wording {
                     self.time(*until)
                 )
             }
+            Sequel::Acknowledged(Some(Act { at, actor }), reason) => {
+                format!("It was acknowledged at {} by {actor}{}.", self.time(*at), quoted(reason))
+            }
+            Sequel::Acknowledged(None, _) => "It was acknowledged.".into(),
             Sequel::NotCaughtUp(limit) => not_caught_up(*limit),
             Sequel::ForgottenRerun => "It was rerun later, but that run is no longer kept.".into(),
             Sequel::AwaitedLock(clause) => format!("That run is queued: {clause}."),

@@ -1,6 +1,7 @@
 //! `bellwether status`: how the cluster is, what needs attention, what runs, and what is next.
 
 mod cluster;
+mod ended;
 mod lines;
 mod problems;
 mod runs;
@@ -16,7 +17,7 @@ use bellwether_base::text::escape_control;
 use bellwether_core::store::ProblemCause;
 
 use crate::client::failure::Failure;
-use crate::client::http::REFUSED;
+use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, read_json};
 use crate::context::Context;
 use crate::format::table::{Format, copy};
@@ -61,13 +62,10 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(code);
     }
     if Format::of(cx) == Format::Json {
-        let response = match cx.client.open("/v1/summary") {
-            Err(failure) if failure.is(ErrorCode::NotAServer) => cx.client.open("/v1"),
-            response => response,
-        };
-        copy(cx, response?)?;
+        copy(cx, open_json(cx)?)?;
         return Ok(code);
     }
+    let ended = if cx.line.has("since") { ended::ended(cx)? } else { String::new() };
     if !is_ready {
         let reasons = messages(&ready, &ready.reasons).join("; ");
         cx.print(cx.wrap(format!("This node is not ready: {reasons}")).as_bytes())?;
@@ -94,7 +92,8 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         None => needs(cx, cx.client.get("/v1/summary")?),
     };
     let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files);
-    let parts: [Part<'_>; 6] = [&paused, &cluster, &needs, &suspended, &running, &next];
+    let ended = |_: &Context<'_>| Ok(ended.clone());
+    let parts: [Part<'_>; 7] = [&paused, &cluster, &needs, &ended, &suspended, &running, &next];
     for (at, part) in parts.into_iter().enumerate() {
         match part(cx) {
             Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
@@ -115,6 +114,16 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
     }
     Ok(code)
+}
+
+fn open_json(cx: &Context<'_>) -> Result<ClientResponse, Failure> {
+    if cx.line.has("since") {
+        return ended::open(cx, "/v1/incidents");
+    }
+    match cx.client.open("/v1/summary") {
+        Err(failure) if failure.is(ErrorCode::NotAServer) => cx.client.open("/v1"),
+        response => response,
+    }
 }
 
 /// Prints the warnings of this node, except those of the kinds in `hidden`.

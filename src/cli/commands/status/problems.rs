@@ -155,9 +155,25 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], count: usize) -> Strin
     }
     lines += &rest_line(count, shown.iter().map(JobGroup::problem_jobs).sum());
     lines += "  See: bellwether why JOB, bellwether output JOB\n";
-    let mut states = shown.iter().flat_map(JobGroup::problems).map(|part| &part.state);
-    if states.any(|state| *state == JobStateName::Missed.as_str()) {
-        lines += "  To repeat missed due times: bellwether rerun JOB...\n";
+    lines + &remedy_lines(shown)
+}
+
+fn remedy_lines(groups: &[JobGroup]) -> String {
+    use JobStateName::{Failing, Late, Lost, Missed};
+    let has = |names: &[JobStateName]| {
+        let parts = groups.iter().flat_map(JobGroup::problems);
+        let mut states = parts.flat_map(|part| &part.first.states);
+        states.any(|it| names.iter().any(|name| it.state.is(*name)))
+    };
+    let mut lines = String::new();
+    if has(&[Failing, Missed]) {
+        lines += "  To repeat what has failed or was missed: bellwether rerun JOB...\n";
+    }
+    if has(&[Failing, Missed, Lost, Late]) {
+        lines += "  If nothing is left to do: bellwether ack JOB... --reason TEXT\n";
+        if let Some(JobGroup { name, file, .. }) = groups.iter().find(|group| group.jobs > 1) {
+            lines += &format!("  For all hosts of a group, add its file: {name} file={file}\n");
+        }
     }
     lines
 }

@@ -82,6 +82,16 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::OtherWorkDisplaces
         | InjectedFault::CorrectedClockRepeats
         | InjectedFault::RerunIsGuessed
+        | InjectedFault::OldRerunEndsIncident
+        | InjectedFault::OtherValuesEndIncident
+        | InjectedFault::OtherNodeEndsIncident
+        | InjectedFault::SuccessEndsOwedMisses
+        | InjectedFault::SkipCodeEndsFailure
+        | InjectedFault::IncidentOutlivesNode
+        | InjectedFault::AcknowledgedIsCaughtUp
+        | InjectedFault::AcknowledgedIsLate
+        | InjectedFault::LiveRunIsLate
+        | InjectedFault::LeaderJudgesUnheard
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

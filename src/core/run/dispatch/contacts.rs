@@ -11,6 +11,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
 
 use super::{Dispatch, RunContact, Tracked};
+use crate::run::rules;
 use crate::store::{Condition, Execution, Fire, Impairment, State};
 
 /// While this many runs wait for each node on average, no further due time is claimed. A node
@@ -24,6 +25,8 @@ pub const BY_HAND_MAX: usize = 4_096;
 
 /// How long a node that is back needs to ask its launcher, and to record what has ended.
 const ENDS_REPORTED_WITHIN: Duration = Duration::from_secs(3);
+/// In this time, the nodes that work have found a new leader.
+const NODES_HEARD_WITHIN: Duration = Duration::from_secs(30);
 
 /// How many open runs one call of [`Dispatch::count_runs`] looks at.
 const COUNTED_AT_ONCE: usize = 4_096;
@@ -228,6 +231,24 @@ impl Dispatch {
         let RunContact::Running(since) = self.contact(execution.id()) else { return None };
         // The clock of the node may be behind.
         self.is_reachable(execution.run.node).then(|| since.max(execution.recorded_start()))
+    }
+
+    /// Like [`Dispatch::running_since`], for judging a job. A run that the leader cannot know about
+    /// for a moment counts as just started, so that it makes its job neither late nor long.
+    pub fn presumed_start(&self, execution: &Execution, now: Now) -> Option<Wall> {
+        let node = execution.run.node;
+        let is_unheard = match self.contact(execution.id()) {
+            RunContact::Nothing => {
+                now.mono.since(self.began) < NODES_HEARD_WITHIN || self.is_reachable(node)
+            }
+            RunContact::Running(_) => !self.has_reported_ends(node, now.mono),
+            RunContact::Concluding => self.is_reachable(node),
+            RunContact::Unsent | RunContact::Ordered | RunContact::Starting => false,
+        };
+        if is_unheard {
+            return rules::leader_hears_nodes_first().then_some(now.wall);
+        }
+        self.running_since(execution)
     }
 
     /// Whether `node` has had time to report the runs that have ended while it or its leader was

@@ -11,7 +11,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::{Catchup, Spec};
 
-use crate::schedule::PastTimes;
+use crate::schedule::{PastTimes, rules};
 use crate::store::{
     DueRun, DueTime, Execution, FinalState, FireTrigger, Hindrance, Job, OWED_WAITING_MAX, Reason,
     Role, RunState, SkipReason, State,
@@ -172,7 +172,14 @@ fn newest_first<'a>(
     all.retain(|due| due.at <= now);
     all.retain(|due| !job.is_other_work(due));
     all.stable_sort_by_key(|due| Reverse((due.at, job.parent_due_of(due), job.original_of(due))));
+    all.dedup_by(|older, newer| is_missed_twice(older, newer));
     all
+}
+
+/// Whether a clock that was ahead has missed a due time, which was missed again at its real time.
+fn is_missed_twice(older: &DueTime<'_>, newer: &DueTime<'_>) -> bool {
+    let (Some(first), Some(second)) = (older.skip, newer.skip) else { return false };
+    older.at == newer.at && first.skip.parent.is_none() && first.skip.node == second.skip.node
 }
 
 /// The runs of `due` by their place. A skipped due time has its place even without runs.
@@ -217,8 +224,8 @@ fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> b
     false
 }
 
-/// The miss of `due` at `place`, unless a rerun has been tried there, or a process may have been at
-/// work at that time.
+/// The miss of `due` at `place`, unless it is acknowledged, a rerun has been tried there, or a
+/// process may have been at work at that time.
 fn still_owed(job: &Job, due: &DueTime<'_>, place: Place, runs: &[DueRun]) -> Option<Miss> {
     if was_rerun(job, due, runs) {
         return None;
@@ -237,6 +244,11 @@ fn still_owed(job: &Job, due: &DueTime<'_>, place: Place, runs: &[DueRun]) -> Op
             is_behind_stuck_run |= has_reason(&execution, Reason::Hindered(stuck));
             missed_runs.push(execution);
         }
+    }
+    let ends = missed_runs.iter().map(Execution::end_record);
+    let record = ends.min().or(due.skip.map(|entry| entry.index))?;
+    if job.incidents().is_acknowledged(due.at, record) && rules::acknowledged_work_rests() {
+        return None;
     }
     let mut must_wait = false;
     if is_behind_stuck_run {

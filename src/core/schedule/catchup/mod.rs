@@ -290,23 +290,41 @@ pub fn awaited_catchup(
     works: NodeReach<'_>,
     now: Wall,
 ) -> Option<AwaitedCatchup> {
-    let until = due.at.plus(scheduler.catchup_window(job, spec, due.at)?);
-    if until < now.second() || is_suspended(past.state, job, now) {
-        return None;
-    }
     let original = job.original_of(due);
-    let all_owed = misses::owed(past, job, spec, &|_| true, now);
-    let owed = all_owed
-        .into_iter()
-        .find(|owed| owed.due.at == due.at && job.original_of(&owed.due) == original)?;
-    let mut nodes = Vec::new();
-    for miss in owed.misses {
-        let of_miss = nodes_of_miss(past.state, spec, miss.node);
-        if !of_miss.iter().any(|node| works(*node)) {
-            nodes.extend(of_miss);
+    let mut all = awaited_catchups(past, scheduler, job, spec, works, now).into_iter();
+    let (_, catchup) = all.find(|(it, _)| it.at == due.at && job.original_of(it) == original)?;
+    Some(catchup)
+}
+
+/// All such catch-ups of `job` with their due times, oldest first.
+#[doc(hidden)]
+pub fn awaited_catchups<'a>(
+    past: PastTimes<'a>,
+    scheduler: &Scheduler,
+    job: &'a Job,
+    spec: &Spec,
+    works: NodeReach<'_>,
+    now: Wall,
+) -> Vec<(DueTime<'a>, AwaitedCatchup)> {
+    let mut awaited = Vec::new();
+    if is_suspended(past.state, job, now) {
+        return awaited;
+    }
+    for owed in misses::owed(past, job, spec, &|_| true, now) {
+        let Some(window) = scheduler.catchup_window(job, spec, owed.due.at) else { continue };
+        let until = owed.due.at.plus(window);
+        let mut nodes = Vec::new();
+        for miss in owed.misses {
+            let of_miss = nodes_of_miss(past.state, spec, miss.node);
+            if !of_miss.iter().any(|node| works(*node)) {
+                nodes.extend(of_miss);
+            }
+        }
+        if until >= now.second() && !nodes.is_empty() {
+            awaited.push((owed.due, AwaitedCatchup { nodes, until }));
         }
     }
-    if nodes.is_empty() { None } else { Some(AwaitedCatchup { nodes, until }) }
+    awaited
 }
 
 /// The nodes that may make up for a miss of `node`, or else of the cluster.

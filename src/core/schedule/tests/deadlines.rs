@@ -102,7 +102,7 @@ fn a_job_is_late_when_the_first_due_time_since_its_last_success_has_led_to_none(
         (&[Bad(HOUR, 9), Bad(2 * HOUR, 9), Good(3 * HOUR, 9)], 0, 4 * HOUR + 120, None),
         (&[Bad(HOUR, 9), ByHand(HOUR + 60)], 0, 2 * HOUR + 120, None),
         (&[Good(HOUR, 10), Missed(2 * HOUR), Missed(3 * HOUR)], 0, 2 * HOUR + 120, None),
-        (&[Good(HOUR, 10), Open(2 * HOUR)], 0, 2 * HOUR + 120, None),
+        (&[Good(HOUR, 10), Open(2 * HOUR)], 0, 2 * HOUR + 120, Some(8 * HOUR)),
         (&[good[0], good[1], good[2], Open(4 * HOUR)], 0, 4 * HOUR + 260, Some(4 * HOUR + 300)),
         (&[good[1]; 1], 0, 3 * HOUR + 140, None),
         // Nothing was to be done, or an operator did not want it.
@@ -219,7 +219,30 @@ fn expect_applies_before_the_first_success() {
     ] {
         let (leader, id) = after(&spec, 100, past);
         let job = leader.state.job(id).unwrap();
-        let found = leader.scheduler.overdue_from(&leader.state, job, &RecentRuns::of(job), 1);
+        let found =
+            leader.scheduler.overdue_from(&leader.state, job, &RecentRuns::of(job), &|_| None, 1);
         assert_eq!(found, late.map(|late| Second(BEGIN + late)), "{spec:?}");
+    }
+}
+
+#[test]
+fn a_live_process_postpones_lateness_until_it_is_long() {
+    let hourly = spec("0 * * * *");
+    let warning = Spec { warn_after: Some(Duration::from_secs(600)), ..hourly.clone() };
+    let expecting = Spec { expect: Some(Duration::from_secs(4_000)), ..hourly.clone() };
+    let usual = [Good(HOUR, 900), Good(2 * HOUR, 900), Good(3 * HOUR, 900), Open(4 * HOUR)];
+    for (spec, past, late) in [
+        (&hourly, &[Open(HOUR)][..], 7 * HOUR),
+        (&warning, &[Open(HOUR)], HOUR + 600),
+        (&hourly, &usual, 4 * HOUR + 2_700),
+        (&hourly, &[Bad(HOUR, 9), Bad(2 * HOUR, 9), Open(3 * HOUR)], 7 * HOUR),
+        (&hourly, &[Missed(HOUR), Open(2 * HOUR)], 8 * HOUR),
+        (&expecting, &[Good(HOUR, 0), Open(2 * HOUR)], HOUR + 4_000),
+    ] {
+        let (leader, id) = after(spec, 100, past);
+        let job = leader.state.job(id).unwrap();
+        let recent = RecentRuns::of(job);
+        let due = leader.scheduler.success_due(&leader.state, job, &recent, &earliest_start, 1);
+        assert_eq!(due, Some(Second(BEGIN + late)));
     }
 }

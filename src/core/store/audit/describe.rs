@@ -160,6 +160,9 @@ impl State {
                 self.about_to(AuditAction::Silence, self.job_text(*job))
             }
             Operation::Unsilence(job) => self.about_to(AuditAction::Unsilence, self.job_text(*job)),
+            Operation::Acknowledge(job, ..) => {
+                self.about_to(AuditAction::Acknowledge, self.job_text(*job))
+            }
             Operation::ClearVersions(jobs) => {
                 let name = jobs.last().map(|&job| self.job_text(job)).unwrap_or_default();
                 self.about_to(AuditAction::ClearVersions, name)
@@ -273,6 +276,9 @@ fn details_of(record: &Record) -> AuditDetails {
         }
         Record::Operation(Operation::PlanSilence(_, start, until, note)) => {
             AuditDetails { due: Some(*start), until: Some(*until), note: note.clone(), ..none }
+        }
+        Record::Operation(Operation::Acknowledge(_, _, reason)) => {
+            AuditDetails { note: reason.clone(), ..none }
         }
         _ => none,
     }

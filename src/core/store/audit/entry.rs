@@ -136,6 +136,8 @@ pub enum AuditAction {
     Join,
     /// A node has another name, address or task, or other tags.
     ChangeNode,
+    /// The incidents of a job were acknowledged.
+    Acknowledge,
 }
 
 variants!(AuditAction "action" {
@@ -164,6 +166,7 @@ variants!(AuditAction "action" {
     Recover = 22 "recover",
     Join = 23 "join",
     ChangeNode = 24 "change_node",
+    Acknowledge = 25 "acknowledge",
 });
 
 impl AuditAction {

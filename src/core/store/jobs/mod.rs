@@ -25,13 +25,14 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound;
 use std::rc::Rc;
 
+use super::incidents::list::JobIncidents;
 use super::record::inputs::{Inputs, Repeat};
 use super::record::{Ending, FinalState, FireTrigger, JobPut, Reason, Skip};
 use super::runs::fires::{Execution, Fire};
 use super::runs::history::History;
 use super::runs::lost::Lost;
 use super::runs::summary::Summary;
-use super::{State, StateChange};
+use super::{Removed, State, StateChange};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -131,6 +132,7 @@ pub(super) struct JobPast {
     /// The former schedules of the job, oldest first.
     pub(super) revisions: Vec<Revision>,
     pub(super) controls: Option<Box<Controls>>,
+    pub(super) incidents: JobIncidents,
 }
 
 impl Job {
@@ -561,6 +563,7 @@ impl State {
         if is_revised {
             self.revise(id, (before, was_disabled, &former), ended);
         }
+        self.end_incidents_of_params(id, wall);
         self.settle_chained(id, index, wall);
         self.adapt_queue(id, index, wall);
     }
@@ -586,16 +589,26 @@ impl State {
             return StateChange::Void(Some(id));
         }
         self.save_before(id);
+        self.end_incidents(id, Removed::History, self.newest_wall, |_| true);
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("the job is there") };
-        let is_needed =
-            job.may_have_runs() || !job.revisions().is_empty() || job.silences().end().is_some();
+        let is_needed = job.may_have_runs()
+            || !job.revisions().is_empty()
+            || job.silences().end().is_some()
+            || job.stored_incidents().is_some();
         if let Some(mut past) = job.past.take()
             && is_needed
         {
             past.history.clear_ended();
-            let JobPast { history, lost, revisions, controls, run_versions, .. } = *past;
-            let kept =
-                JobPast { history, lost, revisions, controls, run_versions, ..JobPast::default() };
+            let JobPast { history, lost, revisions, controls, run_versions, incidents, .. } = *past;
+            let kept = JobPast {
+                history,
+                lost,
+                revisions,
+                controls,
+                run_versions,
+                incidents,
+                ..JobPast::default()
+            };
             job.past = Some(Box::new(kept));
         }
         StateChange::Cleared(id)
@@ -624,6 +637,9 @@ impl State {
             self.open.remove(&run);
             self.locks.release(run);
         }
+        // The failures whose retries end here are final.
+        let failed = job.open_fires().filter(|fire| fire.runs.iter().any(|run| !run.is_open()));
+        let cut_fires: Vec<Index> = failed.map(|fire| fire.group).collect();
         if let Some(past) = &mut job.past {
             let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
             for execution in past.history.end_waiting(skipped) {
@@ -631,15 +647,18 @@ impl State {
             }
         }
         self.keep_deleted(&mut job, wall);
+        self.deleted.insert(id, job);
+        for group in cut_fires {
+            self.note_closed(id, group, wall);
+        }
+        self.end_incidents(id, Removed::Job, wall, |_| true);
         let has_outcomes = self.supports(Feature::Outcomes);
-        if let Some(past) = &mut job.past {
+        if let Some(job) = self.deleted.get_mut(&id)
+            && let Some(past) = &mut job.past
+        {
             past.history.trim(usize::from(job.facts.keep), has_outcomes);
         }
-        if job.may_have_runs() || job.deletion().is_some() {
-            self.deleted.insert(id, job);
-        } else {
-            self.versions.forget(id);
-        }
+        self.drop_if_over(id);
         StateChange::JobDeleted(id)
     }
 
@@ -647,8 +666,10 @@ impl State {
     /// newest deletions.
     pub(super) fn drop_if_over(&mut self, id: JobId) {
         let is_over = |job: &Job| !job.may_have_runs() && job.deletion().is_none();
-        if self.deleted.get(&id).is_some_and(|job| is_over(job)) {
-            self.deleted.remove(&id);
+        if self.deleted.get(&id).is_some_and(|job| is_over(job))
+            && let Some(job) = self.deleted.remove(&id)
+        {
+            self.incident_totals.remove(&job);
             self.versions.forget(id);
         }
     }

@@ -395,6 +395,7 @@ impl State {
             job.updated = updated.unwrap_or(job.created);
             if counts != Counts::default() {
                 job.past = Some(Box::new(JobPast { counts, ..JobPast::default() }));
+                self.inherit_incidents(id, wall);
             }
         }
         (name, id, result)

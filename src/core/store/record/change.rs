@@ -1,5 +1,6 @@
 //! The kinds of changes: what a record has done, and why a restore or a parent job is refused.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
@@ -22,7 +23,7 @@ pub enum StateChange {
     JobDeleted(JobId),
     /// The history of a job was cleared.
     Cleared(JobId),
-    /// An operator has changed the silences of a job.
+    /// An operator has changed the silences of a job, or acknowledged its incidents.
     Silenced(JobId),
     /// A fire was claimed; runs of it may be open.
     Claimed(JobId, Index),
@@ -134,6 +135,7 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) enqueued: Vec<(JobId, RunId)>,
     pub(in crate::store) dequeued: Vec<(JobId, RunId)>,
     pub(in crate::store) followers: Vec<JobId>,
+    pub(in crate::store) changed_incidents: BTreeSet<JobId>,
 }
 
 impl RecordEvents {

@@ -45,7 +45,8 @@ use crate::store::runs::lost::Lost;
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
-/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`].
+/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`]
+/// and [`Feature::Incidents`].
 pub const SCHEMA: u16 = 11;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
@@ -138,6 +139,7 @@ impl Record {
                 | Operation::ClearVersions(_),
             ) => Feature::Controls.schema(),
             Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
+            Self::Operation(Operation::Acknowledge(..)) => Feature::Incidents.schema(),
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
             Self::Move { .. } | Self::Condition { .. } => Feature::Conditions.schema(),
             Self::ClockSetBack(_) => 2,
@@ -419,6 +421,7 @@ variants!(Operation "operation" {
     ClearVersions = 8 "clear_versions" (jobs as "job_ids"),
     PlanSilence = 9 "plan_silence" (job as "job_id", from, until, note: PauseNote as (note.show())),
     KillLeftovers = 10 "kill_leftovers" (job, run),
+    Acknowledge = 11 "acknowledge" (job as "job_id", seen, reason: PauseNote as (reason.show())),
 });
 
 // The formats below are only used in snapshots.

@@ -232,6 +232,8 @@ pub enum Operation {
     /// For the audit trail only: the leader is about to end the processes that this ended run of
     /// the job with this name has left.
     KillLeftovers(String, RunId),
+    /// End the incidents that the job had after the record at this index. The text is the reason.
+    Acknowledge(JobId, Index, String),
 }
 
 /// A change with the idempotency key of the request for it.
@@ -656,6 +658,11 @@ impl Ending {
     /// Whether a later run has replaced this one, so that it is neither a success nor an error.
     pub fn is_replaced(&self) -> bool {
         self.end == FinalState::Killed && self.reason == Some(Reason::Replaced)
+    }
+
+    /// Whether a user has killed the run.
+    pub fn is_killed_on_request(&self) -> bool {
+        self.end == FinalState::Killed && !self.is_replaced() && !self.is_interrupted()
     }
 
     /// Whether the run has found that there is nothing to do. It is skipped, and lacks nothing.

@@ -99,7 +99,7 @@ impl<'a> DueTime<'a> {
     }
 
     /// Whether one of its results is an error.
-    pub(super) fn has_error(&self) -> bool {
+    pub(in crate::store) fn has_error(&self) -> bool {
         self.results().any(|(_, ending)| ending.is_error())
     }
 
@@ -188,6 +188,13 @@ impl<'a> DueTime<'a> {
             Some(last_end) => Some(last_end),
             None => self.skip.map(|entry| entry.wall),
         }
+    }
+
+    /// The record that has ended its last run. Records give the order, because the clocks of
+    /// nodes differ. Lost runs do not count: their record may be a late report.
+    pub(in crate::store) fn last_record(&self) -> Index {
+        let known = self.last_attempts().filter(|(_, ending)| ending.end != FinalState::Lost);
+        known.map(|(execution, _)| execution.run.record).max().unwrap_or(Index(0))
     }
 
     /// When it first failed on a node, after all attempts there.

@@ -481,6 +481,11 @@ impl Execution {
         self.scheduled_for().second()
     }
 
+    /// The record that has ended the run, which may be its claim.
+    pub(crate) fn end_record(&self) -> Index {
+        self.run.record.max(self.group)
+    }
+
     /// When the run started. For an open run, the earliest time at which it may have.
     pub fn recorded_start(&self) -> Wall {
         match self.run.state {

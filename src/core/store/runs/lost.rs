@@ -37,7 +37,7 @@ impl Lost {
 
 impl Ending {
     /// Whether the run was given up without a report from its node, which may still have one.
-    pub(super) fn is_given_up(&self) -> bool {
+    pub fn is_given_up(&self) -> bool {
         self.end == FinalState::Lost && self.has_reason_to_give_up()
     }
 
@@ -140,6 +140,7 @@ impl State {
         let past = job.past_mut();
         past.count(run.group, report, Some(wall));
         past.counts.status = status;
+        self.note_late_success(id, run, wall);
         if let Some(follow_up) = follow_up {
             self.follow(&name, &follow_up, index, index, wall);
         }

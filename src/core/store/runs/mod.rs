@@ -6,7 +6,7 @@
 //! 1. `fires` has these types. This file applies a claim, the end of a run, and a retry.
 //! 2. `admission` decides whether a run starts, waits or is refused; `locks` adds the named locks.
 //! 3. `skips` and `history` keep what is over, with a `summary` of 64 bytes for each run.
-//! 4. `reader` joins these into `due_times` with outcomes; `verdicts` says if the job is failing.
+//! 4. `reader` joins these into `due_times` with outcomes; `verdicts` finds the last result.
 //!
 //! The rest are special cases: `offsets` delays runs, `moves` gives one another node, `lost` keeps
 //! those whose node could not be reached, and `guessed` reads the reruns of older schemas.
@@ -35,7 +35,7 @@ use super::{State, StateChange, rules};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::{Feature, Lock, Status};
-use fires::{Fire, FireKind, Run, RunState};
+use fires::{Execution, Fire, FireKind, Run, RunState};
 
 impl State {
     /// Applies the claim record at `group`.
@@ -98,13 +98,18 @@ impl State {
         for execution in fire.executions() {
             self.events.note_if_ended(job.id, &job.name, execution, Vec::new());
         }
-        let refused_runs = fire.runs.len() - fire.open_runs().count();
+        let refused: Vec<Execution> = fire.executions().filter(|it| !it.run.is_open()).collect();
         let keep = usize::from(job.facts.keep);
         let past = job.past_mut();
-        past.count_missed(refused_runs as u64);
+        past.count_missed(refused.len() as u64);
         past.history.push(fire);
         past.history.keep_inputs(group, claim.inputs);
-        past.history.trim(keep, has_outcomes);
+        for execution in &refused {
+            self.note_attempt(claim.job, execution, wall);
+        }
+        if let Some(job) = self.job_mut(claim.job) {
+            job.past_mut().history.trim(keep, has_outcomes);
+        }
     }
 
     /// How the fire of a claim that applies waits for others.
@@ -209,14 +214,15 @@ impl State {
     /// was its last unfinished target. An ephemeral job is deleted if its due time has succeeded.
     pub(super) fn end_target(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
         let (fire, at) = self.fire_of(id, run);
-        let outcome = fire.runs[at].outcome();
+        let last_attempt = fire.execution(&fire.runs[at]);
         let kind = fire.kind;
+        self.note_attempt(id, &last_attempt, wall);
         let has_outcomes = self.supports(Feature::Outcomes);
         let is_deleted = !self.jobs.contains_key(&id);
         let Some(job) = self.job_mut(id) else { unreachable!("an open run belongs to a job") };
         let name = Rc::clone(&job.name);
         let past = job.past_mut();
-        if let Some(outcome) = outcome {
+        if let Some(outcome) = last_attempt.run.outcome() {
             let now = if has_outcomes { Some(wall) } else { None };
             past.count(run.group, &outcome, now);
         }
@@ -263,6 +269,9 @@ impl State {
         let joins_earlier_runs = has_outcomes && fire.is_rerun();
         let mut follow_up =
             if joins_earlier_runs { None } else { self.follow_up_of_fire(job, fire) };
+        let changes_incidents = skip.is_none()
+            && (fire.verdict().is_some_and(Status::is_failure)
+                || !job.incidents().open().is_empty());
         let past = self.job_mut(id)?.past_mut();
         // The history tells whether other work has failed, unless the job keeps none.
         if !past.is_other_work(fire.group)
@@ -271,6 +280,9 @@ impl State {
             past.judge(fire, has_outcomes);
         }
         past.keep(fire, index, wall, skip, has_outcomes);
+        if changes_incidents {
+            self.note_closed(id, fire.group, wall);
+        }
         if joins_earlier_runs {
             follow_up = self.follow_up_of_rerun(self.job_or_deleted(id)?, fire);
         }

@@ -33,6 +33,11 @@ impl Job {
         let ended = self.past.iter().flat_map(|past| past.history.summaries().rev());
         DueTimes::new(self, ended.map(Summary::execution))
     }
+
+    /// The one of [`Job::ended_due_times`] that has the fire `group`.
+    pub fn ended_due_time_of(&self, group: Index) -> Option<DueTime<'_>> {
+        self.ended_due_times().find(|due| due.executions().any(|run| run.group == group))
+    }
 }
 
 /// Reads a history backwards, so that the newest due times cost the same however long it is.

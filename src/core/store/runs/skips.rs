@@ -110,6 +110,7 @@ impl State {
             past.push_skip(new);
         }
         let entry = past.skips.back().map_or(index, |last| last.index);
+        self.note_skipped(&skip, wall);
         self.events.skipped.push(SkippedTimes { skip, entry, at: wall, runs });
     }
 

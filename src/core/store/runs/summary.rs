@@ -35,7 +35,6 @@ const DUE_MAX: i64 = (1 << 47) / 1_000 - 1;
 // The offsets of the fields that are read alone.
 const DURATION_AT: usize = 26;
 const NODE_AT: usize = 46;
-const RECORD_AT: usize = 53;
 const STATE_AT: usize = 61;
 
 // The bits of the state byte.
@@ -110,12 +109,6 @@ impl Summary {
         let attempt = input.take(3) as u32;
         let Some(node) = NodeId::new(node) else { unreachable!("a summary has a node id") };
         RunId { group: self.group(), node, attempt }
-    }
-
-    /// Index of the record that ended the run, or of its claim. Decodes nothing else.
-    pub(super) fn record(&self) -> Index {
-        let record_offset = Reader { bytes: &self.0, at: RECORD_AT }.take(4);
-        Index(self.group().0.saturating_add(record_offset))
     }
 
     /// How long the run took, in milliseconds, if it has succeeded. Decodes nothing else.

@@ -10,14 +10,15 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Second;
 
 use super::{
-    AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INPUTS,
-    INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE,
-    PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, SUMMARIES,
-    SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
+    AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INCIDENT, INCIDENTS,
+    INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE,
+    PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, STORES_INCIDENTS,
+    SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
 };
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
 use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
+use crate::store::incidents::list::JobIncidents;
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::controls::Controls;
 use crate::store::jobs::revisions::DELETED_MAX;
@@ -32,7 +33,9 @@ use crate::store::record::condition::Condition;
 use crate::store::runs::fires::{Fire, FireKind, Queue};
 use crate::store::runs::lost::LOST_MAX;
 use crate::store::runs::summary::Summary;
-use crate::store::{Inputs, Origin, StandingProblem, State};
+use crate::store::{Incident, Incidents, Inputs, Origin, StandingProblem, State};
+
+const BAD_INCIDENTS: SnapshotError = SnapshotError::Order("incidents out of order, or too many");
 
 /// Why the chunks of a snapshot are not a valid state.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -68,11 +71,13 @@ pub struct SnapshotLoader {
     position: LoadPosition,
     /// The job whose fires and skips follow, and whether it is a deleted job.
     current: Option<(Box<Job>, bool)>,
+    /// The incidents of that job.
+    incidents: Option<Incidents>,
     /// The jobs in order of id. Adding them to the state all at once makes its tree denser.
     jobs: Vec<(JobId, Box<Job>)>,
 }
 
-/// The order of the entries. The entries from `Job` to `Inputs` repeat for each job.
+/// The order of the entries. The entries from `Job` to `Incidents` repeat for each job.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 enum LoadPosition {
     #[default]
@@ -83,6 +88,7 @@ enum LoadPosition {
     Notifications,
     Origins,
     OneOffs,
+    StoresIncidents,
     Job,
     OpenFires,
     Summaries,
@@ -91,6 +97,7 @@ enum LoadPosition {
     Controls,
     Results,
     Inputs,
+    Incidents,
     StoredResponses,
     Staged,
     Audit,
@@ -128,6 +135,7 @@ impl SnapshotLoader {
                 OWED_ORIGIN => self.add_owed_origin(&mut input)?,
                 UNKNOWN_ONE_OFFS => self.add_unknown_one_offs(input.get()?)?,
                 ONE_OFF => self.add_one_off(input.get()?)?,
+                STORES_INCIDENTS => self.mark_incidents()?,
                 JOB => self.open_job(&mut input)?,
                 OPEN_FIRE => self.add_open_fire(input.get()?)?,
                 SUMMARIES => self.add_summaries(&mut input)?,
@@ -137,6 +145,8 @@ impl SnapshotLoader {
                 PLANNED_SILENCES => self.add_planned_silences(input.get()?)?,
                 RESULTS => self.add_results(input.get()?, input.get()?)?,
                 INPUTS => self.add_inputs(input.get()?, input.get()?)?,
+                INCIDENTS => self.begin_incidents(input.get()?)?,
+                INCIDENT => self.add_incident(input.get()?)?,
                 RESPONSE => {
                     self.begin_last(LoadPosition::StoredResponses)?;
                     self.add_response(input.get()?, input.get()?)?;
@@ -181,6 +191,9 @@ impl SnapshotLoader {
         }
         if !self.state.locks.is_settled() {
             return Err(SnapshotError::Order("a run that waits for a free lock"));
+        }
+        if !self.state.stores_incidents {
+            self.state.inherit_all_incidents(self.state.newest_wall);
         }
         if self.state.link_all() {
             Ok(self.state)
@@ -252,7 +265,8 @@ impl SnapshotLoader {
         if !deleted {
             job.timing = self.state.timings.take(job.timing);
         }
-        if self.position > LoadPosition::Inputs || before.is_some_and(|before| before >= job.id) {
+        if self.position > LoadPosition::Incidents || before.is_some_and(|before| before >= job.id)
+        {
             return Err(SnapshotError::Order("jobs out of order"));
         }
         if job.id.0 > self.state.applied.0 {
@@ -390,6 +404,39 @@ impl SnapshotLoader {
         } else {
             Err(SnapshotError::Order("inputs out of order, or without a fire"))
         }
+    }
+
+    fn mark_incidents(&mut self) -> Result<(), SnapshotError> {
+        if self.position >= LoadPosition::StoresIncidents {
+            return Err(BAD_INCIDENTS);
+        }
+        self.position = LoadPosition::StoresIncidents;
+        self.state.stores_incidents = true;
+        Ok(())
+    }
+
+    fn begin_incidents(&mut self, incidents: Incidents) -> Result<(), SnapshotError> {
+        self.past(LoadPosition::Incidents)?;
+        if self.incidents.is_some() || !self.state.stores_incidents {
+            return Err(BAD_INCIDENTS);
+        }
+        self.incidents = Some(incidents);
+        Ok(())
+    }
+
+    fn add_incident(&mut self, incident: Incident) -> Result<(), SnapshotError> {
+        let incidents = self.incidents.as_mut().ok_or(BAD_INCIDENTS)?;
+        if incidents.restore(incident) { Ok(()) } else { Err(BAD_INCIDENTS) }
+    }
+
+    fn end_incidents(&mut self, job: &mut Job) -> Result<(), SnapshotError> {
+        let Some(incidents) = self.incidents.take() else { return Ok(()) };
+        if !incidents.is_sound() || incidents == Incidents::default() {
+            return Err(BAD_INCIDENTS);
+        }
+        job.past_mut().incidents = JobIncidents::new(incidents, true);
+        self.state.incident_totals.add(job);
+        Ok(())
     }
 
     fn add_origin(&mut self, key: (JobId, Index), origin: Origin) -> Result<(), SnapshotError> {
@@ -541,6 +588,7 @@ impl SnapshotLoader {
             }
             past.history.finish_restore();
         }
+        self.end_incidents(&mut job)?;
         let State { open, owed, lost, locks, sets, .. } = &mut self.state;
         let is_other = job.open_runs().any(|run| open.insert(run, job.id).is_some())
             || job.owed_retries().any(|run| owed.insert(run, job.id).is_some())

@@ -2,14 +2,14 @@
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
 //! pause; the times of drains; the former names of nodes; the standing problems; the interruptions;
-//! the notifications; what pending fires follow; the claimed one-off times; each job in order of
-//! id, followed by its open fires, the summaries of its ended fires, its skips, its former
-//! schedules, its controls, what its results need beside the summaries, and the inputs of its
-//! fires; the stored responses; the staged jobs of a restore; the audit trail; the former versions
-//! of jobs. A chunk ends with the entry that reaches [`CHUNK_BYTES`]. Equal states therefore have
-//! equal chunks on every node, however many calls it takes to create them. If a job changes before
-//! the cursor reaches it, the old version is encoded at once, so the snapshot shows the state as it
-//! was at the start.
+//! the notifications; what pending fires follow; the claimed one-off times; a mark if incidents are
+//! stored; each job in order of id, followed by its open fires, the summaries of its ended fires,
+//! its skips, its former schedules, its controls, what its results need beside the summaries, the
+//! inputs of its fires, and its incidents; the stored responses; the staged jobs of a restore; the
+//! audit trail; the former versions of jobs. A chunk ends with the entry that reaches
+//! [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many calls it
+//! takes to create them. If a job changes before the cursor reaches it, the old version is encoded
+//! at once, so the snapshot shows the state as it was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -66,6 +66,9 @@ pub(super) const OWED_ORIGIN: u8 = 23;
 pub(super) const PROBLEM: u8 = 24;
 pub(super) const UNKNOWN_ONE_OFFS: u8 = 25;
 pub(super) const ONE_OFF: u8 = 26;
+pub(super) const STORES_INCIDENTS: u8 = 27;
+pub(super) const INCIDENTS: u8 = 28;
+pub(super) const INCIDENT: u8 = 29;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -363,7 +366,8 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let origins = state.chains.origins();
     let origins = origins.map(|(key, origin)| origin_entry(key, origin));
     let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);
-    of_cluster.chain(notifications).chain(origins).chain(one_off_entries(state))
+    let incidents = state.stores_incidents.then(|| vec![STORES_INCIDENTS]);
+    of_cluster.chain(notifications).chain(origins).chain(one_off_entries(state)).chain(incidents)
 }
 
 fn one_off_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
@@ -419,6 +423,12 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
     for (group, inputs) in past.history.all_inputs() {
         emit(out.u8(INPUTS).put(group).put(inputs).take());
+    }
+    if let Some(incidents) = past.incidents.stored() {
+        emit(out.u8(INCIDENTS).put(incidents).take());
+        for incident in incidents.all() {
+            emit(out.u8(INCIDENT).put(incident).take());
+        }
     }
 }
 

@@ -6,6 +6,7 @@ mod cost;
 mod encoding;
 mod ephemeral;
 mod idempotency;
+mod incidents;
 mod locks;
 mod lost;
 mod offsets;

@@ -57,7 +57,8 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
             let job = job.map_or(JobId(77), |job| job.id);
             let until = rng.below(2_000) as i64;
             let deleted = state.deleted_jobs().map(|job| job.id).take(2);
-            Record::Operation(match rng.below(4) {
+            Record::Operation(match rng.below(5) {
+                4 => Operation::Acknowledge(job, state.applied(), any_text(rng, 9)),
                 0 => Operation::ClearVersions(deleted.chain([job]).collect()),
                 1 => Operation::Unsilence(job),
                 2 => {

@@ -222,10 +222,7 @@ impl Leader {
         let now = cx.now;
         // On a full disk, all jobs become late, and their alerts would use up the last space.
         if cx.view().may_decide() && self.notifier.watch.has_events(now.wall.second()) {
-            let starts = |run: &Execution| {
-                let is_sure = self.dispatch.has_reported_ends(run.run.node, now.mono);
-                self.dispatch.running_since(run).filter(|_| is_sure)
-            };
+            let starts = |run: &Execution| self.dispatch.presumed_start(run, now);
             let of_jobs = self.notifier.watch.decide(state, cx.scheduler, &starts, rules, now.wall);
             // The next records may have the same time as the last applied one.
             let unseen = cx.replica.unapplied().first_wall().map(|wall| Wall(wall.0 - 1));

@@ -194,8 +194,9 @@ impl Responder<'_> {
         let job = reader.wanted.job;
         let run = reader.wanted.run;
         if reader.end.is_none() {
+            let job = self.view.state().job_or_deleted(job);
             let execution =
-                self.view.state().job_or_deleted(job).and_then(|job| job.execution(run));
+                job.and_then(|job| job.execution(run).or_else(|| job.incidents().execution(run)));
             reader.end = match execution.map(|execution| execution.run.state) {
                 Some(RunState::Open | RunState::Queued(_)) => return self.ask(id),
                 Some(RunState::Ended(ending)) => Some(RunOutputEnd {

@@ -250,10 +250,9 @@ fn the_worst_jobs_have_series_first() {
         // The job `a` was missed.
         add(&mut node, skip(SkipReason::WindowPassed, 0));
         for (seconds, max, wanted) in [
-            (0, 3, &["fails"][..]),
-            (59, 3, &["fails"]),
-            (61, 3, &["fails", "long"]),
-            (3_719, 3, &["fails", "long"]),
+            (0, 3, &["a", "fails"][..]),
+            (59, 3, &["a", "fails"]),
+            (61, 3, &["a", "fails", "long"]),
             (3_720, 0, &[]),
             (3_720, 1, &["fails"]),
             (3_720, 2, &["a", "fails"]),

@@ -37,11 +37,24 @@ const OF_VIEWS: [(InjectedFault, &str); 3] = [
 /// that it breaks.
 const OF_DUE_TIMES: [(InjectedFault, u64, &str); 6] = [
     (InjectedFault::OverlapHidesMiss, 2, ledger::ONLY_WAIVERS_SKIP),
-    (InjectedFault::ReturnCatchesNothingUp, 5, ledger::IS_CAUGHT_UP),
+    (InjectedFault::ReturnCatchesNothingUp, 23, ledger::IS_CAUGHT_UP),
     (InjectedFault::OwedWorkIsSkipped, 2, ledger::OWED_WORK_WAITS),
-    (InjectedFault::OtherWorkDisplaces, 2, ledger::ONLY_WAIVERS_SKIP),
+    (InjectedFault::OtherWorkDisplaces, 38, ledger::ONLY_WAIVERS_SKIP),
     (InjectedFault::CorrectedClockRepeats, 20, ledger::NOTHING_RUNS_TWICE),
-    (InjectedFault::RerunIsGuessed, 14, ledger::SUCCESS_STAYS),
+    (InjectedFault::RerunIsGuessed, 191, ledger::SUCCESS_STAYS),
+];
+/// Likewise, the faults of incidents and of `late`.
+const OF_ATTENTION: [(InjectedFault, u64, &str); 10] = [
+    (InjectedFault::OldRerunEndsIncident, 23, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::OtherValuesEndIncident, 17, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::OtherNodeEndsIncident, 5, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::SuccessEndsOwedMisses, 0, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::SkipCodeEndsFailure, 14, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::AcknowledgedIsCaughtUp, 21, ledger::ACKNOWLEDGED_RESTS),
+    (InjectedFault::AcknowledgedIsLate, 84, ledger::LATE_IS_OVERDUE),
+    (InjectedFault::IncidentOutlivesNode, 32, ledger::SHOWN_IS_UNDONE),
+    (InjectedFault::LiveRunIsLate, 1, ledger::LATE_IS_OVERDUE),
+    (InjectedFault::LeaderJudgesUnheard, 16, ledger::LATE_IS_OVERDUE),
 ];
 /// Most simulations that may be needed to detect a fault.
 const WORLDS_MAX: u64 = 100;
@@ -66,7 +79,7 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::OrderOutlivesLease,
         InjectedFault::ImpairmentIsHidden,
     ];
-    let all = FAULTS.iter().chain(&OF_ONE).chain(&OF_DUE_TIMES);
+    let all = FAULTS.iter().chain(&OF_ONE).chain(&OF_DUE_TIMES).chain(&OF_ATTENTION);
     let all = all.map(|&(fault, ..)| fault).chain(steered);
     let all = all.chain(OF_LOCKS.iter().chain(&OF_VIEWS).map(|&(fault, _)| fault));
     all.into_iter().find(|fault| format!("{fault:?}") == name)
@@ -164,9 +177,17 @@ fn the_model_detects_a_rerun_whose_original_is_guessed() {
     check_model_detects(InjectedFault::RerunIsGuessed);
 }
 
+#[test]
+fn the_model_detects_each_fault_of_incidents_and_of_late() {
+    for (fault, ..) in OF_ATTENTION {
+        check_model_detects(fault);
+    }
+}
+
 /// Finds a seed that breaks the rule of `fault` with the fault, and not without it.
 fn check_model_detects(fault: InjectedFault) {
-    let (_, first, rule) = OF_DUE_TIMES.into_iter().find(|row| row.0 == fault).expect("a row");
+    let mut rows = OF_DUE_TIMES.into_iter().chain(OF_ATTENTION);
+    let (_, first, rule) = rows.find(|row| row.0 == fault).expect("a row");
     let injection = Injection::new(Some(fault));
     let found = (first..first + 3 * WORLDS_MAX).find(|seed| ledger::breaks(*seed, rule));
     drop(injection);

@@ -23,6 +23,7 @@ mod machine;
 mod network;
 mod plan;
 mod problems;
+mod quiet;
 mod readiness;
 mod recoveries;
 mod restores;

@@ -42,6 +42,23 @@ fn starts(world: &World) -> Vec<usize> {
 }
 
 #[test]
+fn a_job_goes_on_if_it_is_due_while_an_acknowledgement_is_written() {
+    let mut world = before_outage(&json!({}));
+    world.machines[WORKER].launcher.fails = Some(true);
+    world.pass(34 * SECOND);
+    let leader = world.leader().expect("there is a leader");
+    for at in 0..WORKER {
+        world.fault(Fault::StuckDisk(at, 2 * SECOND + SECOND / 2));
+    }
+    let ack = (Method::Post, "/v1/jobs/a/ack".to_owned());
+    let who = world.operate_with(leader, ack, r#"{"reason":"done"}"#.to_owned());
+    world.pass(30 * SECOND);
+    assert_eq!(world.wishes.get(&who), Some(&200));
+    assert_eq!(world.leader(), Some(leader));
+    assert_eq!(starts(&world), [1, 1, 1, 1]);
+}
+
+#[test]
 fn a_worker_that_returns_runs_what_catchup_selects() {
     for (keys, wanted) in [
         (json!({}), [1, 0, 0, 1]),

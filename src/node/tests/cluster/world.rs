@@ -17,7 +17,7 @@ use bellwether_consensus::transcript::{self, Transcript};
 use bellwether_core::run::session::SessionBody;
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::settings::Settings;
-use bellwether_core::store::{Feature, Record, Servers};
+use bellwether_core::store::{Feature, FinalState, Record, Servers};
 use bellwether_http::Method;
 use bellwether_notification::NotificationSettings;
 
@@ -858,7 +858,10 @@ impl World {
         }
         let before = Wall(self.now(0).wall.0 - 5_000);
         for job in state.jobs().filter(|job| !job.facts.disabled) {
-            let failing = RecentRuns::of(job).failing_since.filter(|since| *since < before);
+            let recent = RecentRuns::of(job);
+            // Whoever kills a run knows of it.
+            let is_killed = recent.last.is_some_and(|(_, it)| it.end == FinalState::Killed);
+            let failing = recent.failing_since.filter(|since| *since < before && !is_killed);
             let failing = failing.filter(|_| job.silences().end().is_none_or(|end| end < before));
             if failing.is_some() && state.notifications().notified(job.id).next().is_none() {
                 untold.push(job.name.to_string());

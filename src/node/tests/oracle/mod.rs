@@ -19,7 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{
-    Ending, Entry, FinalState, Job, Member, Operation, Reason, Record, State, StateChange,
+    Ending, Entry, FinalState, FireTrigger, Job, Member, Operation, Reason, Record, State,
+    StateChange,
 };
 use bellwether_cron::Schedule;
 use bellwether_job::Spec;
@@ -37,6 +38,8 @@ pub(super) struct Oracle {
     decided: BTreeMap<JobId, (u32, Second)>,
     /// The name and the time of each `@at` that was claimed.
     one_offs: BTreeSet<(String, Second)>,
+    /// The reruns that the leader has claimed by itself.
+    catch_ups: BTreeSet<Index>,
     ended: BTreeMap<RunId, Ending>,
     /// Runs that were given up as lost, and whose node has reported the end later.
     told_late: BTreeSet<RunId>,
@@ -83,6 +86,7 @@ impl Oracle {
             effects: BTreeMap::new(),
             decided: BTreeMap::new(),
             one_offs: BTreeSet::new(),
+            catch_ups: BTreeSet::new(),
             ended: BTreeMap::new(),
             told_late: BTreeSet::new(),
             claimed: BTreeMap::new(),
@@ -211,6 +215,9 @@ impl Oracle {
             (Record::Claim(claim), Some(job)) => {
                 self.claimed.insert(index, Spec::from_bytes(&job.spec).unwrap());
                 self.fires.insert(index, (job.id, claim.targets.clone()));
+                if claim.trigger == FireTrigger::Rerun && actor == "scheduler" {
+                    self.catch_ups.insert(index);
+                }
                 self.note_due_time(claim, (index, wall));
                 self.claim(claim, &job, wall);
                 self.check_origin(claim, (index, wall));
@@ -294,6 +301,12 @@ impl Oracle {
             Record::Operation(Operation::Remove(node)) | Record::Node(Member { id: node, .. }) => {
                 runs.filter(|(run, _)| run.node == *node).collect()
             }
+            Record::Operation(Operation::Acknowledge(job, ..)) => {
+                let is_cancelled = |run: RunId| {
+                    self.catch_ups.contains(&run.group) && run.attempt == 1 && self.was_queued(run)
+                };
+                runs.filter(|(run, of)| of == job && is_cancelled(*run)).collect()
+            }
             _ => Vec::new(),
         }
     }
@@ -333,6 +346,10 @@ impl Oracle {
                     assert_eq!(before, None, "{run} has ended before");
                     self.owe((job, run), end, wall);
                 }
+            }
+            Operation::Acknowledge(..) => {
+                let ending = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
+                self.ended.extend(meant.iter().map(|&(run, _)| (run, ending)));
             }
             Operation::Drain(..)
             | Operation::Pause(_)

@@ -157,3 +157,11 @@ fn dkrons_webhook_gets_the_failure_of_a_deleted_job_once() {
     office.end(run, Lost);
     assert_eq!(office.told(), ["start a", "failure a"]);
 }
+
+#[test]
+fn an_ephemeral_job_recovers_by_the_success_that_deletes_it() {
+    let mut office = Office::new(&[Spec { ephemeral: true, ..job("a") }]);
+    office.run("a", Failed);
+    office.run("a", Succeeded);
+    assert_eq!(office.final_events(), "failure recovery");
+}

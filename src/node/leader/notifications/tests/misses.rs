@@ -36,7 +36,7 @@ fn misses_are_told_once_until_a_success_on_all_nodes_whatever_other_alerts_do() 
         (&[partial, bad, partial, partial][..], "missed, failure, recovery of a part"),
         (&[bad, partial, partial, good, partial], "failure, missed, recovery of a part, missed"),
         (&[bad, good, partial], "failure, missed, recovery, missed"),
-        (&[[Lost, Failed], bad, bad], "missed, failure, missed"),
+        (&[[Lost, Failed], bad, bad], "failure, missed"),
         (&[good, partial, partial, [Missed; 2], [Missed; 2], partial], "missed, missed"),
         (&[good, [Missed; 2], [Missed; 2], partial], "missed"),
     ] {

@@ -5,10 +5,13 @@ use FinalState::{Failed, Killed, Lost, Succeeded};
 use bellwether_job::NotificationKind::{Failure, Missed, Recovery};
 
 impl Office {
-    /// Begins a run of the job `a` with this value.
+    /// Begins a run of the job `a` with this value, or for `-` with the defaults.
     fn begin_with(&mut self, day: &str) -> RunId {
         let node = NodeId::new(99).expect("not 0");
-        let inputs = Inputs::new([("DAY".into(), day.into())].into(), None);
+        let inputs = match day {
+            "-" => Inputs::default(),
+            _ => Inputs::new([("DAY".into(), day.into())].into(), None),
+        };
         let group = self.claim_with("a", vec![node], inputs);
         self.turn();
         RunId { group, node, attempt: 1 }
@@ -25,7 +28,7 @@ impl Office {
         for sent in self.sent.drain(..) {
             let json: serde_json::Value = serde_json::from_str(&sent.text).expect("JSON");
             let text = json["text"].as_str().expect("a text");
-            let value = text.split_once("DAY=\"").and_then(|(_, rest)| rest.get(..1));
+            let value = text.split_once(", with DAY=\"").and_then(|(_, rest)| rest.get(..1));
             let event = json["event"].as_str().expect("a text");
             events.push(format!("{event} {}", value.unwrap_or("-")));
         }
@@ -39,7 +42,11 @@ fn an_open_alert_is_sent_again_for_each_value_that_fails() {
     let usual = &[Failure, Recovery, Missed][..];
     for (on, after, keep, runs, wanted) in [
         (usual, 1, 9, "1! 2! 3!", "failure 1, failure 2, failure 3"),
-        (usual, 1, 9, "1! 2! 3 2!", "failure 1, failure 2, recovery 3, failure 2"),
+        (usual, 1, 9, "1! 2! 3 2!", "failure 1, failure 2"),
+        (usual, 1, 9, "1! 2! 1 2 2!", "failure 1, failure 2, recovery 2, failure 2"),
+        (usual, 1, 9, "1! - -!", "failure 1, recovery -, failure -"),
+        (usual, 1, 9, "1! -! -!", "failure 1, failure -"),
+        (usual, 1, 1, "1! 2! 1!", "failure 1, failure 2"),
         (usual, 1, 9, "1! 1! 2! 2! 1!", "failure 1, failure 2"),
         (usual, 1, 1, "1! 1! 1!", "failure 1"),
         (usual, 1, 2, "1! 2! 2! 2!", "failure 1, failure 2"),
@@ -47,7 +54,7 @@ fn an_open_alert_is_sent_again_for_each_value_that_fails() {
         (usual, 1, 9, "1! 2/", "failure 1"),
         (usual, 1, 9, "1! 2/ 2!", "failure 1, failure 2"),
         (usual, 2, 9, "1! 2! 3!", "failure 2, failure 3"),
-        (&[Recovery], 1, 9, "1! 2! 3", "recovery 3"),
+        (&[Recovery], 1, 9, "1! 2! 3 2 1", "recovery 1"),
     ] {
         let mut spec = Spec { keep, ..job("a") };
         spec.notify[0].on = on.into();
@@ -73,12 +80,12 @@ fn an_open_alert_is_sent_again_for_each_value_that_fails() {
 #[test]
 fn a_program_gets_each_value_before_the_recovery() {
     let mut office = Office::new(&[job("a")]);
-    for (day, end) in [("1", Failed), ("2", Failed), ("3", Failed), ("4", Succeeded)] {
+    for (day, end) in [("1", Failed), ("2", Failed), ("3", Failed), ("-", Succeeded)] {
         office.finish_with(day, end);
         office.turn();
     }
     office.wait(100);
-    assert_eq!(office.events_with_values(), "failure 1, failure 2, failure 3, recovery 4");
+    assert_eq!(office.events_with_values(), "failure 1, failure 2, failure 3, recovery -");
     assert_eq!(office.node.state().notifications().alerted_jobs().count(), 0);
 }
 
@@ -125,4 +132,17 @@ fn a_silence_a_suspension_or_a_deletion_keeps_a_further_value_from_opening_an_al
         assert_eq!(office.events().last().map(String::as_str), Some("resolved"));
         assert_eq!(office.node.state().notifications().alerted_jobs().count(), 0);
     }
+}
+
+#[test]
+fn a_failure_with_other_values_is_sent_while_the_job_is_unstable() {
+    let mut office = Office::new(&[job("a")]);
+    for end in [Failed, Succeeded].repeat(5) {
+        office.finish_with("-", end);
+        office.wait(100);
+    }
+    assert!(office.events_with_values().ends_with("unstable -"));
+    office.finish_with("1", Failed);
+    office.wait(100);
+    assert_eq!(office.events_with_values(), "failure 1");
 }

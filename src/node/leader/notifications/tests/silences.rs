@@ -100,3 +100,50 @@ fn the_misses_during_a_silence_are_told_when_it_ends_early() {
     let events = summary["jobs"].as_array().expect("a summary").iter().map(|it| &it["event"]);
     assert_eq!(events.collect::<Vec<_>>(), ["failure", "missed"]);
 }
+
+#[test]
+fn an_acknowledgement_resolves_the_alert_and_the_next_failure_is_news() {
+    for flaps in [0, 5] {
+        let mut office = Office::new(&[job("a")]);
+        let flapping = [Failed, Succeeded].repeat(flaps);
+        for end in flapping.into_iter().chain([Failed]) {
+            office.run("a", end);
+            office.wait(100);
+        }
+        office.sent.clear();
+        let state = office.node.state();
+        let id = state.job_named("a").expect("it exists").id;
+        let operation = Operation::Acknowledge(id, state.applied(), "by hand".into());
+        office.append(Record::Operation(operation));
+        office.wait(100);
+        office.run("a", Failed);
+        office.wait(100);
+        assert_eq!(office.events(), ["resolved", "failure"], "{flaps}");
+    }
+}
+
+#[test]
+fn each_run_that_was_lost_during_a_silence_or_before_a_restart_is_sent() {
+    for is_silenced in [true, false] {
+        let mut office = Office::new(&[job("a")]);
+        let runs = [(); 3].map(|()| office.begin("a"));
+        if is_silenced {
+            office.silence(50);
+        }
+        let records = office.journal.len() + runs.len();
+        for run in runs {
+            office.finish(run, FinalState::Lost);
+        }
+        office.turn();
+        if !is_silenced {
+            office.sent.clear();
+            office.restart(records);
+        }
+        office.wait(200);
+        let texts = String::from_iter(office.sent.drain(..).map(|sent| sent.text));
+        for run in runs {
+            let id = format!(r#""id":"{}-{}-1""#, run.group, run.node);
+            assert_eq!(texts.matches(&id).count(), 1, "{is_silenced}: {id} in {texts}");
+        }
+    }
+}

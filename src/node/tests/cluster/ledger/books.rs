@@ -1,12 +1,14 @@
 //! Balances the books: compares what the cluster says and does with what the model allows.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 
+use super::attention::{self, UNTOLD};
 use super::catch_up::{self, Duty};
 use super::evidence::{Account, Line};
 use super::model;
-use super::story::{Concurrency, Run, RunOn, SLACK_MS, Story, Trigger};
-use super::time::{Span, moment, span};
+use super::story::{Concurrency, End, Outcome, Run, RunOn, Story, Trigger};
+use super::time::{FOREVER, Span, moment, span};
 use super::work::{Ending, Rank, Work};
 use crate::tests::witness::ProcessEnd;
 
@@ -23,13 +25,12 @@ const KILL_HAS_CAUSE: &str = "a process is killed only by a user or by a newer d
 const LOSS_HAS_CAUSE: &str = "a run is lost only by a fault";
 const NO_MORE_IS_CAUGHT_UP: &str = "the leader reruns only what catchup selects";
 const MISS_NAMES_NODE: &str = "the miss of a job that is bound to a node names that node";
-const MISS_IS_SHOWN: &str = "a job with a miss has the state missed";
-const MISS_IS_NOTIFIED: &str = "each miss is covered by a notification";
-const FAILURE_IS_NOTIFIED: &str = "each failure is covered by a notification";
+const IS_NOTICED: &str = "the cluster notices each miss and each failure in time";
+pub(crate) const ACKNOWLEDGED_RESTS: &str = "the leader reruns no work that was acknowledged";
 const NOTHING_IS_LEFT: &str = "after the last reruns, each due time has a success or a waiver";
 
 /// How long the leader may take to decide a notification.
-const NOTIFY_MS: i64 = 3_000;
+pub(super) const NOTIFY_MS: i64 = 3_000;
 
 /// The result of one simulation.
 #[derive(Default)]
@@ -80,19 +81,30 @@ pub(super) fn balance(story: &Story, works: &[Work], accounts: &[Account]) -> Ba
             books.check_end(run);
         }
         books.check_ranges();
+        attention::check(story, job, works, account, &mut balance);
     }
     balance
 }
 
-impl<'a> Books<'a> {
-    fn check(&mut self, rule: &'static str, holds: bool, case: &dyn std::fmt::Debug) {
+impl Balance {
+    pub(super) fn check(&mut self, job: usize, rule: &'static str, holds: bool, case: &dyn Debug) {
         if !holds {
-            self.balance.complaints.entry(rule).or_default().push((self.job, format!("{case:?}")));
+            self.complaints.entry(rule).or_default().push((job, format!("{case:?}")));
         }
     }
 
+    pub(super) fn count(&mut self, what: &str, is_so: bool) {
+        *self.counts.entry(what.to_owned()).or_default() += u64::from(is_so);
+    }
+}
+
+impl<'a> Books<'a> {
+    fn check(&mut self, rule: &'static str, holds: bool, case: &dyn Debug) {
+        self.balance.check(self.job, rule, holds, case);
+    }
+
     fn count(&mut self, what: &str, is_so: bool) {
-        *self.balance.counts.entry(what.to_owned()).or_default() += u64::from(is_so);
+        self.balance.count(what, is_so);
     }
 
     fn runs(&self) -> impl Iterator<Item = &'a Run> + use<'a> {
@@ -219,6 +231,8 @@ impl<'a> Books<'a> {
             self.check(NO_MORE_IS_CAUGHT_UP, is_allowed, &(duty, work, run));
             let is_overtaken = catch_up::is_overtaken(self.story, work, run);
             self.check(NO_MORE_IS_CAUGHT_UP, !is_overtaken, &("overtaken", work, run));
+            let is_acknowledged = catch_up::is_acknowledged(self.story, run);
+            self.check(ACKNOWLEDGED_RESTS, !is_acknowledged, run);
         }
         if shown != Some(Shown::Missed) {
             return;
@@ -248,7 +262,13 @@ impl<'a> Books<'a> {
         let is_gone = work.place.is_some_and(|node| self.story.nodes[node].removed.is_some());
         let mut kills = self.story.kills.iter();
         let was_killed = kills.any(|kill| kill.job == self.job && kill.due == work.due);
-        let is_exempt = is_gone || was_killed || self.is_obscured(work) || self.has_loss(work);
+        let since = runs.last().map_or(work.due, |run| run.claimed.from);
+        let is_acknowledged = self.story.jobs[self.job].may_be_acknowledged(span(since, FOREVER));
+        let is_exempt = is_gone
+            || is_acknowledged
+            || was_killed
+            || self.is_obscured(work)
+            || self.has_loss(work);
         self.check(NOTHING_IS_LEFT, !lacks || is_exempt, &(work, runs.last()));
     }
 
@@ -277,91 +297,22 @@ impl<'a> Books<'a> {
             let names = |line: &&Line| line.count.is_none() || is_found(line);
             self.check(MISS_NAMES_NODE, lines.iter().any(names), &(work, &lines));
         }
-        let repeated = self.runs_for(work).first().map_or(i64::MAX, |run| run.claimed.from);
-        let was_asked =
-            story.reruns.iter().any(|it| it.job == self.job && it.at.from < story.made_up);
-        let is_left = work.turn.until < story.made_up && story.made_up < repeated;
-        // A miss counts for 24 hours after the time on its record.
-        let is_recent = lines.iter().all(|line| (0..story.made_up).contains(&line.recorded));
-        if is_left && is_recent && !self.has_loss(work) && !was_asked {
-            self.check(MISS_IS_SHOWN, self.account.was_shown_missed, work);
-        }
-        let known = story.known_by(&[], self.end_of_due_time(work.due));
-        let by = story.known_by(&[], job.silenced.off_from(known + NOTIFY_MS)) + NOTIFY_MS;
-        if repeated < by && job.silenced.may_be_on(span(work.turn.from, by)) {
-            return;
-        }
-        let since = self.alert_begins(work);
-        let is_covering = |&(event, at): &(&str, i64)| event == "missed" && since <= at && at <= by;
-        let is_covered = self.account.notifications.iter().any(is_covering);
-        self.count("misses that were notified", is_covered);
-        self.check(MISS_IS_NOTIFIED, is_covered, &(span(since, by), work));
-    }
-
-    /// The earliest time of a notification that covers the miss of `work`: that of the first miss
-    /// at its place since the job has succeeded everywhere.
-    fn alert_begins(&self, work: &Work) -> i64 {
-        let due_at = self.due_at(work);
-        let mut cleared = i64::MIN;
-        for other in self.works.iter().filter(|other| other.turn.until < due_at) {
-            let has_succeeded = |it: &Work| {
-                self.runs_for(it).first().is_some_and(|run| {
-                    !run.is_rerun() && run.has_succeeded() && !self.story.is_other_work(run)
-                })
-            };
-            let mut all = self.works.iter().filter(|it| it.due == other.due);
-            let end = self.end_of_due_time(other.due);
-            // A success does not end the alert about a newer due time.
-            let is_newer_miss = |it: &Work| {
-                let has_run = self.runs_for(it).iter().any(|run| !run.is_rerun());
-                it.due > other.due && it.turn.until < end && it.may_be_missed() && !has_run
-            };
-            let has_newer_miss =
-                self.works.iter().any(is_newer_miss) || self.may_miss_future(other, end);
-            if all.all(has_succeeded) && end < due_at && !has_newer_miss {
-                cleared = cleared.max(other.turn.from);
-            }
-        }
-        let mut begins = due_at;
-        let is_whole = self.lines_of(work).iter().any(|line| line.node.is_none());
-        let is_there = |it: &&Work| is_whole || it.place == work.place;
-        for other in self.works.iter().filter(is_there).filter(|it| it.may_be_missed()) {
-            if self.end_of_due_time(other.due) >= cleared {
-                begins = begins.min(self.due_at(other));
-            }
-        }
-        // Reruns, what follows a backfill, and the due times of a wrong clock are missed too.
-        let follows_twice = |due| self.story.may_follow_twice(self.job, due);
-        let may_follow_backfill = |line: &Line| match line.parent_due {
-            Some(due) => follows_twice(due),
-            // Only its time says what a miss without a run has followed.
-            None => self.story.runs.iter().any(|run| {
-                Some(run.job) == self.story.jobs[self.job].parent
-                    && follows_twice(run.due)
-                    && run.has_succeeded()
-                    && line.times.widened(1_000 + SLACK_MS).covers(moment(run.last().alive.until))
-            }),
+        let is_it = |it: &Outcome| {
+            it.end == End::Missed
+                && (it.node.is_none() || it.node == work.place)
+                && lines.iter().any(|line| line.times.meets(it.due))
+                && (job.parent.is_some() || it.due.covers(moment(work.due)))
         };
-        let is_other =
-            |line: &Line| line.state == "missed" && (line.is_rerun || may_follow_backfill(line));
-        if self.account.history.iter().any(is_other) || !self.story.wrong_clocks.is_empty() {
-            begins = i64::MIN + 1_000;
-        }
-        begins.max(cleared) - SLACK_MS
+        self.check_noticed(is_it, self.end_of_due_time(work.due), work);
     }
 
-    /// Whether a due time of a clock that was ahead may have been missed between the turn of `work`
-    /// and `end`. It waits for its node even when the clock is right again.
-    fn may_miss_future(&self, work: &Work, end: i64) -> bool {
-        let nodes = self.story.nodes_of(self.job, None);
-        self.story.wrong_clocks.iter().any(|&(when, error_ms)| {
-            let waits = span(when.from, self.story.known_by(&nodes, when.until));
-            error_ms > 0 && waits.meets(span(work.turn.from, end))
-        })
-    }
-
-    fn due_at(&self, work: &Work) -> i64 {
-        catch_up::due_at(self.story, work).from
+    /// `attention` demands a message only for what is among the outcomes, and from then on.
+    fn check_noticed(&mut self, is_it: impl Fn(&Outcome) -> bool, known: i64, case: &dyn Debug) {
+        let by = self.story.known_by(&[], self.story.known_by(&[], known) + NOTIFY_MS) + NOTIFY_MS;
+        let mut outcomes = self.story.jobs[self.job].outcomes.iter();
+        let is_noticed = outcomes.any(|it| is_it(it) && it.at.when.from <= by);
+        self.count(UNTOLD, !is_noticed);
+        self.check(IS_NOTICED, is_noticed, &(by, case));
     }
 
     /// By when the first claim of a due time has ended on all nodes.
@@ -426,16 +377,13 @@ impl<'a> Books<'a> {
                 self.count("replaced processes", !is_asked);
                 self.check(KILL_HAS_CAUSE, is_asked || may_be_replaced, run);
             }
-            Some(ProcessEnd::Failed) if !job.silenced.may_be_on(moment(story.made_up)) => {
-                self.check_failure(run);
-            }
+            Some(ProcessEnd::Failed) => self.check_failure(run),
             Some(ProcessEnd::Idle) => self.count("processes with nothing to do", true),
             None => self.check(LOSS_HAS_CAUSE, !story.is_calm(run.job, run.place, open), run),
             Some(_) => {}
         }
     }
 
-    /// An alert must be open when the failure is known, unless a success has ended it by then.
     fn check_failure(&mut self, run: &Run) {
         let story = self.story;
         let job = &story.jobs[self.job];
@@ -444,27 +392,14 @@ impl<'a> Books<'a> {
         let mut known = siblings.map(|it| story.may_be_open(it).until).max().unwrap_or(ended);
         known = known.max(self.end_of_due_time(run.due));
         known = story.known_by(&story.nodes_of(self.job, None), known);
-        let by = story.known_by(&[], job.silenced.off_from(known + NOTIFY_MS)) + NOTIFY_MS;
-        let when = span(ended - SLACK_MS, by);
-        let is_ended = |it: &Run| {
-            let counts = story.is_other_work(run) || !story.is_other_work(it);
-            counts && story.is_done(it) && story.may_be_open(it).meets(when)
-        };
-        let is_excused = job.disabled.may_be_on(when)
-            || story.kills.iter().any(|kill| kill.job == self.job && kill.due == run.due)
-            || run.last().attempt <= job.keys.retries && self.may_replace(when)
-            || self.runs().any(is_ended)
+        let is_excused = story.kills.iter().any(|kill| kill.job == self.job && kill.due == run.due)
+            || run.last().attempt <= job.keys.retries && self.may_replace(span(ended, known))
             || !story.wrong_clocks.is_empty();
-        if is_excused {
-            return;
+        if !is_excused {
+            let is_it =
+                |it: &Outcome| it.group == run.group && matches!(it.end, End::Failed | End::Lost);
+            self.check_noticed(is_it, known, run);
         }
-        let changes = ["failure", "unstable", "recovery", "resolved"];
-        let all = || self.account.notifications.iter().filter(|it| changes.contains(&it.0));
-        let before = all().rfind(|(_, at)| *at < when.from);
-        let mut within = all().filter(|(_, at)| when.covers(moment(*at))).chain(before);
-        let is_covered = within.any(|(event, _)| ["failure", "unstable"].contains(event));
-        self.count("failures that were notified", is_covered);
-        self.check(FAILURE_IS_NOTIFIED, is_covered, &(when, run));
     }
 
     fn may_replace(&self, when: Span) -> bool {
@@ -478,7 +413,8 @@ impl<'a> Books<'a> {
             let Some(count) = line.count.filter(|_| !self.is_child()) else { continue };
             let is_wrong = |&(when, error_ms): &(Span, i64)| {
                 let believed = span(when.from + error_ms, when.until + error_ms).widened(30_000);
-                believed.covers(line.times)
+                // The range may go on after the clock was set right.
+                believed.covers(moment(line.times.from))
                     || error_ms > 0
                         && line.recorded.max(line.times.from) > story.made_up + 3_600_000
             };

@@ -4,8 +4,9 @@
 //! had no leader, and for a node that was down or drained.
 
 use super::story::{Catchup, Concurrency, NOTICE_MS, Run, SLACK_MS, Schedule, Story};
-use super::story::{Trigger, Version};
+use super::story::{Outcome, Trigger, Version};
 use super::time::{FOREVER, Span, moment, span};
+use super::undone;
 use super::work::{Cause, Ending, Rank, Work};
 
 /// The default window of a short period, and that of a child.
@@ -62,7 +63,12 @@ fn bar(story: &Story, of_job: &[Work], work: &Work) -> Option<&'static str> {
     }
     let is_newer = |it: &&Work| it.place == work.place && it.turn.from > work.turn.until;
     let is_eligible = |it: &&Work| is_eligible(story, it) && absence(story, it) == Some(back);
-    let newer = of_job.iter().filter(is_newer).filter(is_eligible).count();
+    // A leader that comes after the deadline may find the node back, and so see no absence.
+    let is_judged = |it: &&Work| {
+        it.rank == Rank::CaughtUp
+            || !story.shaky.meets(moment(it.turn.until + job.keys.deadline_ms))
+    };
+    let newer = of_job.iter().filter(is_newer).filter(is_eligible).filter(is_judged).count();
     let most = |catchup| if catchup == Catchup::All { job.keys.catchup_max } else { Some(1) };
     if job.versions.always(later, |it| most(it.catchup).is_some_and(|most| newer >= most)) {
         return Some("newer due times take its place");
@@ -74,7 +80,7 @@ fn bar(story: &Story, of_job: &[Work], work: &Work) -> Option<&'static str> {
 pub(super) fn is_overtaken(story: &Story, work: &Work, rerun: &Run) -> bool {
     let job = &story.jobs[work.job];
     let is_newer = |run: &&Run| match run.trigger {
-        _ if story.is_other_work(run) => false,
+        _ if run.value.is_some() => false,
         Trigger::Parent => run.claimed.from > work.turn.until,
         _ => job.parent.is_none() && run.due > work.due && run.due < story.made_up,
     };
@@ -83,6 +89,23 @@ pub(super) fn is_overtaken(story: &Story, work: &Work, rerun: &Run) -> bool {
     job.versions.always(rerun.claimed.widened(SLACK_MS), |it| it.catchup == Catchup::Latest)
         && story.wrong_clocks.is_empty()
         && there.filter(is_newer).any(|run| run.has_succeeded() && is_known(run))
+}
+
+/// Whether a user has acknowledged the work that `rerun` has then repeated.
+pub(super) fn is_acknowledged(story: &Story, rerun: &Run) -> bool {
+    let job = &story.jobs[rerun.job];
+    let Some(own) = job.outcomes.iter().find(|it| it.group == rerun.group) else { return false };
+    let is_cause = |it: &&Outcome| {
+        (it.node.is_none() || it.node == rerun.place)
+            && it.due.covers(own.due)
+            && it.at.index < rerun.group
+    };
+    let Some(cause) = job.outcomes.iter().rfind(is_cause) else { return false };
+    undone::incidents(story, rerun.job).iter().any(|incident| {
+        incident.outcomes.iter().any(|it| std::ptr::eq(*it, cause))
+            && incident.ended.index < rerun.group
+            && job.acks.iter().any(|ack| ack.at == incident.ended)
+    })
 }
 
 /// Whether `catchup` certainly selects the work, and nothing can keep it from running then.
@@ -116,7 +139,9 @@ fn is_selected(story: &Story, of_job: &[Work], work: &Work) -> bool {
         && !story.nodes_of(work.job, work.place).into_iter().any(is_drained)
         && !story.may_be_suspended(work.job, span(back.from - SLACK_MS, quiet))
         && !story.has_wrong_clock(whole)
+        && !may_be_passed(story, work)
         && !job.may_become_forbid(whole)
+        && !job.may_be_acknowledged(whole)
         && !requests.any(|it| {
             it.job == work.job && (it.due == work.due || job.parent.is_some()) && it.at.meets(whole)
         })
@@ -168,6 +193,13 @@ fn absence(story: &Story, work: &Work) -> Option<Span> {
         return if is_prompt { Some(moment(end).widened(SLACK_MS)) } else { None };
     }
     None
+}
+
+/// A one-off time is decided once, even by a clock that is ahead.
+fn may_be_passed(story: &Story, work: &Work) -> bool {
+    let is_once = |it: &Version| it.schedule == Schedule::At(work.due);
+    story.jobs[work.job].versions.may(moment(work.due), is_once)
+        && story.wrong_clocks.iter().any(|&(when, error_ms)| error_ms > 0 && when.from < work.due)
 }
 
 /// Each agent lacks its launcher for a moment after its start, which counts as no absence.

@@ -3,16 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::rng::stable_hash;
-use bellwether_core::store::{Entry, Record};
+use bellwether_core::store::{Entry, Operation, Record, subject_node, subject_problem};
 use serde_json::Value;
 
+use super::diary;
+use super::generator::{Course, DEFAULT_VALUE};
+use super::story::{Ack, End, Place, Stamp};
 use super::story::{Job, Process, Request, Run, Schedule, Scope, Story, Trigger, Version};
 use super::time::{FOREVER, Span, Track, moment, span};
 use super::trial::{Trial, Wish};
 use super::users::{items, parse_time, time_of};
 use crate::tests::disk::decode;
-use crate::tests::witness::{EDITION, ProcessEnd, Witness};
+use crate::tests::witness::{EDITION, PARAMETER, ProcessEnd, Witness};
 use crate::tests::world::BEGIN;
 
 /// The most by which the clock of a node differs from the right one, unless it is set.
@@ -24,10 +28,29 @@ pub(super) struct Account {
     pub(super) history: Vec<Line>,
     /// The groups that the filter `node` finds for each node.
     pub(super) groups_by_node: Vec<BTreeSet<u64>>,
-    /// The event of each notification, and when it was decided.
-    pub(super) notifications: Vec<(&'static str, i64)>,
-    /// Whether its states included `missed` before the last reruns.
-    pub(super) was_shown_missed: bool,
+    pub(super) messages: Vec<Message>,
+    pub(super) sights: Vec<Sight>,
+}
+
+/// A notification, with the record and the time of its decision.
+#[derive(Debug)]
+pub(super) struct Message {
+    pub(super) event: &'static str,
+    pub(super) index: u64,
+    pub(super) at: i64,
+    pub(super) run: Option<RunId>,
+    /// Whether it begins, repeats or ends an alert.
+    pub(super) is_of_alert: bool,
+}
+
+/// What a user has seen of a job after the record `index`.
+#[derive(Clone, Debug)]
+pub(super) struct Sight {
+    pub(super) index: u64,
+    pub(super) at: i64,
+    pub(super) states: BTreeSet<End>,
+    /// The kind, the node and the value of each open incident.
+    pub(super) incidents: BTreeSet<(End, Place, Option<String>)>,
 }
 
 /// A run in the history, or a range of due times without one.
@@ -53,21 +76,45 @@ struct Journal {
 }
 
 impl Trial {
-    /// The jobs that are shown as missed.
-    pub(super) fn missed_jobs(&mut self) -> BTreeSet<String> {
-        let list = self.get("/v1/jobs?fields=name&state=missed").expect("the list of jobs");
-        items(&list).iter().filter_map(|job| Some(job["name"].as_str()?.to_owned())).collect()
+    /// Notes the states and the open incidents, unless a record comes in between.
+    pub(super) fn look_at_states(&mut self) {
+        let at = self.now();
+        let index = self.world.watch.committed.len() as u64;
+        if self.shaky.meets(moment(at)) {
+            return;
+        }
+        let Some(jobs) = self.get("/v1/jobs?fields=name,states") else { return };
+        let Some(open) = self.get("/v1/incidents") else { return };
+        if index != self.world.watch.committed.len() as u64 {
+            return;
+        }
+        for job in 0..self.jobs.len() {
+            let name = self.name_of(job);
+            let Some(shown) = items(&jobs).iter().find(|it| it["name"] == name) else { continue };
+            let states =
+                items(&shown["states"]).iter().filter_map(|it| kind_of(&it["state"])).collect();
+            let mut incidents = BTreeSet::new();
+            for incident in items(&open).iter().filter(|it| it["job_name"] == name) {
+                let kind = kind_of(&incident["kind"]).expect("a kind");
+                let node = incident["node_name"].as_str().and_then(node_of);
+                let node = node.filter(|_| incident["per_node"] == true);
+                let value = incident["params"][PARAMETER].as_str().map(str::to_owned);
+                incidents.insert((kind, node, value));
+            }
+            self.sights.push((job, Sight { index, at, states, incidents }));
+        }
     }
 
-    /// The story, and the account of each of its jobs.
+    /// The story, the account of each of its jobs, and the messages about the cluster.
     pub(super) fn evidence(
         &mut self,
-        (stopped, made_up): (i64, i64),
-        missed: &BTreeSet<String>,
-    ) -> (Story, Vec<Account>) {
+        stopped: i64,
+        made_up: i64,
+    ) -> (Story, Vec<Account>, Vec<Message>) {
         self.collect_witnesses();
         let journal = self.journal();
         let mut story = Story {
+            is_healthy: self.swarm.course == Course::Healthy,
             jobs: Vec::new(),
             nodes: self.nodes.clone(),
             leaderless: self.leaderless.clone(),
@@ -79,14 +126,16 @@ impl Trial {
             reruns: Vec::new(),
             manual_runs: Vec::new(),
             kills: Vec::new(),
+            removals: BTreeMap::new(),
             stopped,
             made_up,
         };
         let state = &self.world.watch.oracle.state;
         let id_of = |job| state.job_named(&self.name_of(job)).map_or(u64::MAX, |job| job.id.0);
         let ids: Vec<u64> = (0..self.jobs.len()).map(id_of).collect();
-        for (job, &id) in ids.iter().enumerate() {
-            story.jobs.push(self.job_of(job, id, &journal));
+        for (job, outcomes) in diary::outcomes(self, &ids, &journal.entries).into_iter().enumerate()
+        {
+            story.jobs.push(Job { outcomes, ..self.job_of(job, ids[job], &journal) });
         }
         let by_users = self.apply_wishes(&mut story, &ids, &journal);
         let mut accounts = Vec::new();
@@ -94,13 +143,15 @@ impl Trial {
             let mut account = Account::default();
             if id != u64::MAX {
                 account = self.account_of(job, id, &journal);
-                account.was_shown_missed = missed.contains(&story.jobs[job].name);
+                let sights = self.sights.iter().filter(|it| it.0 == job && it.1.index >= id);
+                account.sights = sights.map(|it| it.1.clone()).collect();
                 story.runs.extend(self.runs_of((job, id), &account, &by_users, &journal));
             }
             accounts.push(account);
         }
         story.runs.sort_by_key(|run| run.group);
-        (story, accounts)
+        let is_cluster = |id| subject_node(id).is_some() || subject_problem(id).is_some();
+        (story, accounts, journal.messages(is_cluster))
     }
 
     fn journal(&self) -> Journal {
@@ -129,6 +180,7 @@ impl Trial {
         let mut former = BTreeSet::new();
         let mut schedule = Schedule::Never;
         let mut absent = None;
+        let mut catchups = BTreeMap::new();
         for (entry, when) in &journal.entries {
             if let Record::JobDelete { job, .. } = entry.record
                 && former.contains(&job.0)
@@ -151,6 +203,7 @@ impl Trial {
             if last.replace(edition) != Some(edition) {
                 versions.set(*when, self.editions[edition]);
             }
+            catchups.insert(entry.index.0, self.editions[edition].catchup);
             created = created.min(*when);
         }
         let mut offsets = Vec::new();
@@ -172,6 +225,9 @@ impl Trial {
             disabled: Track::new(false),
             silenced: Track::new(false),
             offsets,
+            catchups,
+            acks: Vec::new(),
+            outcomes: Vec::new(),
         }
     }
 
@@ -214,12 +270,16 @@ impl Trial {
                 Wish::Unpause => story.paused.set(at, false),
                 Wish::Silence(job, end) => self.begin(&mut story.jobs[job].silenced, at, Some(end)),
                 Wish::Drain(node, is_on) => story.nodes[node].drained.set(at, is_on),
-                Wish::Remove(node) => story.nodes[node].removed = Some(at),
+                Wish::Remove(node) => {
+                    story.nodes[node].removed = Some(at);
+                    story.removals.insert(node, journal.stamp(index));
+                }
+                Wish::Ack(job) => story.jobs[job].acks.push(journal.ack(index)),
                 Wish::Rerun { job, at: due, scope } => {
                     story.reruns.push(Request { scope, ..request(job, due) });
                 }
                 Wish::Kill { job, due, .. } => story.kills.push(request(job, due)),
-                Wish::Run(job) => {
+                Wish::Run(job, _) => {
                     story.manual_runs.push(request(job, (at.from + DRIFT_MS) / 1_000 * 1_000));
                 }
                 Wish::Edit(_) | Wish::Delete(_) => {}
@@ -255,12 +315,7 @@ impl Trial {
             }
             account.groups_by_node.push(groups);
         }
-        for (entry, when) in &journal.entries {
-            let Record::Notifications(changes) = &entry.record else { continue };
-            for decided in changes.decided.iter().filter(|decided| decided.job.0 == id) {
-                account.notifications.push((decided.kind.name(), when.from + DRIFT_MS));
-            }
-        }
+        account.messages = journal.messages(|subject| subject.0 == id);
         account
     }
 
@@ -293,6 +348,7 @@ impl Trial {
                 place,
                 group,
                 trigger,
+                value: witness.value.clone().filter(|value| value != DEFAULT_VALUE),
                 is_former: group < id,
                 claimed: journal.time_of(group),
                 processes: Vec::new(),
@@ -323,10 +379,44 @@ impl Trial {
 }
 
 impl Journal {
+    fn messages(&self, is_wanted: impl Fn(JobId) -> bool) -> Vec<Message> {
+        let mut messages = Vec::new();
+        for (entry, when) in &self.entries {
+            let Record::Notifications(changes) = &entry.record else { continue };
+            for decided in changes.decided.iter().filter(|decided| is_wanted(decided.job)) {
+                let is_problem = subject_problem(decided.job).is_some();
+                let event = if is_problem { "problem" } else { decided.kind.name() };
+                let at = when.from + DRIFT_MS;
+                let is_of_alert = event != "missed" && decided.report.is_none();
+                messages.push(Message {
+                    event,
+                    index: entry.index.0,
+                    at,
+                    run: decided.run,
+                    is_of_alert,
+                });
+            }
+        }
+        messages
+    }
+
     /// Whether a record up to `index` has stored a job with this name.
     fn has_stored(&self, name: &str, index: u64) -> bool {
         let earlier = self.entries[..index as usize].iter();
         earlier.filter_map(|(entry, _)| entry.record.job_put()).any(|put| put.name == name)
+    }
+
+    fn stamp(&self, index: u64) -> Stamp {
+        let (entry, when) = &self.entries[index as usize - 1];
+        Stamp { index, when: *when, clock: entry.wall.0 - BEGIN }
+    }
+
+    fn ack(&self, index: u64) -> Ack {
+        let (entry, _) = &self.entries[index as usize - 1];
+        let Record::Operation(Operation::Acknowledge(_, seen, _)) = entry.record else {
+            panic!("{entry:?} is no acknowledgement")
+        };
+        Ack { at: self.stamp(index), seen: seen.0 }
     }
 
     fn time_of(&self, index: u64) -> Span {
@@ -342,7 +432,7 @@ impl Line {
         let is_range = name.is_empty() || !count.is_null();
         Self {
             group: shown["group"].as_u64().expect("a group"),
-            node: name.get(1..).and_then(|number| number.parse::<usize>().ok()?.checked_sub(1)),
+            node: node_of(name),
             attempt: shown["attempt"].as_u64().expect("an attempt"),
             state: shown["state"].as_str().expect("a state").to_owned(),
             is_rerun: shown["trigger"] == "rerun",
@@ -351,6 +441,20 @@ impl Line {
             parent_due: time_of(&shown["parent_scheduled_for"]),
             count: if is_range { Some(count_of(count)) } else { None },
         }
+    }
+}
+
+fn node_of(name: &str) -> Place {
+    name.get(1..)?.parse::<usize>().ok()?.checked_sub(1)
+}
+
+/// The kind of undone work for which a state or an incident stands.
+fn kind_of(word: &Value) -> Option<End> {
+    match word.as_str()? {
+        "failing" | "failed" => Some(End::Failed),
+        "lost" => Some(End::Lost),
+        "missed" => Some(End::Missed),
+        _ => None,
     }
 }
 

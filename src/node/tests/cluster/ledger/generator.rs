@@ -8,14 +8,18 @@ use serde_json::{Value, json};
 
 use super::super::world::Crew;
 use super::owed::GRID_MS;
+use super::routine::OF_SLOW_JOBS;
 use super::story::{Catchup, Concurrency, KILL_GRACE_MS, Keys, RunOn, Schedule, Version};
 use super::time::span;
 use crate::tests::witness::{EDITION, FAILS_PERCENT, IDLE_CODE, IDLE_PERCENT};
-use crate::tests::witness::{LASTS_MAX_MS, LASTS_MIN_MS};
+use crate::tests::witness::{LASTS_MAX_MS, LASTS_MIN_MS, PARAMETER};
 use crate::tests::world::BEGIN;
 
 /// How long users act and nodes fail.
 pub(super) const ACTIVE_MS: i64 = 130_000;
+/// The values of the parameter.
+pub(super) const DEFAULT_VALUE: &str = "today";
+pub(super) const OTHER_VALUES: [&str; 4] = ["other", "monday", "friday", "sunday"];
 
 /// Declares an enum with a list of its variants.
 macro_rules! listed {
@@ -38,15 +42,29 @@ listed! {
 
 listed! {
     /// What a user may do, and what may fail.
-    Event: Rerun, Backfill, ManualRun, Kill, Disable, TimedDisable, Pause, TimedPause, Silence,
+    Event: Rerun, Backfill, ManualRun, Kill, Disable, TimedDisable, Pause, TimedPause, Silence, Ack,
     Drain, Removal, Rename, Edit, Recreation, ClockBack, ClockAhead, BootInThePast, Crash, Stop,
     PowerLoss, Partition, Freeze, NoLauncher, FullDisk, SlowDisk, BrokenLink, LossyNetwork,
     Failover, Blackout
 }
 
+/// The kind of a simulation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Course {
+    /// Frequent jobs meet actions and faults.
+    Unattended,
+    /// Likewise, and users look at the states, acknowledge, and try several values.
+    Attended,
+    /// Rare and slow jobs meet a few actions and faults.
+    Slow,
+    /// Nothing fails.
+    Healthy,
+}
+
 /// What a seed has.
 #[derive(Debug)]
 pub(super) struct Swarm {
+    pub(super) course: Course,
     pub(super) voters: usize,
     pub(super) nodes: usize,
     /// The node that has the files, and to which jobs are pinned.
@@ -79,8 +97,19 @@ pub(super) fn time_text(ms: i64) -> String {
     civil::format_utc(bellwether_base::time::Wall(BEGIN + ms))
 }
 
+impl Course {
+    pub(super) fn of(seed: u64) -> Self {
+        match seed % 9 {
+            1 | 4 | 7 => Self::Healthy,
+            2 => Self::Unattended,
+            3 => Self::Slow,
+            _ => Self::Attended,
+        }
+    }
+}
+
 impl Swarm {
-    pub(super) fn drawn(rng: &mut Rng) -> Self {
+    pub(super) fn drawn(rng: &mut Rng, course: Course) -> Self {
         let (voters, nodes) = pick(rng, &[(1, 1), (1, 2), (1, 3), (1, 3), (1, 3), (3, 4)]);
         let mut features = Vec::new();
         for &feature in Feature::ALL {
@@ -91,9 +120,12 @@ impl Swarm {
         }
         let mut events = Vec::new();
         for &event in Event::ALL {
+            if event == Event::Ack && course == Course::Unattended {
+                continue;
+            }
             let one_in = match event {
                 Event::ClockBack | Event::ClockAhead | Event::BootInThePast => 12,
-                Event::Rerun | Event::Failover => 2,
+                Event::Rerun | Event::Ack | Event::Failover => 2,
                 Event::Crash | Event::Partition => 4,
                 _ if event < Event::ClockBack => 4,
                 _ => 6,
@@ -109,7 +141,22 @@ impl Swarm {
             }
         }
         let home = if rng.chance(1, 4) { rng.below(nodes as u64) as usize } else { nodes - 1 };
-        Self { voters, nodes, home, features, events }
+        let mut swarm = Self { course, voters, nodes, home, features, events };
+        if matches!(course, Course::Slow | Course::Healthy) {
+            swarm.simplify();
+        }
+        swarm
+    }
+
+    fn simplify(&mut self) {
+        use Feature::{Child, File, Params, Pinned, Retries, RunOnAll, RunOnParent, SkipCodes};
+        let kept = [Child, File, Params, Pinned, Retries, RunOnAll, RunOnParent, SkipCodes];
+        self.features.retain(|it| kept.contains(it));
+        self.events.retain(|it| self.course == Course::Slow && OF_SLOW_JOBS.contains(it));
+        if self.course == Course::Healthy {
+            // The last of several workers comes and goes.
+            self.home = self.home.min(1);
+        }
     }
 
     pub(super) fn crew(&self) -> Crew {
@@ -138,9 +185,37 @@ impl Swarm {
                 keys.spread_ms = Some(pick(rng, &[period_ms, GRID_MS]));
             }
             let name = char::from(b'a' + at as u8).to_string();
-            jobs.push(Draft { name, parent, keys, version, edition: 0 });
+            let mut job = Draft { name, parent, keys, version, edition: 0 };
+            match self.course {
+                Course::Healthy => Self::make_healthy(rng, &mut job),
+                Course::Slow => Self::make_slow(rng, &mut job),
+                Course::Unattended | Course::Attended => {}
+            }
+            // A child is missed if `forbid` skips its parent on only some of the nodes.
+            if self.course == Course::Healthy
+                && let Some(parent) = parent
+                && jobs[parent].keys.run_on == RunOn::All
+            {
+                jobs[parent].version.concurrency = Concurrency::Allow;
+            }
+            jobs.push(job);
+        }
+        if self.course == Course::Attended && self.uses(rng, Feature::Params) {
+            jobs.push(self.manual_job(rng));
         }
         jobs
+    }
+
+    /// A job that only users start, and that fails for many of their values.
+    fn manual_job(&self, rng: &mut Rng) -> Draft {
+        let keys =
+            Keys { has_params: true, valid: None, lock_timeout_ms: None, ..self.keys(rng, None) };
+        let version = Version {
+            concurrency: Concurrency::Allow,
+            fails_percent: 50,
+            ..self.version(rng, true)
+        };
+        Draft { name: "x".to_owned(), parent: None, keys, version, edition: 0 }
     }
 
     /// Another version of `job`, which differs in one key.
@@ -151,6 +226,7 @@ impl Swarm {
             _ => false,
         };
         match rng.below(5) {
+            _ if job.is_manual() => job.version,
             0 if is_free(other.schedule) => Version { schedule: other.schedule, ..job.version },
             1 => Version { catchup: other.catchup, ..job.version },
             2 => Version { fails_percent: other.fails_percent, ..job.version },
@@ -178,6 +254,7 @@ impl Swarm {
             backoff_ms: pick(rng, &[300, 2_000]),
             lock_timeout_ms: None,
             spread_ms: None,
+            warn_after_ms: None,
             has_skip_codes: self.uses(rng, Feature::SkipCodes),
             has_params: self.uses(rng, Feature::Params),
             valid: None,
@@ -235,12 +312,17 @@ impl Swarm {
             concurrency: pick(rng, &concurrencies),
             catchup,
             fails_percent: pick(rng, &[0, 0, 15, 50]),
+            lasts_min_ms: 0,
             lasts_max_ms: pick(rng, &[300, 300, 2_500, 2_500, 9_000, 16_000]),
         }
     }
 }
 
 impl Draft {
+    pub(super) fn is_manual(&self) -> bool {
+        self.parent.is_none() && self.version.schedule == Schedule::Never
+    }
+
     /// The keys of the job. Those that it lacks are null, so that an edit removes them.
     pub(super) fn definition(&self, jobs: &[Self]) -> Value {
         let Self { keys, version, .. } = self;
@@ -252,10 +334,11 @@ impl Draft {
             "start_deadline": duration(keys.deadline_ms), "retries": keys.retries,
             "retry_backoff": duration(keys.backoff_ms), "catchup": word(&version.catchup),
             "concurrency": word(&version.concurrency), "queue_max": null, "catchup_max": null,
-            "catchup_window": null, "spread": null,
+            "catchup_window": null, "spread": null, "warn_after": keys.warn_after_ms.map(duration),
             "env": {
                 EDITION: self.edition.to_string(), FAILS_PERCENT: version.fails_percent.to_string(),
-                LASTS_MIN_MS: "0", LASTS_MAX_MS: version.lasts_max_ms.to_string(),
+                LASTS_MIN_MS: version.lasts_min_ms.to_string(),
+                LASTS_MAX_MS: version.lasts_max_ms.to_string(),
             },
         });
         match (self.parent, version.schedule) {
@@ -263,6 +346,9 @@ impl Draft {
             (None, Schedule::Every(ms)) => {
                 all["schedule"] = json!(format!("*/{} * * * * *", ms / 1_000));
                 all["spread"] = json!(keys.spread_ms.map(duration));
+            }
+            (None, Schedule::Daily(ms)) => {
+                all["schedule"] = json!(format!("{} {} 0 * * *", ms / 1_000 % 60, ms / 60_000));
             }
             (None, Schedule::At(ms)) => all["schedule"] = json!(format!("@at {}", time_text(ms))),
             (None, Schedule::Never) => all["schedule"] = json!("@manually"),
@@ -291,7 +377,7 @@ impl Draft {
             all["env"][IDLE_PERCENT] = json!("25");
         }
         if keys.has_params {
-            all["params"] = json!({ "DAY": { "default": "today", "pattern": "[a-z]+" } });
+            all["params"] = json!({ PARAMETER: { "default": DEFAULT_VALUE, "pattern": "[a-z]+" } });
         }
         if let Some(valid) = keys.valid {
             all["starts_at"] = json!(time_text(valid.from));

@@ -2,24 +2,30 @@
 //!
 //! `generator` draws jobs for a seed, `users` and `faults` act on the simulated cluster, and
 //! `evidence` writes down the `story`. From that alone, `owed`, `model` and `catch_up` say how each
-//! due time may have ended. `books` compares this with the history, the reruns and the
-//! notifications of the cluster.
+//! due time may have ended. `books` compares this with the history and the reruns of the cluster.
+//! `undone` and `overdue` say when a job needs attention, and `attention` compares this with the
+//! states and the messages. A third of the simulations only follow a healthy `routine`.
 //!
 //! `LEDGER_SEEDS=n` runs n simulations, from `LEDGER_FROM` on. `LEDGER_SEED=n` repeats one, and
 //! prints the story of the jobs that break a rule. `CLUSTER_TELL` and `CLUSTER_MISTAKE` work as for
 //! the other simulations.
 
+mod attention;
 mod books;
 mod catch_up;
 mod coverage;
+mod diary;
 mod evidence;
 mod faults;
 mod generator;
 mod model;
+mod overdue;
 mod owed;
+mod routine;
 mod story;
 mod time;
 mod trial;
+mod undone;
 mod users;
 mod work;
 
@@ -28,20 +34,24 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bellwether_base::fault::Injection;
 
+pub(super) use attention::{LATE_IS_OVERDUE, SHOWN_IS_UNDONE, UNDONE_IS_SHOWN};
+use attention::{NEEDLESS, UNTOLD};
 use books::Balance;
 pub(super) use books::{
-    IS_CAUGHT_UP, NOTHING_RUNS_TWICE, ONLY_WAIVERS_SKIP, OWED_WORK_WAITS, SUCCESS_STAYS,
+    ACKNOWLEDGED_RESTS, IS_CAUGHT_UP, NOTHING_RUNS_TWICE, ONLY_WAIVERS_SKIP, OWED_WORK_WAITS,
+    SUCCESS_STAYS,
 };
 use coverage::Coverage;
 use evidence::Account;
-use story::Story;
+use generator::Course;
+use story::{Job, Story};
 use trial::Trial;
 use work::Work;
 
 /// Number of simulations in an ordinary test run.
-const SEEDS: u64 = 80;
+const SEEDS: u64 = 90;
 /// The least that these must have exercised: about a third of what they do.
-const MINIMUMS: [(&str, u64); 18] = [
+const MINIMUMS: [(&str, u64); 28] = [
     ("due times", 1_000),
     ("Waived(Overlap)", 8),
     ("Waived(Suspension)", 60),
@@ -55,8 +65,18 @@ const MINIMUMS: [(&str, u64); 18] = [
     ("Missed(Suspension)", 4),
     ("misses that must be caught up", 2),
     ("misses that must not be caught up", 50),
-    ("misses that were notified", 130),
-    ("failures that were notified", 15),
+    (attention::MISS_IS_TOLD, 35),
+    (attention::FAILURE_IS_TOLD, 100),
+    (attention::VALUES_ARE_TOLD, 15),
+    (attention::LOSS_IS_TOLD, 4),
+    ("looks at a job with undone work", 250),
+    ("acknowledged incidents", 8),
+    ("long absences of the leader", 2),
+    ("deployments", 40),
+    ("restarts", 30),
+    ("upgrades", 7),
+    ("handovers", 2),
+    ("removed nodes", 4),
     ("reruns by the leader", 15),
     ("replaced processes", 5),
     ("due times that were made up at the end", 250),
@@ -83,7 +103,7 @@ fn the_books_balance_in_rare_cases() {
         (1_739, "a rerun comes to a drained node after a removal has settled its due time"),
         (1_792, "the parent has two fires for one due time"),
     ] {
-        let audit = Audit::of(Trial::new(seed));
+        let audit = Audit::of(Trial::of(seed, Course::Unattended));
         audit.print_complaints(seed);
         assert!(audit.balance.complaints.is_empty(), "{case}");
     }
@@ -130,6 +150,7 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
         let all = count("due times");
         println!("two answers for {doubts} of {all} due times, {unstarted} without a process");
     }
+    println!("{UNTOLD}: {}\n{NEEDLESS}: {}", count(UNTOLD), count(NEEDLESS));
     assert!(failed.is_empty(), "the books do not balance with the seeds {failed:?}");
     if seeds.start == 0 && seeds.end >= SEEDS {
         for (what, minimum) in MINIMUMS {
@@ -152,13 +173,20 @@ impl Audit {
         trial.create_jobs();
         trial.live();
         let stopped = trial.calm_down();
-        let missed = trial.missed_jobs();
+        trial.look_at_states();
         let made_up = trial.now();
         trial.pass(500);
         trial.make_up();
-        let (story, accounts) = trial.evidence((stopped, made_up), &missed);
+        trial.pass(books::NOTIFY_MS);
+        trial.look_at_states();
+        let (story, accounts, of_cluster) = trial.evidence(stopped, made_up);
         let works = model::judge(&story);
-        let balance = books::balance(&story, &works, &accounts);
+        let mut balance = books::balance(&story, &works, &accounts);
+        attention::check_cluster(&story, &of_cluster, &mut balance);
+        balance.count("healthy histories", story.is_healthy);
+        for chore in &trial.chores {
+            balance.count(chore, true);
+        }
         Self { trial, story, works, accounts, balance }
     }
 
@@ -187,7 +215,7 @@ impl Audit {
             jobs.extend(std::iter::successors(Some(*job), |&job| story.jobs[job].parent));
         }
         for job in jobs {
-            println!("{:?}", story.jobs[job]);
+            println!("{:?}", Job { outcomes: Vec::new(), ..story.jobs[job].clone() });
             for work in self.works.iter().filter(|work| work.job == job) {
                 println!("  {work:?}");
             }
@@ -197,7 +225,12 @@ impl Audit {
             for line in self.accounts[job].history.iter().filter(|it| it.state != "succeeded") {
                 println!("  {line:?}");
             }
-            println!("  notifications: {:?}", self.accounts[job].notifications);
+            for outcome in &story.jobs[job].outcomes {
+                println!("  {outcome:?}");
+            }
+            for message in &self.accounts[job].messages {
+                println!("  {message:?}");
+            }
         }
     }
 }

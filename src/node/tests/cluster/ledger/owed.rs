@@ -58,6 +58,13 @@ pub(super) fn scheduled(story: &Story, job: usize) -> Vec<Work> {
         for mut work in at_each_place(story, &common, &[]) {
             let offset = story.offset(job, work.place);
             work.turn = span(due + offset.from, story.known_by(&[], due + offset.until));
+            // A leader whose clock is behind counts the offset again from its own start.
+            for (wrong, _) in story.wrong_clocks.iter().filter(|it| it.1 < 0) {
+                if wrong.meets(span(due, due + offset.until)) {
+                    work.turn.until =
+                        work.turn.until.max(story.known_by(&[], wrong.until + offset.until));
+                }
+            }
             if let Some(outage) = story.leaderless.around(moment(due).widened(SLACK_MS)) {
                 work.turn.from = work.turn.from.max(outage.until);
             }
@@ -170,10 +177,14 @@ fn at_each_place(story: &Story, common: &Work, of_parent: &[usize]) -> Vec<Work>
     for place in places {
         let mut work = Work { place, ..common.clone() };
         if let Some(node) = place.map(|node| &story.nodes[node]) {
-            if node.removed.is_some_and(|removed| removed.until < when.from) {
+            if node.removed.is_some_and(|removed| removed.until < when.from)
+                || when.until < node.joined.from
+            {
                 continue;
             }
-            if node.removed.is_some_and(|removed| removed.from <= when.until) {
+            if node.removed.is_some_and(|removed| removed.from <= when.until)
+                || when.meets(node.joined)
+            {
                 work.endings.insert(Ending::Waived(Waiver::NotDue));
             }
             if keys.run_on == RunOn::All && nodes.len() > 1 && node.drained.may_be_on(when) {

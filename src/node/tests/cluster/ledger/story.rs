@@ -1,9 +1,13 @@
 //! The facts of one simulation: the definitions, the actions, the faults and the processes.
 //!
 //! This is all that the model knows. From the cluster it has only when each request and each claim
-//! took effect, and which runs the cluster has lost or killed.
+//! took effect, which runs the cluster has lost or killed, and the outcomes in its `diary`.
 
-use super::time::{Periods, Span, Track, moment, span};
+use std::collections::BTreeMap;
+
+use bellwether_base::ident::RunId;
+
+use super::time::{FOREVER, Periods, Span, Track, moment, span};
 use crate::tests::witness::ProcessEnd;
 
 /// The most by which clocks differ, and that a message or a record takes while nothing fails.
@@ -18,6 +22,8 @@ pub(super) const KILL_GRACE_MS: i64 = 2_000;
 pub(super) type Place = Option<usize>;
 
 pub(super) struct Story {
+    /// Whether nothing has failed, and the users have only followed their routine.
+    pub(super) is_healthy: bool,
     /// The jobs that exist at the end. A child follows its parent.
     pub(super) jobs: Vec<Job>,
     pub(super) nodes: Vec<Node>,
@@ -35,6 +41,7 @@ pub(super) struct Story {
     pub(super) reruns: Vec<Request>,
     pub(super) manual_runs: Vec<Request>,
     pub(super) kills: Vec<Request>,
+    pub(super) removals: BTreeMap<usize, Stamp>,
     /// When the schedules were ended, and when the users began to rerun what lacks a success.
     pub(super) stopped: i64,
     pub(super) made_up: i64,
@@ -50,10 +57,11 @@ pub(super) struct Node {
     /// When its agent has started.
     pub(super) starts: Periods,
     pub(super) drained: Track<bool>,
+    pub(super) joined: Span,
     pub(super) removed: Option<Span>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) name: String,
     /// The keys that no edit changes.
@@ -69,6 +77,55 @@ pub(super) struct Job {
     pub(super) silenced: Track<bool>,
     /// Its offset on each node, under all names of that node.
     pub(super) offsets: Vec<Span>,
+    /// Its `catchup`, by the record that has stored it.
+    pub(super) catchups: BTreeMap<u64, Catchup>,
+    pub(super) acks: Vec<Ack>,
+    pub(super) outcomes: Vec<Outcome>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ack {
+    pub(super) at: Stamp,
+    /// The last record before the request. Its user cannot have meant a later incident.
+    pub(super) seen: u64,
+}
+
+/// A record, and when it took effect.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Stamp {
+    pub(super) index: u64,
+    pub(super) when: Span,
+    /// The time on the clock of the leader, which may be wrong.
+    pub(super) clock: i64,
+}
+
+/// How the last attempt of a run has ended, or a range of due times without one.
+#[derive(Clone, Debug)]
+pub(super) struct Outcome {
+    /// A miss or a loss counts at once, and any other end when its fire has ended on all nodes.
+    pub(super) at: Stamp,
+    pub(super) end: End,
+    /// The node if the job runs on each, and the value of the parameter unless it is the default.
+    pub(super) node: Place,
+    pub(super) value: Option<String>,
+    pub(super) group: u64,
+    /// The first and the last due time, and their number. A child has its own.
+    pub(super) due: Span,
+    pub(super) count: u64,
+    pub(super) is_rerun: bool,
+    pub(super) run: Option<RunId>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum End {
+    Succeeded,
+    Idle,
+    Skipped,
+    Killed,
+    Replaced,
+    Failed,
+    Lost,
+    Missed,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +143,7 @@ pub(super) struct Keys {
     /// All jobs with a lock have the same one.
     pub(super) lock_timeout_ms: Option<i64>,
     pub(super) spread_ms: Option<i64>,
+    pub(super) warn_after_ms: Option<i64>,
     pub(super) has_skip_codes: bool,
     pub(super) has_params: bool,
     /// From `starts_at` to `expires_at`.
@@ -98,6 +156,7 @@ pub(super) struct Version {
     pub(super) concurrency: Concurrency,
     pub(super) catchup: Catchup,
     pub(super) fails_percent: u64,
+    pub(super) lasts_min_ms: i64,
     pub(super) lasts_max_ms: i64,
 }
 
@@ -105,6 +164,8 @@ pub(super) struct Version {
 pub(super) enum Schedule {
     /// At each multiple of this time.
     Every(i64),
+    /// At this time of each day. No simulation lasts until the second.
+    Daily(i64),
     At(i64),
     Never,
 }
@@ -140,6 +201,8 @@ pub(super) struct Run {
     pub(super) place: Place,
     pub(super) group: u64,
     pub(super) trigger: Trigger,
+    /// The value of the parameter, unless it is the default.
+    pub(super) value: Option<String>,
     /// Whether it belongs to a deleted job of the same name.
     pub(super) is_former: bool,
     pub(super) claimed: Span,
@@ -242,14 +305,6 @@ impl Story {
         last.is_none_or(|last| last.has_succeeded())
     }
 
-    /// Whether `run` has other values of the parameters than the schedule gives.
-    pub(super) fn is_other_work(&self, run: &Run) -> bool {
-        let mut requests = self.manual_runs.iter();
-        self.jobs[run.job].keys.has_params
-            && (run.trigger == Trigger::Manual
-                || requests.any(|it| it.job == run.job && it.due == run.due))
-    }
-
     /// Whether a user has asked that a job before `job` in its chain does the work of `due` again.
     pub(super) fn may_follow_twice(&self, job: usize, due: i64) -> bool {
         let Some(parent) = self.jobs[job].parent else { return false };
@@ -306,7 +361,20 @@ impl Story {
     }
 }
 
+impl Stamp {
+    pub(super) const NEVER: Self =
+        Self { index: u64::MAX, when: Span { from: FOREVER, until: FOREVER }, clock: FOREVER };
+}
+
 impl Job {
+    pub(super) fn catchup_at(&self, index: u64) -> Catchup {
+        *self.catchups.range(..=index).next_back().expect("the job exists").1
+    }
+
+    pub(super) fn may_be_acknowledged(&self, when: Span) -> bool {
+        self.acks.iter().any(|ack| ack.at.when.meets(when))
+    }
+
     pub(super) fn may_become_forbid(&self, when: Span) -> bool {
         let forbids = |version: &Version| version.concurrency == Concurrency::Forbid;
         self.versions.may(when, forbids) && !self.versions.always(when, forbids)
@@ -324,7 +392,7 @@ impl Schedule {
     pub(super) fn has(self, due: i64) -> bool {
         match self {
             Self::Every(period) => due % period == 0,
-            Self::At(at) => due == at,
+            Self::Daily(at) | Self::At(at) => due == at,
             Self::Never => false,
         }
     }

@@ -11,9 +11,10 @@ use serde_json::Value;
 use super::super::machine::MS;
 use super::super::plan::Plan;
 use super::super::world::World;
-use super::generator::{Draft, Event, Swarm};
-use super::story::{Node, SLACK_MS, Scope, Version};
-use super::time::{Periods, Span, Track, span};
+use super::evidence::Sight;
+use super::generator::{Course, Draft, Event, Swarm};
+use super::story::{NOTICE_MS, Node, SLACK_MS, Scope, Version};
+use super::time::{FOREVER, Periods, Span, Track, moment, span};
 use crate::tests::witness::Witness;
 use crate::tests::world::BEGIN;
 
@@ -38,6 +39,10 @@ pub(super) struct Trial {
     /// When the file is put back, while it is absent.
     pub(super) absent_until: Option<i64>,
     pub(super) happenings: Vec<Happening>,
+    /// What has happened in the simulations with slow jobs, for the counts.
+    pub(super) chores: Vec<&'static str>,
+    /// What users have seen of each job.
+    pub(super) sights: Vec<(usize, Sight)>,
     pub(super) nodes: Vec<Node>,
     /// Until when each agent has a fault that a look at its machine does not show.
     pub(super) sick_until: Vec<i64>,
@@ -66,7 +71,9 @@ pub(super) enum Wish {
     Create(usize),
     Edit(usize),
     Delete(usize),
-    Run(usize),
+    /// A manual run, with the value for a job that has the parameter.
+    Run(usize, &'static str),
+    Ack(usize),
     /// A suspension or a silence, with its end.
     Disable(usize, Option<i64>),
     Enable(usize),
@@ -98,8 +105,12 @@ pub(super) struct Happening {
 
 impl Trial {
     pub(super) fn new(seed: u64) -> Self {
+        Self::of(seed, Course::of(seed))
+    }
+
+    pub(super) fn of(seed: u64, course: Course) -> Self {
         let mut rng = Rng::new(mix(seed ^ 0x1ed6e2));
-        let swarm = Swarm::drawn(&mut rng);
+        let swarm = Swarm::drawn(&mut rng, course);
         let jobs = swarm.jobs(&mut rng);
         let plan = Plan { steps: swarm.events.iter().any(|it| it.sets_clock()), ..Plan::calm(0) };
         let mut world = World::of(swarm.crew(), plan, Rng::new(rng.next_u64())).without_clients();
@@ -111,6 +122,10 @@ impl Trial {
         world.watch.told = world.told;
         for machine in &mut world.machines {
             machine.running_max = 100;
+            // Their next restart is an upgrade.
+            if course == Course::Healthy && seed.is_multiple_of(2) {
+                machine.schema -= 1;
+            }
         }
         let node = |_| Node {
             down: Periods::default(),
@@ -118,6 +133,7 @@ impl Trial {
             closed: Periods::default(),
             starts: Periods::default(),
             drained: Track::new(false),
+            joined: moment(-FOREVER),
             removed: None,
         };
         Self {
@@ -129,6 +145,8 @@ impl Trial {
             agenda: Vec::new(),
             absent_until: None,
             happenings: Vec::new(),
+            chores: Vec::new(),
+            sights: Vec::new(),
             nodes: (0..swarm.nodes).map(node).collect(),
             sick_until: vec![0; swarm.nodes],
             full_until: vec![None; swarm.nodes],
@@ -216,8 +234,23 @@ impl Trial {
         }
     }
 
+    /// A new leader believes the recorded condition of a disk until its node could have reported.
+    fn note_stale_conditions(&mut self) {
+        let now = self.now();
+        for full in self.happenings.iter().filter(|it| it.event == Event::FullDisk) {
+            if let Some(node) = full.node
+                && self.shaky.around(span(full.when.until.min(now), now)).is_some()
+            {
+                self.nodes[node].shaky.add(span(now, now + NOTICE_MS + SETTLE_MS));
+            }
+        }
+    }
+
     /// Notes which nodes work, and whether the cluster does.
     pub(super) fn look(&mut self) {
+        if self.leaderships != self.world.watch.leaderships {
+            self.note_stale_conditions();
+        }
         let now = self.now();
         let t = self.world.t;
         let world = &self.world;

@@ -7,11 +7,13 @@ use serde_json::{Value, json};
 
 use super::super::machine::Machine;
 use super::generator::{ACTIVE_MS, Draft, Event, between, pick, time_text};
+use super::generator::{Course, DEFAULT_VALUE, OTHER_VALUES};
 use super::owed::GRID_MS;
 use super::story::{Concurrency, Schedule, Scope, Version};
 use super::time::{moment, span};
 use super::trial::{Happening, Trial, Wish};
 use crate::Input;
+use crate::tests::witness::PARAMETER;
 use crate::tests::world::BEGIN;
 
 /// How often a user asks for the reruns of a job at the end. Each plan has at most 100.
@@ -19,13 +21,19 @@ const ROUNDS_MAX: usize = 3;
 
 impl Trial {
     pub(super) fn create_jobs(&mut self) {
+        self.hold_back_node();
         while self.world.leader().is_none() {
             self.pass(100);
         }
         self.pass(3_500);
         for job in 0..self.jobs.len() {
             self.next_edition(job, self.jobs[job].version);
-            if !self.jobs[job].keys.is_from_file {
+            if self.jobs[job].keys.is_from_file {
+                continue;
+            }
+            if self.swarm.course == Course::Healthy && job + 1 == self.jobs.len() {
+                self.agenda.push((4 * GRID_MS, Wish::Create(job)));
+            } else {
                 assert!(self.wish(Wish::Create(job)), "{:?} is refused", self.jobs[job]);
             }
         }
@@ -35,6 +43,12 @@ impl Trial {
     /// Lets the users act and the nodes fail. Faults rarely overlap, so that most have an effect
     /// that the model can tell.
     pub(super) fn live(&mut self) {
+        if self.swarm.course == Course::Healthy {
+            return self.follow_routine();
+        }
+        if self.swarm.course == Course::Slow && self.rng.chance(1, 2) {
+            self.lose_servers();
+        }
         let faults: Vec<Event> =
             self.swarm.events.iter().copied().filter(|event| event.is_fault()).collect();
         let actions: Vec<Event> =
@@ -45,6 +59,9 @@ impl Trial {
             self.pass(wait_ms);
             self.follow_agenda();
             self.request_other_work();
+            if self.swarm.course != Course::Unattended && self.rng.chance(1, 4) {
+                self.look_at_states();
+            }
             let now = self.now();
             let is_calm = self.nodes.iter().all(|node| !node.shaky.meets(span(now - 6_000, now)));
             if !faults.is_empty() && self.rng.chance(1, if is_calm { 14 } else { 120 }) {
@@ -94,6 +111,7 @@ impl Trial {
         for job in 0..self.jobs.len() {
             let old = self.jobs[job].version;
             let schedule = Schedule::Never;
+            let old = Version { lasts_min_ms: 0, ..old };
             self.next_edition(job, Version { schedule, fails_percent: 0, lasts_max_ms: 20, ..old });
             if !self.jobs[job].keys.is_from_file {
                 self.wish(Wish::Edit(job));
@@ -138,6 +156,7 @@ impl Trial {
             Event::Backfill if is_root => self.backfill(job),
             Event::ManualRun => self.run_manually(job),
             Event::Kill => self.kill(),
+            Event::Ack => self.wish_for(event, Wish::Ack(job), now, None),
             Event::Edit => self.edit(job),
             Event::Recreation if !is_repeated && self.jobs[job].keys.is_from_file => {
                 self.remove_file(end + 5_000);
@@ -174,6 +193,9 @@ impl Trial {
         {
             self.run_manually(job);
         }
+        if let Some(job) = self.jobs.iter().position(Draft::is_manual) {
+            self.run_manually(job);
+        }
     }
 
     fn run_manually(&mut self, job: usize) {
@@ -186,7 +208,12 @@ impl Trial {
             && !self.world.machines.iter().any(is_due)
             && !self.happenings.iter().any(is_near);
         if self.jobs[job].parent.is_none() && is_apart {
-            self.wish_for(Event::ManualRun, Wish::Run(job), now, None);
+            let value = match self.swarm.course {
+                Course::Unattended => OTHER_VALUES[0],
+                _ if self.jobs[job].is_manual() && self.rng.chance(1, 4) => DEFAULT_VALUE,
+                _ => pick(&mut self.rng, &OTHER_VALUES),
+            };
+            self.wish_for(Event::ManualRun, Wish::Run(job, value), now, None);
         }
     }
 
@@ -201,7 +228,7 @@ impl Trial {
         }
     }
 
-    fn follow_agenda(&mut self) {
+    pub(super) fn follow_agenda(&mut self) {
         if self.absent_until.is_some_and(|until| until <= self.now()) {
             self.absent_until = None;
             self.reload();
@@ -220,7 +247,7 @@ impl Trial {
     }
 
     /// Returns whether the request has certainly succeeded, or has found nothing to change.
-    fn wish(&mut self, wish: Wish) -> bool {
+    pub(super) fn wish(&mut self, wish: Wish) -> bool {
         let path = wish.job().map(|job| format!("/v1/jobs/{}", self.name_of(job)));
         let path = path.unwrap_or_default();
         let until = |end: Option<i64>| match end {
@@ -234,10 +261,14 @@ impl Trial {
             Wish::Create(job) => (Method::Post, "/v1/jobs".to_owned(), definition(job)),
             Wish::Edit(job) => (Method::Patch, path, definition(job)),
             Wish::Delete(_) => (Method::Delete, path, String::new()),
-            Wish::Run(job) if self.jobs[job].keys.has_params => {
-                (Method::Post, format!("{path}/run"), r#"{"params":{"DAY":"other"}}"#.to_owned())
+            Wish::Ack(_) => {
+                (Method::Post, format!("{path}/ack"), r#"{"reason":"done"}"#.to_owned())
             }
-            Wish::Run(_) => post(format!("{path}/run")),
+            Wish::Run(job, value) if self.jobs[job].keys.has_params => {
+                let body = json!({ "params": { PARAMETER: value } });
+                (Method::Post, format!("{path}/run"), body.to_string())
+            }
+            Wish::Run(..) => post(format!("{path}/run")),
             Wish::Disable(_, end) => (Method::Post, format!("{path}/disable"), until(end)),
             Wish::Enable(_) => post(format!("{path}/enable")),
             Wish::Pause(end) => (Method::Post, "/v1/pause".to_owned(), until(end)),
@@ -280,6 +311,10 @@ impl Trial {
 
     fn edit(&mut self, job: usize) {
         let version = self.swarm.edited(&mut self.rng, &self.jobs[job]);
+        self.store(job, version);
+    }
+
+    pub(super) fn store(&mut self, job: usize, version: Version) {
         self.next_edition(job, version);
         if self.jobs[job].keys.is_from_file {
             let when = moment(self.now());
@@ -418,7 +453,8 @@ impl Wish {
             Self::Create(job)
             | Self::Edit(job)
             | Self::Delete(job)
-            | Self::Run(job)
+            | Self::Run(job, _)
+            | Self::Ack(job)
             | Self::Disable(job, _)
             | Self::Enable(job)
             | Self::Silence(job, _)

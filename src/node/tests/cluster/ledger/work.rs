@@ -109,7 +109,7 @@ impl Work {
 impl Story {
     pub(super) fn rank_of(&self, run: &Run) -> Rank {
         match run.trigger {
-            Trigger::Manual if self.is_other_work(run) => Rank::Owed,
+            Trigger::Manual if run.value.is_some() => Rank::Owed,
             Trigger::Schedule | Trigger::Manual => Rank::Ordinary,
             Trigger::Catchup => Rank::CaughtUp,
             Trigger::Rerun | Trigger::Backfill | Trigger::Leader => Rank::Owed,

@@ -68,8 +68,11 @@ impl Trial {
         match new.event {
             "failure" => {
                 let mut parts = case.ended_fires().flat_map(|fire| fire.parts.values());
-                let is_true =
-                    parts.any(|it| (it.has_failed() || it.run.was_lost) && new.is_about(it));
+                // A loss does not wait for the other nodes.
+                let mut all = history.fires.iter().flat_map(|fire| fire.parts.values());
+                let is_true = parts
+                    .any(|it| it.has_failed() && !it.is("killed") && new.is_about(it))
+                    || all.any(|it| it.run.was_lost && new.is_about(it));
                 let known = case.alert().filter(|alert| alert.event == "failure");
                 let is_news = known.is_none_or(|known| self.was_suspended_since(case, known));
                 vec![(FAILURE_IS_TRUE, is_true), (ONE_FAILURE, is_news)]
@@ -149,8 +152,11 @@ impl Trial {
         let job = history.job.name;
         let case = || format!("{job}: {all:?}");
         let last = all.iter().rfind(|it| it.event != "missed").map_or("recovery", |it| it.event);
-        let is_failing = history.failures_in_a_row() > 0;
-        let is_known = (last == "failure") == is_failing && last != "long";
+        let is_known = if last == "failure" {
+            history.may_be("failing") || history.may_be("lost")
+        } else {
+            !history.must_be("failing") && last != "long"
+        };
         self.check(ALL_IS_TOLD, is_known || last == "unstable", case);
     }
 }
@@ -177,7 +183,9 @@ impl Case<'_> {
         };
         let by_claim = count(&fires);
         fires.sort_by_key(|fire| fire.due);
-        by_claim.max(count(&fires))
+        let by_due_time = count(&fires);
+        fires.sort_by_key(|fire| fire.parts.values().map(|part| part.run.ended).max());
+        by_claim.max(by_due_time).max(count(&fires))
     }
 
     /// Whether, since the last notification of a miss, a node has missed a due time and then done

@@ -14,7 +14,7 @@ use super::trial::{NODES, SERVERS, SKEW_MS, Suspension, Trial, items, number};
 use super::trial::{ms_of, second_of, states_of, text, time_of};
 
 const DONE_IS_NOT_OFFERED: &str = "no plan has a due time whose work has succeeded";
-pub(crate) const MISSED_IS_TRUE: &str = "a job is missed or lost until a rerun has made up for it";
+pub(crate) const MISSED_IS_TRUE: &str = "a job is missed or lost until a success has followed";
 pub(crate) const OUTCOME_IS_TRUE: &str = "each due time has the outcome of its last attempts";
 const NEWEST_IS_FIRST: &str = "the newest due time comes first";
 const WHY_IS_TRUE: &str = "why gives the outcome of the due time";
@@ -61,7 +61,7 @@ impl Trial {
                 self.compare_job(history, object);
             }
         }
-        self.compare_lists(at, items(&shown), read);
+        self.compare_lists(at, &histories, items(&shown), read);
         self.compare_metrics(&histories, items(&shown));
         histories
     }
@@ -154,11 +154,15 @@ impl Trial {
         let errors = parts().filter(|part| part.has_failed() || part.run.was_lost).count();
         let holds = object["success_count"] == successes && object["error_count"] == errors;
         self.check(COUNTS_ARE_TRUE, holds, || format!("{object}: {successes} and {errors}"));
-        self.check(FAILING_IS_TRUE, states.contains(&"failing") == (failures > 0), case);
-        for (word, counted) in [("missed", "missed jobs"), ("lost", "jobs with a lost run")] {
-            self.count(counted, history.has_part(word));
-            let case = || format!("{word} in {object} with {:?}", history.ranges);
-            self.check(MISSED_IS_TRUE, states.contains(&word) == history.has_part(word), case);
+        for (word, rule, counted) in [
+            ("failing", FAILING_IS_TRUE, "jobs with a failed run"),
+            ("missed", MISSED_IS_TRUE, "missed jobs"),
+            ("lost", MISSED_IS_TRUE, "jobs with a lost run"),
+        ] {
+            let is_shown = states.contains(&word);
+            let holds = if is_shown { history.may_be(word) } else { !history.must_be(word) };
+            self.count(counted, is_shown);
+            self.check(rule, holds, || format!("{word} in {object} with {:?}", history.ranges));
         }
         let is_idle = states.iter().all(|it| ["failing", "lost", "missed", "late"].contains(it));
         let is_first = object["state"] == *states.first().unwrap_or(&"idle");
@@ -166,15 +170,12 @@ impl Trial {
     }
 
     /// Compares the lists of jobs with the objects of the jobs, which were `read` earlier.
-    fn compare_lists(&mut self, at: usize, jobs: &[Value], read: i64) {
+    fn compare_lists(&mut self, at: usize, histories: &[History], jobs: &[Value], read: i64) {
         let with =
             |word: &str| names(jobs.iter().filter(|job| states_of(job).contains(&word)), "name");
-        for (query, word) in [
-            ("state=failing", "failing"),
-            ("status=failing", "failing"),
-            ("state=missed", "missed"),
-            ("state=running", "running"),
-        ] {
+        for (query, word) in
+            [("state=failing", "failing"), ("state=missed", "missed"), ("state=running", "running")]
+        {
             let list = self.get(at, &format!("/v1/jobs?fields=name&{query}"));
             let holds = names(items(&list).iter(), "name") == with(word);
             self.check(VIEWS_AGREE, holds, || {
@@ -187,7 +188,13 @@ impl Trial {
             let job = jobs.iter().find(|job| job["name"] == item["job_name"]).expect("a job");
             item["failures_in_a_row"] == job["failures_in_a_row"] || job["name"] == SHORT
         };
-        let holds = names(failing(), "job_name") == with("failing") && failing().all(is_counted);
+        // Here, a lost run counts as a failure unless a newer due time has overtaken it.
+        let listed = names(failing(), "job_name");
+        let by_status = self.get(at, "/v1/jobs?fields=name&status=failing");
+        let holds = with("failing").is_subset(&listed)
+            && listed.is_subset(&(&with("failing") | &with("lost")))
+            && names(items(&by_status).iter(), "name") == listed
+            && failing().all(is_counted);
         self.check(VIEWS_AGREE, holds, || format!("attention is {attention} for {}", json!(jobs)));
         let summary = self.get(at, "/v1/summary");
         let wanted = problems(jobs, "name");
@@ -201,7 +208,9 @@ impl Trial {
         let mut unstarted = names(items(&summary["unstarted"]).iter(), "job_name");
         unstarted.remove(SHORT);
         let case = || format!("the summary has {} for {wanted:?}", summary["unstarted"]);
-        self.check(MISSED_IS_TRUE, unstarted.is_subset(&(&with("missed") | &with("lost"))), case);
+        let lacking = histories.iter().filter(|it| it.has_part("missed") || it.has_part("lost"));
+        let lacking = lacking.map(|history| history.job.name).collect();
+        self.check(MISSED_IS_TRUE, unstarted.is_subset(&lacking), case);
     }
 
     fn compare_metrics(&mut self, histories: &[History], jobs: &[Value]) {

@@ -30,7 +30,7 @@ pub(super) struct Run {
     pub(super) was_lost: bool,
     pub(super) finished: i64,
     /// The place of its end in the journal. The clocks of the nodes differ.
-    ended: u64,
+    pub(super) ended: u64,
     exit_code: Option<i64>,
     due: i64,
     trigger: String,
@@ -263,6 +263,47 @@ impl History {
     pub(super) fn has_part(&self, word: &str) -> bool {
         let mut parts = self.due_times.iter().flat_map(|due| due.parts.values());
         self.in_ranges(word) > 0 || parts.any(|part| part.is(word))
+    }
+
+    /// Whether the job must have `state`, because the same work has not succeeded since. The cases
+    /// between this and [`History::may_be`] depend on the order of records, which `ledger` follows.
+    pub(super) fn must_be(&self, state: &str) -> bool {
+        let is_open = |(key, part): (&String, &Part)| {
+            self.successes(key).all(|it| it.due < part.run.due && it.group < part.run.group)
+        };
+        let is_last = |range: &Range| self.successes("").all(|it| it.due < range.first);
+        self.undone(state).any(is_open)
+            || self.ranges.iter().any(|it| it.state == state && it.count > 0 && is_last(it))
+    }
+
+    /// Whether the job may have `state`, because no success has certainly ended it.
+    pub(super) fn may_be(&self, state: &str) -> bool {
+        let owes_each = state == "missed" && self.job.catches_all_up();
+        let is_open = |(key, part): (&String, &Part)| {
+            let fire = self.runs.iter().filter(|it| it.group == part.run.group);
+            let ended = fire.map(|it| it.ended.max(it.group)).max().unwrap_or(0);
+            let is_known = part.run.ended > 0;
+            !self.successes(key).filter(|it| it.group > ended).any(|it| {
+                let is_rerun = it.trigger == "rerun" && it.due == part.run.due;
+                is_rerun || is_known && !owes_each && it.due > part.run.due
+            })
+        };
+        self.undone(state).any(is_open) || self.in_ranges(state) > 0
+    }
+
+    /// The last attempts that have given the job `state`.
+    fn undone(&self, state: &str) -> impl Iterator<Item = (&String, &Part)> {
+        self.fires.iter().flat_map(|fire| &fire.parts).filter(move |(_, part)| match state {
+            "failing" => part.is("failed") || part.is("timed_out"),
+            _ => part.is(state),
+        })
+    }
+
+    /// The successes on the node `key`, or on any if that is empty.
+    fn successes(&self, key: &str) -> impl Iterator<Item = &Run> {
+        self.runs
+            .iter()
+            .filter(move |run| run.state == "succeeded" && (key.is_empty() || run.node == key))
     }
 
     /// How many due times in ranges have this state.

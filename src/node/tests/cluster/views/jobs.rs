@@ -97,6 +97,10 @@ impl Job {
         self.name != PINNED && self.own_keys()["run_on"] == "all"
     }
 
+    pub(super) fn catches_all_up(self) -> bool {
+        self.keys.contains(r#""catchup":"all""#)
+    }
+
     pub(super) fn is_idempotent(&self) -> bool {
         self.own_keys()["idempotent"] == true
     }

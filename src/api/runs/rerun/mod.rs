@@ -1,6 +1,8 @@
 //! Routes that repeat due times. A rerun has the due time of the original, and the definition that
 //! the job has now.
 
+mod undone;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -11,7 +13,7 @@ use bellwether_core::schedule::{
     RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open, next_of_second,
 };
 use bellwether_core::store::{
-    DueTime, Ending, Execution, Feature, FinalState, FireTrigger, Job, SkipReason,
+    DueTime, Execution, Feature, FinalState, FireTrigger, Job, SkipReason,
 };
 use bellwether_cron::civil::{FIRST, format_utc};
 use bellwether_cron::moment::{Direction, Form};
@@ -21,14 +23,14 @@ use bellwether_json::object::ToJson;
 use super::history::id_of;
 use super::outcomes::decisive;
 use super::render::HistoryEntry;
-use super::{existing_job, find_named};
+use super::{dropped, existing_job, find_named};
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::stored::stored_spec;
 use crate::jobs::trigger::{claim_rerun, lacks_node};
 use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
 use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
-use crate::types::{Backfill, ExecutionState, FailedDueTime, PastDueTime, RerunPreview};
+use crate::types::{Backfill, ExecutionState, FailedDueTime, JsonStr, PastDueTime, RerunPreview};
 use crate::{ApiAction, ApiView, Call, Handled, conflict};
 
 /// The end of a message that refuses what `all` allows.
@@ -68,6 +70,9 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
     } else {
         plan_period(call, job, &mut preview)?;
     }
+    if ![DUE_AT, DUE_SINCE, DUE_BEFORE].iter().any(|param| call.has(param)) {
+        preview.undone = Some(undone::of(call.view, job));
+    }
     Ok(ApiAction::Now(Response::json(200, preview.to_json())))
 }
 
@@ -92,7 +97,7 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
     let at = original.due_time();
     let due = match original {
-        HistoryEntry::Run(run) => owner.due_time_of(run.id()),
+        HistoryEntry::Run(run) => Some(dropped::due_time_of(owner, &run)),
         HistoryEntry::Skip(_, _, skip) if skip.count > 1 && skip.parent.is_none() => {
             let first = shown(skip.first);
             let message = format!("this stands for the due times from {first} to {}", shown(at));
@@ -131,7 +136,13 @@ fn plan_one(call: &Call<'_>, job: &Job, preview: &mut RerunPreview) -> Result<()
     if let Some(execution) = decisive(&due) {
         preview.plan.due_times.push(listed(view, due.at, &execution));
     }
-    add_left_out(view, job, &due, &Work::only(Repeated::named(job, &due)), preview);
+    add_left_out(
+        view,
+        job,
+        &due,
+        &Work::only(Repeated::named(job, &due)),
+        &mut preview.left_out_nodes,
+    );
     Ok(())
 }
 
@@ -177,13 +188,17 @@ fn add_lacking(
             }
             continue;
         }
+        if !due.is_done() && job.is_acknowledged(due) {
+            preview.acknowledged += 1;
+            continue;
+        }
         let plan = &mut preview.plan;
         let Unsuccessful { lacking, doubtful } = Unsuccessful::of(job, due);
         if is_any_lost(due, &doubtful) {
             plan.lost += 1;
         }
         if lacking.is_empty() {
-            if due.results().any(|(_, ending)| is_killed_by_user(ending)) {
+            if due.results().any(|(_, ending)| ending.is_killed_on_request()) {
                 plan.killed += 1;
             }
             continue;
@@ -204,7 +219,7 @@ fn add_lacking(
             plan.more = true;
             continue;
         }
-        add_left_out(view, job, due, &work, preview);
+        add_left_out(view, job, due, &work, &mut preview.left_out_nodes);
     }
 }
 
@@ -239,10 +254,6 @@ fn is_any_lost(due: &DueTime<'_>, doubtful: &Repeated) -> bool {
     }
     let mut endings = doubtful.runs.iter().filter_map(|execution| execution.run.outcome());
     endings.any(|ending| ending.end == FinalState::Lost)
-}
-
-fn is_killed_by_user(ending: Ending) -> bool {
-    ending.end == FinalState::Killed && !ending.is_replaced()
 }
 
 /// Lists the due times of the schedule in `range`, which ends in the past.
@@ -294,7 +305,7 @@ fn add_past(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, preview: &mut Reru
     };
     let listed = PastDueTime { scheduled_for: due.at.wall(), outcome: outcome.into() };
     preview.backfill.get_or_insert_default().due_times.push(listed);
-    add_left_out(view, job, due, &Work::whole(due), preview);
+    add_left_out(view, job, due, &Work::whole(due), &mut preview.left_out_nodes);
 }
 
 fn add_left_out(
@@ -302,7 +313,7 @@ fn add_left_out(
     job: &Job,
     due: &DueTime<'_>,
     work: &Work,
-    preview: &mut RerunPreview,
+    names: &mut Vec<JsonStr<'static>>,
 ) {
     let Ok(spec) = stored_spec(job) else { return };
     let rerun = work.rerun(view, job, due);
@@ -312,8 +323,8 @@ fn add_left_out(
             Some(execution) => node_name(view.state, execution.id()).into_owned(),
             None => view.state.member(node).map(|it| it.name.to_string()).unwrap_or_default(),
         };
-        if !preview.left_out_nodes.iter().any(|known| known.raw() == name) {
-            preview.left_out_nodes.push(name.into());
+        if !names.iter().any(|known| known.raw() == name) {
+            names.push(name.into());
         }
     }
 }
@@ -419,7 +430,17 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, work: &Work) -> Handled 
         return Err(refused(message).with_remedy(Remedy::Force));
     }
     let rerun = work.rerun(view, job, due);
-    let claim = claim_rerun(view, job, force, due, &rerun)?;
+    let mut claim = claim_rerun(view, job, force, due, &rerun)?;
+    let runs = &work.repeated.runs;
+    // Nobody knows any more on which other nodes it has succeeded, so none may stand in.
+    if job.facts.per_node && runs.first().is_some_and(|run| dropped::is_dropped(job, run.id())) {
+        let nodes: BTreeSet<_> = runs.iter().map(|it| view.state.successor(it.run.node)).collect();
+        claim.targets.retain(|node| nodes.contains(node));
+        if claim.targets.is_empty() {
+            let message = "the node of that run is no longer a node of the job";
+            return Err(ApiError::new(ErrorCode::NoNode, message).of_job(&*job.name));
+        }
+    }
     Ok(call.claim(job, claim))
 }
 

@@ -1,5 +1,7 @@
 //! Tests of the messages: tables of notifications with the texts that people and programs get.
 
+mod incidents;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
@@ -47,8 +49,34 @@ fn node() -> NodeId {
     NodeId::new(1).unwrap()
 }
 
+fn put(spec: Spec) -> Record {
+    let schedule = "0 3 * * *".to_owned();
+    let spec = Spec { schedule, timezone: "UTC".into(), command: "true".into(), ..spec };
+    let put = JobPut {
+        name: spec.name.clone(),
+        spec: spec.to_bytes(),
+        timing: timing(&spec),
+        facts: Facts {
+            keep: spec.keep as u16,
+            overlap: if spec.concurrency == Concurrency::Replace {
+                Overlap::Replace
+            } else {
+                Overlap::Allow
+            },
+            ..Facts::default()
+        },
+        mark: None,
+        anchor: None,
+    };
+    Record::JobPut(put)
+}
+
 impl World {
     fn new() -> Self {
+        Self::with_schema(bellwether_core::store::SCHEMA)
+    }
+
+    fn with_schema(schema: u16) -> Self {
         let mut world = Self {
             state: State::new(),
             scheduler: Scheduler::default(),
@@ -74,7 +102,7 @@ impl World {
                 work: true,
                 tags: Vec::new(),
                 version: "1.0".into(),
-                schema: bellwether_core::store::SCHEMA,
+                schema,
                 refused: None,
                 state: MemberState::Registered,
             }),
@@ -90,31 +118,28 @@ impl World {
     }
 
     fn job(&mut self, spec: Spec) -> JobId {
-        let schedule = "0 3 * * *".to_owned();
-        let spec = Spec { schedule, timezone: "UTC".into(), command: "true".into(), ..spec };
-        let put = JobPut {
-            name: spec.name.clone(),
-            spec: spec.to_bytes(),
-            timing: timing(&spec),
-            facts: Facts {
-                keep: spec.keep as u16,
-                overlap: if spec.concurrency == Concurrency::Replace {
-                    Overlap::Replace
-                } else {
-                    Overlap::Allow
-                },
-                ..Facts::default()
-            },
-            mark: None,
-            anchor: None,
-        };
-        let id = JobId(self.apply("00:00", Record::JobPut(put)).0);
+        let id = JobId(self.apply("00:00", put(spec)).0);
         self.scheduler.job_put(&self.state, id, &self.zones);
         id
     }
 
-    /// A run of `job` that began at `started`, and has ended after 31 minutes if `end` says how.
-    fn run(&mut self, job: JobId, started: &str, end: Option<(FinalState, &[u8])>) -> RunId {
+    /// The miss of the due time `due`.
+    fn skip(&self, job: JobId, due: &str) -> Skip {
+        Skip {
+            job,
+            clock_era: 0,
+            after: self.state.job(job).expect("it exists").decided_until,
+            until: at(due).second(),
+            first: at(due).second(),
+            count: 1,
+            more: false,
+            reason: SkipReason::WindowPassed,
+            parent: None,
+            node: None,
+        }
+    }
+
+    fn claim(&mut self, job: JobId, time: &str, inputs: Inputs) -> RunId {
         let claim = Claim {
             job,
             version: self.state.job(job).map_or(0, |job| job.version),
@@ -123,10 +148,14 @@ impl World {
             trigger: FireTrigger::Manual,
             targets: vec![node()],
             parent: None,
-            inputs: Inputs::default(),
+            inputs,
         };
-        let run =
-            RunId { group: self.apply(started, Record::Claim(claim)), node: node(), attempt: 1 };
+        RunId { group: self.apply(time, Record::Claim(claim)), node: node(), attempt: 1 }
+    }
+
+    /// A run of `job` that began at `started`, and has ended after 31 minutes if `end` says how.
+    fn run(&mut self, job: JobId, started: &str, end: Option<(FinalState, &[u8])>) -> RunId {
+        let run = self.claim(job, started, Inputs::default());
         if let Some((end, output)) = end {
             let started = at(started);
             let duration_ms = 31 * 60_000;
@@ -144,6 +173,15 @@ impl World {
             self.outputs.insert(record, output.to_vec());
         }
         run
+    }
+
+    /// Lets a new leader decide the notifications that are due, and records them.
+    fn decide(&mut self, time: &str) -> Vec<Notification> {
+        let mut watch = Watch::new(&self.state, &[]);
+        let changes = watch.decide(&self.state, &self.scheduler, &earliest_start, &[], at(time));
+        let decided = changes.decided.clone();
+        self.apply(time, Record::Notifications(Box::new(changes)));
+        decided
     }
 
     fn context(&self) -> MessageContext<'_> {
@@ -268,6 +306,13 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             "backup runs on db1 for 42m, usually 31m.",
         ),
         (
+            Long,
+            0,
+            &[("11:00", good)],
+            "[long] backup on db1: ran for 31m",
+            "backup ran on db1 for 31m.",
+        ),
+        (
             Start,
             1,
             &[("11:00", None)],
@@ -312,9 +357,9 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
 }
 
 #[test]
-fn a_short_history_gives_a_least_number_of_failures_and_the_cause_of_a_later_one() {
+fn a_short_history_gives_the_number_of_failures_and_the_cause_of_a_later_one() {
     use NotificationKind::{Failure, Recovery};
-    for (keep, least, at) in [(100, "", "03:31"), (3, "at least ", "07:31")] {
+    for (keep, at) in [(100, "03:31"), (3, "07:31")] {
         let mut world = World::new();
         let job = world.job(Spec { keep, ..named("a") });
         let runs = ["03:00", "04:00", "05:00", "06:00", "07:00"]
@@ -322,7 +367,7 @@ fn a_short_history_gives_a_least_number_of_failures_and_the_cause_of_a_later_one
         let failure =
             [Notification { count: 3, ..notification(job, Failure, "03:31", Some(runs[0])) }];
         let mail = world.mail(&failure, 0);
-        assert!(mail.contains(&format!("a on db1: exit 1, {least}3 times in a row\n")), "{mail}");
+        assert!(mail.contains("a on db1: exit 1, 3 times in a row\n"), "{mail}");
         let json = world.json(&failure, 0);
         let cause = "it exited with status 1: \"no space\"";
         let text = format!("a failed on db1 at {at} (UTC), after 31m: {cause}.");
@@ -330,8 +375,8 @@ fn a_short_history_gives_a_least_number_of_failures_and_the_cause_of_a_later_one
         assert_eq!(json["execution"]["output"], "no space\n");
         let good = world.run(job, "08:00", Some((FinalState::Succeeded, b"")));
         let json = world.json(&[notification(job, Recovery, "03:31", Some(good))], 0);
-        let end = format!(" and {least}{} failures.", (keep - 1).min(5));
-        assert!(json["text"].as_str().is_some_and(|text| text.ends_with(&end)), "{json}");
+        let end = " and 5 failures.";
+        assert!(json["text"].as_str().is_some_and(|text| text.ends_with(end)), "{json}");
     }
 }
 
@@ -392,8 +437,8 @@ fn a_notification_names_the_values_that_a_user_has_given() {
         (
             (FireTrigger::Manual, "03\n"),
             FinalState::Succeeded,
-            NotificationKind::Resolved,
-            "The alert about a has ended: the parameters that had failed have succeeded.",
+            NotificationKind::Recovery,
+            "a recovered at 12:00 (UTC), with DAY=\"03\\n\"",
         ),
     ] {
         let text = text_after(&mut world, run, end, kind);
@@ -444,7 +489,7 @@ fn missed_due_times_have_a_reason() {
         Notification { count: 2, ..notification(job, NotificationKind::Missed, "05:01", None) };
     let folded = Some(RunId { group: Index(1), node: node(), attempt: 1 });
     let first = notification(job, NotificationKind::Missed, "03:01", folded);
-    let mail = world.mail(&[Notification { count: 1, ..first }], 0);
+    let mail = world.mail(&[Notification { at: at("03:01"), ..first }], 0);
     assert!(mail.contains("invoices missed 1 run at 03:00"), "{mail}");
     let mail = world.mail(&[missed], 0);
     assert!(mail.contains("invoices missed 2 runs at 05:00"), "{mail}");
@@ -485,7 +530,8 @@ fn a_mail_has_the_output_and_what_to_do() {
          Due:          03:00 (UTC)\n\
          Next run:     Fri 03:00 (UTC)\n\
          All output:   bellwether output {id}\n\
-         Run again:    bellwether run backup -f\n\
+         Run again:    bellwether rerun {id} -f\n\
+         Acknowledge:  bellwether ack backup --reason TEXT\n\
          Dashboard:    http://cron.example.org/ui/#/jobs/backup/runs/{id}\n\n\
          Note of the job:\n  Call Ann\n  before you delete anything.\n"
     );
@@ -614,7 +660,7 @@ fn a_notice_about_a_deleted_job_is_still_right() {
     let failure = notification(job, NotificationKind::Failure, "03:31", Some(run));
     world.apply("12:00", Record::JobDelete { job, kill: false });
     let mail = world.mail(std::slice::from_ref(&failure), 0);
-    assert!(mail.contains("backup failed on db1") && !mail.contains("bellwether run"), "{mail}");
+    assert!(mail.contains("backup failed on db1") && !mail.contains("rerun"), "{mail}");
     let unknown = Notification { job: JobId(999), ..failure };
     let json = world.json(std::slice::from_ref(&unknown), 0);
     assert_eq!(json["text"], "deleted job 999 failed on db1 at 12:00 (UTC).");
@@ -778,7 +824,7 @@ fn templates_can_have_all_keys_of_the_json() {
     let job = world.job(named("backup"));
     let json = world.json(&[notification(job, NotificationKind::Late, "03:31", None)], 0);
     let keys: Vec<&String> = json.as_object().unwrap().keys().collect();
-    assert_eq!(keys.len(), 12, "{keys:?}");
+    assert_eq!(keys.len(), 14, "{keys:?}");
     for key in keys {
         assert!(Template::read(&format!("{{{{ .{key} }}}}")).is_ok(), "{key}");
     }
@@ -884,20 +930,7 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
     let mut world = World::new();
     let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
     let job = world.job(Spec { name: "a".into(), notify: vec![rule], ..Spec::default() });
-    let after = world.state.job(job).expect("it exists").decided_until;
-    let skip = Skip {
-        job,
-        clock_era: 0,
-        after,
-        until: at("03:00").second(),
-        first: at("03:00").second(),
-        count: 1,
-        more: false,
-        reason: SkipReason::WindowPassed,
-        parent: None,
-        node: None,
-    };
-    world.apply("03:00", Record::Skip(skip));
+    world.apply("03:00", Record::Skip(world.skip(job, "03:00")));
     for expected in [&[NotificationKind::Missed][..], &[]] {
         let mut watch = Watch::new(&world.state, &[]);
         let changes =
@@ -980,13 +1013,14 @@ fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() 
 fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
     use NotificationKind::{Failure, Missed};
     for (other, wanted) in [
-        (FinalState::Failed, &[Failure, Missed][..]),
+        (FinalState::Failed, &[Missed, Failure][..]),
         (FinalState::Missed, &[Failure, Missed]),
         (FinalState::Succeeded, &[Failure]),
     ] {
         let mut world = World::new();
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
         let job = world.job(Spec { notify: vec![rule], ..named("a") });
+        world.decide("00:00");
         let targets = vec![node(), NodeId::new(2).expect("it is not 0")];
         let claim = Claim {
             job,
@@ -1013,35 +1047,23 @@ fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
 
 #[test]
 fn with_an_older_server_misses_during_a_failure_are_told_unless_they_go_on_from_decided_ones() {
-    for (first, wanted) in [("04:00", &[][..]), ("06:00", &[NotificationKind::Missed])] {
-        let mut world = World::new();
-        let server = world.state.member(node()).expect("it is registered").clone();
-        let schema = bellwether_job::Feature::Outcomes.schema() - 1;
-        world.apply("00:00", Record::Node(Member { schema, ..server }));
+    for (goes_on, wanted) in [(true, &[][..]), (false, &[NotificationKind::Missed])] {
+        let mut world = World::with_schema(bellwether_job::Feature::Outcomes.schema() - 1);
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
         let job = world.job(Spec { notify: vec![rule], ..named("a") });
         world.run(job, "03:00", Some((FinalState::Failed, b"")));
+        if goes_on {
+            world.apply("04:00", Record::Skip(world.skip(job, "04:00")));
+        }
         let decide = |world: &World| {
             let mut watch = Watch::new(&world.state, &[]);
             watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW))
         };
         let changes = NotificationChanges { until: at("05:00"), ..decide(&world) };
         world.apply(NOW, Record::Notifications(Box::new(changes)));
-        let skip = Skip {
-            job,
-            clock_era: 0,
-            after: world.state.job(job).expect("it exists").decided_until,
-            until: at("11:00").second(),
-            first: at(first).second(),
-            count: 5,
-            more: false,
-            reason: SkipReason::WindowPassed,
-            parent: None,
-            node: None,
-        };
-        world.apply(NOW, Record::Skip(skip));
+        world.apply(NOW, Record::Skip(world.skip(job, "11:00")));
         let kinds: Vec<_> = decide(&world).decided.iter().map(|one| one.kind).collect();
-        assert_eq!(kinds, wanted, "{first}");
+        assert_eq!(kinds, wanted, "{goes_on}");
     }
 }
 
@@ -1053,6 +1075,7 @@ fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_on
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
         let rule = NotificationRule { on: vec![NotificationKind::Missed], ..rule };
         let job = world.job(Spec { notify: vec![rule], ..named("a") });
+        world.decide("00:00");
         let run = world.run(job, "03:00", None);
         world.run(job, "04:00", Some((FinalState::Succeeded, b"")));
         let end = if is_lost { FinalState::Lost } else { FinalState::Missed };
@@ -1294,6 +1317,17 @@ fn a_template_without_the_output_does_not_get_its_last_line() {
         let mail = world.mail(&[failure], 0).replace("=\n", "");
         assert_eq!(mail.contains("status 1: \"no space\""), has_line, "{mail}");
         assert_eq!(mail.contains("no space"), has_line, "{mail}");
+    }
+}
+
+#[test]
+fn each_text_has_a_form_without_output() {
+    let mut world = World::new();
+    let failures = failing_group(&mut world);
+    let summary = world.json(&failures, 0);
+    for json in [&world.json(&failures[..1], 0), &summary, &summary["jobs"][0]] {
+        let (before, after) = json["text"].as_str().unwrap().split_once(": \"no space\"").unwrap();
+        assert_eq!(json["text_without_output"], format!("{before}{after}"));
     }
 }
 

@@ -1,0 +1,107 @@
+//! `bellwether ack`, and the words for an incident in the other commands.
+
+use std::process::ExitCode;
+
+use serde_json::json;
+
+use bellwether_api::types::{Acknowledgement, IncidentItem, IncidentState};
+use bellwether_base::english::counted;
+use bellwether_job::Feature;
+
+use super::silence::change;
+use super::{groups, selection};
+use crate::client::failure::Failure;
+use crate::client::{Request, job_path};
+use crate::context::Context;
+
+/// The states of the incidents that are over, for a query.
+pub(super) const ENDED_STATES: &str = "recovered,acknowledged,ended";
+
+pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let Some(reason) = cx.line.option("reason").filter(|it| !it.trim().is_empty()) else {
+        return Err(Failure::usage("ack needs --reason TEXT"));
+    };
+    let names = selection::names(&selection::to_change(cx)?);
+    cx.client.require_feature(Feature::Incidents, "ack")?;
+    let body = json!({ "reason": reason });
+    let request = |name: &str| Request::post(&format!("{}/ack", job_path(name))).json(&body);
+    selection::check_all(cx, &names, request)?;
+    let mut unchanged = Vec::new();
+    for name in &names {
+        let (done, is_changed) =
+            change::<Acknowledgement>(cx, request(name)).map_err(|it| it.about(name))?;
+        if done.late_by_parent {
+            log::warn!("{name} is late because its parent is; acknowledge the parent");
+        }
+        if is_changed {
+            report(cx, &done)?;
+        } else {
+            unchanged.push(name);
+        }
+    }
+    let (who, verb) = match unchanged[..] {
+        [] => return Ok(ExitCode::SUCCESS),
+        [name] => (name.to_string(), "has"),
+        _ => (counted(unchanged.len(), "job"), "have"),
+    };
+    cx.report(&format!("{who} {verb} nothing to acknowledge"), &format!("not change {who}"))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn report(cx: &Context<'_>, done: &Acknowledgement) -> Result<(), Failure> {
+    let name = &done.job_name;
+    let what = match done.incident_count {
+        0 => format!("that {name} is late"),
+        count => format!("{} of {name}", counted(count, "incident")),
+    };
+    cx.report(&format!("acknowledged {what}"), &format!("acknowledge {what}"))?;
+    for incident in &done.incidents {
+        log::info!("{name}: {}", clause(cx, incident));
+    }
+    for catchup in &done.cancelled_catchups {
+        let due = cx.time(catchup.scheduled_for);
+        let nodes = groups::hosts(cx, &catchup.nodes);
+        log::info!("{name}: this cancels the catch-up of {due} on {nodes}");
+    }
+    for run in &done.open_runs {
+        log::warn!("{name}: the run {run} stays open; to end it: bellwether kill {run}");
+    }
+    Ok(())
+}
+
+/// What has happened, when, where, with which values, and why.
+pub(super) fn clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
+    let IncidentItem { kind, count, node_name, params, execution_id, reason, .. } = incident;
+    let first = cx.time(incident.first_scheduled_for);
+    let last = cx.time(incident.scheduled_for);
+    let mut text = match count {
+        _ if incident.more => format!("{kind} at least {count} times from {first} to {last}"),
+        ..=1 => format!("{kind} at {last}"),
+        _ => format!("{kind} {count} times from {first} to {last}"),
+    };
+    if incident.per_node {
+        text += &format!(" on {node_name}");
+    }
+    if incident.various_params {
+        text += " with various values";
+    } else if !params.is_empty() {
+        text += &format!(" with {params}");
+    }
+    if !execution_id.is_empty() {
+        text += &format!(" ({execution_id})");
+    }
+    if reason.is_empty() { text } else { format!("{text}: {reason}") }
+}
+
+/// How and when an incident has ended.
+pub(super) fn end_clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
+    let IncidentItem { state, acknowledged_by, acknowledged_reason, .. } = incident;
+    let mut text = format!("{state} at {}", cx.time(incident.ended_at));
+    if state.is(IncidentState::Acknowledged) {
+        text += &format!(" by {acknowledged_by}: {acknowledged_reason}");
+    }
+    if incident.job_deleted {
+        text += "; the job is deleted";
+    }
+    text
+}

@@ -1,0 +1,290 @@
+//! Changes the incidents as records are applied, and limits those of all jobs together.
+//!
+//! Servers compare their snapshots, so incidents are stored only from the record on after which
+//! all servers can read them. Before it, each server has its own, on which nothing else in the
+//! state depends.
+
+use std::collections::BTreeSet;
+
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::Wall;
+use bellwether_job::{Feature, SpecReader};
+
+use super::list::{Incidents, JobIncidents};
+use super::results::{Context, is_noted_at_once};
+use super::{
+    Closure, ENDED_INCIDENTS_MAX, Incident, IncidentKind, OPEN_INCIDENTS_MAX, Removed, WorkValues,
+    inherited,
+};
+use crate::store::jobs::{Job, RecordedSkip};
+use crate::store::record::{Ending, FinalState, Reason, Skip};
+use crate::store::runs::due_times::DueTime;
+use crate::store::runs::fires::{Execution, FireKind};
+use crate::store::{State, StateChange, rules};
+
+/// Counts the stored incidents of all jobs.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct IncidentTotals {
+    open: usize,
+    ended: usize,
+    /// For each job, the record that has ended its oldest incident.
+    oldest: BTreeSet<(Index, JobId)>,
+}
+
+impl IncidentTotals {
+    pub(in crate::store) fn add(&mut self, job: &Job) {
+        let Some(list) = job.stored_incidents() else { return };
+        self.open += list.open.len();
+        self.ended += list.ended.len();
+        if let Some(record) = oldest_end(list) {
+            self.oldest.insert((record, job.id));
+        }
+    }
+
+    pub(in crate::store) fn remove(&mut self, job: &Job) {
+        let Some(list) = job.stored_incidents() else { return };
+        self.open -= list.open.len();
+        self.ended -= list.ended.len();
+        if let Some(record) = oldest_end(list) {
+            self.oldest.remove(&(record, job.id));
+        }
+    }
+}
+
+fn oldest_end(list: &Incidents) -> Option<Index> {
+    Some(list.ended.first()?.end.as_ref()?.record)
+}
+
+fn has_had_trouble(job: &Job) -> bool {
+    let counts = job.counts();
+    counts.error_count > 0 || counts.missed_count > 0 || counts.status.is_failure()
+}
+
+impl Job {
+    /// The incidents of the job.
+    pub fn incidents(&self) -> &Incidents {
+        self.past.as_ref().map_or(Incidents::NONE, |past| past.incidents.get())
+    }
+
+    /// The open incidents that need attention: none while the job is disabled.
+    pub fn active_incidents(&self) -> &[Incident] {
+        if self.facts.disabled { &[] } else { self.incidents().open() }
+    }
+
+    /// The entry of the skips that has the last due time of `incident`, if that has no run in the
+    /// history.
+    pub fn skip_of(&self, incident: &Incident) -> Option<&RecordedSkip> {
+        if !incident.is_unstarted() {
+            return None;
+        }
+        self.skips().rfind(|RecordedSkip { skip, .. }| {
+            skip.reason.outcome() != FinalState::Skipped
+                && (skip.first..=skip.until).contains(&incident.last.due)
+        })
+    }
+
+    /// Whether somebody has acknowledged `due` since its last result.
+    pub fn is_acknowledged(&self, due: &DueTime<'_>) -> bool {
+        let mut last = due.skip.map(|entry| entry.index);
+        for (execution, ending) in due.results() {
+            if IncidentKind::of(&ending).is_some() {
+                last = last.max(Some(execution.end_record()));
+            }
+        }
+        last.is_some_and(|record| self.incidents().is_acknowledged(due.at, record))
+    }
+
+    /// The runs that wait in a queue to catch up what a node has missed. An acknowledgement cancels
+    /// them.
+    pub fn queued_catchups(&self) -> impl Iterator<Item = Execution> + '_ {
+        let catchups = self.open_fires().filter(|fire| fire.kind == FireKind::NodeCatchup);
+        let runs = catchups.flat_map(|fire| fire.executions());
+        runs.filter(|execution| execution.run.is_queued() && !execution.run.is_retry())
+    }
+
+    pub(in crate::store) fn stored_incidents(&self) -> Option<&Incidents> {
+        self.past.as_ref()?.incidents.stored()
+    }
+}
+
+impl State {
+    /// Whether the incidents are part of the replicated state, so that they can be acknowledged.
+    pub fn stores_incidents(&self) -> bool {
+        self.stores_incidents
+    }
+
+    /// The jobs whose incidents the newest record may have changed.
+    pub fn changed_incidents(&self) -> impl Iterator<Item = JobId> + '_ {
+        self.events.changed_incidents.iter().copied()
+    }
+
+    /// Notes the end of a last attempt.
+    pub(in crate::store) fn note_attempt(&mut self, id: JobId, execution: &Execution, wall: Wall) {
+        if is_noted_at_once(execution) {
+            self.change_incidents(id, wall, |list, cx| list.note_run(execution, cx));
+        }
+    }
+
+    pub(in crate::store) fn note_skipped(&mut self, skip: &Skip, wall: Wall) {
+        if skip.reason.outcome() != FinalState::Skipped {
+            self.change_incidents(skip.job, wall, |list, cx| list.note_skip(skip, cx));
+        }
+    }
+
+    /// Notes that the fire `group` is over. The history must not have been trimmed since.
+    pub(in crate::store) fn note_closed(&mut self, id: JobId, group: Index, wall: Wall) {
+        self.change_incidents(id, wall, |list, cx| {
+            if let Some(due) = cx.job.ended_due_time_of(group) {
+                list.note_fire(&due, group, cx);
+            }
+        });
+    }
+
+    /// Notes that the lost `run` has succeeded after all.
+    pub(in crate::store) fn note_late_success(&mut self, id: JobId, run: RunId, wall: Wall) {
+        self.change_incidents(id, wall, |list, cx| {
+            if let Some(due) = cx.job.ended_due_time_of(run.group) {
+                list.note_successes(&due, run.group, cx);
+            }
+        });
+    }
+
+    /// Ends the incidents of a job whose work `is_gone`.
+    pub(in crate::store) fn end_incidents(
+        &mut self,
+        id: JobId,
+        removed: Removed,
+        wall: Wall,
+        is_gone: impl Fn(&Incident) -> bool,
+    ) {
+        if self.job_or_deleted(id).is_some_and(|job| job.incidents().open.iter().any(&is_gone)) {
+            self.change_incidents(id, wall, |list, cx| {
+                list.end(&cx.end(Closure::Gone(removed)), is_gone);
+            });
+        }
+    }
+
+    /// Ends the incidents of a node that is being removed, except those of the runs that this
+    /// loses: somebody must check their effects. The work of a job that has had no other node is
+    /// still wanted, too.
+    pub(in crate::store) fn end_incidents_of_node(&mut self, node: NodeId, wall: Wall) {
+        if !rules::incidents_go_with_node() {
+            return;
+        }
+        let is_gone = |incident: &Incident| {
+            if incident.node != Some(node) {
+                return false;
+            }
+            let ending = incident.last.execution().and_then(|execution| execution.run.outcome());
+            incident.is_unstarted()
+                || ending.is_none_or(|it| it.reason != Some(Reason::NodeRemoved))
+        };
+        let affected = self.jobs().filter(|job| job.incidents().open.iter().any(is_gone));
+        let shared = affected.filter(|job| job.newest_executions().any(|it| it.run.node != node));
+        for id in shared.map(|job| job.id).collect::<Vec<_>>() {
+            self.end_incidents(id, Removed::Node, wall, is_gone);
+        }
+    }
+
+    /// Ends the incidents with a parameter that the job no longer has.
+    pub(in crate::store) fn end_incidents_of_params(&mut self, id: JobId, wall: Wall) {
+        let Some(job) = self.job(id).filter(|job| !job.incidents().open.is_empty()) else { return };
+        let params = SpecReader::new(&job.spec).params().get().0;
+        self.end_incidents(id, Removed::Parameter, wall, |incident| match &incident.values {
+            WorkValues::Defaults => false,
+            WorkValues::Other(values) => values.keys().any(|name| !params.contains_key(name)),
+            WorkValues::Various => params.is_empty(),
+        });
+    }
+
+    /// Applies [`Operation::Acknowledge`](crate::store::Operation::Acknowledge).
+    pub(in crate::store) fn acknowledge(
+        &mut self,
+        id: JobId,
+        seen: Index,
+        reason: &str,
+        wall: Wall,
+    ) -> StateChange {
+        let Some(job) = self.job(id).filter(|_| self.stores_incidents) else {
+            return StateChange::Void(Some(id));
+        };
+        let cancelled: Vec<RunId> = job.queued_catchups().map(|it| it.id()).collect();
+        let closure = Closure::Acknowledged { author: self.events.actor(), reason: reason.into() };
+        self.change_incidents(id, wall, |list, cx| list.acknowledge(seen, &cx.end(closure)));
+        let skipped = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
+        self.end_queued(cancelled, skipped, self.applying(), wall);
+        StateChange::Silenced(id)
+    }
+
+    /// The last step of each record.
+    pub(in crate::store) fn complete_incidents(&mut self, wall: Wall) {
+        if !self.stores_incidents && self.supports(Feature::Incidents) {
+            self.stores_incidents = true;
+            self.inherit_all_incidents(wall);
+        }
+        while self.incident_totals.ended > ENDED_INCIDENTS_MAX
+            && let Some(&(_, id)) = self.incident_totals.oldest.first()
+        {
+            self.change_incidents(id, wall, |list, _| {
+                list.ended.remove(0);
+                list.ended.shrink_to_fit();
+            });
+        }
+    }
+
+    /// Replaces the incidents of all jobs by those that their histories show.
+    pub(in crate::store) fn inherit_all_incidents(&mut self, wall: Wall) {
+        let mut affected: Vec<JobId> = Vec::new();
+        for job in self.jobs().chain(self.deleted_jobs()) {
+            if has_had_trouble(job) || job.incidents() != Incidents::NONE {
+                affected.push(job.id);
+            }
+        }
+        for id in affected {
+            self.inherit_incidents(id, wall);
+        }
+    }
+
+    pub(in crate::store) fn inherit_incidents(&mut self, id: JobId, wall: Wall) {
+        // This must not depend on the unstored incidents, in which servers differ.
+        let has_any = self.job(id).is_some_and(has_had_trouble);
+        let has_alert = self.notifications.notified_misses(id).next().is_some();
+        self.change_incidents(id, wall, |list, cx| {
+            *list = if has_any { inherited::of(cx, has_alert) } else { Incidents::default() };
+        });
+    }
+
+    fn change_incidents(
+        &mut self,
+        id: JobId,
+        wall: Wall,
+        change: impl FnOnce(&mut Incidents, &Context<'_>),
+    ) {
+        self.save_before(id);
+        let record = self.applying();
+        let is_stored = self.stores_incidents;
+        let has_room = self.incident_totals.open < OPEN_INCIDENTS_MAX;
+        let is_deleted = !self.jobs.contains_key(&id);
+        let Some(job) = self.jobs.get_mut(&id).or(self.deleted.get_mut(&id)) else { return };
+        self.incident_totals.remove(job);
+        let mut list = job.past_mut().incidents.take();
+        let last_success = job.counts().last_success;
+        let cx = Context { job, record, wall, last_success, has_room, is_stored };
+        change(&mut list, &cx);
+        if is_deleted {
+            list.end(&cx.end(Closure::Gone(Removed::Job)), |_| true);
+        }
+        job.past_mut().incidents = JobIncidents::new(list, is_stored);
+        self.incident_totals.add(job);
+        self.events.changed_incidents.insert(id);
+    }
+
+    pub(in crate::store) fn check_incidents(&self) {
+        let mut totals = IncidentTotals::default();
+        for job in self.jobs().chain(self.deleted_jobs()) {
+            assert!(job.incidents().is_sound(), "invariant: incidents are in order, and limited");
+            totals.add(job);
+        }
+        assert_eq!(totals, self.incident_totals, "invariant: incidents are counted");
+    }
+}

@@ -1,0 +1,365 @@
+//! The incidents of one job: opens them, adds to them and ends them.
+
+use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+
+use super::{
+    FailureStreak, Incident, IncidentEnd, IncidentKind, JOB_ENDED_INCIDENTS_MAX,
+    JOB_OPEN_INCIDENTS_MAX, Occurrence, WorkValues,
+};
+use crate::store::record::DueRange;
+use crate::store::runs::fires::Execution;
+
+/// Most ranges of due times in one incident, and most acknowledged ones of a job. Beyond it, the
+/// two oldest become one.
+pub(super) const RANGES_MAX: usize = 100;
+/// The same for an incident whose end does not depend on them, but only its count.
+const COUNTED_RANGES_MAX: usize = 8;
+/// How many streaks of failures are kept. A job that has had four in a day is unstable.
+pub(super) const STREAKS_MAX: usize = 8;
+
+/// The open incidents of a job, and the last ones that have ended.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Incidents {
+    /// In order of kind, values and node.
+    pub(super) open: Vec<Incident>,
+    /// In the order of their ends.
+    pub(super) ended: Vec<Incident>,
+    /// Oldest first. Only the last one may go on.
+    pub(super) streaks: Vec<FailureStreak>,
+    /// The acknowledged due times, each with the record of that; oldest first.
+    pub(super) acknowledged: Vec<(Index, DueRange)>,
+    pub(super) acknowledged_at: Option<Wall>,
+}
+
+/// The incidents of a job that has had any.
+#[derive(Clone, Debug, Default)]
+pub(in crate::store) struct JobIncidents(Option<Box<KeptIncidents>>);
+
+#[derive(Clone, Debug)]
+struct KeptIncidents {
+    list: Incidents,
+    is_stored: bool,
+}
+
+impl JobIncidents {
+    pub(in crate::store) fn new(list: Incidents, is_stored: bool) -> Self {
+        if list == *Incidents::NONE {
+            return Self(None);
+        }
+        Self(Some(Box::new(KeptIncidents { list, is_stored })))
+    }
+
+    pub(super) fn get(&self) -> &Incidents {
+        self.0.as_deref().map_or(Incidents::NONE, |kept| &kept.list)
+    }
+
+    pub(super) fn take(&mut self) -> Incidents {
+        self.0.take().map(|kept| kept.list).unwrap_or_default()
+    }
+
+    /// Those that a snapshot has.
+    pub(in crate::store) fn stored(&self) -> Option<&Incidents> {
+        let kept = self.0.as_deref()?;
+        if kept.is_stored { Some(&kept.list) } else { None }
+    }
+}
+
+impl PartialEq for JobIncidents {
+    fn eq(&self, other: &Self) -> bool {
+        self.stored() == other.stored()
+    }
+}
+
+impl Eq for JobIncidents {}
+
+/// Work that opens an incident, or adds to one.
+pub(super) struct Undone {
+    pub(super) kind: IncidentKind,
+    pub(super) values: WorkValues,
+    pub(super) node: Option<NodeId>,
+    pub(super) occurrence: Occurrence,
+    pub(super) due: DueRange,
+    /// The record that has claimed or skipped it.
+    pub(super) claim: Index,
+    pub(super) is_rerun: bool,
+    /// Whether each of its due times needs a success of its own.
+    pub(super) is_each_owed: bool,
+    /// Whether a newer due time has succeeded already.
+    pub(super) is_overtaken: bool,
+}
+
+impl Incidents {
+    pub(super) const NONE: &Self = &Self {
+        open: Vec::new(),
+        ended: Vec::new(),
+        streaks: Vec::new(),
+        acknowledged: Vec::new(),
+        acknowledged_at: None,
+    };
+
+    /// The open ones, in order of kind, values and node.
+    pub fn open(&self) -> &[Incident] {
+        &self.open
+    }
+
+    /// The last ones that have ended, in the order of their ends.
+    pub fn ended(&self) -> &[Incident] {
+        &self.ended
+    }
+
+    /// The ended ones, and then the open ones.
+    pub fn all(&self) -> impl DoubleEndedIterator<Item = &Incident> + Clone {
+        self.ended.iter().chain(&self.open)
+    }
+
+    /// The run `id`, if it is the last one of an incident.
+    pub fn execution(&self, id: RunId) -> Option<Execution> {
+        self.all().find(|incident| incident.last.run() == Some(id))?.last.execution()
+    }
+
+    /// The last streaks of failures, oldest first.
+    pub fn streaks(&self) -> &[FailureStreak] {
+        &self.streaks
+    }
+
+    /// The streak of failures that goes on.
+    pub fn streak(&self) -> Option<&FailureStreak> {
+        self.streaks.last().filter(|streak| streak.end.is_none())
+    }
+
+    /// The incident with the newest failure of that streak.
+    pub fn last_failure(&self) -> Option<&Incident> {
+        let holding = self.open.iter().filter(|incident| incident.holds_alert);
+        holding.max_by_key(|it| (it.last.record, it.kind == IncidentKind::Failed))
+    }
+
+    /// How often the job has changed between failures and successes from `from` on, as far as its
+    /// streaks are kept.
+    pub fn changes_since(&self, from: Wall) -> usize {
+        let mut changes = 0;
+        for streak in &self.streaks {
+            if streak.success_before >= Some(from) {
+                changes += 1;
+            }
+            if streak.recovery().is_some() && streak.last_failure >= from {
+                changes += 1;
+            }
+        }
+        changes
+    }
+
+    /// When somebody last acknowledged the incidents of the job.
+    pub fn acknowledged_at(&self) -> Option<Wall> {
+        self.acknowledged_at
+    }
+
+    /// Whether the due time `due`, which `record` has ended or skipped, was acknowledged since.
+    pub fn is_acknowledged(&self, due: Second, record: Index) -> bool {
+        self.acknowledged.iter().any(|(at, range)| record <= *at && range.contains(due))
+    }
+
+    /// Adds `new`. `has_room` is whether all jobs together may have a further open incident.
+    pub(super) fn add(&mut self, mut new: Undone, has_room: bool, last_success: Option<Wall>) {
+        let has_room = has_room && self.open.len() < JOB_OPEN_INCIDENTS_MAX;
+        if !has_room && self.position(&new).is_err() {
+            new.node = None;
+            if new.values != WorkValues::Defaults {
+                new.values = WorkValues::Various;
+            }
+        }
+        let at = match self.position(&new) {
+            Ok(at) => at,
+            Err(at) => {
+                make_room(&mut self.open);
+                self.open.insert(at, Incident::empty(&new));
+                at
+            }
+        };
+        let ranges_max = if new.is_each_owed { RANGES_MAX } else { COUNTED_RANGES_MAX };
+        let is_counted = self.open[at].extend(&new, ranges_max);
+        if new.raises_alert() {
+            self.extend_streak(&new, is_counted, last_success);
+        }
+    }
+
+    fn position(&self, new: &Undone) -> Result<usize, usize> {
+        self.open.binary_search_by(|open| open.key().cmp(&(new.kind, &new.values, new.node)))
+    }
+
+    fn extend_streak(&mut self, new: &Undone, is_counted: bool, last_success: Option<Wall>) {
+        let at = new.occurrence.at;
+        if let Some(streak) = self.streaks.last_mut().filter(|streak| streak.end.is_none()) {
+            if is_counted && streak.last_claim != new.claim {
+                streak.count = streak.count.saturating_add(1);
+            }
+            streak.last_claim = new.claim;
+            streak.last_failure = at;
+            return;
+        }
+        if self.streaks.len() == STREAKS_MAX {
+            self.streaks.remove(0);
+        }
+        make_room(&mut self.streaks);
+        self.streaks.push(FailureStreak {
+            since: at,
+            first_run: new.occurrence.run(),
+            count: 1,
+            more: new.due.more,
+            success_before: last_success,
+            end: None,
+            last_claim: new.claim,
+            last_failure: at,
+        });
+    }
+
+    /// Ends the open incidents that are `is_meant`.
+    pub(super) fn end(&mut self, end: &IncidentEnd, is_meant: impl Fn(&Incident) -> bool) {
+        for incident in &mut self.open {
+            if is_meant(incident) {
+                incident.end = Some(end.clone());
+            }
+        }
+        self.move_ended();
+        self.end_streak_if_over(end);
+    }
+
+    /// Ends the incidents that were open after the record `seen`, and remembers their due times.
+    pub(super) fn acknowledge(&mut self, seen: Index, end: &IncidentEnd) {
+        let mut due: Option<DueRange> = None;
+        for incident in &self.open {
+            if incident.opened <= seen && incident.values == WorkValues::Defaults {
+                due = Some(due.map_or(incident.due, |due| due.joined(incident.due)));
+            }
+        }
+        if let Some(due) = due {
+            self.acknowledged.push((end.record, due));
+        }
+        if self.acknowledged.len() > RANGES_MAX {
+            let (_, oldest) = self.acknowledged.remove(0);
+            let (_, next) = &mut self.acknowledged[0];
+            *next = next.joined(oldest);
+        }
+        self.acknowledged_at = Some(end.at);
+        // The next failure is news, however often the job has failed before.
+        self.streaks.retain(|streak| streak.end.is_none());
+        self.end(end, |incident| incident.opened <= seen);
+    }
+
+    /// Moves the incidents that have got an end to the ended ones.
+    pub(super) fn move_ended(&mut self) {
+        for incident in self.open.extract_if(.., |incident| incident.end.is_some()) {
+            if self.ended.len() == JOB_ENDED_INCIDENTS_MAX {
+                self.ended.remove(0);
+            }
+            make_room(&mut self.ended);
+            self.ended.push(Incident { lacking: Vec::new(), ..incident });
+        }
+        if self.open.is_empty() {
+            self.open.shrink_to_fit();
+        }
+    }
+
+    pub(super) fn end_streak_if_over(&mut self, end: &IncidentEnd) {
+        if self.last_failure().is_none()
+            && let Some(streak) = self.streaks.last_mut()
+            && streak.end.is_none()
+        {
+            streak.end = Some(end.clone());
+        }
+    }
+}
+
+/// Most of these lists have one entry, where a vector would begin with room for four.
+pub(super) fn make_room<T>(list: &mut Vec<T>) {
+    if list.len() == list.capacity() {
+        list.reserve_exact((list.len() / 4).max(1));
+    }
+}
+
+impl Undone {
+    fn raises_alert(&self) -> bool {
+        match self.kind {
+            IncidentKind::Failed => true,
+            IncidentKind::Lost => self.occurrence.run().is_some() && !self.is_overtaken,
+            IncidentKind::Missed => false,
+        }
+    }
+}
+
+impl Incident {
+    /// The incident for the work of `new`, before that is counted.
+    fn empty(new: &Undone) -> Self {
+        Self {
+            kind: new.kind,
+            values: new.values.clone(),
+            node: new.node,
+            opened: new.occurrence.record,
+            since: new.occurrence.at,
+            first_run: new.occurrence.run(),
+            due: DueRange { count: 0, ..new.due },
+            last: new.occurrence.clone(),
+            is_overtaken: false,
+            holds_alert: false,
+            is_inherited: false,
+            end: None,
+            newest_claim: new.claim,
+            lacking: Vec::new(),
+        }
+    }
+
+    /// Adds `new`. Returns false if its due time was counted before.
+    fn extend(&mut self, new: &Undone, ranges_max: usize) -> bool {
+        let is_same_fire = self.last.run().is_some_and(|run| run.group == new.claim);
+        let is_known = (new.is_rerun || is_same_fire)
+            && self.lacking.iter().any(|range| range.contains(new.due.last));
+        self.last = new.occurrence.clone();
+        self.newest_claim = self.newest_claim.max(new.claim);
+        self.is_overtaken = new.is_overtaken;
+        self.holds_alert |= new.raises_alert();
+        if is_known {
+            return false;
+        }
+        self.due = self.due.joined(new.due);
+        make_room(&mut self.lacking);
+        self.lacking.push(new.due);
+        if self.lacking.len() > ranges_max {
+            let oldest = self.lacking.remove(0);
+            self.lacking[0] = self.lacking[0].joined(oldest);
+        }
+        true
+    }
+
+    /// Notes that a rerun has made up for the due times `done`.
+    pub(super) fn make_up(&mut self, done: DueRange) {
+        let mut left = done.count;
+        for range in &mut self.lacking {
+            if range.first <= done.last && done.first <= range.last {
+                let taken = left.min(range.count);
+                range.count -= taken;
+                left -= taken;
+            }
+        }
+        self.lacking.retain(|range| range.count > 0);
+    }
+}
+
+impl DueRange {
+    pub(super) fn single(due: Second) -> Self {
+        Self { first: due, last: due, count: 1, more: false }
+    }
+
+    /// Whether `due` is the first one, the last one, or between them.
+    pub fn contains(&self, due: Second) -> bool {
+        self.first <= due && due <= self.last
+    }
+
+    fn joined(self, other: Self) -> Self {
+        Self {
+            first: self.first.min(other.first),
+            last: self.last.max(other.last),
+            count: self.count.saturating_add(other.count),
+            more: self.more || other.more,
+        }
+    }
+}

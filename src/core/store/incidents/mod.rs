@@ -1,0 +1,236 @@
+//! The incidents of each job: work that has failed, was lost or was missed, and how that has ended.
+//!
+//! This is the only place that decides whether work is still undone. The states of a job, the
+//! metrics and the notifications read it. `list` keeps the incidents of one job, and `results`
+//! decides what a run means for them. `apply` calls it for each record, and `inherited` for a
+//! history that is older than the stored incidents.
+
+pub(super) mod apply;
+pub(super) mod codec;
+mod inherited;
+pub(super) mod list;
+mod results;
+
+use std::rc::Rc;
+
+use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+use bellwether_job::fields::value::Texts;
+
+use super::record::{DueRange, SkipReason};
+use super::runs::fires::Execution;
+use super::runs::summary::Summary;
+
+/// Beyond so many open incidents of one job, further nodes share one, and so do further values.
+pub const JOB_OPEN_INCIDENTS_MAX: usize = 2_000;
+/// The same for the open incidents of all jobs.
+pub const OPEN_INCIDENTS_MAX: usize = 200_000;
+/// Most ended incidents of one job. Beyond it, the oldest is forgotten.
+pub const JOB_ENDED_INCIDENTS_MAX: usize = 100;
+/// The same for the ended incidents of all jobs.
+pub const ENDED_INCIDENTS_MAX: usize = 100_000;
+
+/// What has become of the work of an incident, worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum IncidentKind {
+    /// Its last attempt has failed.
+    Failed,
+    /// Nobody knows how it has ended.
+    Lost,
+    /// It has not started.
+    Missed,
+}
+
+impl IncidentKind {
+    /// All kinds, worst first.
+    pub const ALL: [Self; 3] = [Self::Failed, Self::Lost, Self::Missed];
+}
+
+/// The values of the parameters with which work was to be done.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum WorkValues {
+    /// Those that the due times of the job get.
+    Defaults,
+    /// These differ from the defaults.
+    Other(Rc<Texts>),
+    /// Any others, for which there was no room. No success ends such an incident.
+    Various,
+}
+
+/// Work that has failed, was lost or was missed once or several times.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Incident {
+    /// What has become of the work.
+    pub kind: IncidentKind,
+    /// The values of the parameters.
+    pub values: WorkValues,
+    /// The node, if the job runs on each.
+    pub node: Option<NodeId>,
+    /// The record that has opened it.
+    pub opened: Index,
+    /// When it began.
+    pub since: Wall,
+    /// The run with which it began, if that had one.
+    pub first_run: Option<RunId>,
+    /// The earliest and the latest of its due times, and the number of all.
+    pub due: DueRange,
+    /// What has happened last.
+    pub last: Occurrence,
+    /// Whether a newer due time has succeeded without ending it.
+    pub is_overtaken: bool,
+    /// Whether it keeps the [`FailureStreak`] of its job going.
+    pub holds_alert: bool,
+    /// Whether it was found in a history, instead of being recorded when it began.
+    pub is_inherited: bool,
+    /// `None` while it is open.
+    pub end: Option<IncidentEnd>,
+    /// The newest record that has claimed or skipped one of its due times.
+    newest_claim: Index,
+    /// Its due times that no rerun has made up for.
+    lacking: Vec<DueRange>,
+}
+
+impl Incident {
+    /// The number of its due times. While it is open, those that were rerun with success are left
+    /// out.
+    pub fn count(&self) -> u32 {
+        if self.end.is_some() {
+            return self.due.count;
+        }
+        let mut count: u32 = 0;
+        for range in &self.lacking {
+            count = count.saturating_add(range.count);
+        }
+        count.max(1)
+    }
+
+    /// The end of the newest range of due times that reruns have not wholly made up for.
+    pub fn last_lacking(&self) -> Second {
+        self.lacking.iter().map(|range| range.last).max().unwrap_or(self.due.last)
+    }
+
+    /// Whether its work had no process: it was missed, or a recovery has lost its records.
+    pub fn is_unstarted(&self) -> bool {
+        self.kind == IncidentKind::Missed || self.last.skip_reason().is_some()
+    }
+
+    fn key(&self) -> (IncidentKind, &WorkValues, Option<NodeId>) {
+        (self.kind, &self.values, self.node)
+    }
+}
+
+/// One failure, loss or miss.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Occurrence {
+    /// The record that has added it.
+    pub record: Index,
+    /// When it happened.
+    pub at: Wall,
+    /// Its due time, or the last of several.
+    pub due: Second,
+    cause: Cause,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Cause {
+    Run(Summary),
+    Skip(SkipReason),
+    /// Only the counts of the job are left.
+    Unknown,
+}
+
+impl Occurrence {
+    /// Its run, which the history may have dropped, or turned into a skip.
+    pub fn execution(&self) -> Option<Execution> {
+        match &self.cause {
+            Cause::Run(summary) => Some(summary.execution()),
+            Cause::Skip(_) | Cause::Unknown => None,
+        }
+    }
+
+    /// The id of that run.
+    pub fn run(&self) -> Option<RunId> {
+        match &self.cause {
+            Cause::Run(summary) => Some(summary.id()),
+            Cause::Skip(_) | Cause::Unknown => None,
+        }
+    }
+
+    /// Why it had no run.
+    pub fn skip_reason(&self) -> Option<SkipReason> {
+        match self.cause {
+            Cause::Skip(reason) => Some(reason),
+            Cause::Run(_) | Cause::Unknown => None,
+        }
+    }
+}
+
+/// The end of an incident, or of a [`FailureStreak`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct IncidentEnd {
+    /// The record that has ended it.
+    pub record: Index,
+    /// The time of that record.
+    pub at: Wall,
+    /// What has ended it.
+    pub closure: Closure,
+}
+
+/// What ends an incident.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Closure {
+    /// This run has done the work.
+    Recovered(RunId),
+    /// Somebody has taken care of it.
+    Acknowledged {
+        /// Who: see [`super::Entry::actor`].
+        author: Rc<str>,
+        /// Why.
+        reason: Rc<str>,
+    },
+    /// Its work no longer exists.
+    Gone(Removed),
+}
+
+/// What was removed, so that some work no longer exists.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Removed {
+    /// The job.
+    Job,
+    /// The history of the job.
+    History,
+    /// The node that had the work.
+    Node,
+    /// A parameter that had another value than its default.
+    Parameter,
+}
+
+/// The time in which a job has had failed or lost runs, over all its nodes and values. It gives one
+/// alert.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FailureStreak {
+    /// When the first run failed.
+    pub since: Wall,
+    /// That run, if it is known.
+    pub first_run: Option<RunId>,
+    /// How many due times have failed.
+    pub count: u32,
+    /// Whether there may have been more.
+    pub more: bool,
+    /// When the job had succeeded before.
+    pub success_before: Option<Wall>,
+    /// `None` while it lasts.
+    pub end: Option<IncidentEnd>,
+    last_claim: Index,
+    last_failure: Wall,
+}
+
+impl FailureStreak {
+    /// The run whose success has ended it.
+    pub fn recovery(&self) -> Option<RunId> {
+        match self.end.as_ref()?.closure {
+            Closure::Recovered(run) => Some(run),
+            Closure::Acknowledged { .. } | Closure::Gone(_) => None,
+        }
+    }
+}

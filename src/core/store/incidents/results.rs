@@ -1,0 +1,316 @@
+//! Decides what the results of runs mean for the incidents of their job.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+use bellwether_job::{Catchup, SpecReader, Status};
+
+use super::list::{Incidents, Undone};
+use super::{Cause, Closure, Incident, IncidentEnd, IncidentKind, Occurrence, WorkValues};
+use crate::store::jobs::Job;
+use crate::store::record::{DueRange, Ending, FinalState, FireTrigger, Reason, Skip};
+use crate::store::rules;
+use crate::store::runs::due_times::DueTime;
+use crate::store::runs::fires::{Execution, Run};
+use crate::store::runs::summary::Summary;
+
+impl IncidentKind {
+    /// The incident that a last attempt with this `ending` opens. Whoever kills a run knows of it.
+    pub fn of(ending: &Ending) -> Option<Self> {
+        match ending.end {
+            FinalState::Failed | FinalState::TimedOut => Some(Self::Failed),
+            FinalState::Killed if ending.is_interrupted() => Some(Self::Failed),
+            FinalState::Lost => Some(Self::Lost),
+            FinalState::Missed => Some(Self::Missed),
+            FinalState::Succeeded | FinalState::Killed | FinalState::Skipped => None,
+        }
+    }
+}
+
+impl WorkValues {
+    /// Those of `execution`, a run in the history of `job`.
+    pub fn of(job: &Job, execution: &Execution) -> Self {
+        let Some(inputs) = job.inputs(execution.group) else { return Self::Defaults };
+        if inputs.params().is_empty() {
+            return Self::Defaults;
+        }
+        // A due time has had the defaults, even if these have changed before its rerun.
+        let mut trigger = execution.trigger;
+        if trigger == FireTrigger::Rerun
+            && let Some(due) = job.due_time_of(execution.id())
+        {
+            trigger = due.trigger();
+        }
+        if !trigger.is_requested() {
+            return Self::Defaults;
+        }
+        let defaults = SpecReader::new(&job.spec).params().get().defaults();
+        let mut values = inputs.params().clone();
+        values.retain(|name, value| defaults.get(name) != Some(value));
+        if values.is_empty() { Self::Defaults } else { Self::Other(Rc::new(values)) }
+    }
+}
+
+/// What a change of the incidents depends on, beside the runs.
+#[derive(Clone, Copy)]
+pub(super) struct Context<'a> {
+    pub(super) job: &'a Job,
+    pub(super) record: Index,
+    pub(super) wall: Wall,
+    pub(super) last_success: Option<Wall>,
+    /// Whether all jobs together may have a further open incident.
+    pub(super) has_room: bool,
+    /// Whether the record is newer than the beginning of the stored incidents.
+    pub(super) is_stored: bool,
+}
+
+impl Context<'_> {
+    pub(super) fn end(&self, closure: Closure) -> IncidentEnd {
+        IncidentEnd { record: self.record, at: self.wall, closure }
+    }
+
+    /// Whether each due time of such work needs a success of its own.
+    fn owes_each(&self, kind: IncidentKind, values: &WorkValues) -> bool {
+        kind == IncidentKind::Missed
+            && *values == WorkValues::Defaults
+            && self.is_stored
+            && SpecReader::new(&self.job.spec).catchup().try_get() == Some(Catchup::All)
+            && rules::each_miss_is_owed()
+    }
+
+    /// Whether whoever has deleted the job no longer wants the work of `execution`: they have
+    /// cancelled a callback, or killed the retry before its start.
+    fn is_cancelled(&self, due: &DueTime<'_>, execution: &Execution) -> bool {
+        let Some(deletion) = self.job.deletion() else { return false };
+        if deletion.index == self.record && self.job.facts.ends.is_ephemeral() {
+            return true;
+        }
+        let is_killed_retry = |other: &Execution| {
+            other.group == execution.group
+                && other.run.is_unstarted_retry()
+                && other.run.outcome().is_some_and(|it| it.reason == Some(Reason::Killed))
+        };
+        execution.run.retried && due.executions().any(is_killed_retry)
+    }
+
+    fn is_overtaken(&self, execution: &Execution) -> bool {
+        let Some(past) = &self.job.past else { return false };
+        let is_older = if execution.trigger == FireTrigger::Rerun {
+            execution.due_second() < past.judged_due
+        } else {
+            execution.group < past.judged
+        };
+        is_older && past.counts.status == Status::Success
+    }
+}
+
+impl Incidents {
+    /// Notes the due times of `skip`.
+    pub(super) fn note_skip(&mut self, skip: &Skip, cx: &Context<'_>) {
+        let kind = match skip.reason.outcome() {
+            FinalState::Lost => IncidentKind::Lost,
+            FinalState::Missed => IncidentKind::Missed,
+            _ => return,
+        };
+        let cause = Cause::Skip(skip.reason);
+        let undone = Undone {
+            kind,
+            values: WorkValues::Defaults,
+            node: if cx.job.facts.per_node { skip.node } else { None },
+            occurrence: Occurrence { record: cx.record, at: cx.wall, due: skip.until, cause },
+            due: range_of(skip),
+            claim: cx.record,
+            is_rerun: false,
+            is_each_owed: cx.owes_each(kind, &WorkValues::Defaults),
+            is_overtaken: false,
+        };
+        self.add(undone, cx.has_room, cx.last_success);
+    }
+
+    /// Notes a last attempt, if it has left its work undone.
+    pub(super) fn note_run(&mut self, execution: &Execution, cx: &Context<'_>) {
+        let Some(ending) = execution.run.outcome() else { return };
+        let Some(kind) = IncidentKind::of(&ending) else { return };
+        let last = Execution { run: Run { retried: false, ..execution.run }, ..*execution };
+        let cause = Cause::Run(Summary::new(&last, &ending));
+        let at = if kind == IncidentKind::Missed { cx.wall } else { ending.finished };
+        let due = execution.due_second();
+        let values = WorkValues::of(cx.job, execution);
+        let undone = Undone {
+            kind,
+            is_each_owed: cx.owes_each(kind, &values),
+            values,
+            node: if cx.job.facts.per_node { Some(execution.run.node) } else { None },
+            occurrence: Occurrence { record: cx.record, at, due, cause },
+            due: DueRange::single(due),
+            claim: execution.group,
+            is_rerun: execution.trigger == FireTrigger::Rerun,
+            is_overtaken: cx.is_overtaken(execution),
+        };
+        self.add(undone, cx.has_room, cx.last_success);
+    }
+
+    /// Notes the successes and failures of the fire `group` of `due`, which is over. They count
+    /// together, so that an alert does not end while the failure moves to another node.
+    pub(super) fn note_fire(&mut self, due: &DueTime<'_>, group: Index, cx: &Context<'_>) {
+        let mut failures: Vec<(&Execution, Ending)> = Vec::new();
+        for (execution, ending) in due.results() {
+            if execution.group == group
+                && !is_noted_at_once(execution)
+                && !cx.is_cancelled(due, execution)
+            {
+                failures.push((execution, ending));
+            }
+        }
+        failures.sort_unstable_by_key(|(execution, ending)| (ending.finished, execution.id()));
+        for (execution, _) in failures {
+            self.note_run(execution, cx);
+        }
+        self.note_successes(due, group, cx);
+    }
+
+    /// Ends the incidents whose work the fire `group` of `due` has done.
+    pub(super) fn note_successes(&mut self, due: &DueTime<'_>, group: Index, cx: &Context<'_>) {
+        let Some(done) = DoneWork::of(cx.job, due, group) else { return };
+        for incident in &mut self.open {
+            if let Some(run) = done.run_for(incident) {
+                if let Some(repeated) = done.repeated(incident.node) {
+                    incident.make_up(repeated);
+                }
+                let is_over = if cx.owes_each(incident.kind, &incident.values) {
+                    incident.lacking.is_empty()
+                } else {
+                    done.follows(incident, cx.wall.second())
+                };
+                if is_over {
+                    incident.end = Some(cx.end(Closure::Recovered(run)));
+                }
+            } else if done.overtakes(incident) {
+                incident.is_overtaken = true;
+                // Otherwise one wrong value would keep the alert of the job open for ever.
+                incident.holds_alert &= incident.values == WorkValues::Defaults;
+            }
+        }
+        self.move_ended();
+        self.end_streak_if_over(&cx.end(Closure::Recovered(done.last.id())));
+    }
+}
+
+/// A miss or a loss does not wait for the other nodes of its fire, which may take hours.
+pub(super) fn is_noted_at_once(execution: &Execution) -> bool {
+    let Some(ending) = execution.run.outcome() else { return false };
+    !execution.run.retried && matches!(ending.end, FinalState::Missed | FinalState::Lost)
+}
+
+fn range_of(skip: &Skip) -> DueRange {
+    DueRange { first: skip.first, last: skip.until, count: skip.count, more: skip.more }
+}
+
+/// A fire that has succeeded, or had nothing to do, on at least one node.
+struct DoneWork<'a> {
+    due: &'a DueTime<'a>,
+    /// The results of its due time, including those of other fires.
+    results: BTreeMap<NodeId, (&'a Execution, Ending)>,
+    /// The last such run, and a success if there is one.
+    last: &'a Execution,
+    values: WorkValues,
+    /// Whether it has succeeded, and its due time has failed nowhere.
+    is_success: bool,
+    /// Whether its due time has a miss that no incident of a node stands for.
+    has_miss: bool,
+}
+
+impl<'a> DoneWork<'a> {
+    fn of(job: &Job, due: &'a DueTime<'a>, group: Index) -> Option<Self> {
+        let done = due.results().filter(|(it, ending)| it.group == group && ending.is_done());
+        let (last, ending) = done.max_by_key(|(it, ending)| (!ending.is_idle(), it.run.record))?;
+        let has_miss = due.results().any(|(_, ending)| ending.end == FinalState::Missed);
+        Some(Self {
+            due,
+            results: due.results().map(|(it, ending)| (it.run.node, (it, ending))).collect(),
+            last,
+            values: WorkValues::of(job, last),
+            is_success: ends_failure(&ending) && !due.has_error(),
+            has_miss: has_miss && !job.facts.per_node,
+        })
+    }
+
+    /// Its run that has done the same work as that of `incident`.
+    fn run_for(&self, incident: &Incident) -> Option<RunId> {
+        if incident.values != self.values && rules::values_are_apart() {
+            return None;
+        }
+        let is_miss = incident.is_unstarted();
+        if let Some(node) = incident.node
+            && let Some((execution, ending)) = self.results.get(&node)
+            && rules::nodes_are_apart()
+        {
+            let is_done = if is_miss { ending.is_done() } else { ends_failure(ending) };
+            return (is_done && execution.group == self.last.group).then(|| execution.id());
+        }
+        // The incident has no node, or one on which the job is no longer wanted.
+        let is_done = if is_miss { !self.has_miss } else { self.is_success };
+        is_done.then(|| self.last.id())
+    }
+
+    /// Whether it is newer than all due times of `incident`, or repeats the newest.
+    fn follows(&self, incident: &Incident, now: Second) -> bool {
+        // A due time in the future was decided by a wrong clock.
+        let newest = if incident.due.last > now { incident.last.due } else { incident.due.last };
+        if self.last.trigger == FireTrigger::Rerun && rules::rerun_has_age_of_original() {
+            return self.due.at >= newest;
+        }
+        self.last.group >= incident.newest_claim || self.due.at > newest
+    }
+
+    fn overtakes(&self, incident: &Incident) -> bool {
+        self.is_success
+            && self.values == WorkValues::Defaults
+            && self.last.group > incident.newest_claim
+    }
+
+    /// The due times that it makes up for on `node`, if it is their first rerun to succeed.
+    fn repeated(&self, node: Option<NodeId>) -> Option<DueRange> {
+        if self.last.trigger != FireTrigger::Rerun {
+            return None;
+        }
+        // By node: whether an earlier fire has done the work.
+        let mut earlier = BTreeMap::<NodeId, bool>::new();
+        for execution in self.due.executions().filter(|it| it.group < self.last.group) {
+            if node.is_none_or(|node| node == execution.run.node) && !execution.run.retried {
+                *earlier.entry(execution.run.node).or_default() |= self.has_done(execution, node);
+            }
+        }
+        let done_count = earlier.values().filter(|is_done| **is_done).count();
+        let wanted = if node.is_some() || self.due.skip.is_some() { 1 } else { self.results.len() };
+        if done_count >= wanted {
+            return None;
+        }
+        match self.due.skip {
+            // These have no times of their own, so one rerun stands for all.
+            Some(entry) if entry.skip.parent.is_some() => Some(range_of(&entry.skip)),
+            Some(_) | None => Some(DueRange::single(self.due.at)),
+        }
+    }
+
+    /// Whether `run` has done the work on `node`. After an error, finding nothing to do has not.
+    fn has_done(&self, run: &Execution, node: Option<NodeId>) -> bool {
+        let Some(ending) = run.run.outcome() else { return false };
+        let is_earlier_error = |other: &Execution| {
+            other.group < run.group
+                && node.is_none_or(|node| node == other.run.node)
+                && !other.run.retried
+                && other.run.outcome().is_some_and(|it| it.is_error())
+        };
+        if ending.is_idle() {
+            return !self.due.executions().any(is_earlier_error);
+        }
+        ending.is_done()
+    }
+}
+
+fn ends_failure(ending: &Ending) -> bool {
+    ending.end == FinalState::Succeeded || (ending.is_idle() && !rules::failure_needs_success())
+}

@@ -1,0 +1,229 @@
+//! Which work opens an incident, what ends it, and what an upgrade inherits.
+
+use super::outcomes::world;
+use super::*;
+use bellwether_job::fields::params::Param;
+use bellwether_job::{Catchup, Spec};
+
+const JOB: JobId = JobId(3);
+
+/// Stores the job `a` with the parameter `N`. Beside those of `put`, the options are `all` for
+/// `catchup`, and `plain` for no parameter.
+fn put(world: &mut World, options: &str) {
+    let words: Vec<&str> = ["put", "a"].into_iter().chain(options.split(' ')).collect();
+    let Record::JobPut(put) = world.record(&words) else { panic!("a job") };
+    let mut spec = Spec { name: "a".into(), ..Spec::default() };
+    if words.contains(&"all") {
+        spec.catchup = Catchup::All;
+    }
+    if !words.contains(&"plain") {
+        spec.params.0.insert("N".into(), Param { default: Some("0".into()), pattern: None });
+    }
+    world.apply(Record::JobPut(JobPut { spec: spec.to_bytes(), mark: Some(Second(0)), ..put }));
+}
+
+/// A fire for `what`: the due time `7`, its rerun `r7`, or a manual run with `N=7`. `ends` has a
+/// letter for each node, and `-` if that has no run.
+fn fire(world: &mut World, what: &str, ends: &str) {
+    let ends: Vec<(u32, char)> = (1..).zip(ends.chars()).filter(|(_, end)| *end != '-').collect();
+    let Record::Claim(mut claim) = world.record(&["claim", "3"]) else { panic!("a claim") };
+    claim.targets = ends.iter().map(|(number, _)| node(*number)).collect();
+    if let Some(value) = what.strip_prefix("N=") {
+        claim.trigger = FireTrigger::Manual;
+        claim.inputs = Inputs::new([("N".into(), value.into())].into(), None);
+    } else {
+        claim.due = Some(Second(what.trim_start_matches('r').parse().unwrap()));
+        if what.starts_with('r') {
+            claim.trigger = FireTrigger::Rerun;
+        }
+    }
+    let StateChange::Claimed(_, group) = world.apply(Record::Claim(claim)) else { panic!("void") };
+    for (number, end) in ends {
+        let end = match end {
+            'S' => "succeeded",
+            'F' => "failed",
+            'K' => "killed",
+            'L' => "lost",
+            'M' => "missed why=away",
+            'I' => "skipped why=idle",
+            _ => continue,
+        };
+        world.line(&format!("end {group}.{number} {end}"));
+    }
+}
+
+fn act(world: &mut World, step: &str) {
+    if let Some((what, ends)) = step.split_once(':') {
+        fire(world, what, ends);
+    } else if let Some(options) = step.strip_prefix("put ") {
+        put(world, options);
+    } else if step == "ack" {
+        let operation = Operation::Acknowledge(JOB, world.state.applied(), "done".into());
+        world.apply(Record::Operation(operation));
+    } else {
+        world.line(step);
+    }
+}
+
+fn after(schema: u16, options: &str, steps: &str) -> World {
+    let mut world = world(schema, "open");
+    put(&mut world, options);
+    for step in steps.split(", ") {
+        act(&mut world, step);
+        assert!(load(&chunks(&world.state)).unwrap() == world.state, "{steps}: {step}");
+    }
+    world
+}
+
+/// The incidents, and the number of failures if the job has an alert.
+fn shown(state: &State) -> String {
+    let incidents = state.job_or_deleted(JOB).unwrap().incidents();
+    let mut parts = Vec::new();
+    for incident in incidents.all() {
+        let mut part = format!("{} {}", incident.count(), incident.kind.name());
+        if let WorkValues::Other(values) = &incident.values {
+            write!(part, " N={}", values["N"]).unwrap();
+        }
+        if let Some(node) = incident.node {
+            write!(part, " on {}", node.get()).unwrap();
+        }
+        if let Some(end) = &incident.end {
+            write!(part, " {}", end.closure.name()).unwrap();
+        }
+        parts.push(part);
+    }
+    parts.extend(incidents.streak().map(|streak| format!("alert {}", streak.count)));
+    parts.join(", ")
+}
+
+#[test]
+fn an_incident_lasts_until_its_work_is_done_acknowledged_or_gone() {
+    for (options, steps, wanted) in [
+        ("", "1:S, 2:K, 3:I", ""),
+        ("retries=1", "1:F", ""),
+        ("", "1:F, 2:F, 3:I, 4:K", "2 failed, alert 2"),
+        ("", "1:F, r1:F", "1 failed, alert 1"),
+        ("", "1:F, 2:F, r1:S, r1:S", "1 failed, alert 2"),
+        ("", "1:F, 4:F, r2:S, r3:S", "2 failed, alert 2"),
+        ("", "1:F, 2:F, r2:S", "2 failed recovered"),
+        ("keep=0", "1:F, 2:S, 3:S, 4:F", "1 failed recovered, 1 failed, alert 1"),
+        ("", "1:?, 2:S, end 4.1 failed", "1 failed, alert 1"),
+        ("", "1:?, 2:F, end 4.1 succeeded", "1 failed, alert 1"),
+        ("", "1:?, 2:S, end 4.1 lost", "1 lost"),
+        ("", "1:?, end 4.1 lost why=away, end 4.1 succeeded", "1 lost recovered"),
+        ("", "1:M, 2:L, 3:I", "1 missed recovered, 1 lost, alert 1"),
+        ("", "1:FF, 2:SF", "2 failed, alert 2"),
+        ("", "skip 3 until=3 count=3, 4:S", "3 missed recovered"),
+        ("all", "skip 3 until=3 count=3, 4:S, r3:S, r3:S, r4:S", "2 missed"),
+        ("all", "1:M, 2:S, 3:M, r3:S, r2:S, r1:S", "2 missed recovered"),
+        ("all", "1:M, r1:F, r1:I, r1:S", "1 failed recovered, 1 missed recovered"),
+        ("each", "1:?M", "1 missed on 2"),
+        ("each", "1:FS, 2:SF", "1 failed on 1 recovered, 1 failed on 2, alert 2"),
+        ("each", "1:SF, 2:SM", "1 failed on 2, 1 missed on 2, alert 1"),
+        ("each", "1:FF, r1:S-", "1 failed on 1 recovered, 1 failed on 2, alert 1"),
+        ("each", "1:SF, 2:S-", "1 failed on 2 recovered"),
+        ("each", "1:SM, 2:S?, remove 2", "1 missed on 2 ended, 1 lost on 2, alert 1"),
+        ("each", "1:-M, remove 2", "1 missed on 2"),
+        ("each all", "1:-M, remove 2, r1:S", "1 missed on 2 recovered"),
+        ("", "N=1:F, N=2:S", "1 failed N=1, alert 1"),
+        ("", "N=1:F, N=0:S", "1 failed N=1"),
+        ("", "1:F, N=1:F, N=1:S", "1 failed N=1 recovered, 1 failed, alert 2"),
+        ("", "N=1:F, put plain", "1 failed N=1 ended"),
+        ("", "1:F, ack, 2:F", "1 failed acknowledged, 1 failed, alert 1"),
+        ("", "1:F, clear 3", "1 failed ended"),
+        ("retries=1", "1:F, delete 3", "1 failed ended"),
+        ("retries=1 ephemeral", "1:F, delete 3", ""),
+        ("ephemeral", "1:F, 2:S", "1 failed recovered"),
+    ] {
+        assert_eq!(shown(&after(SCHEMA, options, steps).state), wanted, "{options}: {steps}");
+    }
+}
+
+#[test]
+fn an_upgrade_inherits_what_needed_attention_whichever_snapshot_a_server_has_loaded() {
+    for (options, steps, hours, wanted) in [
+        ("", "1:F, 2:S, 3:F, 4:F", 1, "1 failed recovered, 2 failed, alert 2"),
+        ("", "1:F, 2:S, 3:F, ack", 25, "1 failed, alert 1"),
+        ("keep=0", "1:F, 2:F", 25, "1 failed, alert 1"),
+        ("each", "1:SM, 2:?M", 1, "2 missed on 2"),
+        ("", "1:M", 25, ""),
+        ("each", "1:?M, clear 3", 1, ""),
+        ("all", "1:M, 2:S", 1, "1 missed recovered"),
+        ("", "N=1:F, N=2:S", 25, ""),
+        ("", "5:S, r1:F", 25, ""),
+    ] {
+        let mut live = after(Feature::Incidents.schema() - 1, options, steps).state;
+        let mut loaded = load(&chunks(&live)).unwrap();
+        for state in [&mut live, &mut loaded] {
+            assert!(entries(state).iter().all(|entry| entry[0] < snapshot::STORES_INCIDENTS));
+            let index = state.applying();
+            let wall = Second(hours * 3_600).wall();
+            let record = Record::Node(member(1, "n"));
+            state.apply(Entry { index, epoch: Epoch(1), wall, actor: "node".into(), record });
+            state.check();
+            assert_eq!(shown(state), wanted, "{options}: {steps}");
+        }
+        assert!(chunks(&live) == chunks(&loaded), "{options}: {steps}");
+    }
+}
+
+#[test]
+fn a_due_time_stays_acknowledged_after_its_incident_is_forgotten() {
+    let mut world = after(SCHEMA, "keep=1000", "1:F, 2:S, 3:M, 4:F, 5:F, ack, r5:F");
+    for value in 1..=JOB_ENDED_INCIDENTS_MAX {
+        fire(&mut world, &format!("N={value}"), "F");
+        fire(&mut world, &format!("N={value}"), "S");
+    }
+    let job = world.state.job(JOB).unwrap();
+    assert_eq!(job.incidents().ended().len(), JOB_ENDED_INCIDENTS_MAX);
+    assert!(!shown(&world.state).contains("acknowledged"));
+    let acknowledged = job.due_times().filter(|due| job.is_acknowledged(due));
+    assert_eq!(acknowledged.map(|due| due.at.0).collect::<Vec<_>>(), [4, 3]);
+}
+
+#[test]
+fn values_beyond_the_limit_share_one_incident() {
+    let mut world = after(SCHEMA, "keep=0", "1:S");
+    for value in 1..=JOB_OPEN_INCIDENTS_MAX + 3 {
+        fire(&mut world, &format!("N={value}"), "F");
+    }
+    let open = world.state.job(JOB).unwrap().incidents().open();
+    let [.., last] = open else { panic!("no incident") };
+    assert_eq!(open.len(), JOB_OPEN_INCIDENTS_MAX + 1);
+    assert_eq!((&last.values, last.count()), (&WorkValues::Various, 3));
+}
+
+/// Applies `record` without the checks, which read all jobs.
+fn apply_quickly(state: &mut State, record: Record) {
+    let index = state.applying();
+    state.apply(Entry { index, epoch: Epoch(1), wall: Wall(0), actor: String::new(), record });
+}
+
+#[test]
+fn the_incidents_of_all_jobs_are_limited_together() {
+    let mut world = world(SCHEMA, "open");
+    let nodes = JOB_ENDED_INCIDENTS_MAX;
+    let mut jobs = Vec::new();
+    for number in 0..=OPEN_INCIDENTS_MAX / nodes {
+        let job = JobId(world.state.applying().0);
+        let record = world.record(&["put", &format!("j{number}"), "each", "mark=0"]);
+        apply_quickly(&mut world.state, record);
+        let Record::Skip(skip) = world.record(&["skip", "3"]) else { panic!("a skip") };
+        for at in 1..=nodes as u32 {
+            let until = Second(at.into());
+            let node = Some(node(at));
+            let skip = Skip { job, after: until.plus(-1), first: until, until, node, ..skip };
+            apply_quickly(&mut world.state, Record::Skip(skip));
+        }
+        jobs.push(job);
+    }
+    let state = &mut world.state;
+    let folded = state.jobs().last().unwrap().incidents().open();
+    assert_eq!((folded.len(), folded[0].node, folded[0].count()), (1, None, nodes as u32));
+    for job in jobs {
+        apply_quickly(state, Record::HistoryCleared(job));
+    }
+    state.check();
+    let ended: Vec<usize> = state.jobs().map(|job| job.incidents().ended().len()).collect();
+    assert_eq!((ended.iter().sum(), ended[0], ended.last()), (ENDED_INCIDENTS_MAX, 0, Some(&1)));
+}

@@ -1,0 +1,205 @@
+//! The model of incidents: which work is undone, from when and until when.
+//!
+//! It follows "The state of a job" in `docs/jobs.md`, and knows only the [`Story`].
+
+use std::collections::BTreeMap;
+
+use super::story::{Catchup, End, Outcome, Place, Stamp, Story};
+use super::time::{Span, span};
+
+/// Failures, losses or misses of the same work that nothing has ended in between.
+#[derive(Debug)]
+pub(super) struct Incident<'a> {
+    pub(super) outcomes: Vec<&'a Outcome>,
+    /// The reruns that have made up for one of them.
+    made_up: Vec<&'a Outcome>,
+    pub(super) ended: Stamp,
+}
+
+/// A period in which undone work keeps the alert `failure` of its job open.
+pub(super) struct Alert {
+    pub(super) from: Stamp,
+    pub(super) until: Stamp,
+    /// False for a lost run after which some newer work has succeeded, but not all.
+    pub(super) is_certain: bool,
+}
+
+/// The incidents of `job`, in the order in which they begin.
+pub(super) fn incidents(story: &Story, job: usize) -> Vec<Incident<'_>> {
+    let mut all: Vec<Incident<'_>> = Vec::new();
+    for new in &story.jobs[job].outcomes {
+        let mut open = all.iter_mut().filter(|it| it.ended.index > new.at.index);
+        match new.end {
+            End::Failed | End::Lost | End::Missed => {
+                if let Some(same) = open.find(|it| it.kind() == new.end && it.is_of(new)) {
+                    same.outcomes.push(new);
+                    if is_lost_by_removal(story, new) {
+                        same.ended = end_by_user(story, job, new).unwrap_or(same.ended);
+                    }
+                } else if let Some(ended) = end_by_user(story, job, new) {
+                    all.push(Incident { outcomes: vec![new], made_up: Vec::new(), ended });
+                }
+            }
+            End::Succeeded | End::Idle => {
+                for incident in open {
+                    incident.take_success(story, job, new);
+                }
+            }
+            End::Killed | End::Replaced | End::Skipped => {}
+        }
+    }
+    all
+}
+
+/// When a user acknowledges `undone` or removes its node. `None` if it has gone with that node.
+fn end_by_user(story: &Story, job: usize, undone: &Outcome) -> Option<Stamp> {
+    let removal = undone.node.and_then(|node| story.removals.get(&node));
+    // The work of a job that has had no other node is still wanted.
+    let removal = removal.filter(|removal| {
+        let mut runs = story.jobs[job].outcomes.iter().filter(|it| it.run.is_some());
+        runs.any(|it| it.node != undone.node && it.group < removal.index)
+    });
+    if removal.is_some_and(|it| it.index <= undone.at.index) && undone.end != End::Lost {
+        return None;
+    }
+    let removal = removal.filter(|_| !is_lost_by_removal(story, undone));
+    let acks = story.jobs[job].acks.iter().filter(|ack| ack.seen >= undone.at.index);
+    let ends = acks.map(|ack| ack.at).chain(removal.copied());
+    Some(ends.filter(|it| it.index > undone.at.index).min().unwrap_or(Stamp::NEVER))
+}
+
+/// The request for a removal may give up the runs of the node in records of their own.
+fn is_lost_by_removal(story: &Story, undone: &Outcome) -> bool {
+    let removal = undone.node.and_then(|node| story.removals.get(&node));
+    undone.end == End::Lost && removal.is_some_and(|it| it.when.meets(undone.at.when))
+}
+
+impl<'a> Incident<'a> {
+    pub(super) fn first(&self) -> &'a Outcome {
+        self.outcomes[0]
+    }
+
+    pub(super) fn kind(&self) -> End {
+        self.first().end
+    }
+
+    pub(super) fn may_be_open(&self) -> Span {
+        span(self.first().at.when.from, self.ended.when.until)
+    }
+
+    pub(super) fn is_open_after(&self, index: u64) -> bool {
+        (self.first().at.index..self.ended.index).contains(&index)
+    }
+
+    fn is_of(&self, work: &Outcome) -> bool {
+        self.first().value == work.value && self.first().node == work.node
+    }
+
+    fn take_success(&mut self, story: &Story, job: usize, success: &'a Outcome) {
+        let own = &story.jobs[job];
+        let is_miss = self.kind() == End::Missed;
+        // Finding nothing to do does not replace the failure of an earlier rerun.
+        let has_failed = own.outcomes.iter().any(|it| {
+            it.end == End::Failed
+                && it.at < success.at
+                && it.due == success.due
+                && it.node == success.node
+        });
+        let is_done =
+            success.end == End::Succeeded || (is_miss && !(success.is_rerun && has_failed));
+        let whole = success.whole_due_time(&own.outcomes);
+        let is_done_without =
+            !whole.contains_key(&self.first().node) && (is_miss || !has_error(&whole));
+        let is_there = success.node == self.first().node || is_done_without;
+        if !is_done || !is_there || success.value != self.first().value {
+            return;
+        }
+        if success.is_rerun && self.made_up.iter().all(|it| it.group != success.group) {
+            self.made_up.push(success);
+        }
+        let is_over = if is_miss
+            && success.value.is_none()
+            && own.catchup_at(success.at.index) == Catchup::All
+        {
+            self.outcomes.iter().all(|miss| self.is_made_up(miss))
+        } else if self.outcomes.iter().any(|it| it.due.until > success.at.clock) {
+            // A wrong clock has made these due times, so they say nothing about the order.
+            self.outcomes.last().is_some_and(|last| success.follows(last))
+        } else {
+            self.outcomes.iter().all(|undone| success.follows(undone))
+        };
+        if is_over {
+            self.ended = success.at;
+        }
+    }
+
+    fn is_made_up(&self, undone: &Outcome) -> bool {
+        let is_for_it = |it: &&&Outcome| it.at > undone.at && undone.due.covers(it.due);
+        self.made_up.iter().filter(is_for_it).count() as u64 >= undone.count
+    }
+
+    pub(super) fn alerts(&self, of_job: &[Outcome]) -> Vec<Alert> {
+        let mut periods = Vec::new();
+        for undone in self.outcomes.iter().filter(|it| it.end != End::Missed) {
+            let successes = || of_job.iter().filter(|it| it.end == End::Succeeded);
+            let is_newer = |it: &&Outcome| {
+                it.at <= undone.at && (it.due > undone.due || it.group > undone.group)
+            };
+            let newer = || of_job.iter().filter(is_newer);
+            let is_certain =
+                undone.end == End::Failed || newer().all(|it| it.end != End::Succeeded);
+            let has_overtaken = |it: &Outcome| {
+                it.end == End::Succeeded
+                    && it.value.is_none()
+                    && !it.is_rerun
+                    && it.at < undone.at
+                    && it.due > undone.due
+                    && it.group > undone.group
+            };
+            if !is_certain && newer().all(has_overtaken) {
+                continue;
+            }
+            let mut end = self.ended;
+            let is_usual = |it: &&Outcome| {
+                let mut earlier = self.outcomes.iter().filter(|own| own.at < it.at);
+                it.value.is_none()
+                    && it.at > undone.at
+                    && earlier.all(|own| own.group < it.group)
+                    && !has_error(&it.whole_due_time(of_job))
+            };
+            if undone.value.is_some()
+                && let Some(usual) = successes().find(is_usual)
+            {
+                end = end.min(usual.at);
+            }
+            periods.push(Alert { from: undone.at, until: end, is_certain });
+        }
+        periods
+    }
+}
+
+fn has_error(ends: &BTreeMap<Place, End>) -> bool {
+    ends.values().any(|end| matches!(end, End::Failed | End::Lost | End::Killed))
+}
+
+impl Outcome {
+    /// How its due time has ended so far on each node that had a run for it.
+    fn whole_due_time(&self, of_job: &[Self]) -> BTreeMap<Place, End> {
+        let mut ends = BTreeMap::new();
+        for other in of_job.iter().filter(|it| it.at <= self.at && it.run.is_some()) {
+            if other.group == self.group || self.is_rerun && other.due == self.due {
+                ends.insert(other.node, other.end);
+            }
+        }
+        ends
+    }
+
+    /// Whether this success is later work than `undone`, or repeats it.
+    fn follows(&self, undone: &Self) -> bool {
+        if self.is_rerun {
+            self.due.until >= undone.due.until
+        } else {
+            self.group > undone.group || self.due.until > undone.due.until
+        }
+    }
+}

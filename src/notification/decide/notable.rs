@@ -1,0 +1,239 @@
+//! Decides who hears of a run that the alert of its job may not name.
+//!
+//! An alert names one failure. But somebody must check the effects of each lost run, no later run
+//! repeats one with other values of the parameters, and a deleted job has no alert.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use bellwether_base::ident::{Index, RecipientId};
+use bellwether_base::time::Wall;
+use bellwether_core::store::{
+    Closure, Execution, FinalState, Incident, IncidentKind, Job, Notification, Removed, State,
+    WorkValues,
+};
+use bellwether_job::fields::recipient::recipients;
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
+
+use super::alerts::is_orphan;
+
+/// Why a run is notified by itself. If several reasons apply, the first one counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Notability {
+    /// It has failed or was lost, and its job is deleted.
+    DeletedJob,
+    /// It is the first failure with its values.
+    Values,
+    Lost,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NotableRun {
+    pub(super) execution: Execution,
+    pub(super) why: Notability,
+    /// The record that has made it so, and the time of that.
+    pub(super) record: Index,
+    pub(super) at: Wall,
+}
+
+/// The runs of `job` that one of the `records` has made notable.
+pub(super) fn runs_of(job: &Job, records: &RangeInclusive<Index>) -> Vec<NotableRun> {
+    let changed = job.incidents().all().filter(|it| it.last.record >= *records.start());
+    let mut runs = of_incidents(job, changed);
+    if job.deletion().is_some() {
+        runs.extend(of_deleted_job(job));
+    }
+    runs.retain(|run| records.contains(&run.record));
+    runs
+}
+
+/// The notable runs of `job` from `since` on whose incidents are still open.
+pub(super) fn still_open(job: &Job, since: Wall) -> Vec<NotableRun> {
+    let open = job.incidents().open();
+    let mut runs = of_incidents(job, open.iter());
+    let is_open = |run: &NotableRun| {
+        let mut lost = open.iter().filter(|it| it.kind == IncidentKind::Lost);
+        !run.execution.run.retried
+            && lost.any(|it| {
+                it.opened <= run.record && it.node.is_none_or(|node| node == run.execution.run.node)
+            })
+    };
+    runs.extend(lost_runs(job).filter(is_open));
+    runs.retain(|run| run.at >= since);
+    runs
+}
+
+/// The lost runs in the history. An incident keeps only its last one, and none that is retried.
+pub(super) fn lost_runs(job: &Job) -> impl Iterator<Item = NotableRun> {
+    job.executions().filter_map(|execution| {
+        let ending = execution.run.outcome().filter(|it| it.end == FinalState::Lost)?;
+        let record = execution.run.record;
+        Some(NotableRun { execution, why: Notability::Lost, record, at: ending.finished })
+    })
+}
+
+fn of_incidents<'a>(job: &Job, incidents: impl Iterator<Item = &'a Incident>) -> Vec<NotableRun> {
+    let has_other_values =
+        job.incidents().open().iter().any(|it| it.holds_alert && it.values != WorkValues::Defaults);
+    let mut runs = Vec::new();
+    // The nodes of one fire are one failure.
+    let mut fires = BTreeSet::<(Index, Index)>::new();
+    for incident in incidents {
+        let Some(execution) = incident.last.execution() else { continue };
+        let last = &incident.last;
+        let mut run =
+            NotableRun { execution, why: Notability::Values, record: last.record, at: last.at };
+        match (incident.kind, &incident.values) {
+            (IncidentKind::Missed, _) => continue,
+            (IncidentKind::Lost, _) => run.why = Notability::Lost,
+            (IncidentKind::Failed, WorkValues::Defaults) if !has_other_values => continue,
+            (IncidentKind::Failed, WorkValues::Various) => {}
+            (IncidentKind::Failed, _) => {
+                run.record = incident.opened;
+                run.at = incident.since;
+            }
+        }
+        if run.why == Notability::Lost || fires.insert((run.record, execution.group)) {
+            runs.push(run);
+        }
+    }
+    runs
+}
+
+/// One run for the deletion of `job`, and one for each fire that has failed after it.
+fn of_deleted_job(job: &Job) -> impl Iterator<Item = NotableRun> {
+    let mut runs = BTreeMap::<Index, NotableRun>::new();
+    for incident in job.incidents().ended() {
+        let is_done = incident.is_overtaken && job.facts.ends.is_ephemeral();
+        if let Some(end) = &incident.end
+            && let Some(execution) = incident.last.execution()
+            && end.closure == Closure::Gone(Removed::Job)
+            && incident.holds_alert
+            && !is_done
+        {
+            let why = Notability::DeletedJob;
+            runs.insert(end.record, NotableRun { execution, why, record: end.record, at: end.at });
+        }
+    }
+    runs.into_values()
+}
+
+/// Whether `rule` may need one of these notifications.
+pub(super) fn is_wanted(rule: &NotificationRule) -> bool {
+    use NotificationKind::{Failure, Missed};
+    rule.on.iter().any(|kind| matches!(kind, Failure | Missed)) && recipients(rule).next().is_some()
+}
+
+/// The notifications about the `runs` of `job`, except those that its new `alerts` name.
+pub(super) fn notifications(
+    state: &State,
+    job: &Job,
+    rules: &[NotificationRule],
+    mut runs: Vec<NotableRun>,
+    alerts: &[Notification],
+) -> Vec<Notification> {
+    if runs.is_empty() {
+        return Vec::new();
+    }
+    let mut named = BTreeSet::new();
+    for alert in alerts.iter().filter(|alert| alert.kind == NotificationKind::Failure) {
+        named.extend(alert.run.map(|run| (alert.recipient, run)));
+    }
+    if let Some(streak) = job.incidents().streaks().last() {
+        for (to, alert) in state.notifications().notified(job.id) {
+            if alert.kind == NotificationKind::Failure && alert.since == streak.since {
+                named.extend(streak.first_run.map(|run| (to, run)));
+            }
+        }
+    }
+    let named_fires: BTreeSet<_> = named.iter().map(|(to, run)| (*to, run.group)).collect();
+    runs.retain(|run| is_due(state, job, run));
+    runs.sort_unstable_by_key(|run| (run.why, run.record, run.execution.id()));
+    let mut notifications = Vec::new();
+    for run in &runs {
+        for rule in rules.iter().filter(|rule| wants(rule, job, run.why)) {
+            for to in recipients(rule).map(|recipient| recipient.id()) {
+                let id = run.execution.id();
+                let is_known =
+                    run.why == Notability::Values && named_fires.contains(&(to, id.group));
+                if !is_known && named.insert((to, id)) {
+                    notifications.push(notification(state, job, run, to, alerts));
+                }
+            }
+        }
+    }
+    notifications
+}
+
+fn is_due(state: &State, job: &Job, run: &NotableRun) -> bool {
+    let Some(deletion) = job.deletion() else {
+        return run.why == Notability::Lost || !job.facts.disabled;
+    };
+    if job.facts.disabled || !state.supports(Feature::Reports) {
+        return false;
+    }
+    if run.why == Notability::Lost || run.record > deletion.index {
+        return true;
+    }
+    // The removal of a node ends the alerts of its files before their jobs are deleted.
+    if is_orphan(state, job) {
+        return false;
+    }
+    let mut alerts = state.notifications().notified(job.id).map(|(_, alert)| alert.kind);
+    !alerts.any(|it| matches!(it, NotificationKind::Failure | NotificationKind::Unstable))
+}
+
+fn wants(rule: &NotificationRule, job: &Job, why: Notability) -> bool {
+    let wants_failure = rule.on.contains(&NotificationKind::Failure);
+    if why == Notability::Lost {
+        let has_report = rule.each_run && wants_failure && job.deletion().is_some();
+        return rule.on.contains(&NotificationKind::Missed) && !has_report;
+    }
+    wants_failure && !rule.each_run && u64::from(failures(job)) >= rule.after
+}
+
+fn failures(job: &Job) -> u32 {
+    job.incidents().streaks().last().map_or(1, |streak| streak.count)
+}
+
+fn notification(
+    state: &State,
+    job: &Job,
+    run: &NotableRun,
+    recipient: RecipientId,
+    alerts: &[Notification],
+) -> Notification {
+    let mut new = Notification {
+        job: job.id,
+        recipient,
+        kind: NotificationKind::Missed,
+        at: run.at,
+        since: run.at,
+        count: 0,
+        run: Some(run.execution.id()),
+        report: None,
+        first: None,
+    };
+    let mut is_report = job.deletion().is_some();
+    if run.why != Notability::Lost {
+        new.kind = NotificationKind::Failure;
+        new.count = failures(job);
+        let known = state.notifications().notified(job.id).find(|(to, _)| *to == recipient);
+        let is_failure = |kind| kind == NotificationKind::Failure;
+        match known {
+            Some((_, alert)) if is_failure(alert.kind) && !is_report => {
+                new.since = alert.since;
+                new.first = Some(alert.first);
+            }
+            // Without an alert that something will end, it must not begin one.
+            _ => {
+                is_report |=
+                    !alerts.iter().any(|it| it.recipient == recipient && is_failure(it.kind));
+            }
+        }
+    }
+    if is_report {
+        new.report = Some(Box::new(run.execution.report()));
+    }
+    new
+}

@@ -1,0 +1,132 @@
+//! Tests of messages that are worded after their incidents have changed.
+
+use bellwether_core::store::{Interruption, InterruptionCause};
+use bellwether_job::fields::params::{Param, Params};
+
+use super::*;
+
+/// Takes one of the `steps` each minute, and returns what the leader decides about the job `a`. A
+/// run may have a value for the parameter `C`.
+fn decided(keep: u64, steps: &str) -> (World, Vec<Notification>) {
+    let mut world = World::new();
+    let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
+    let params = Params([("C".to_owned(), Param::default())].into());
+    let spec = Spec { notify: vec![rule], keep, params, ..named("a") };
+    let job = world.job(spec.clone());
+    let mut decided = Vec::new();
+    for (minute, step) in ["wait"].into_iter().chain(steps.split(", ")).enumerate() {
+        let time = &format!("03:{minute:02}");
+        let record = match step.split_once(' ').unwrap_or((step, "")) {
+            ("ok", value) => end_of_run(&mut world, job, time, value, FinalState::Succeeded),
+            ("fail", value) => end_of_run(&mut world, job, time, value, FinalState::Failed),
+            ("lose", value) => end_of_run(&mut world, job, time, value, FinalState::Lost),
+            ("ack", reason) => {
+                Record::Operation(Operation::Acknowledge(job, world.state.applied(), reason.into()))
+            }
+            ("clear", _) => Record::HistoryCleared(job),
+            ("edit", _) => put(Spec { params: Params::default(), ..spec.clone() }),
+            ("outage", _) => outage(&mut world, job, time),
+            _ => Record::Notifications(Box::default()),
+        };
+        world.apply(time, record);
+        decided.extend(world.decide(time));
+    }
+    (world, decided)
+}
+
+fn end_of_run(world: &mut World, job: JobId, time: &str, value: &str, end: FinalState) -> Record {
+    let mut inputs = Inputs::default();
+    if !value.is_empty() {
+        inputs = Inputs::new([("C".to_owned(), value.to_owned())].into(), None);
+        inputs.is_other_work = true;
+    }
+    let run = world.claim(job, time, inputs);
+    let ending = Ending {
+        reason: (end == FinalState::Lost).then_some(Reason::Unreachable),
+        exit_code: (end == FinalState::Failed).then_some(1),
+        ..Ending::decided(end, Reason::Killed, at(time))
+    };
+    Record::Finished(Finished { run, ending, tail: Vec::new() })
+}
+
+fn outage(world: &mut World, job: JobId, time: &str) -> Record {
+    let cause = InterruptionCause::NoLeader(node());
+    let interruption = Interruption { from: at("02:00"), until: at(time), cause };
+    world.apply(time, Record::Interruption(interruption));
+    Record::Skip(world.skip(job, time))
+}
+
+#[test]
+fn a_message_that_has_waited_tells_of_its_own_incident() {
+    use NotificationKind::{Failure, Missed, Recovery, Resolved};
+    let flapping = "fail, fail, ok, fail, ok, fail, fail, fail";
+    let left_open = "It has still not succeeded with C=\"x\", C=\"y\".";
+    for (steps, kind, wanted) in [
+        (flapping, Recovery, &["after 2m and 2 failures.", "after 1m and 1 failure."][..]),
+        ("fail x, fail y, ok, fail z", Recovery, &[left_open]),
+        ("fail x, fail x, fail y, ok, ok", Failure, &["with C=\"x\"", "with C=\"y\""]),
+        ("fail, ack by\x1bhand", Resolved, &["it was acknowledged by test: \"by\\x1bhand\"."]),
+        ("fail, ack one, fail, ack two, fail", Resolved, &["\"one\".", "\"two\"."]),
+        ("fail, clear", Resolved, &["ended: the history of the job was cleared."]),
+        ("fail x, edit", Resolved, &["ended: a parameter of the failed run was removed."]),
+        ("outage", Missed, &["at 03:01 (UTC): the agent was not running from 02:00 to 03:01"]),
+        ("outage, outage, ok, outage", Missed, &["1 run at 03:01", "1 run at 03:04"]),
+    ] {
+        for keep in [100, 1] {
+            let (world, mut all) = decided(keep, steps);
+            all.retain(|notification| notification.kind == kind);
+            assert_eq!(all.len(), wanted.len(), "{steps}: {all:?}");
+            for (notification, part) in all.into_iter().zip(wanted) {
+                let json = world.json(&[notification], 0);
+                let text = json["text"].as_str().unwrap();
+                assert!(text.contains(part), "{steps}, keep {keep}: {text}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_summary_names_each_set_of_values_that_is_still_undone() {
+    for (steps, wanted) in [
+        ("fail x, fail y, fail z", "xyz"),
+        ("fail x, fail y, fail z, ok y", "xz"),
+        ("fail x, fail y, ok", "xy"),
+        ("fail, lose x, fail y", "xy"),
+    ] {
+        let (world, all) = decided(100, steps);
+        let chat = world.json(&all, 1)["text_without_output"].as_str().unwrap().to_owned();
+        for text in [chat, world.mail(&all, 1)] {
+            let named = "xyz".chars().filter(|value| text.contains(&format!("C=\"{value}\"")));
+            assert_eq!(String::from_iter(named), wanted, "{steps}: {text}");
+        }
+    }
+}
+
+#[test]
+fn a_mail_has_only_commands_that_apply() {
+    for (keep, steps, wanted) in [
+        (100, "fail x", "output rerun ack"),
+        (100, "fail, lose", "output rerun ack"),
+        (1, "fail x, ok y, ok y", "output rerun ack"),
+        (100, "outage", "why ack"),
+        (100, "fail x, ok", "output why ack"),
+        (100, "fail x, ok x", "output why"),
+    ] {
+        let (world, mut all) = decided(keep, steps);
+        all.retain(|notification| notification.kind != NotificationKind::Late);
+        let mail = world.mail(&all[all.len() - 1..], 0);
+        let commands = mail.split(" bellwether ").skip(1).filter_map(|it| it.split(' ').next());
+        assert_eq!(Vec::from_iter(commands).join(" "), wanted, "{steps}: {mail}");
+    }
+}
+
+#[test]
+fn a_failure_that_nothing_will_end_is_standalone() {
+    let unstable = "fail, ok, fail, ok, fail, ok, fail, ok, fail, fail x";
+    for (steps, wanted) in [("fail x", false), ("fail, fail x", false), (unstable, true)] {
+        let (world, all) = decided(100, steps);
+        let json = world.json(&all[all.len() - 1..], 0);
+        assert_eq!(json["event"], "failure", "{steps}");
+        assert_eq!(json["standalone"], wanted, "{steps}");
+    }
+}
