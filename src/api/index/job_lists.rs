@@ -57,6 +57,10 @@ impl ListQuery {
         }
     }
 
+    fn has_deleted_jobs(&self) -> bool {
+        matches!(self, Self::Runs(_))
+    }
+
     /// Whether jobs move in this list without a record, when they are due.
     fn follows_clock(&self) -> bool {
         matches!(self, Self::Jobs(query) if query.is_by_next())
@@ -121,13 +125,15 @@ impl SortedJobs {
 
     /// Gives a job the place that it has now.
     fn update(&mut self, view: &ApiView<'_>, id: JobId, budget: &mut Budget) {
-        let job = match self.query {
-            ListQuery::Jobs(_)
-            | ListQuery::Attention { .. }
-            | ListQuery::OtherIncidents
-            | ListQuery::Lanes(_) => view.state.job(id),
-            ListQuery::Runs(_) => view.state.job_or_deleted(id),
+        let job = if self.query.has_deleted_jobs() {
+            view.state.job_or_deleted(id)
+        } else {
+            view.state.job(id)
         };
+        self.place(view, id, job, budget);
+    }
+
+    fn place(&mut self, view: &ApiView<'_>, id: JobId, job: Option<&Job>, budget: &mut Budget) {
         budget.spend(1);
         let job = job.filter(|job| self.scope.contains_within(job, budget));
         let rank = job.and_then(|job| self.query.rank(view, job, budget));
@@ -144,6 +150,21 @@ impl SortedJobs {
         }
     }
 
+    /// Continues the first scan. Looking up each job would take longer than ranking it.
+    fn scan(&mut self, view: &ApiView<'_>, budget: &mut Budget) {
+        let Some(from) = self.cursor.position() else { return };
+        let mut existing = view.state.jobs_from(from);
+        while !budget.is_spent() {
+            let next = if self.query.has_deleted_jobs() {
+                self.cursor.next_with_runs(view.state)
+            } else {
+                self.cursor.next_in(|_| existing.next())
+            };
+            let Some(job) = next else { return };
+            self.place(view, job.id, Some(job), budget);
+        }
+    }
+
     /// Reads the next jobs. Returns whether the waiting request can take the list.
     fn fill(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
         let now = view.now.wall.second();
@@ -151,9 +172,9 @@ impl SortedJobs {
         let mut refresh = self.refresh.take().unwrap_or_else(begin);
         // The clock may have been set back.
         let due_until = refresh.due_until.min(now);
+        self.scan(view, budget);
         while !budget.is_spent() {
-            let unread = self.cursor.next_with_runs(view.state).map(|job| job.id);
-            let next = unread.or_else(|| refresh.changed.pop_first());
+            let next = refresh.changed.pop_first();
             let Some(id) = next.or_else(|| self.overdue(due_until)) else {
                 self.is_refreshed.set(true);
                 return true;

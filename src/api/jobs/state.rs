@@ -5,8 +5,9 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
-use bellwether_base::time::{Second, Wall};
+use bellwether_base::time::Second;
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
@@ -213,7 +214,8 @@ fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option
         state.failed_nodes = due.results().filter(|(_, ending)| ending.is_error()).count();
     }
     if state.nodes <= 1 && state.params.is_empty() {
-        let nodes = failed_nodes(job, state.since?);
+        let first = incidents.iter().filter_map(|it| it.first_run).map(|run| run.group).min();
+        let nodes = failed_nodes(job, first.unwrap_or_default());
         state.nodes_in_all = if nodes > 1 { nodes } else { 0 };
     }
     Some(state)
@@ -230,11 +232,11 @@ fn due_time_count(incidents: &[Incident]) -> u64 {
     count
 }
 
-/// On how many nodes `job` has failed from `since` on.
-fn failed_nodes(job: &Job, since: Wall) -> usize {
+/// On how many nodes `job` has failed from its fire `first` on.
+fn failed_nodes(job: &Job, first: Index) -> usize {
     let mut nodes = BTreeSet::new();
-    for execution in job.newest_executions() {
-        if execution.run.outcome().is_some_and(|it| it.is_error() && it.finished >= since) {
+    for execution in job.newest_executions().take_while(|it| it.group >= first) {
+        if execution.run.outcome().is_some_and(|it| it.is_error()) {
             nodes.insert(execution.run.node);
         }
     }

@@ -72,7 +72,9 @@ pub(super) struct ProblemList {
     seen_jobs: BTreeSet<JobId>,
     seen_groups: BTreeSet<Rc<GroupName>>,
     /// The jobs that are only counted, by their group. Several sources may have the same job.
-    unexamined: BTreeMap<Option<Rc<GroupName>>, BTreeSet<JobId>>,
+    unexamined: BTreeMap<Option<Rc<GroupName>>, Vec<JobId>>,
+    /// The jobs without a group that were examined.
+    single_jobs: Vec<JobId>,
     tallies: VecDeque<GroupTally>,
     found: Problems,
 }
@@ -126,9 +128,23 @@ impl ProblemList {
         }
         let Problems { mut jobs, groups, .. } = std::mem::take(&mut self.found);
         jobs.stable_sort_by_key(rank);
-        let unexamined: usize = self.unexamined.values().map(BTreeSet::len).sum();
+        let unexamined = self.count_unexamined();
         let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined;
         Ok(Problems { jobs, groups: ordered(groups), count })
+    }
+
+    fn count_unexamined(&mut self) -> usize {
+        let mut jobs = Vec::new();
+        for mut of_group in std::mem::take(&mut self.unexamined).into_values() {
+            jobs.append(&mut of_group);
+        }
+        // The jobs of one source are all different, and there may be very many.
+        if self.progress.len() == 1 && !self.progress.contains_key(&Source::FailedNode) {
+            return jobs.len();
+        }
+        jobs.sort_unstable();
+        jobs.dedup();
+        jobs.len() - self.single_jobs.iter().filter(|id| jobs.binary_search(id).is_ok()).count()
     }
 
     fn examine(&mut self, view: &ApiView<'_>, source: Source, id: JobId, budget: &mut Budget) {
@@ -143,21 +159,19 @@ impl ProblemList {
         let is_taken = !is_known && progress.examined < EXAMINED_MAX;
         if is_taken {
             progress.examined += 1;
-            let counted = self.unexamined.entry(group.cloned()).or_default();
-            if group.is_some() {
-                counted.clear();
-            } else {
-                counted.remove(&id);
-            }
         } else if !is_known {
-            self.unexamined.entry(group.cloned()).or_default().insert(id);
+            self.unexamined.entry(group.cloned()).or_default().push(id);
         }
         if is_taken && let Some(group) = group {
             budget.scan_entries(4 * view.state.members().len());
+            self.unexamined.remove(&Some(Rc::clone(group)));
             self.seen_groups.insert(Rc::clone(group));
             self.tallies.push_back(GroupTally::new(view.state, group));
         }
         let stands_alone = is_taken && group.is_none();
+        if stands_alone {
+            self.single_jobs.push(id);
+        }
         let is_listed = stands_alone || progress.read <= EXAMINED_MAX;
         if !is_listed || !self.seen_jobs.insert(id) {
             return;
