@@ -167,6 +167,26 @@ fn a_process_whose_launcher_was_killed_can_be_ended() {
     wait_until_alone(&agent);
 }
 
+/// On older kernels, only a parent learns how a process ends.
+#[test]
+fn the_agent_adopts_the_processes_of_a_killed_launcher() {
+    let mut agent = Agent::start();
+    let file = agent.home().join("pid");
+    let command = format!("echo $$ > {}; exec sleep 600", file.display());
+    let job = json!({"name": "a", "schedule": "@manually", "shell": true, "command": command});
+    agent.post("/v1/jobs", job).expect(201);
+    agent.post("/v1/jobs/a/run", "").expect(200);
+    let pid: i32 = wait_until(DEADLINE, "it has begun", || {
+        fs::read_to_string(&file).ok()?.trim().parse().ok()
+    });
+    wait_for_state(&agent, "a", "running");
+    agent.kill9_launcher();
+    agent.wait_until_ready_again();
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("it lives on");
+    send(pid, libc::SIGKILL).expect("it lives on");
+    assert!(status.contains(&format!("PPid:\t{}\n", agent.pid())), "{status}");
+}
+
 /// Whether the kernel tells the exit status of a process to others than its parent: Linux 6.15.
 fn kernel_tells_ends() -> bool {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").expect("Linux has it");
