@@ -163,3 +163,17 @@ tests:
     alertname: BellwetherStandingProblems
     exp_alerts: [{exp_labels: {severity: warning, kind: user_refused}, exp_annotations: {summary: "There is a standing problem of the kind user_refused; see: bellwether status"}}]
   - {eval_time: 12m, alertname: BellwetherStandingProblems}
+# A voter has announced its stop, and is still away when its grace ends after ten minutes.
+- interval: 1m
+  input_series:
+  - {series: 'bellwether_members{status="failed"}', values: '1x15'}
+  - {series: 'bellwether_voters{status="failed"}', values: '1x15'}
+  - {series: 'bellwether_failure_tolerance', values: '0x15'}
+  - {series: 'bellwether_expected_absences{voter="true"}', values: '1x9 0x5'}
+  - {series: 'bellwether_job_incidents{job_name="sync",kind="missed"}', values: '1x15'}
+  - {series: 'bellwether_job_alerts_held{job_name="sync"}', values: '1x9 stale'}
+  promql_expr_test:
+  - {eval_time: 9m, expr: 'ALERTS{alertname!="BellwetherNotScheduling"}'}
+  - eval_time: 12m
+    expr: count(ALERTS{alertname!="BellwetherNotScheduling",alertstate="firing"})
+    exp_samples: [{value: 3}]

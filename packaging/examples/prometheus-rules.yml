@@ -17,6 +17,7 @@ groups:
     expr: >-
       max by (job, job_name) (time() - bellwether_job_success_due_timestamp_seconds) > 0
       unless on (job, job_name) bellwether_job_incidents
+      unless on (job, job_name) bellwether_job_alerts_held
       unless on (job, job_name) bellwether_job_end_due_timestamp_seconds < time()
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
@@ -38,6 +39,7 @@ groups:
       max by (job, job_name, outcome) (
         label_replace(bellwether_job_incidents{kind=~"missed|lost"}, "outcome", "$1", "kind", "(.*)")
       ) > 0
+      unless on (job, job_name, outcome) label_replace(bellwether_job_alerts_held, "outcome", "missed", "", "")
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
     labels: {severity: warning}
     annotations: {summary: "A run of {{ $labels.job_name }} was {{ $labels.outcome }}; see: bellwether why {{ $labels.job_name }}"}
@@ -48,12 +50,16 @@ groups:
     annotations: {summary: "{{ $labels.instance }}: {{ $labels.reason }}"}
   # A dead node has no metrics, so these come from the leader.
   - alert: BellwetherNodeFailed
-    expr: max by (job) (bellwether_members{status="failed"}) > 0
+    expr: >-
+      max by (job) (bellwether_members{status="failed"}) > 0
+      unless max by (job) (bellwether_members{status="failed"}) <= sum by (job) (bellwether_expected_absences)
     for: 1m
     labels: {severity: warning}
     annotations: {summary: "No response from {{ $value }} of the nodes; see: bellwether nodes"}
   - alert: BellwetherRedundancyLost
-    expr: max by (job) (bellwether_voters{status="failed"}) > 0 and max by (job) (bellwether_failure_tolerance) == 0
+    expr: >-
+      max by (job) (bellwether_voters{status="failed"}) > 0 and max by (job) (bellwether_failure_tolerance) == 0
+      unless max by (job) (bellwether_voters{status="failed"}) <= max by (job) (bellwether_expected_absences{voter="true"})
     for: 1m
     labels: {severity: critical}
     annotations: {summary: "If another voter fails, nothing is started; see: bellwether voters"}

@@ -12,6 +12,7 @@ mod event_loop;
 pub mod journald;
 mod metrics;
 mod net;
+mod outages;
 mod processes;
 mod programs;
 mod renewal;
@@ -148,10 +149,7 @@ impl AgentSettings {
 pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
     // Best effort: on older kernels jobs start later while the machine is busy.
     let _ = process::ask_for_short_slices();
-    logger::start(
-        settings.values.log_level.to_level_filter(),
-        settings.values.log_format == "json",
-    );
+    start_log(settings);
     for warning in &settings.warnings {
         warn!(warning; "setting");
     }
@@ -162,8 +160,25 @@ pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
         error!(why; "cannot start");
         // Best effort: the log has the same text.
         let _ = service::notify(&format!("STATUS=cannot start: {why}"));
+        if is_lasting {
+            outages::last_message::send(settings);
+        }
         service::start_failure(is_lasting)
     })
+}
+
+/// Tells the recipients that the agent cannot start, because only these of its `settings` could be
+/// read. This takes up to 30 seconds.
+pub fn report_invalid(settings: &AgentSettings) {
+    start_log(settings);
+    outages::last_message::send(settings);
+}
+
+fn start_log(settings: &AgentSettings) {
+    logger::start(
+        settings.values.log_level.to_level_filter(),
+        settings.values.log_format == "json",
+    );
 }
 
 /// Why an agent cannot start.

@@ -94,7 +94,7 @@ fn user_name() -> String {
 }
 
 /// The settings for notifications, with the password of the mail server.
-fn notifications(settings: &AgentSettings) -> Result<NotificationSettings, String> {
+pub(super) fn notifications(settings: &AgentSettings) -> Result<NotificationSettings, String> {
     let mut notifications = settings.notifications.clone();
     if let Some(path) = &settings.mail_password_file {
         notifications.set_mail_password(secrets::read_password(path, secrets::Reader::Myself)?);

@@ -134,6 +134,14 @@ pub enum InjectedFault {
     LiveRunIsLate,
     /// A new leader calls a job late before it has heard its nodes.
     LeaderJudgesUnheard,
+    /// A node that restarts in a loop gets a new grace period each time.
+    EachStopRenewsGrace,
+    /// The share of a transient worker that is away is missed.
+    TransientShareIsOwed,
+    /// A miss that an announced absence has caused is never notified.
+    GraceNeverEnds,
+    /// A job for each node leaves out a node during a drain with an end.
+    TimedDrainIsWaived,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

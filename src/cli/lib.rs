@@ -188,7 +188,11 @@ pub fn run(
     let done = match action {
         Invocation::Agent(given) => match load::run_agent(&given, world) {
             Ok(code) => Ok(code),
-            Err(errors) => Ok(refuse(errors).report(err)),
+            Err(errors) => {
+                let code = refuse(errors).report(err);
+                load::report_invalid(&given, world);
+                Ok(code)
+            }
         },
         Invocation::CheckAgent(given) => Ok(check_config::run_for_agent(given, world, out, err)),
         Invocation::Launcher(settings, policy) => Ok(run_launcher(&settings, policy)),

@@ -89,6 +89,22 @@ pub fn run_agent(given: &[GivenSetting], world: &World) -> Result<ExitCode, Vec<
     }))
 }
 
+/// Reports that [`run_agent`] has refused the settings, to the recipients that can still be read.
+pub fn report_invalid(given: &[GivenSetting], world: &World) {
+    // A pipe can be read only once.
+    let flag = given.iter().find(|given| given.setting.name == "config");
+    let path = flag.map(|given| given.text.clone()).or_else(|| world.variable("BELLWETHER_CONFIG"));
+    if path.is_some_and(|path| Path::new(&path).exists() && !Path::new(&path).is_file()) {
+        return;
+    }
+    let mut sum = Sum::gather(given.to_vec(), world);
+    let values = sum.choose(world);
+    // Their defaults would start a launcher where, or as whom, none must run.
+    if !["data-dir", "own-launcher"].iter().any(|name| values.broken.contains(name)) {
+        agent::report_invalid(&sum.settings(&values, world));
+    }
+}
+
 /// The settings that result from the file at `path` alone.
 pub fn load_file(path: &Path, world: &World) -> Result<AgentSettings, Vec<String>> {
     let mut sum = Sum::default();
@@ -252,10 +268,18 @@ impl Sum {
     /// The settings, and the values that they are made from.
     fn settle(mut self, world: &World) -> Result<(AgentSettings, Values), Vec<String>> {
         let values = self.choose(world);
-        Ok((self.settings(&values, world)?, values))
+        let settings = self.settings(&values, world);
+        let mut errors = self.found.errors;
+        if errors.is_empty() {
+            return Ok((settings, values));
+        }
+        // The sort is stable: errors of one source stay in the order in which they were found.
+        errors.stable_sort_by(|a, b| a.place.cmp(&b.place));
+        Err(errors.into_iter().map(|error| error.text).collect())
     }
 
-    fn settings(mut self, values: &Values, world: &World) -> Result<AgentSettings, Vec<String>> {
+    /// The settings as far as they are valid. Their errors are added to the findings.
+    fn settings(&mut self, values: &Values, world: &World) -> AgentSettings {
         let tls = self.found.tls_files(values);
         let http_addrs = self.found.http_addrs(values, role(values), tls.as_ref());
         let guests = self.found.guests(values, role(values));
@@ -273,20 +297,19 @@ impl Sum {
             let what = "is for an agent with own-launcher; write it into the policy file";
             self.found.add_error(given, what);
         }
+        if let Some(given) = values.given("remove-after")
+            && peers.as_ref().map_or(self.found.errors.is_empty(), |peers| peers.server)
+        {
+            self.found.add_error(given, "is only for a worker");
+        }
         let usual = if world.is_first_process { CONTAINER_WAIT } else { LEAVE_TIMEOUT };
         let leave_timeout = values.settings.leave_timeout.unwrap_or(usual);
-        let Findings { warnings, mut errors } = self.found;
-        if !errors.is_empty() {
-            // The sort is stable: errors of one source stay in the order in which they were found.
-            errors.stable_sort_by(|a, b| a.place.cmp(&b.place));
-            return Err(errors.into_iter().map(|error| error.text).collect());
-        }
         let node_name = values.text("node-name").unwrap_or_else(|| clean_name(&world.hostname));
         let mut settings = values.settings.clone();
         if settings.prefers_curl.is_none() && crypto_policy::is_in_force(world) {
             settings.prefers_curl = Some(true);
         }
-        Ok(AgentSettings {
+        AgentSettings {
             values: settings,
             http_addrs,
             hosts: HostRule {
@@ -306,8 +329,8 @@ impl Sum {
             stops_jobs: values.settings.stop_jobs.unwrap_or(world.is_first_process),
             leave_timeout,
             peers,
-            warnings,
-        })
+            warnings: std::mem::take(&mut self.found.warnings),
+        }
     }
 
     /// Checks all values and picks those that take effect.

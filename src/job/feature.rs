@@ -101,6 +101,8 @@ pub enum Feature {
     DefaultRunOn,
     /// The state has the incidents of each job, and they can be acknowledged.
     Incidents,
+    /// Announced stops, drains with an end, transient workers, and the catch-up of retries.
+    Absences,
 }
 
 impl Feature {
@@ -141,7 +143,11 @@ impl Feature {
             | Self::MasksByType
             | Self::Privacy
             | Self::SystemdReasons => 10,
-            Self::OneOffs | Self::FullNodes | Self::DefaultRunOn | Self::Incidents => 11,
+            Self::OneOffs
+            | Self::FullNodes
+            | Self::DefaultRunOn
+            | Self::Incidents
+            | Self::Absences => 11,
         }
     }
 

@@ -50,6 +50,7 @@ use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Now;
 use bellwether_core::store::State;
 use bellwether_cron::Zones;
+use bellwether_notification::LeaderContact;
 
 use audit::Auditor;
 use clock::{ClockGuard, newest_wall};
@@ -161,6 +162,25 @@ impl Node {
         }
     }
 
+    /// Whether this node reaches a leader, and must report it if it does not.
+    pub fn leader_contact(&self) -> LeaderContact {
+        let session = self.runner.session();
+        if self.leads() || session.is_open() {
+            return LeaderContact::Present;
+        }
+        let config = self.replica.consensus().config();
+        let is_voter = config.is_some_and(|config| config.voters.contains(self.local.me()));
+        if !(is_voter || self.local.settings.values.notifies_no_leader)
+            || self.lifecycle.is_leaving()
+        {
+            LeaderContact::Unwatched
+        } else if session.is_leader_stopping() {
+            LeaderContact::Stopped
+        } else {
+            LeaderContact::Missing
+        }
+    }
+
     /// The newest address of `node` in the journal. After a start, its record may wait for a
     /// leader.
     pub fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
@@ -177,7 +197,8 @@ impl Node {
     pub fn check_programs_with(&mut self, is_missing: Box<dyn Fn(&str) -> bool>) {
         self.local.is_missing = is_missing;
         let settings = &self.local.settings;
-        let rules: &[_] = if settings.server { &settings.notifications.rules } else { &[] };
+        let is_sender = settings.server || settings.values.notifies_no_leader;
+        let rules: &[_] = if is_sender { &settings.notifications.rules } else { &[] };
         for reason in self.local.delivery_tools().warnings(rules, &settings.name) {
             let fields = vec![("reason", reason)];
             self.effects.log(Level::Warn, "a recipient cannot be notified", fields);

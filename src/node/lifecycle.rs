@@ -27,6 +27,9 @@ const RECORD_WAIT: Duration = Duration::from_secs(1);
 /// How long it waits at most for a leader to record the ends, when no process is left.
 const LEADER_WAIT: Duration = Duration::from_secs(15);
 
+/// How long it waits at most for a leader to record that it stops.
+pub(crate) const ANNOUNCE_WAIT: Duration = Duration::from_secs(2);
+
 /// When the jobs of a node that stops are ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum JobEnds {
@@ -45,6 +48,9 @@ pub(crate) struct Lifecycle {
     handover: Option<Handover>,
     /// When this node last handed over because it lacks a time zone.
     zones_tried: Option<Mono>,
+    /// Until when this node waits for a leader to record its stop.
+    announce_until: Option<Mono>,
+    leaves_cluster: bool,
 }
 
 /// How far a node is on its way out.
@@ -113,7 +119,7 @@ impl Lifecycle {
             Stage::Running | Stage::Stopping | Stage::Gone => None,
         };
         let handover = self.handover.map(|handover| handover.until);
-        [handover, stop].into_iter().flatten().min()
+        [handover, stop, self.announce_until].into_iter().flatten().min()
     }
 
     pub(crate) fn begin_handover(
@@ -142,6 +148,26 @@ impl Lifecycle {
     pub(crate) fn leave(&mut self, request: RequestId, now: Mono) {
         let request = Some((request, now + OUTCOME_WAIT));
         self.stage = Stage::Registry { request, until: now + LEAVE_WAIT };
+        self.leaves_cluster = true;
+    }
+
+    /// Whether the node leaves the cluster, or has left it.
+    pub(crate) fn leaves_cluster(&self) -> bool {
+        self.leaves_cluster
+    }
+
+    pub(crate) fn begin_announcement(&mut self, until: Mono) {
+        self.announce_until = Some(until);
+    }
+
+    /// Whether the node waits for a leader to record its stop.
+    pub(crate) fn is_announcing(&self) -> bool {
+        self.announce_until.is_some()
+    }
+
+    /// Ends that wait if the stop `is_confirmed`, or the time is up.
+    pub(crate) fn continue_announcement(&mut self, is_confirmed: bool, now: Mono) {
+        self.announce_until.take_if(|until| is_confirmed || *until <= now);
     }
 
     /// Takes the request to leave, if it has waited too long for its response.
@@ -183,9 +209,9 @@ impl Lifecycle {
         self.stage = Stage::Stopping;
     }
 
-    /// Whether the node stops, and no handover is under way.
+    /// Whether the node stops, and neither a handover nor an announcement is under way.
     pub(crate) fn may_finish(&self) -> bool {
-        self.stage == Stage::Stopping && !self.is_handing_over()
+        self.stage == Stage::Stopping && !self.is_handing_over() && !self.is_announcing()
     }
 
     pub(crate) fn finish(&mut self) {

@@ -114,7 +114,9 @@ impl Recovery {
                 ..member
             }));
         }
-        if self.state.is_drained(before) {
+        if let Some(end) = self.state.drain_end(before) {
+            self.add(Record::Operation(Operation::DrainUntil(after.node, end)));
+        } else if self.state.is_drained(before) {
             self.add(Record::Operation(Operation::Drain(after.node, true)));
         }
         self.leave(&old, Some(before), after);

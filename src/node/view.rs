@@ -210,7 +210,7 @@ impl<'a> View<'a> {
     /// What the registry should contain about this node.
     pub(crate) fn registration(&self) -> Member {
         let Local { settings, identity, .. } = self.local;
-        let has_left = self.lifecycle.awaits_registry();
+        let has_left = self.lifecycle.leaves_cluster();
         let mut member = Member {
             id: identity.node,
             store: identity.store,
@@ -225,6 +225,7 @@ impl<'a> View<'a> {
             refused: self.refused_start(identity.node),
             state: if has_left { MemberState::Left } else { MemberState::Registered },
         };
+        member.set_remove_after(settings.values.remove_after);
         tracking::register(&mut member, self.tracking_method());
         running_max::register(&mut member, settings.values.running_max);
         member
@@ -247,6 +248,7 @@ impl<'a> View<'a> {
     pub(crate) fn may_greet(&self) -> bool {
         match self.lifecycle.stage() {
             Stage::Running | Stage::Registry { .. } | Stage::Records(_) => true,
+            Stage::Jobs(_) | Stage::Stopping if self.lifecycle.is_announcing() => true,
             // It keeps a session that it has, but opens a new one only to report the ends.
             Stage::Jobs(_) => self.runner.session().is_open(),
             Stage::Stopping | Stage::Gone => false,

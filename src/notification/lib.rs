@@ -14,9 +14,10 @@ mod wording;
 
 pub use bellwether_job::fields::recipient::{OWNER, Recipient, recipients, rules};
 pub use decide::nodes::{NODE_ALERTS_MAX, examine_nodes};
+pub use decide::outages::{LeaderContact, Outage, Outages};
 pub use decide::problems::examine_problems;
 pub use decide::subscribers::abandoned_alerts;
-pub use decide::watch::{Watch, heartbeat_run, test_run};
+pub use decide::watch::{Watch, heartbeat_run, outage_run, test_run};
 pub use deliver::delivery::{Delivery, compose, heartbeat};
 pub use deliver::dropped::DropCause;
 pub use deliver::outbox::{DeliveryStep, MESSAGE_MAX, NotificationCounts, OpenMessage, Outbox};

@@ -304,6 +304,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         }
         Some(Reason::Untraceable) => "its records are inconsistent".into(),
         Some(Reason::Unreachable) => "the node could not be reached in time".into(),
+        Some(Reason::Transient) => "its node was away, and has remove-after".into(),
         Some(Reason::Drained) => "its node was drained".into(),
         Some(Reason::JobDeleted) => "the job was deleted before it could start".into(),
         Some(Reason::Killed) => "it was killed before it was started".into(),

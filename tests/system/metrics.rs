@@ -13,9 +13,9 @@ const RULES: &str = include_str!("../../packaging/examples/prometheus-rules.yml"
 const BOARD: &str = include_str!("../../packaging/examples/grafana-board.json");
 
 /// All labels that a metric may have. None of them has a run, a node or a command as its value.
-const LABELS: [&str; 12] = [
+const LABELS: [&str; 13] = [
     "cause", "code", "job_name", "kind", "le", "outcome", "reason", "result", "state", "status",
-    "tzdata", "version",
+    "tzdata", "version", "voter",
 ];
 /// Most series that do not belong to single jobs.
 const FIXED_MAX: usize = 100;

@@ -133,7 +133,7 @@ fn one_node_with_jobs_grows_to_three_voters_and_a_worker_and_no_job_multiplies()
     second.run(&join, 0, "Voters: n1, n2. The cluster needs each of them");
     second.run_without_effect(&join, 0, "Voters: n1, n2.");
     third.run("add own @manually true", 0, "");
-    third.run_without_effect(&join, 1, "n3 has 1 job, which joining would lose");
+    third.run_without_effect(&join, 1, "n3 has 1 job; joining would lose the history");
     third.run_without_effect(&format!("{join} --reset --dry-run"), 0, "would move the data");
     third.run(
         &format!("{join} --reset"),

@@ -63,6 +63,8 @@ pub(super) enum DiskTask {
     Read(Read),
     CompactRuns(Vec<RunsRecord>),
     StoreVoters(Vec<SocketAddr>),
+    /// Remember the alerts that this node has sent by itself.
+    StoreOutages(Vec<u8>),
 }
 
 /// What the disk thread reports: input for the node, or why the disk has failed. Nothing more
@@ -278,6 +280,9 @@ impl Thread {
             Some(DiskTask::Snapshot(index, work)) => self.snapshot_work(index, work)?,
             Some(DiskTask::Read(read)) => self.read(read),
             Some(DiskTask::StoreVoters(addresses)) => self.store_voters(&addresses),
+            Some(DiskTask::StoreOutages(bytes)) => {
+                crate::outages::store(self.files.storage.top(), &bytes);
+            }
         }
         self.step_snapshot()
     }
@@ -450,7 +455,8 @@ impl Thread {
                 other @ (DiskTask::Commit(_)
                 | DiskTask::Snapshot(..)
                 | DiskTask::CompactRuns(_)
-                | DiskTask::StoreVoters(_)) => {
+                | DiskTask::StoreVoters(_)
+                | DiskTask::StoreOutages(_)) => {
                     pulled.push_back(other);
                 }
             }
@@ -505,7 +511,8 @@ fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
             other @ (DiskTask::Snapshot(..)
             | DiskTask::Read(_)
             | DiskTask::CompactRuns(_)
-            | DiskTask::StoreVoters(_)) => {
+            | DiskTask::StoreVoters(_)
+            | DiskTask::StoreOutages(_)) => {
                 pulled.push_front(other);
                 break;
             }

@@ -50,6 +50,7 @@ use super::net::listener::Listener;
 use super::net::peers::PeerSockets;
 use super::net::pool;
 use super::net::pool::Conns;
+use super::outages::OutageSender;
 use super::processes::launcher_client::LauncherLink;
 use super::processes::orphans;
 use super::processes::orphans::{ProcessFate, Watches};
@@ -103,6 +104,7 @@ pub(super) struct Agent<'a> {
     waiting: BTreeMap<StreamId, Token>,
     link: LauncherLink,
     link_has_more: bool,
+    outage_sender: OutageSender,
     watches: Watches,
     disk: Disk,
     audit: AuditWriter,
@@ -243,6 +245,7 @@ impl Agent<'_> {
         }
         self.tend_peers();
         self.follow_voters();
+        self.report_outages();
         if self.stop.by.is_some_and(|by| by <= self.now.mono) {
             warn!("shutdown timed out");
             self.exit_by = Some(self.now.mono);
@@ -256,7 +259,25 @@ impl Agent<'_> {
         timeout.is_some_and(|at| at <= self.now.mono) || alarm.is_some_and(|at| at <= self.now.wall)
     }
 
+    fn report_outages(&mut self) {
+        let sender = &mut self.outage_sender;
+        sender.outages.observe(self.node.leader_contact(), self.now);
+        sender.send(&mut self.link, &*self.zones, self.now);
+        if let Some(bytes) = sender.outages.take_change() {
+            self.disk.push(DiskTask::StoreOutages(bytes));
+        }
+    }
+
     fn input(&mut self, input: Input) {
+        match &input {
+            Input::Launcher(event) if self.outage_sender.take(event, &mut self.link, self.now) => {
+                return;
+            }
+            Input::MailPassword(password) => {
+                self.outage_sender.settings.set_mail_password(password.clone());
+            }
+            _ => {}
+        }
         self.node.handle(input, self.now);
         self.effects();
     }
@@ -553,6 +574,8 @@ impl Agent<'_> {
             self.next_tick.0,
             self.conns.poll_timeout(),
             self.link.poll_timeout(),
+            self.outage_sender.poll_timeout(),
+            self.outage_sender.outages.poll_timeout(),
             self.watches.poll_timeout(),
             self.meter.poll_timeout(),
             self.files.poll_timeout(),

@@ -15,7 +15,6 @@ use bellwether_api::host::ProblemKind;
 use bellwether_core::audit::{Archive, Retention};
 use bellwether_core::settings::DiskBudget;
 use bellwether_http as http;
-use bellwether_launcher::SpoolLimits;
 use bellwether_node::{Input, Node};
 use bellwether_sys::clock::{self, WallTimer};
 use bellwether_sys::file::Dir;
@@ -38,6 +37,7 @@ use crate::net::accounts::SocketAccounts;
 use crate::net::dns::NameLookup;
 use crate::net::local_users::LocalUsers;
 use crate::net::pool::Conns;
+use crate::outages::OutageSender;
 use crate::processes::launcher_client::LauncherLink;
 use crate::processes::orphans::Watches;
 use crate::processes::output_log::Publisher;
@@ -77,11 +77,15 @@ impl<'a> Agent<'a> {
             sockets.names = names.map_err(failed("start a thread"))?;
         }
         let join_problem = startup::join_problem(settings, &opened);
+        let cluster = opened.files.hard.cluster;
         let threads = disk_threads(settings, opened.files, opened.budget, &waker);
         let (disk, audit) = threads.map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
         let of_node = startup::node_settings(settings, &zones, opened.warnings, opened.budget)?;
         let path = of_node.notifications.path.clone();
+        let zone = of_node.default_zone.clone();
+        let outage_sender =
+            OutageSender::new(&opened.dir, cluster, of_node.notifications.clone(), zone);
         let mut node = Node::new(of_node, Box::new(Rc::clone(&zones)), opened.found, now);
         node.check_programs_with(Box::new(programs::checker(path)));
         node.handle(Input::Problems(ProblemKind::NotJoined, Vec::from_iter(join_problem)), now);
@@ -100,6 +104,7 @@ impl<'a> Agent<'a> {
             waiting: BTreeMap::new(),
             link: launcher_link(settings, &opened.dir, opened.budget)?,
             link_has_more: false,
+            outage_sender,
             watches: Watches::default(),
             disk,
             audit,
@@ -185,17 +190,10 @@ fn launcher_link(
     dir: &Dir,
     budget: DiskBudget,
 ) -> Result<LauncherLink, StartupError> {
-    let dir = dir.try_clone().map_err(failed("open the data directory"))?;
-    let path = settings.values.data_dir.clone();
-    let env = settings.job_env.clone();
-    // The ballast is made again when two and a half times its size is free.
-    let reserve_bytes = settings.values.ballast_bytes.saturating_mul(3);
-    let spool = SpoolLimits { bytes: settings.values.spool_bytes, reserve_bytes };
-    let mut link = LauncherLink::new(dir, path, LAUNCHER, env, spool);
+    let link = LauncherLink::of(settings, dir, LAUNCHER);
+    let mut link = link.map_err(failed("open the data directory"))?;
     link.budget = budget;
-    link.prefers_curl = settings.values.prefers_curl == Some(true);
-    link.has_own_launcher = settings.values.has_own_launcher;
-    if link.has_own_launcher {
+    if settings.values.has_own_launcher {
         // If the launcher is killed, its jobs become children of this process, which then learns
         // how they end. Best effort: newer kernels also tell this in another way.
         let _ = process::become_subreaper();

@@ -26,6 +26,7 @@ use bellwether_sys::signal::FatalSignal;
 use bellwether_sys::{clock, unix_socket};
 
 use super::beats::{BeatTask, Beats};
+use crate::AgentSettings;
 
 /// First and longest wait before the next attempt to connect.
 const RETRY_MIN: Duration = Duration::from_millis(2);
@@ -64,13 +65,13 @@ pub(crate) struct LauncherLink {
     has_new_commands: bool,
     /// The variables that jobs get from the environment of the agent.
     job_env: Vec<(String, String)>,
-    spool: SpoolLimits,
+    pub(crate) spool: SpoolLimits,
     /// Gives the default limit of a spool in the data directory.
     pub(crate) budget: DiskBudget,
     /// Whether to start a launcher if none is running.
-    pub(crate) has_own_launcher: bool,
+    has_own_launcher: bool,
     /// Whether curl sends all HTTP requests.
-    pub(crate) prefers_curl: bool,
+    prefers_curl: bool,
 }
 
 #[derive(Debug)]
@@ -139,6 +140,19 @@ impl LauncherLink {
             has_own_launcher: true,
             prefers_curl: false,
         }
+    }
+
+    /// The link of an agent with these `settings`.
+    pub(crate) fn of(settings: &AgentSettings, dir: &Dir, token: Token) -> io::Result<Self> {
+        let values = &settings.values;
+        // The ballast is made again when two and a half times its size is free.
+        let reserve_bytes = values.ballast_bytes.saturating_mul(3);
+        let spool = SpoolLimits { bytes: values.spool_bytes, reserve_bytes };
+        let env = settings.job_env.clone();
+        let mut link = Self::new(dir.try_clone()?, values.data_dir.clone(), token, env, spool);
+        link.prefers_curl = values.prefers_curl == Some(true);
+        link.has_own_launcher = values.has_own_launcher;
+        Ok(link)
     }
 
     /// Connects to the launcher, or starts one, if an attempt is due. After an error, a later call

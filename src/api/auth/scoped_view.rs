@@ -53,7 +53,7 @@ impl<'a> ApiView<'a> {
         if self.job_or_deleted(blockage.holder).is_none() {
             blockage.advice = "Ask the owner of the job that holds the lock".into();
         }
-        if !self.can_judge_nodes() {
+        if !self.can_judge_nodes() || self.is_absence_expected(blockage.run.node) {
             blockage.advice.clear();
         }
         if self.has_hidden_ancestor(job) {

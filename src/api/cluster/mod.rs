@@ -390,6 +390,8 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
             since: it.since,
         }),
         drained: view.state.is_drained(member.id),
+        drained_until: view.state.drain_end(member.id).map(|end| end.wall()),
+        expected_absence: view.is_absence_expected(member.id),
         epoch: None,
         id: member.id.to_string().into(),
         invalid_files: invalid_files(view, member),

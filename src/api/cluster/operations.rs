@@ -133,12 +133,16 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
 
 /// Drains a node: it gets no new runs.
 pub(crate) fn drain(call: &Call<'_>) -> Handled {
-    set_drained(call, true)
+    // Earlier versions have ignored the body, so only an object is read.
+    let is_object = call.body().trim_ascii_start().starts_with(b"{");
+    let mut keys = if is_object { optional_object(call)? } else { Map::new() };
+    let end = expiry::take_end(call, &mut keys)?;
+    set_drained(call, true, end)
 }
 
 /// Ends the draining of a node: it gets new runs again.
 pub(crate) fn undrain(call: &Call<'_>) -> Handled {
-    set_drained(call, false)
+    set_drained(call, false, None)
 }
 
 /// Shows whether the cluster is paused, since when, and the note about it.
@@ -247,15 +251,21 @@ fn set_paused(call: &Call<'_>, operation: Operation, after: &PauseState<'_>) -> 
     Ok(call.change(ChangeKey::Pause, Change::Operation(operation), OnApplied::Fixed(response)))
 }
 
-fn set_drained(call: &Call<'_>, drained: bool) -> Handled {
+fn set_drained(call: &Call<'_>, drained: bool, end: Option<Second>) -> Handled {
     let member = member_named(call.view, call.segment(0))?;
     let mut object = member_object(call.view, member);
     object.drained = drained;
+    object.drained_until = end.map(Second::wall);
     let response = Response::json(200, object.to_json());
-    if call.view.state.is_drained(member.id) == drained {
+    if call.view.state.is_drained(member.id) == drained
+        && call.view.state.drain_end(member.id) == end
+    {
         return Ok(ApiAction::Now(response));
     }
-    let change = Change::Operation(Operation::Drain(member.id, drained));
+    let change = Change::Operation(match end {
+        Some(end) => Operation::DrainUntil(member.id, end),
+        None => Operation::Drain(member.id, drained),
+    });
     Ok(call.change(ChangeKey::Members, change, OnApplied::Fixed(response)))
 }
 

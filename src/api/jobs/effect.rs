@@ -54,7 +54,8 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
         (Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)), _) => {
             found.pause(view);
         }
-        (Record::Operation(Operation::Drain(node, true)), _) => found.drain(view, *node),
+        (Record::Operation(Operation::Drain(node, true)), _) => found.drain(view, *node, false),
+        (Record::Operation(Operation::DrainUntil(node, _)), _) => found.drain(view, *node, true),
         _ => {}
     }
     effect.consequences = found.0;
@@ -252,7 +253,7 @@ impl Consequences {
     }
 
     /// What has begun on a node goes on after its drain, but not what would follow there.
-    fn drain(&mut self, view: &ApiView<'_>, node: NodeId) {
+    fn drain(&mut self, view: &ApiView<'_>, node: NodeId, has_end: bool) {
         let state = view.state;
         let runs = state.open_runs().chain(state.owed_retries());
         let runs: Vec<(RunId, JobId)> = runs.filter(|(run, _)| run.node == node).collect();
@@ -268,7 +269,7 @@ impl Consequences {
             self.add(Kind::Children, format!("{names} will be missed there after an open run"));
         }
         if let Some(member) = state.member(node) {
-            self.leave_jobs(view, member);
+            self.leave_jobs(view, member, has_end);
         }
     }
 
@@ -284,12 +285,26 @@ impl Consequences {
     }
 
     /// Names the jobs that no other node does in the place of `member`.
-    fn leave_jobs(&mut self, view: &ApiView<'_>, member: &Member) {
+    fn leave_jobs(&mut self, view: &ApiView<'_>, member: &Member, has_end: bool) {
         let state = view.state;
-        let JobsOfNode { mut only, shared, is_complete } = JobsOfNode::find(state, member);
+        let JobsOfNode { mut only, mut shared, is_complete } = JobsOfNode::find(state, member);
         only.extend(state.jobs_of_files(&member.name));
+        if has_end {
+            shared.retain(|job| !job.facts.disabled);
+            if let Some(names) = followers(view, shared.clone()) {
+                let text = format!("{names} will wait for {} on the other nodes too", member.name);
+                self.add(Kind::Children, text);
+            }
+            only.append(&mut shared);
+        }
+        let is_affected = !only.is_empty() || !shared.is_empty();
+        let missed = if has_end {
+            "will be caught up there after the drain, as far as catchup allows"
+        } else {
+            "will be missed until the drain ends"
+        };
         for (jobs, fate) in [
-            (only, "will be missed until the drain ends"),
+            (only, missed),
             (shared, "will run only on the other nodes, and not be caught up there"),
         ] {
             let names = job_names(view, jobs.into_iter().filter(|job| !job.facts.disabled));
@@ -297,9 +312,9 @@ impl Consequences {
                 self.add(Kind::Schedules, format!("{names} {fate}"));
             }
         }
-        if state.jobs_of_files(&member.name).next().is_some() {
-            let command = format!("bellwether silence tags.node={} --for DURATION", member.name);
-            self.add(Kind::Schedules, format!("to get no alerts about its own jobs: {command}"));
+        if is_affected && !has_end {
+            let command = format!("bellwether node drain {} --for DURATION", member.name);
+            self.add(Kind::Schedules, format!("to catch up all jobs, without alerts: {command}"));
         }
         if !is_complete {
             let text = format!("apart from its files, only {EXAMINED_MAX} jobs were examined");

@@ -342,7 +342,9 @@ fn cluster_routes() -> Vec<Route> {
         manages(Delete, "/v1/members/{node}", ReplyBody::Member, operations::remove_member)
             .does("Remove a node permanently", Refused),
         manages(Post, "/v1/members/{node}/drain", ReplyBody::Member, operations::drain)
-            .does("Drain a node: start no new runs on it", Refused),
+            .does("Drain a node: start no new runs on it", Refused)
+            .takes(&[LOCAL_ZONE])
+            .with(BodyKind::Keys(&[ENDS_AFTER, ENDS_AT])),
         manages(Post, "/v1/members/{node}/undrain", ReplyBody::Member, operations::undrain)
             .does("Allow new runs on a node again", Refused),
         reads("/v1/pause", pause_state, operations::pause_state)

@@ -22,6 +22,12 @@ impl LeaderView<'_> {
 }
 
 impl<'a> ApiView<'a> {
+    /// Whether `node` is away, and nobody is notified of that.
+    pub fn is_absence_expected(&self, node: NodeId) -> bool {
+        self.condition(node)
+            .is_some_and(|it| self.state.is_absence_expected(node, it, self.now.wall))
+    }
+
     /// Finds due times of the past.
     pub(crate) fn past(&self) -> PastTimes<'a> {
         PastTimes { state: self.state, zones: self.zones }

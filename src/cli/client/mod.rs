@@ -19,7 +19,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use bellwether_api::types::{Consequence, DryRunKeys, Explanation, Job, Member, Summary};
+use bellwether_api::types::{
+    Consequence, ConsequenceKind, DryRunKeys, Explanation, Job, Member, Summary,
+};
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
 use bellwether_core::store::{Feature, ProblemCause};
@@ -205,6 +207,16 @@ impl<'a> ApiClient<'a> {
             self.consequences.set(keys.effect.unwrap_or_default().consequences);
         }
         Ok(response)
+    }
+
+    /// The consequences of this `kind` that `request` would have.
+    pub(super) fn foresee(&self, request: Request, kind: ConsequenceKind) -> Vec<Consequence> {
+        // The request itself says what is wrong.
+        let Ok(Some(response)) = self.preview(request.with_effect()) else { return Vec::new() };
+        let keys: DryRunKeys = read_json(response).unwrap_or_default();
+        let mut consequences = keys.effect.unwrap_or_default().consequences;
+        consequences.retain(|it| it.kind.is(kind));
+        consequences
     }
 
     /// Sends a request, and reads the JSON of the response.

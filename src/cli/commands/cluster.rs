@@ -2,9 +2,12 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::PauseState;
+use serde_json::Map;
+
+use bellwether_api::types::{ConsequenceKind, Member, PauseState};
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::{escape_control, nearest};
+use bellwether_job::Feature;
 
 use super::silence::{Ending, change, until};
 use crate::client::failure::Failure;
@@ -91,7 +94,18 @@ pub(crate) fn unpause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 pub(crate) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change_node(cx, Request::post(&(node_path(cx) + "/drain")), "gets no new runs", "drain")
+    let ending = Ending::of(cx, Map::new(), false)?;
+    let request = || ending.request(&(node_path(cx) + "/drain")).with_effect();
+    if cx.line.has("for") || cx.line.has("until") {
+        cx.client.require_feature(Feature::Absences, "a drain with an end")?;
+        // A dry run replaces these by all its consequences.
+        cx.client.consequences.set(cx.client.foresee(request(), ConsequenceKind::Children));
+    }
+    let (node, _) = change::<Member<'_>>(cx, request())?;
+    let name = escape_control(cx.line.arg(0));
+    let until = until(cx, node.drained_until);
+    cx.report(&format!("{name} gets no new runs{until}"), &format!("drain {name}{until}"))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 pub(crate) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {

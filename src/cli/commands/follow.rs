@@ -12,7 +12,7 @@ use serde_json::json;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::ExecutionState::{self, Ended};
-use bellwether_api::types::{self, ConsequenceKind, DryRunKeys, IncidentItem, Job, JobStateName};
+use bellwether_api::types::{self, ConsequenceKind, IncidentItem, Job, JobStateName};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
@@ -97,11 +97,7 @@ pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Why the run that `request` starts may do work a second time, as the agent says it.
 pub(super) fn why_twice(cx: &Context<'_>, request: Request) -> Option<String> {
-    // The request itself says what is wrong.
-    let response = cx.client.preview(request.with_effect()).ok()??;
-    let consequences = read_json::<DryRunKeys>(response).ok()?.effect?.consequences;
-    let repeat = consequences.into_iter().find(|it| it.kind.is(ConsequenceKind::Repeat))?;
-    Some(repeat.text.to_string())
+    Some(cx.client.foresee(request, ConsequenceKind::Repeat).first()?.text.to_string())
 }
 
 /// Lets a person at a terminal decide whether `request` may do work of the job `name` again.

@@ -575,7 +575,8 @@ pub(crate) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                     format!("{}:{}", node.address, node.port)
                 };
                 let drained = if node.drained { ", drained" } else { "" };
-                let status = format!("{}{drained}", super::voters::status_of(cx, &node));
+                let expected = if node.expected_absence { ", as expected" } else { "" };
+                let status = format!("{}{drained}{expected}", super::voters::status_of(cx, &node));
                 let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
                 let tags = tags.collect::<Vec<_>>().join(",");
                 let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();

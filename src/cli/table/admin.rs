@@ -1,5 +1,6 @@
 //! The rows of the commands about the cluster, its data, and the program itself.
 
+use super::jobs::{FOR, UNTIL};
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, OUTPUT_NARROW, Row, YES, changes, reads, serves};
 use crate::Invocation;
 use crate::command::{Arg, Kind, Opt};
@@ -23,11 +24,15 @@ pub(super) const CLUSTER: &[Row] = &[
         .remote(lists::nodes),
     changes("node drain", "keep new runs from a node")
         .args(&[NODE])
+        .takes(&[FOR, UNTIL])
         .guesses(&["cordon", "node cordon", "node disable"])
         .help(
             "Starts no new runs on a node. Its open runs continue, but a run that is waiting for
 its spread offset moves to another node or is missed:
-  bellwether node drain db1",
+  bellwether node drain db1 --for 30m
+
+With --for or --until, its absence raises no alert, and each job follows its catchup key afterwards.
+Without them, the jobs for all nodes leave it out until node undrain.",
         )
         .remote(cluster::drain),
     changes("node undrain", "allow new runs on a node again")

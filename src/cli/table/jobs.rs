@@ -26,10 +26,10 @@ const ALL: Opt = Opt::flag("all").excludes("set").help("Selects all jobs instead
 const FILE: Opt = Opt::value("file", "PATH").short('f').kind(Kind::File);
 const FOLLOW: Opt = Opt::flag("follow").short('f');
 const VERSION: Arg = Arg::new("VERSION", Kind::TextOf(&[Values::Versions])).optional();
-const FOR: Opt = Opt::value("for", "DURATION")
+pub(super) const FOR: Opt = Opt::value("for", "DURATION")
     .excludes("until")
     .help("Ends by itself after this time, such as 90m, 2d or 1w.");
-const UNTIL: Opt =
+pub(super) const UNTIL: Opt =
     Opt::value("until", "TIME").help("Ends by itself at this time. See TIMES in bellwether(1).");
 const EXTEND: Opt = Opt::flag("extend")
     .help("Keeps an earlier suspension that lasts at least as long. Implied for several jobs.");

@@ -99,7 +99,7 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
         assert!(names.insert(name), "{name} comes twice");
         // Settings about other nodes need a key, and a key of a worker needs servers.
         let beside = match name {
-            "worker-key" => "join = ",
+            "worker-key" | "remove-after" => "join = ",
             "notify-on" | "notify-after" | "notify-remind" => "notify-mail = ",
             "client-cert-auth" => "trusted-ca-file = ",
             "socket" => "http-addr = ",

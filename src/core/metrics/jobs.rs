@@ -8,7 +8,7 @@ use bellwether_base::time::{Now, Second, Wall};
 
 use super::text::Metric;
 use crate::run::dispatch::Dispatch;
-use crate::schedule::{RecentRuns, Scheduler};
+use crate::schedule::{RecentRuns, Scheduler, is_job_held};
 use crate::store::{Execution, IncidentKind, State};
 
 const INCIDENTS: Metric = Metric::gauge(
@@ -17,7 +17,7 @@ const INCIDENTS: Metric = Metric::gauge(
 );
 
 /// The metrics of a job with one value each. The last ones are those of Dkron.
-const METRICS: [Metric; 11] = [
+const METRICS: [Metric; 12] = [
     Metric::gauge(
         "bellwether_job_success_due_timestamp_seconds",
         "From this time on, a success of the job is overdue.",
@@ -50,6 +50,10 @@ const METRICS: [Metric; 11] = [
     Metric::gauge(
         "bellwether_job_next_silence_timestamp_seconds",
         "When the next planned silence of the job begins. Missing if none is planned.",
+    ),
+    Metric::gauge(
+        "bellwether_job_alerts_held",
+        "1 while an expected absence holds back missed and late for the job; otherwise missing.",
     ),
     Metric::counter(
         "dkron_job_executions_succeeded_total",
@@ -102,6 +106,7 @@ impl JobSeries {
             scheduler.next_run(state, job, now).map(at),
             job.silence_at(now.wall).map(|silence| at(silence.until.second())),
             job.silences().planned_after(now.wall).next().map(|it| at(it.since.second())),
+            is_job_held(state, job, now.wall).then_some(1.0),
             Some(counts.success_count as f64),
             Some(counts.error_count as f64),
         ];

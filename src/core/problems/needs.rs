@@ -219,7 +219,7 @@ pub(super) fn node_count(spec: &Spec) -> Option<u64> {
 pub(super) fn check_count(state: &State, tags: &Texts, count: u64) -> Option<Finding> {
     let mut found = 0;
     for member in state.members() {
-        if fits(state, member, tags) && !state.is_drained(member.id) {
+        if fits(state, member, tags) && !state.is_left_out(member.id) {
             found += 1;
         }
         if found == count {

@@ -137,7 +137,7 @@ fn awaited_run(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Ex
     runs.filter(|execution| has_failed(execution.run.node)).find(|Execution { run, .. }| {
         let is_chosen =
             state.member(run.node).is_some_and(|it| it.state == MemberState::Registered)
-                && !state.is_drained(run.node);
+                && !state.is_left_out(run.node);
         let is_needed = job.facts.per_node && !run.retried && is_chosen;
         run.outcome().is_none_or(|ending| is_needed && !ending.is_done())
     })

@@ -2,9 +2,6 @@
 //!
 //! It registers the limit as a tag, which servers of every version store. The default needs no tag.
 
-use bellwether_base::codec::Codec;
-
-use super::wire::MEMBER_MAX_BYTES;
 use crate::store::Member;
 
 /// The limit of a node without the tag. It must never change.
@@ -13,14 +10,8 @@ const TAG: &str = "bellwether.max-running";
 
 /// Adds the tag to a registration, unless that would become too large.
 pub fn register(member: &mut Member, running_max: usize) {
-    member.tags.retain(|(key, _)| key != TAG);
-    if running_max == usize::from(UNTAGGED) {
-        return;
-    }
-    let at = member.insert_tag(TAG, running_max.to_string());
-    if member.to_bytes().len() > MEMBER_MAX_BYTES {
-        member.tags.remove(at);
-    }
+    let is_default = running_max == usize::from(UNTAGGED);
+    member.set_own_tag(TAG, if is_default { None } else { Some(running_max.to_string()) });
 }
 
 /// How many runs the node has at most at once.

@@ -125,6 +125,18 @@ variants!(SessionBody "kind" {
     Briefing = 31 (briefing),
 });
 
+impl Member {
+    /// Replaces a tag that the agent sets, unless the registration would become too large.
+    pub(crate) fn set_own_tag(&mut self, key: &str, value: Option<String>) {
+        self.tags.retain(|(other, _)| other != key);
+        let Some(value) = value else { return };
+        let at = self.insert_tag(key, value);
+        if self.to_bytes().len() > MEMBER_MAX_BYTES {
+            self.tags.remove(at);
+        }
+    }
+}
+
 fields!(Briefing { remaining_runs, voters: Addresses });
 
 /// Addresses as texts, as in a registration.

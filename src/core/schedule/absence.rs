@@ -46,6 +46,11 @@ impl PastTimes<'_> {
     /// decides its own.
     fn missed_since(self, former: &Job, timeline: &Timeline<'_>, now: Second) -> Option<DueRange> {
         former.deletion()?;
+        // An autoscaler may give a new worker the name of an old one.
+        let mut transient = self.state.members().filter(|it| self.state.is_transient(it.id));
+        if former.source().is_some_and(|source| transient.any(|it| it.name == source.node)) {
+            return None;
+        }
         let mut after = former.decided_before_step(now).unwrap_or(former.decided_until);
         if former.facts.disabled {
             after = after.max(former.mark_after_disabling(former.disabled_until()?));

@@ -14,8 +14,8 @@ use bellwether_job::{Feature, SpecReader, Spread};
 use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
 use crate::store::{
-    DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger, Job, JudgedDueTime,
-    Overlap, Reason, Role, RunState, SkipReason, State, Status,
+    Closure, DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger, Job,
+    JudgedDueTime, Overlap, Reason, Removed, Role, RunState, SkipReason, State, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -83,7 +83,8 @@ pub struct RecentRuns {
 impl RecentRuns {
     /// Reads the due times of `job`, newest first, as far as needed.
     pub fn of(job: &Job) -> Self {
-        let mut recent = Self { excused: acknowledged_at(job), ..Self::default() };
+        let mut recent =
+            Self { excused: acknowledged_at(job).max(postponed_at(job)), ..Self::default() };
         for duration_ms in job.success_durations().take(SEARCHED_MAX).flatten().take(SUCCESSES) {
             recent.successes += 1;
             recent.longest = recent.longest.max(Duration::from_millis(duration_ms));
@@ -279,6 +280,12 @@ fn lock_deadline(state: &State, job: &Job, starts: RunStarts<'_>) -> Option<Seco
         deadline = deadline.max(started + RecentRuns::of(holder).time_allowed(holder, run));
     }
     Some(deadline.second())
+}
+
+/// When a one-off job that has missed its time has got a later one.
+fn postponed_at(job: &Job) -> Option<Wall> {
+    let end = job.incidents().ended().last()?.end.as_ref()?;
+    if end.closure == Closure::Gone(Removed::Time) { Some(end.at) } else { None }
 }
 
 fn acknowledged_at(job: &Job) -> Option<Wall> {

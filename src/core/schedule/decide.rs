@@ -65,7 +65,11 @@ impl Scheduler {
             && oldest.is_some_and(|oldest| self.has_stalled(oldest, second))
             && state.supports(Feature::OwedWork);
         for due in claimed {
-            let cause = FireCause::Due { due, after, is_overdue: has_stalled && due < second };
+            let is_overdue = has_stalled && due < second;
+            let is_overtaken = has_waited
+                && due < newest
+                && rules::gives_way(spec.catchup, due.max(self.live_since), second);
+            let cause = FireCause::Due { due, after, is_overdue, is_overtaken };
             match self.fire(state, job, &spec, cause, reach, now) {
                 Ok(record) => records.push(record),
                 Err(for_nodes) => {
@@ -82,14 +86,14 @@ impl Scheduler {
     }
 
     /// Which of the undecided due times up to `newest` are to run.
-    fn limits(
-        &self,
+    fn limits<'a>(
+        &'a self,
         state: &State,
-        job: &Job,
-        spec: &Spec,
+        job: &'a Job,
+        spec: &'a Spec,
         newest: Second,
         now: Second,
-    ) -> CatchupLimits {
+    ) -> CatchupLimits<'a> {
         let mut limits = self.wanted(job, spec, newest, now);
         if limits.at_least == 0 && is_in_time_for_offset(state, job, spec, newest, now) {
             limits.at_least = 1;

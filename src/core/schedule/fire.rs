@@ -5,11 +5,12 @@ use bellwether_base::time::{Now, Second};
 use bellwether_job::{Feature, RunOn, Spec};
 
 use super::targets::{
-    NodeReach, TargetChoice, choose, first_nodes, is_node_of, nodes_after_parent,
+    NodeReach, TargetChoice, choose, first_nodes, has_node, is_node_of, nodes_after_parent,
 };
-use super::{Scheduler, whole_seconds};
+use super::{Scheduler, rules, whole_seconds};
 use crate::store::{
     Claim, FireKind, FireTrigger, Inputs, Job, Origin, Record, Repeat, Skip, SkipReason, State,
+    TARGETS_MAX,
 };
 
 /// How long, in seconds, a fire waits until the requested number of nodes is reachable. After this
@@ -26,6 +27,8 @@ pub(super) enum FireCause {
         after: Second,
         /// Whether it has passed while this leader was stalled.
         is_overdue: bool,
+        /// Whether it has waited for a node so long that a newer due time takes its place.
+        is_overtaken: bool,
     },
     /// The successful end of the parent job, which is recorded at this journal index.
     End(Index),
@@ -105,6 +108,9 @@ impl Scheduler {
                 why_no_target(state, spec)
             };
             return Ok(skip(state, job, spec, cause, reason, now));
+        }
+        if choice.missing == 0 && matches!(cause, FireCause::Due { is_overtaken: true, .. }) {
+            return Ok(skip(state, job, spec, cause, SkipReason::Unreachable, now));
         }
         Ok(Record::Claim(self.claim(state, job, spec, cause, choice.targets)))
     }
@@ -214,7 +220,15 @@ fn choose_for_cause(
     if origin.is_some_and(|origin| origin.is_missed) {
         return choose(state, spec, job.id, cause.salt(), &|_| true);
     }
-    choose(state, spec, job.id, cause.salt(), is_reachable)
+    let mut choice = choose(state, spec, job.id, cause.salt(), is_reachable);
+    if job.facts.per_node && rules::timed_drain_is_owed() {
+        // Their runs are missed at once, and caught up after the drain.
+        let owing = state.drained_nodes().filter(|&node| !state.is_left_out(node));
+        choice.targets.extend(owing.filter(|&node| has_node(state, spec, node)));
+        choice.targets.truncate(TARGETS_MAX);
+        choice.targets.sort_unstable();
+    }
+    choice
 }
 
 /// Makes `claim` the rerun of the due time that `job` has missed for the same due time of its

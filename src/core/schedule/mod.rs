@@ -15,6 +15,7 @@ mod decide;
 mod fire;
 mod forecast;
 mod health;
+mod held;
 mod lacking;
 mod owed;
 mod past;
@@ -38,6 +39,7 @@ use crate::store::{DueRange, Job, JobCursor, JobTiming, Record, SkipReason, Stat
 
 use backlog::{Backlog, runs_in};
 pub use budget::Budget;
+pub use catchup::policy::NO_END;
 pub use catchup::{AwaitedCatchup, CatchupView, NodeCatchups, awaited_catchup, awaited_catchups};
 pub use deadlines::{
     RecentRuns, RunStarts, deadline_source, earliest_start, replaced_in_a_row, usual_duration,
@@ -45,9 +47,11 @@ pub use deadlines::{
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
 pub use health::JobHealth;
+pub use held::{is_job_held, is_miss_held};
 pub use lacking::{Repeated, Unsuccessful, after_parent, is_open, next_of_second};
 pub use past::PastTimes;
 pub use rerun::{RERUNS_MAX, Rerun, rerun_inputs};
+pub(crate) use rules::gives_way;
 pub use set_back::{SetBackJobs, clock_behind};
 pub use targets::{
     NODE_TAG, NodeReach, TargetChoice, any_node_fits, choose as choose_targets, choose_other,
@@ -330,8 +334,8 @@ impl Scheduler {
         earliest(self.alarms.next_deadline(), self.retry_waits_at)
     }
 
-    /// The greatest age, in seconds, at which a missed due time of `job` still runs; `None` if
-    /// missed due times of the job never run.
+    /// The `catchup_window` of `job` in seconds, or else the default of `latest`; `None` if missed
+    /// due times of the job never run.
     pub fn catchup_window(&self, job: &Job, spec: &Spec, due: Second) -> Option<i64> {
         match (spec.catchup, spec.catchup_window) {
             (Catchup::Skip, _) => None,

@@ -47,7 +47,7 @@ impl Owed {
     /// The first `count` of the newest due times within the limits.
     pub(super) fn wanted(
         &self,
-        limits: CatchupLimits,
+        limits: CatchupLimits<'_>,
         count: usize,
         timeline: &Timeline<'_>,
     ) -> Vec<Second> {
@@ -55,8 +55,8 @@ impl Owed {
         let recent = timeline.next_after(limits.all_from.plus(-1));
         let mut oldest = recent.map(|due| due.max(first)).filter(|&due| due <= newest);
         let mut at = newest;
-        for position in 0..limits.count.max(limits.at_least) {
-            let by_policy = position < limits.count && at >= limits.not_before;
+        for position in 0.. {
+            let by_policy = limits.policy.selects_until(at, position) >= Some(limits.now);
             if !by_policy && position >= limits.at_least {
                 break;
             }

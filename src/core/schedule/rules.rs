@@ -7,6 +7,7 @@ use bellwether_base::ident::Index;
 use bellwether_base::time::Second;
 use bellwether_job::{Catchup, Spec};
 
+use super::catchup::policy::CatchupPolicy;
 use super::{Scheduler, Timeline, whole_seconds};
 use crate::store::Job;
 
@@ -16,11 +17,11 @@ const DELAY_MAX: i64 = 10;
 
 /// Limits on the newest due times that are claimed. A due time is claimed if at least one of the
 /// limits allows it.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct CatchupLimits {
-    /// The catch-up policy allows this number of due times, but none before `not_before`.
-    pub(super) count: usize,
-    pub(super) not_before: Second,
+#[derive(Clone, Copy)]
+pub(super) struct CatchupLimits<'a> {
+    /// What this selects at `now` is allowed.
+    pub(super) policy: CatchupPolicy<'a>,
+    pub(super) now: Second,
     /// This number of due times is always allowed.
     pub(super) at_least: usize,
     /// All due times since this second are allowed.
@@ -34,36 +35,31 @@ impl Scheduler {
     }
 
     /// Determines which of the undecided due times are claimed.
-    pub(super) fn wanted(
-        &self,
-        job: &Job,
-        spec: &Spec,
+    pub(super) fn wanted<'a>(
+        &'a self,
+        job: &'a Job,
+        spec: &'a Spec,
         newest: Second,
         now: Second,
-    ) -> CatchupLimits {
-        let age = now - newest;
-        let fresh = age <= whole_seconds(spec.start_deadline);
-        let in_window = self.catchup_window(job, spec, newest).is_some_and(|window| age <= window);
-        let (count, not_before) = match spec.catchup {
-            Catchup::All => {
-                let window = spec.catchup_window.map(whole_seconds);
-                let not_before = window.map_or(Second(i64::MIN), |window| now.plus(-window));
-                (usize::try_from(spec.catchup_max).unwrap_or(usize::MAX), not_before)
-            }
-            Catchup::Latest if in_window => (1, newest),
-            Catchup::Latest | Catchup::Skip => (0, newest),
-        };
+    ) -> CatchupLimits<'a> {
+        let fresh = now - newest <= whole_seconds(spec.start_deadline);
         let delayed_since = now.plus(-DELAY_MAX);
         let waited_since = self.backlog.as_ref().map(|backlog| {
             backlog.since.min(delayed_since).max(now.plus(-whole_seconds(spec.start_deadline)))
         });
         CatchupLimits {
-            count,
-            not_before,
+            policy: CatchupPolicy { scheduler: self, job, spec },
+            now,
             at_least: usize::from(fresh),
             all_from: self.live_since.max(waited_since.unwrap_or(delayed_since)),
         }
     }
+}
+
+/// Whether a due time that has waited for a node since `since` gives way to a newer one, as it
+/// would have without a leader.
+pub(crate) fn gives_way(catchup: Catchup, since: Second, now: Second) -> bool {
+    catchup != Catchup::All && now - since > DELAY_MAX
 }
 
 /// A new leader decides all due times since the last decided one, even those that passed while
@@ -114,4 +110,14 @@ pub(super) fn acknowledged_work_is_excused() -> bool {
 /// Whether a live process keeps its job from being late until it is long.
 pub(super) fn process_postpones_late() -> bool {
     !is_injected(InjectedFault::LiveRunIsLate)
+}
+
+/// What is still missed at the end of a grace period is notified.
+pub(super) fn grace_ends() -> bool {
+    !is_injected(InjectedFault::GraceNeverEnds)
+}
+
+/// A node owes its share of a job during a drain with an end.
+pub(super) fn timed_drain_is_owed() -> bool {
+    !is_injected(InjectedFault::TimedDrainIsWaived)
 }

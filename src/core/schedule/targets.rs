@@ -187,7 +187,7 @@ pub(super) fn has_node(state: &State, spec: &Spec, node: NodeId) -> bool {
 }
 
 /// Whether the job `spec` selects `member`, even if that has left the cluster.
-fn is_selected(state: &State, member: &Member, spec: &Spec) -> bool {
+pub(super) fn is_selected(state: &State, member: &Member, spec: &Spec) -> bool {
     // Any node can give itself the tag, but the job of a file is only for the node of that name.
     let is_named = spec.source_file.is_empty() || spec.tags.get(NODE_TAG) == Some(&member.name);
     is_named && has_tags(state, member, &spec.tags)

@@ -12,6 +12,7 @@ use bellwether_job::fields::notify::AFTER_MAX;
 
 use super::row::{count, duration, flag, path, size, text};
 use super::types::{NotificationValue, Setting, ValueKind};
+use crate::store::REMOVE_AFTER_MIN;
 
 /// Maximum number of tags of a node: the same as the maximum that a job may require.
 const TAGS_MAX: usize = bellwether_job::spec::KEYS_MAX;
@@ -242,6 +243,12 @@ settings! {
              a worker, which only runs jobs.",
         )
         => server: Option<bool>;
+    duration("remove-after", REMOVE_AFTER_MIN..=DAY.saturating_mul(30))
+        .help(
+            "Makes a worker transient: it is removed after this much silence, its absence raises \
+             no alert, and its share of the jobs for all nodes is then skipped.",
+        )
+        => remove_after: Option<Duration>;
     flag("work").or("true").help(
         "Whether this node runs jobs. A server that runs none is a witness: it helps the cluster \
          to keep a majority.",
@@ -358,6 +365,10 @@ settings! {
     duration("notify-remind", MINUTE..=DAY.saturating_mul(365))
         .help("Repeats the notification at this interval while an alert is active.")
         => notify_remind: Option<Duration>;
+    flag("notify-no-leader").or("false").help(
+        "Whether a node without a vote reports that it has reached no leader for two minutes, or \
+         cannot start. Voters always do. Set it on one worker of a cluster with one server.",
+    ) => notifies_no_leader: bool = false;
     text("notify-url", "URL", ValueKind::Notification(NotificationValue::Url))
         .help("The address of the dashboard, for links in notifications.");
     text(

@@ -89,8 +89,12 @@ impl State {
     pub(super) fn put_member(&mut self, member: Member, index: Index, wall: Wall) -> StateChange {
         let node = member.id;
         let store = member.store;
+        let boot = member.boot;
         let name = member.name.clone();
         let Some(before) = self.members.insert(node, member) else { return StateChange::Members };
+        if before.boot != boot {
+            self.note_start(node, wall);
+        }
         if before.name != name {
             self.keep_name(node, before.name, index);
         }

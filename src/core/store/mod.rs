@@ -9,6 +9,7 @@
 //! `record` defines what the journal contains, `jobs` and `runs` apply most of it, and `snapshot`
 //! saves and loads the state. The other files each hold one smaller part of the state.
 
+mod absences;
 mod audit;
 mod clock;
 mod conditions;
@@ -26,8 +27,10 @@ mod replay;
 mod rules;
 mod runs;
 mod snapshot;
+mod transient;
 mod unapplied;
 
+pub use absences::ABSENCE_GRACE;
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
 pub use audit::{AUDIT_MAX, AuditCounts};
 pub use clock::RELEASE;
@@ -87,11 +90,13 @@ pub use runs::verdicts::JudgedDueTime;
 pub use snapshot::Piece;
 pub use snapshot::load::{SnapshotError, SnapshotLoader};
 pub use snapshot::walk::{BACKUPS_MAX, Backup, BackupStep};
+pub use transient::REMOVE_AFTER_MIN;
 pub use unapplied::{Affected, Unapplied};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use absences::Absences;
 use audit::AuditTrail;
 use idempotency::StoredResponses;
 use incidents::apply::IncidentTotals;
@@ -138,6 +143,7 @@ pub struct State {
     /// When they were drained, if all servers had `Feature::Outcomes` then.
     drain_times: BTreeMap<NodeId, Second>,
     conditions: BTreeMap<NodeId, Condition>,
+    absences: BTreeMap<NodeId, Absences>,
     problems: BTreeMap<ProblemId, StandingProblem>,
     paused: Option<Paused>,
     jobs: BTreeMap<JobId, Box<Job>>,
@@ -295,6 +301,7 @@ impl State {
             Record::Move { run, node } => self.move_run(run, node, wall),
             Record::Release(run) => self.release(run, index, wall),
             Record::Condition { node, condition } => self.set_condition(node, condition),
+            Record::Stop { node } => self.note_stop(node, wall),
             Record::Problem(problem) => {
                 self.keep_problem(*problem);
                 StateChange::Noted

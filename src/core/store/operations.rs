@@ -35,9 +35,11 @@ impl State {
         self.drained.iter().copied()
     }
 
-    /// Whether the node has been drained since the due time `due`, so that it still owes that work.
+    /// Whether the node has been drained since the due time `due`, or only for a time. It then
+    /// still owes that work.
     pub fn is_drained_after(&self, node: NodeId, due: Second) -> bool {
         self.drain_times.get(&node).is_some_and(|&drained| drained >= due)
+            || self.drain_end(node).is_some()
     }
 
     /// Whether an operator asked to end the run and it may still be alive.
@@ -66,15 +68,11 @@ impl State {
             Operation::Kill(run) => self.kill(run, index, wall),
             Operation::KillLeftovers(..) => StateChange::Noted,
             Operation::Remove(node) => self.remove_node(node, index, wall),
-            Operation::Drain(node, true) if self.members.contains_key(&node) => {
-                let is_new = self.drained.insert(node);
-                if is_new && self.supports(Feature::Outcomes) {
-                    self.drain_times.insert(node, wall.second());
-                }
-                StateChange::Members
-            }
-            Operation::Drain(node, _) => {
+            Operation::Drain(node, true) => self.drain(node, None, wall),
+            Operation::DrainUntil(node, end) => self.drain(node, Some(end), wall),
+            Operation::Drain(node, false) => {
                 self.undrain(node);
+                self.note_undrain(node, wall);
                 StateChange::Members
             }
             Operation::Pause(note) => self.pause(note, None, index, wall),
@@ -91,6 +89,7 @@ impl State {
     }
 
     fn remove_node(&mut self, node: NodeId, index: Index, wall: Wall) -> StateChange {
+        let was_transient = self.is_transient(node);
         let settles = self.members.contains_key(&node) && self.supports(Feature::OwedWork);
         if settles {
             // While the node is a member, the ends of its runs start no children.
@@ -101,12 +100,24 @@ impl State {
         }
         self.undrain(node);
         self.conditions.remove(&node);
+        self.absences.remove(&node);
         if settles {
             self.follow_removal(node, index, wall);
         } else {
             self.lose_runs(node, Reason::NodeRemoved, index, wall);
         }
-        self.end_incidents_of_node(node, wall);
+        self.end_incidents_of_node(node, was_transient, wall);
+        StateChange::Members
+    }
+
+    fn drain(&mut self, node: NodeId, end: Option<Second>, wall: Wall) -> StateChange {
+        if self.members.contains_key(&node) {
+            let is_new = self.drained.insert(node);
+            if is_new && self.supports(Feature::Outcomes) {
+                self.drain_times.insert(node, wall.second());
+            }
+            self.set_drain_end(node, end, wall);
+        }
         StateChange::Members
     }
 

@@ -21,7 +21,10 @@ impl State {
         let is_due = claim.decides().is_none_or(|due| due > job.decided_until);
         let is_owed = claim.parent.is_none_or(|end| self.chains.owes(claim.job, end));
         let is_paused = claim.decides().is_some_and(|due| self.owed_until(due) < due);
-        let drained = claim.targets.iter().filter(|&&node| self.is_drained(node)).count();
+        let is_share = job.facts.per_node && !claim.trigger.is_requested();
+        let is_excluded =
+            |node| if is_share { self.is_left_out(node) } else { self.is_drained(node) };
+        let drained = claim.targets.iter().filter(|&&node| is_excluded(node)).count();
         // Such a fire is missed there, so that no other node's success passes for the whole.
         let is_partial = (1..claim.targets.len()).contains(&drained)
             && (claim.trigger == FireTrigger::Rerun || job.runs_on_parent())
@@ -149,4 +152,14 @@ pub(super) fn failure_needs_success() -> bool {
 /// Whether the removal of a node ends its incidents.
 pub(super) fn incidents_go_with_node() -> bool {
     !is_injected(InjectedFault::IncidentOutlivesNode)
+}
+
+/// Only a long presence renews the grace period of a node.
+pub(super) fn grace_needs_presence() -> bool {
+    !is_injected(InjectedFault::EachStopRenewsGrace)
+}
+
+/// A transient worker that is away does not owe its share of a job.
+pub(super) fn transient_share_is_waived() -> bool {
+    !is_injected(InjectedFault::TransientShareIsOwed)
 }

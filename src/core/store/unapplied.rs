@@ -49,6 +49,7 @@ impl Record {
             | Self::Operation(
                 Operation::Remove(_)
                 | Operation::Drain(..)
+                | Operation::DrainUntil(..)
                 | Operation::Pause(_)
                 | Operation::PauseUntil(..)
                 | Operation::Unpause,
@@ -64,6 +65,7 @@ impl Record {
             | Self::Move { .. }
             | Self::Release(_)
             | Self::Condition { .. }
+            | Self::Stop { .. }
             | Self::Problem(_)
             | Self::ProblemForgotten(_)
             | Self::HistoryCleared(_)

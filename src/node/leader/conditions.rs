@@ -111,6 +111,9 @@ impl Leader {
         self.ask_for_conditions(cx);
         self.brief_nodes(cx);
         self.record_conditions(cx);
+        if !has_stalled {
+            self.remove_transient_workers(cx);
+        }
         self.hand_over_if_impaired(cx);
     }
 

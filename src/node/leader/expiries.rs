@@ -9,6 +9,7 @@ use bellwether_base::time::Second;
 use bellwether_core::store::{Facts, Job, JobPut, Operation, Record};
 use bellwether_job::Spec;
 
+use super::absences::{end_drains, timed_drains};
 use super::changes::{keep_decided_due_times, may_unpause, replaces_expired_pause};
 use super::{Context, Leader};
 use crate::BY_SCHEDULER;
@@ -32,6 +33,7 @@ impl Leader {
         if cx.view().has_pause_expired() && may_unpause(cx.view()) {
             end_pause(cx);
         }
+        end_drains(cx);
     }
 
     /// Ends the expired pause or suspension that `change` would replace, and so extend over the due
@@ -59,7 +61,8 @@ impl Leader {
     pub(super) fn expiry_alarm(&self, view: View<'_>) -> Option<Second> {
         let now = view.now.wall.second();
         let job = self.disabled_jobs(view).next().map(|(until, _)| until);
-        [job, view.pause_end()].into_iter().flatten().filter(|&until| until > now).min()
+        let drain = timed_drains(view).map(|(_, end)| end).min();
+        [job, view.pause_end(), drain].into_iter().flatten().filter(|&until| until > now).min()
     }
 
     fn disabled_jobs<'a>(&'a self, view: View<'a>) -> impl Iterator<Item = (Second, JobId)> + 'a {

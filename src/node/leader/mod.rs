@@ -1,6 +1,7 @@
 //! What only a leader has and does. A node has a [`Leader`] from when the first record of its epoch
 //! is committed until another node may lead.
 
+mod absences;
 mod changes;
 mod clock;
 mod conditions;
@@ -71,6 +72,8 @@ pub(crate) struct Leader {
     sessions: Sessions,
     conditions: ConditionWatch,
     catchups: NodeCatchups,
+    /// The nodes whose announced stop is being written to the journal.
+    stopping: BTreeSet<NodeId>,
     /// Since when a full disk keeps this leader from starting runs.
     full_since: Option<Wall>,
     /// The nodes to which this leader has not announced itself yet, and the time of the next
@@ -118,6 +121,7 @@ impl Leader {
             sessions: Sessions::new(epoch, now.mono),
             conditions: ConditionWatch::new(cx.view()),
             catchups: NodeCatchups::new(cx.replica.state(), SESSIONS_WITHIN, now),
+            stopping: BTreeSet::new(),
             full_since: None,
             unaware: others.map(|member| member.id).collect(),
             announce_at: now.mono,
@@ -329,6 +333,7 @@ impl Leader {
             cx.effects.log(Level::Info, "ephemeral job succeeded and is deleted", fields);
         }
         self.dispatch.update(cx.replica.state(), cx.scheduler, &change, cx.now);
+        self.confirm_stops(cx);
         self.respond_applied(cx, index, &change);
         self.restore_applied(cx, index, change);
     }

@@ -127,7 +127,7 @@ impl Leader {
             }
             Some(SessionBody::Files(files)) => self.receive_files(cx.view(), from, files),
             Some(SessionBody::Host(report)) => self.receive_host(cx.view(), from, *report),
-            Some(SessionBody::Retired) => self.dispatch.node_retired(cx.replica.state(), from),
+            Some(SessionBody::Retired) => self.node_retired(cx, from),
             Some(SessionBody::Over(_)) => self.end_session(cx, from, None),
             Some(_) | None => {}
         }
@@ -246,10 +246,11 @@ impl Leader {
         if self.awaits_files_with_jobs(cx.replica.state(), node) {
             cx.effects.send_session(node, self.sessions.ask_for_condition(node));
         }
-        // A node that has left waits only for this response.
         if state == MemberState::Registered {
             self.dispatch.session_began(cx.replica.state(), node, cx.now);
             cx.scheduler.node_came(cx.now);
+        } else if self.dispatch.may_have_process(cx.replica.state(), node) {
+            self.dispatch.last_session_began(cx.replica.state(), node, cx.now);
         }
     }
 

@@ -228,6 +228,7 @@ fn stops_work(record: &Record, state: &State) -> bool {
             Operation::Kill(_)
                 | Operation::KillLeftovers(..)
                 | Operation::Drain(_, true)
+                | Operation::DrainUntil(..)
                 | Operation::Pause(_)
                 | Operation::PauseUntil(..)
                 | Operation::Silence(..)

@@ -5,7 +5,7 @@ use bellwether_base::ident::RequestId;
 
 use crate::Node;
 use crate::effect::{Effect, Level};
-use crate::lifecycle::{JobEnds, Stage};
+use crate::lifecycle::{ANNOUNCE_WAIT, JobEnds, Stage};
 
 impl Node {
     /// Ends the handover of a former leader when another node leads, or the time is up.
@@ -30,7 +30,10 @@ impl Node {
         self.end_jobs(ends);
         self.replica.set_electable(false);
         if let Some((leader, mut cx)) = self.leading() {
-            leader.try_handover(&mut cx);
+            leader.retire(&mut cx);
+        } else if self.runner.session().has_been_briefed() {
+            self.lifecycle.begin_announcement(self.now.mono + ANNOUNCE_WAIT);
+            self.runner.retire();
         }
     }
 
@@ -56,7 +59,7 @@ impl Node {
             self.responder().reply(request, response);
         }
         self.effects.log(Level::Info, "left the cluster", Vec::new());
-        self.end_jobs(self.job_ends());
+        self.shut_down();
     }
 
     /// Ends the process when all remaining work is done, or takes too long.
@@ -75,10 +78,13 @@ impl Node {
             if until <= now {
                 let message = "no leader has recorded that this node leaves";
                 self.effects.log(Level::Warn, message, Vec::new());
-                self.end_jobs(self.job_ends());
+                self.shut_down();
             }
         }
-        if matches!(self.lifecycle.stage(), Stage::Jobs(_) | Stage::Records(_)) {
+        self.lifecycle.continue_announcement(self.runner.session().is_stop_confirmed(), now);
+        if matches!(self.lifecycle.stage(), Stage::Jobs(_) | Stage::Records(_))
+            || self.lifecycle.is_announcing()
+        {
             self.runner.announce_retirement(&mut self.effects);
         }
         if matches!(self.lifecycle.stage(), Stage::Jobs(_)) {
@@ -114,6 +120,14 @@ impl Node {
         self.local.settings.stops_jobs.map_or(JobEnds::Never, JobEnds::Within)
     }
 
+    /// Stops a node that has left the cluster. Nobody would report the runs that outlive it.
+    fn shut_down(&mut self) {
+        self.end_jobs(self.local.settings.stops_jobs.map_or(JobEnds::AtOnce, JobEnds::Within));
+        if self.view().other_leader().is_some() {
+            self.lifecycle.begin_announcement(self.now.mono + ANNOUNCE_WAIT);
+        }
+    }
+
     /// Goes on stopping. If the jobs of this node end with it, it first waits for that.
     fn end_jobs(&mut self, ends: JobEnds) {
         if ends == JobEnds::Never || self.runner.worker().is_settled() {
@@ -123,7 +137,7 @@ impl Node {
         self.lifecycle.wait_for_jobs(ends, self.now.mono);
         self.runner.retire();
         // A leader of an older version stops giving orders only when the session is silent.
-        if self.runner.session().briefing().is_none() {
+        if self.runner.session().briefing().is_none() && !self.lifecycle.leaves_cluster() {
             self.runner.greet_again(self.now.mono);
         }
     }

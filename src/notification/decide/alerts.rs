@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::{
-    JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start,
+    JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start, is_job_held,
 };
 use bellwether_core::store::{
     Execution, FailureStreak, Job, Notification, NotifiedAlert, Silence, State,
@@ -14,6 +14,7 @@ use bellwether_core::store::{
 use bellwether_job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
+use super::examination::{Examination, HELD_CHECK_SECONDS};
 use super::misses;
 use super::subscribers::is_subscribed;
 
@@ -24,16 +25,6 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// How often a job is examined while one of its runs would be long if it were running, or keeps it
 /// from being late. No record says when a run starts, or whether its node responds.
 const START_CHECK_SECONDS: i64 = 5;
-
-/// The notifications that are due about a job now.
-#[derive(Debug, Default)]
-pub(super) struct Examination {
-    pub(super) notifications: Vec<Notification>,
-    /// Those who need not be notified that the job works again.
-    pub(super) forgotten: Vec<(JobId, RecipientId)>,
-    /// When the job must be looked at again even if nothing happens to it.
-    pub(super) again: Option<Second>,
-}
 
 /// Ends the alerts of a job that has not succeeded, for the programs that would keep them open.
 #[derive(Clone, Copy)]
@@ -124,8 +115,7 @@ pub(super) fn examine(
         .collect();
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
     let job = notifying_job(state, id);
-    let mut findings = Examination::default();
-    findings.notifications = misses::examine(state, id, job, rules, wall, &mut findings.forgotten);
+    let mut findings = misses::examine(state, id, job, rules, wall);
     // The alerts depend on these, but are sent first.
     let miss_count = findings.notifications.len();
     if !rules.is_empty()
@@ -392,6 +382,9 @@ impl Examined<'_> {
             }
             // Whoever knows of missed due times need not hear that a success is overdue.
             (None, Some(Alert { kind: NotificationKind::Late, .. })) if self.knows_misses(to) => {}
+            (None, Some(Alert { kind: NotificationKind::Late, .. })) if self.is_held() => {
+                self.look_again(self.now.plus(HELD_CHECK_SECONDS));
+            }
             (None, Some(alert)) => {
                 let is_stable = !alert.kind.is_alert() || self.changes() <= CHANGES_MAX;
                 let kind = if is_stable { alert.kind } else { NotificationKind::Unstable };
@@ -474,6 +467,11 @@ impl Examined<'_> {
             // The order of the records tells this, not the clocks of the nodes.
             (_, Some(streak)) => streak.recovery().is_some(),
         }
+    }
+
+    fn is_held(&self) -> bool {
+        // The absence or the miss may have been recorded within this second.
+        is_job_held(self.state, self.job, self.now.plus(1).just_before())
     }
 
     /// Whether `to` has heard of missed due times that go on, and no silence has ended since.

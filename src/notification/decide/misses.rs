@@ -8,21 +8,22 @@ use std::time::Duration;
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::time::Wall;
+use bellwether_core::schedule::is_miss_held;
 use bellwether_core::store::{Incident, Job, Notification, NotifiedAlert, Reason, State};
 use bellwether_job::fields::recipient::recipients;
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
-/// The notifications that are due about the misses of the job `id`, which is `job` unless it is
-/// gone. The misses that are over are added to `forgotten`.
+use super::examination::{Examination, HELD_CHECK_SECONDS};
+
+/// What is due about the misses of the job `id`, which is `job` unless it is gone.
 pub(super) fn examine(
     state: &State,
     id: JobId,
     job: Option<&Job>,
     rules: &[NotificationRule],
     now: Wall,
-    forgotten: &mut Vec<(JobId, RecipientId)>,
-) -> Vec<Notification> {
-    let mut notifications = Vec::new();
+) -> Examination {
+    let mut findings = Examination::default();
     let open = job.map_or(&[][..], |job| job.incidents().open());
     let misses: Vec<&Incident> = open.iter().filter(|it| is_notified(it)).collect();
     let wanted = if misses.is_empty() { BTreeMap::new() } else { reminders(rules) };
@@ -31,27 +32,28 @@ pub(super) fn examine(
         if wanted.contains_key(&to) {
             known.insert(to, (key, alert));
         } else {
-            forgotten.push(key);
+            findings.forgotten.push(key);
         }
     }
-    let Some(job) = job else { return notifications };
+    let Some(job) = job else { return findings };
     if job.facts.disabled || job.silence_at(now).is_some() {
-        return notifications;
+        return findings;
     }
     for (to, remind) in wanted {
         let mut new = misses.clone();
         match known.get(&to) {
-            Some(&(key, alert)) => {
-                new.retain(|incident| is_news(job, incident, alert, remind, now));
-                if !new.is_empty() {
-                    forgotten.push(key);
-                }
-            }
+            Some((_, alert)) => new.retain(|incident| is_news(job, incident, alert, remind, now)),
             None => new.retain(|incident| !was_decided(state, job, incident, now)),
         }
-        notifications.extend(notification(id, to, &misses, &new, now));
+        // One message stands for all, so those that are held go with any other.
+        if new.iter().any(|incident| !is_miss_held(state, job, incident, now)) {
+            findings.forgotten.extend(known.get(&to).map(|(key, _)| *key));
+            findings.notifications.extend(notification(id, to, &misses, &new, now));
+        } else if !new.is_empty() {
+            findings.again = Some(now.second().plus(HELD_CHECK_SECONDS));
+        }
     }
-    notifications
+    findings
 }
 
 /// Whoever asks for a run on a drained node is told at once.

@@ -2,9 +2,11 @@
 
 mod alerts;
 mod cluster;
+mod examination;
 mod misses;
 pub(crate) mod nodes;
 mod notable;
+pub(crate) mod outages;
 pub(crate) mod problems;
 mod runs;
 pub(crate) mod subscribers;

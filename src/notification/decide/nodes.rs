@@ -48,8 +48,10 @@ pub fn examine_nodes(
     for Member { id, .. } in state.members() {
         let is_voter = state.servers().voters.contains(id);
         // An operator drains a node before it is shut down.
-        let is_wanted = is_voter || !state.is_drained(*id);
-        let due = condition_of(*id).filter(|it| is_wanted && is_due(state, *it, now));
+        let is_wanted = is_voter || !state.is_left_out(*id);
+        let due = condition_of(*id).filter(|it| {
+            is_wanted && is_due(state, *it, now) && !state.is_absence_expected(*id, *it, now)
+        });
         let Some(Condition { since, .. }) = due else { continue };
         for to in alerts.unaware_of(node_subject(*id)) {
             let count = known.entry(to).or_default();

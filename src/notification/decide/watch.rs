@@ -303,7 +303,7 @@ fn remove_successes_that_recover(decided: &mut Vec<Notification>) {
     });
 }
 
-/// Marks the ids of those that deliver test messages.
+/// Marks the ids of those that deliver messages without a record.
 const TEST: u64 = 1 << 62;
 
 /// The id of the process that tells another service for the `number`th time that the cluster works.
@@ -314,6 +314,11 @@ pub fn heartbeat_run(node: NodeId, number: u32) -> RunId {
 /// The id of the process that delivers the `number`th test message.
 pub fn test_run(node: NodeId, number: u32) -> RunId {
     RunId { group: delivery_group(TEST), node, attempt: number }
+}
+
+/// The id of the `number`th process that is started `at` this time to report an outage.
+pub fn outage_run(at: Wall, number: u32) -> RunId {
+    RunId { group: delivery_group(TEST | at.0.unsigned_abs()), node: NodeId::MIN, attempt: number }
 }
 
 /// The group of the process that delivers notifications from `first` on.

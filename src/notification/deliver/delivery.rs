@@ -1,14 +1,20 @@
 //! The processes that deliver messages. All that is secret or comes from users is in their standard
 //! input, which neither the list of processes nor a shell ever has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bellwether_base::exec::REQUEST;
-use bellwether_base::exec::order::{INPUT_MAX_BYTES, Program, TAIL_MAX_BYTES};
-use bellwether_base::ident::{Index, NotificationId};
+use bellwether_base::exec::order::{
+    INPUT_MAX_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
+};
+use bellwether_base::ident::{Index, Instance, JobId, NotificationId, RunId};
+use bellwether_base::rng::stable_hash;
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Execution, Notification};
+use bellwether_core::schedule::Scheduler;
+use bellwether_core::store::{Execution, Notification, State};
+use bellwether_cron::Zones;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::http::{CURL, CurlOption, STATUS, config};
@@ -16,8 +22,10 @@ use bellwether_job::fields::recipient::Recipient;
 use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::ZERO_TIME;
 use bellwether_job::shell_words::command_words;
+use bellwether_report::Quorum;
 
 use super::{redirect, smtp};
+use crate::decide::outages::Outage;
 use crate::settings::{Heartbeat, NotificationSettings, WebhookFormat};
 use crate::wording::context::MessageContext;
 use crate::wording::escaping::{BodyType, TemplateValue};
@@ -31,6 +39,9 @@ use crate::wording::template::{Template, content_type};
 const SENDMAIL: [&str; 3] = ["sendmail", "-i", "-t"];
 /// How long a request may take, in seconds.
 const SECONDS_MAX: &str = "20";
+/// How long a process may take to deliver a message, and then to end after SIGTERM.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const KILL_GRACE: Duration = Duration::from_secs(5);
 
 /// A process that delivers a message. [`outcome`](crate::outcome()) judges its end.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -41,6 +52,72 @@ pub struct Delivery {
     pub env: Vec<(String, String)>,
     /// Its standard input, at most [`INPUT_MAX_BYTES`].
     pub input: String,
+}
+
+impl Delivery {
+    /// The order that makes the launcher `instance` start it as `run`.
+    pub fn order(self, run: RunId, instance: Instance) -> SpawnOrder {
+        SpawnOrder {
+            run,
+            instance,
+            program: self.program,
+            env: self.env,
+            cwd: None,
+            timeout_ms: TIMEOUT.as_millis() as u64,
+            kill_grace_ms: KILL_GRACE.as_millis() as u64,
+            tail_max_bytes: TAIL_MAX_BYTES as u32,
+            extras: Box::new(SpawnExtras { input: self.input, ..SpawnExtras::default() }),
+        }
+    }
+}
+
+impl Outage {
+    /// The process that tells `recipient` of it, in this `attempt`.
+    pub fn compose(
+        &self,
+        settings: &NotificationSettings,
+        zones: &dyn Zones,
+        default_zone: &str,
+        recipient: &Recipient,
+        attempt: u32,
+        now: Wall,
+    ) -> Delivery {
+        let context = &MessageContext {
+            state: &State::new(),
+            scheduler: &Scheduler::default(),
+            zones,
+            default_zone,
+            groups: &[],
+            settings,
+            failed: &BTreeSet::new(),
+            runs_left: &BTreeMap::new(),
+            quorum: Quorum { voters: 0, responding: 0, full: 0, has_leader: false },
+            attempt,
+            now,
+        };
+        let notification = Notification {
+            job: JobId(0),
+            recipient: recipient.id(),
+            kind: if self.is_over { NotificationKind::Recovery } else { NotificationKind::Failure },
+            at: now,
+            since: self.since,
+            count: 0,
+            run: None,
+            report: None,
+            first: if self.is_over { Some(self.message_id(self.since)) } else { None },
+        };
+        let facts = &[NotificationFacts::new(context, &notification, |_| None).about_outage(self)];
+        let id = self.message_id(self.changed);
+        let message = NotificationMessage { context, id, facts, dropped: 0, has_output: false };
+        deliver(&message, recipient, LIMITS[0])
+    }
+
+    /// The id of the message about its change `at` this time. Recipients may ignore one that they
+    /// know, so it is the same in each attempt, and differs between senders.
+    fn message_id(&self, at: Wall) -> NotificationId {
+        let key = format!("{} {} {}", self.kind.name(), self.node, at.0);
+        NotificationId(stable_hash(key.as_bytes()))
+    }
 }
 
 /// The limits to try, until the message is short enough. With the last ones, each message is,

@@ -71,6 +71,7 @@ fn a_message_that_has_waited_tells_of_its_own_incident() {
         ("fail x, edit", Resolved, &["ended: a parameter of the failed run was removed."]),
         ("outage", Missed, &["at 03:01 (UTC): the agent was not running from 02:00 to 03:01"]),
         ("outage, outage, ok, outage", Missed, &["1 run at 03:01", "1 run at 03:04"]),
+        ("outage, ok", Missed, &["It has succeeded since."]),
     ] {
         for keep in [100, 1] {
             let (world, mut all) = decided(keep, steps);
@@ -83,6 +84,15 @@ fn a_message_that_has_waited_tells_of_its_own_incident() {
             }
         }
     }
+}
+
+#[test]
+fn a_summary_keeps_recovered_nodes_and_jobs_apart() {
+    let (world, all) = decided(100, "fail, ok");
+    let of_job = all[1].clone();
+    let of_node = Notification { job: node_subject(node()), run: None, ..of_job.clone() };
+    let text = world.json(&[of_job, of_node], 0)["text"].to_string();
+    assert!(text.contains("1 job recovered") && text.contains("1 node working again"), "{text}");
 }
 
 #[test]

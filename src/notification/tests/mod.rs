@@ -1,6 +1,7 @@
 //! Tests of the messages: tables of notifications with the texts that people and programs get.
 
 mod incidents;
+mod outages;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -1173,8 +1174,8 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
     for (kind, responding, label, event, text) in [
         (Failure, 2, "unreachable", "node_failure", lost),
         (Failure, 3, "impaired", "node_failure", low),
-        (Recovery, 3, "reachable", "node_recovery", back),
-        (Recovery, 2, "reachable", "node_recovery", "Node db1 works again, after 1h."),
+        (Recovery, 3, "recovered", "node_recovery", back),
+        (Recovery, 2, "recovered", "node_recovery", "Node db1 works again, after 1h."),
         (Recovery, 3, "removed", "node_recovery", removed),
     ] {
         let mut world = World::new();
@@ -1228,6 +1229,17 @@ fn a_summary_counts_each_job_once() {
     let missed = [a, a, b, a].map(|job| notification(job, NotificationKind::Missed, "03:00", None));
     assert_eq!(world.json(&missed, 0)["text"], "2 jobs with missed runs: a, b.");
     assert!(world.mail(&missed[..2], 0).contains("Subject: [missed] 1 job\n"));
+}
+
+#[test]
+fn a_summary_says_what_impairs_a_node() {
+    let mut world = World::new();
+    let job = world.job(named("a"));
+    let [of_job, mut of_node] = [job, node_subject(node())]
+        .map(|it| notification(it, NotificationKind::Failure, "03:00", None));
+    of_node.count = Impairment::DiskFull.kind().into();
+    let text = world.json(&[of_job, of_node], 0)["text"].to_string();
+    assert!(text.contains("Node db1 has had a full disk since "), "{text}");
 }
 
 /// The leader computes the beginning from two clocks, each of which is rounded.

@@ -1,6 +1,7 @@
 //! What a notification about a node or a standing problem says.
 
-use bellwether_base::ident::NodeId;
+use bellwether_base::ident::{ClusterId, NodeId};
+use bellwether_base::rng::stable_hash;
 use bellwether_base::text::escape_control;
 use bellwether_core::problems::{describe, title};
 use bellwether_core::run::blocked::advice_if_lost;
@@ -12,6 +13,7 @@ use bellwether_report::types::StandingProblemItem;
 
 use super::context::MessageContext;
 use super::readable::{LocalClock, between, spoken};
+use crate::decide::outages::{Outage, OutageKind};
 
 /// What a notification about a node or a standing problem says.
 pub(crate) struct ClusterFacts {
@@ -26,8 +28,12 @@ pub(crate) struct ClusterFacts {
 }
 
 pub(super) enum ClusterSubject {
-    Node { is_voter: bool },
+    Node {
+        is_voter: bool,
+    },
     Problem(Box<StandingProblemItem>),
+    /// It looks like a standing problem, but its sender has no state.
+    Outage(Box<StandingProblemItem>, ClusterId),
 }
 
 impl ClusterFacts {
@@ -41,7 +47,7 @@ impl ClusterFacts {
 
     pub(super) fn problem(&self) -> Option<&StandingProblemItem> {
         match &self.subject {
-            ClusterSubject::Problem(problem) => Some(problem),
+            ClusterSubject::Problem(problem) | ClusterSubject::Outage(problem, _) => Some(problem),
             ClusterSubject::Node { .. } => None,
         }
     }
@@ -85,7 +91,7 @@ pub(super) fn node_facts(
         // Its session may be back a moment before its vote.
         let voters = if context.failed.contains(&node) { "" } else { &voters };
         let text = format!("Node {name} works again, after {time}.{voters}");
-        ("node_recovery", "reachable", text)
+        ("node_recovery", "recovered", text)
     } else {
         let text = format!("Node {name} has left the cluster, or was removed or replaced.");
         ("node_recovery", "removed", text)
@@ -138,4 +144,45 @@ pub(super) fn problem_facts(
         ("problem", "problem", format!("Standing problem since {since}: {what}."))
     };
     ClusterFacts { name, event, label, text, subject: ClusterSubject::Problem(Box::new(object)) }
+}
+
+/// What a message says about `outage`. It does not quote errors, which may show a password.
+pub(super) fn outage_facts(outage: &Outage, clock: &LocalClock) -> ClusterFacts {
+    let node = escape_control(&outage.node);
+    let since = clock.show(outage.since);
+    let time = spoken(between(outage.since, outage.changed));
+    let (name, message, end) = match outage.kind {
+        OutageKind::NoLeader => (
+            format!("{node} has no leader"),
+            format!(
+                "{node} has reached no leader since {since}, and starts no runs. bellwether status \
+                 there shows which servers respond"
+            ),
+            format!("{node} has a leader again, after {time}."),
+        ),
+        OutageKind::CannotStart => (
+            format!("{node} cannot start"),
+            format!(
+                "The agent on {node} has failed to start at {since}, and starts no runs. Its log \
+                 says why; correct that, and start it again"
+            ),
+            format!("The agent on {node} has started again, after {time}."),
+        ),
+    };
+    let (event, label, text) = if outage.is_over {
+        ("problem_recovery", "solved", end)
+    } else {
+        ("problem", "problem", format!("{message}."))
+    };
+    let key = format!("{} {}", outage.kind.name(), outage.node);
+    let item = StandingProblemItem {
+        id: format!("{:015x}", stable_hash(key.as_bytes()) >> 4).into(),
+        kind: outage.kind.name().into(),
+        message: message.into(),
+        nodes: vec![outage.node.clone().into()],
+        job_name: "".into(),
+        since: outage.since,
+    };
+    let subject = ClusterSubject::Outage(Box::new(item), outage.cluster);
+    ClusterFacts { name, event, label, text, subject }
 }

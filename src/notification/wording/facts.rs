@@ -14,8 +14,8 @@ use bellwether_core::run::last_line::with_last_line;
 use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
-    Ending, Execution, FinalState, FireTrigger, GroupName, Incident, InterruptionCause, Job,
-    JobTiming, Notification, Reason, RunState, SkipReason, State, WorkValues, subject_node,
+    Closure, Ending, Execution, FinalState, FireTrigger, GroupName, Incident, InterruptionCause,
+    Job, JobTiming, Notification, Reason, RunState, SkipReason, State, WorkValues, subject_node,
     subject_problem,
 };
 use bellwether_cron::{self as cron, Zone};
@@ -23,13 +23,14 @@ use bellwether_job::NotificationKind;
 use bellwether_job::SpecReader;
 use bellwether_report::reason::{self, Cause};
 
-use super::cluster::{ClusterFacts, node_facts, problem_facts};
+use super::cluster::{ClusterFacts, node_facts, outage_facts, problem_facts};
 use super::context::MessageContext;
 use super::incidents::{
     QUOTE_MAX_BYTES, Resolution, execution_of, failures_before, incident_of, value_list,
     values_left_open, values_text,
 };
 use super::readable::{LocalClock, between, spoken};
+use crate::decide::outages::Outage;
 
 const LOST: &str = "nobody knows how it ended";
 
@@ -68,6 +69,12 @@ pub(crate) struct NotificationFacts<'a> {
 }
 
 impl<'a> NotificationFacts<'a> {
+    /// These facts, as those of a message about `outage`.
+    pub(crate) fn about_outage(self, outage: &Outage) -> Self {
+        let about = outage_facts(outage, &self.clock);
+        Self { name: about.name.clone(), about_cluster: Some(about), ..self }
+    }
+
     pub(crate) fn new(
         context: &MessageContext<'a>,
         notification: &'a Notification,
@@ -321,10 +328,14 @@ impl<'a> NotificationFacts<'a> {
         let is_of_one_node = self.incident.is_some_and(|incident| {
             (incident.node.is_some() || self.execution.is_none()) && count <= incident.due.count
         });
-        let on = if is_of_one_node || count == 1 { on } else { "" };
+        let is_whole = is_of_one_node || count == 1;
+        let on = if is_whole { on } else { "" };
         let when = self.missed_when();
+        let end = self.incident.and_then(|incident| incident.end.as_ref());
+        let has_recovered = end.is_some_and(|end| matches!(end.closure, Closure::Recovered(_)));
+        let sequel = if has_recovered && is_whole { " It has succeeded since." } else { "" };
         format!(
-            "{} missed {} {when}{on}{}{colon}{because}.",
+            "{} missed {} {when}{on}{}{colon}{because}.{sequel}",
             self.name,
             runs(count),
             self.occasion()
@@ -538,7 +549,7 @@ impl<'a> NotificationFacts<'a> {
             "long" => "running long",
             "problem" => "open",
             "unreachable" => "not responding",
-            "reachable" => "working again",
+            "recovered" if self.about_cluster.is_some() => "working again",
             "resolved" if self.about_cluster.is_none() => self.resolution().condition(),
             other => other,
         }

@@ -198,6 +198,7 @@ impl<'a> Resolution<'a> {
             Self::Acknowledged { author, reason } => return acknowledgement(author, reason),
             Self::Gone(Removed::Node) => "its node was removed",
             Self::Gone(Removed::Parameter) => "a parameter of the failed run was removed",
+            Self::Gone(Removed::Time) => "the job was postponed",
             Self::Gone(Removed::History) => "the history of the job was cleared",
             Self::Withdrawn => "it no longer applies, but the job has not succeeded since",
         };

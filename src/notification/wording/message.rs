@@ -13,7 +13,7 @@ use bellwether_core::store::{Execution, Notification, State, subject_node};
 use bellwether_job::NotificationKind;
 use bellwether_report::listed;
 
-use super::cluster::{ClusterFacts, voters_text};
+use super::cluster::{ClusterFacts, ClusterSubject, voters_text};
 use super::context::MessageContext;
 use super::facts::NotificationFacts;
 use super::incidents::{execution_of, undone_values, value_list};
@@ -148,7 +148,12 @@ impl<'m> NotificationMessage<'m, '_> {
 
     /// The id of the cluster.
     pub(crate) fn cluster(&self) -> String {
-        format!("{:016x}", self.context.state.servers().cluster.0)
+        let about = self.single().and_then(|facts| facts.about_cluster.as_ref());
+        let cluster = match about.map(|about| &about.subject) {
+            Some(ClusterSubject::Outage(_, cluster)) => *cluster,
+            Some(_) | None => self.context.state.servers().cluster,
+        };
+        format!("{:016x}", cluster.0)
     }
 
     /// The message in a few words, for the subject of a mail.
@@ -238,7 +243,12 @@ impl<'m> NotificationMessage<'m, '_> {
         if nodes().next().is_some() && failed > named.max(1) {
             text += &format!(" In all, {failed} nodes do not respond.");
         }
-        if nodes().any(ClusterFacts::is_voter) {
+        let impaired = nodes().find(|node| node.label == "impaired");
+        if let Some(node) = impaired {
+            text += &format!(" {}", node.text);
+        }
+        // The text of a voter says this already.
+        if nodes().any(ClusterFacts::is_voter) && !impaired.is_some_and(ClusterFacts::is_voter) {
             text += &voters_text(self.context);
         }
         if let Some((name, advice)) =

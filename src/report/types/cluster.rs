@@ -143,6 +143,13 @@ json_struct! {
         pub condition: Option<NodeCondition>,
         /// Whether the node gets no new runs.
         pub drained: bool,
+        /// When its drain ends, if it does so by itself.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub drained_until: Option<Wall>,
+        /// Whether it is away as announced, or as a transient worker; missing otherwise.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub expected_absence: bool,
         /// How often a leader has been elected; only the leader has this.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub epoch: Option<u64>,

@@ -1,6 +1,7 @@
 //! Tests several real agents: they found a cluster, run each due time once, and continue when some
 //! of them die. `SURVIVAL_SEED` repeats the same random moments.
 
+mod absences;
 mod addresses;
 mod full_nodes;
 mod returns;
@@ -605,11 +606,13 @@ fn a_lost_run_and_a_node_that_has_left_are_reported_once() {
         "tags": {"node": "n2"}});
     cluster.agents[0].post("/v1/jobs?runoncreate", job).expect(201);
     wait_for_text(&cluster.agents[0], "status", "Running: a on n2");
+    cluster.agents[1].kill9();
+    wait_for_text(&cluster.agents[0], "kill a --forget", "of a: lost");
+    cluster.agents[1].restart();
     cluster.agents[1].post("/v1/leave", "").expect(200);
     cluster.agents[1].wait();
     let server = &cluster.agents[0];
     wait_for_text(server, "audit --action leave", "leave  n2");
-    wait_for_text(server, "kill a --forget", "of a: lost");
     let status = wait_for_text(server, "status", "n2 has left\n");
     assert_eq!(status.matches("gave it up, because").count(), 1, "{status}");
     check(server, "node remove n1", 1, &["n1 votes; first: bellwether voters remove n1"]);

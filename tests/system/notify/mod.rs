@@ -3,6 +3,7 @@
 
 mod alertmanager;
 pub(crate) mod incidents;
+mod outages;
 
 use crate::common::server::read_request;
 use crate::common::{Agent, DEADLINE, wait_until, write_program};

@@ -31,6 +31,7 @@ pub(crate) fn past(found: &RecoveredData) -> Past {
             | Record::ClockSetBack(_)
             | Record::Interruption(_)
             | Record::Condition { .. }
+            | Record::Stop { .. }
             | Record::Notifications(_)
             | Record::Problem(_)
             | Record::ProblemForgotten(_)

@@ -95,6 +95,10 @@ impl WhyQuestion<'_> {
         };
         let due = state.awaited_due_time(parent).filter(is_meant)?;
         let (run, ending) = due.worst()?;
+        // A rerun would only be missed again.
+        if parent.facts.per_node && self.view.is_absence_expected(run.run.node) {
+            return None;
+        }
         let parent_due = parent.due_for_children(&due);
         if state.missed_follow_up(self.job, parent_due).is_some_and(|own| own.reruns() > 0) {
             return None;

@@ -275,7 +275,7 @@ pub(super) enum Sequel {
     AwaitedCatchup {
         nodes: Vec<String>,
         needs_each: bool,
-        until: Second,
+        until: Option<Second>,
     },
     NotCaughtUp(CatchupLimit),
     ForgottenRerun,

@@ -7,10 +7,10 @@ use std::time::Duration;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::run::blocked::advice;
 use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::schedule::{AwaitedCatchup, awaited_catchup, is_node_of};
+use bellwether_core::schedule::{AwaitedCatchup, NO_END, awaited_catchup, is_node_of};
 use bellwether_core::store::{
     Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
-    Overlap, Reason, Role, RunState, Skip, SkipReason, State, WorkValues,
+    Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, State, WorkValues,
 };
 use bellwether_job::Catchup;
 use bellwether_job::fields::params::ParamValues;
@@ -77,12 +77,19 @@ impl<'a> WhyQuestion<'a> {
     /// The due time that a question without a time is about: the newest one without a success.
     /// If a success has followed that, work that is still undone says more.
     pub(super) fn most_telling(&self) -> Option<DueTime<'a>> {
-        let newest = self.newest(..);
+        let newest = self.newest(..).filter(|due| !self.is_postponed(due));
         let is_settled = |due: DueTime<'_>| !due.is_open() && due.is_done();
         if self.job.has_open_fire() || !self.job.due_times().next().is_none_or(is_settled) {
             return newest;
         }
         self.last_undone().or(newest)
+    }
+
+    /// Whether `due` is the missed time of a one-off job that has got a later one.
+    fn is_postponed(&self, due: &DueTime<'_>) -> bool {
+        let incidents = self.job.incidents().all().filter(|it| it.due.contains(due.at));
+        let mut ends = incidents.filter_map(|incident| incident.end.as_ref());
+        ends.any(|end| end.closure == Closure::Gone(Removed::Time))
     }
 
     /// The last due time of the newest open incident of the worst kind.
@@ -237,7 +244,8 @@ impl<'a> WhyQuestion<'a> {
         let mut nodes: Vec<String> = names.map(str::to_owned).collect();
         nodes.sort_unstable();
         let needs_each = self.job.facts.per_node;
-        account.sequel = Some(Sequel::AwaitedCatchup { nodes, needs_each, until: catchup.until });
+        let until = if catchup.until == NO_END { None } else { Some(catchup.until) };
+        account.sequel = Some(Sequel::AwaitedCatchup { nodes, needs_each, until });
         let drained = catchup.nodes.iter().find(|node| state.is_drained(**node));
         if let Some(name) = drained.and_then(|node| state.last_name(*node)) {
             account.remedy = Some(Remedy::Undrain(name.into()));
@@ -297,7 +305,7 @@ impl<'a> WhyQuestion<'a> {
         let is_stuck =
             view.has_failed(id.node) && view.can_judge_nodes() || view.state.is_unable(id.node);
         let mut remedy = None;
-        if execution.run.state == RunState::Open && is_stuck {
+        if execution.run.state == RunState::Open && is_stuck && !view.is_absence_expected(id.node) {
             remedy = Some(Remedy::AboutNode(advice(view.state, id.node, Some(id))));
         }
         let node = node_name(view.state, id).into_owned();

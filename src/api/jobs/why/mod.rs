@@ -19,7 +19,7 @@ use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::status::{incidents, standing};
 use crate::{ApiAction, ApiView, Call, Handled};
-use bellwether_base::time::{Second, Wall};
+use bellwether_base::time::{Now, Second, Wall};
 use bellwether_core::store::{Job, JobTiming, Paused, Revision};
 use bellwether_cron::{JobTraits, Schedule, Zone};
 use bellwether_http::{Body, Response};
@@ -219,7 +219,12 @@ impl WhyQuestion<'_> {
 
     /// Why a job without any history has never run.
     fn never(&self) -> Account {
-        let next = || Event::NotDueYet(self.view.scheduler.next_due(self.job, self.view.now));
+        let now = self.view.now;
+        let decided = Now { wall: self.job.decided_until.wall(), ..now };
+        let next = || match self.view.scheduler.next_due(self.job, decided) {
+            Some(due) if due <= now.wall.second() => Event::Undecided(self.view.not_ready.clone()),
+            next => Event::NotDueYet(next),
+        };
         self.without_due_times().unwrap_or_else(next).into()
     }
 

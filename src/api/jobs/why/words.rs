@@ -331,11 +331,12 @@ impl Wording {
                     _ if *needs_each => "each of ",
                     _ => "one of ",
                 };
+                let by =
+                    until.map_or_else(String::new, |until| format!(" by {}", self.time(until)));
                 format!(
-                    "It is caught up if {which}{} can work again by {}, unless a newer due time \
+                    "It is caught up if {which}{} can work again{by}, unless a newer due time \
                      takes its place.",
-                    listed(&names),
-                    self.time(*until)
+                    listed(&names)
                 )
             }
             Sequel::Acknowledged(Some(Act { at, actor }), reason) => {

@@ -102,6 +102,9 @@ pub(crate) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let has_joined = node.is_some_and(|node| is_member || node.is_worker && progress::is_ready(cx));
     installation.apply(cx, key, !has_joined)?;
+    log::info!(
+        "in a cluster, even this host's own jobs run only while it reaches most of the voters"
+    );
     if cx.line.is_dry_run() {
         let role = if is_worker { "worker" } else { "voter" };
         cx.report("", &format!("join the cluster as a {role}"))?;
@@ -194,7 +197,8 @@ impl LocalNode {
         };
         let why = match self.members.len() {
             1 if self.jobs > 0 => format!(
-                "{} has {}, which joining would lose; nothing was changed\nto keep them, run \
+                "{} has {}; joining would lose the history, and each job that no file defines; \
+                 nothing was changed\nto keep them, run \
                  bellwether cluster init here and join the other nodes to this one\nor save them \
                  with bellwether job export, and {RESET}",
                 self.name,

@@ -63,7 +63,7 @@ pub(super) fn cluster(
     if !lists_files {
         notes.extend(invalid_files(cx, ready, &members)?);
     }
-    notes.extend(out_of_service(&members));
+    notes.extend(out_of_service(cx, &members));
     if quorum.working() < quorum.voters && quorum.is_worth_naming() {
         notes.push(quorum.describe());
         notes.extend(voters.warnings.iter().map(ToString::to_string));
@@ -88,9 +88,11 @@ fn lacks_runs_left(node: &Member<'_>) -> bool {
 fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     let mut notes = Vec::new();
     let mut failed = Vec::new();
+    let mut away = Vec::new();
     let mut others = Vec::new();
     for node in members {
         match node.impairment() {
+            _ if node.expected_absence => away.push(node.name.raw()),
             Some(Impairment::NoResponse) => failed.push(node.name.raw()),
             _ if node.status.is(MemberStatus::Failed) => failed.push(node.name.raw()),
             Some(cause) => others.extend(node.condition.as_ref().map(|it| (node, cause, it))),
@@ -101,6 +103,11 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
         failed.sort_unstable();
         let what = Impairment::NoResponse.said_of(failed.len());
         notes.push(format!("{} {what}", escape_control(&listed(&failed))));
+    }
+    if !away.is_empty() {
+        away.sort_unstable();
+        let verb = if away.len() == 1 { "is" } else { "are" };
+        notes.push(format!("{} {verb} away, as expected", escape_control(&listed(&away))));
     }
     for (node, cause, condition) in others.iter().take(shown_max(cx, NODES_SHOWN)) {
         let name = node.name.to_string();
@@ -147,7 +154,7 @@ fn invalid_files(
 }
 
 /// The nodes that get no runs because somebody wants that.
-fn out_of_service(members: &[Member<'_>]) -> Vec<String> {
+fn out_of_service(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     let has_left = |node: &Member<'_>| node.status.is(MemberStatus::Left);
     let mut drained = Vec::new();
     let mut left = Vec::new();
@@ -160,6 +167,12 @@ fn out_of_service(members: &[Member<'_>]) -> Vec<String> {
         }
     }
     let mut notes = Vec::new();
+    if let [name] = drained[..]
+        && let Some(end) = members.iter().find_map(|node| node.drained_until)
+    {
+        notes.push(format!("{} is drained until {}", escape_control(name), cx.time(end)));
+        drained.clear();
+    }
     for (mut names, one, several) in
         [(drained, "is drained", "are drained"), (left, "has left", "have left")]
     {

@@ -92,6 +92,10 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::AcknowledgedIsLate
         | InjectedFault::LiveRunIsLate
         | InjectedFault::LeaderJudgesUnheard
+        | InjectedFault::EachStopRenewsGrace
+        | InjectedFault::TransientShareIsOwed
+        | InjectedFault::GraceNeverEnds
+        | InjectedFault::TimedDrainIsWaived
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

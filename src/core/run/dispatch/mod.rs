@@ -263,6 +263,9 @@ impl Dispatch {
                 tracked.session_deadline = None;
             }
             match self.contact(run) {
+                RunContact::Unsent if self.is_overtaken(state, run, now) => {
+                    self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+                }
                 RunContact::Unsent => self.order_when_possible(state, run, now),
                 RunContact::Nothing
                 | RunContact::Ordered
@@ -278,6 +281,12 @@ impl Dispatch {
             }
         }
         self.retry_waiting(state, node, now);
+    }
+
+    /// The same for a node that has left the cluster, and only reports the ends of its runs.
+    pub fn last_session_began(&mut self, state: &State, node: NodeId, now: Now) {
+        self.retired.insert(node);
+        self.session_began(state, node, now);
     }
 
     /// Handles the end of the session of `node`.

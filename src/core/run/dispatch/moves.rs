@@ -145,9 +145,10 @@ impl Dispatch {
     /// Takes back all orders of `node`, which is stopping. Afterwards, nobody could tell that they
     /// have started nothing.
     pub fn node_retired(&mut self, state: &State, node: NodeId) {
-        if !self.sessions.contains(&node) || !self.retired.insert(node) {
+        if !self.sessions.contains(&node) {
             return;
         }
+        self.retired.insert(node);
         self.moves.want_search();
         for run in self.runs_of(node).into_iter().filter(|run| state.open_run(*run).is_some()) {
             if let Some(tracked) = self.runs.get_mut(&(node, run))

@@ -10,8 +10,8 @@ use bellwether_job::SpecReader;
 use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked};
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
-use crate::schedule::Scheduler;
-use crate::store::{FinalState, Fire, Overlap, Queue, Reason, RunState, State};
+use crate::schedule::{Scheduler, gives_way};
+use crate::store::{FinalState, Fire, FireTrigger, Overlap, Queue, Reason, RunState, State};
 
 /// Runs of one fire that are to be ordered.
 struct Batch<'a> {
@@ -152,6 +152,25 @@ impl Dispatch {
                 self.decide(run, FinalState::Missed, Reason::Unreachable, now);
             }
         }
+    }
+
+    /// Whether `run` has waited for its node so long that the run of a newer due time, which waits
+    /// too, takes its place.
+    pub(super) fn is_overtaken(&self, state: &State, run: RunId, now: Now) -> bool {
+        let Some(job) = state.open_run(run).and_then(|id| state.job(id)) else { return false };
+        let Some(own) = job.execution(run) else { return false };
+        let catchup = SpecReader::new(&job.spec).catchup().get();
+        if own.trigger != FireTrigger::Schedule
+            || own.run.is_retry()
+            || !gives_way(catchup, own.recorded_start().second(), now.wall.second())
+        {
+            return false;
+        }
+        job.open_fires().any(|fire| {
+            fire.group > run.group
+                && fire.trigger == FireTrigger::Schedule
+                && self.contact(RunId { group: fire.group, ..run }) == RunContact::Unsent
+        })
     }
 
     /// Orders the runs that the last applied record has taken from a queue.

@@ -57,7 +57,17 @@ impl Dispatch {
     /// The records that must precede the removal of `node`.
     pub fn before_removal(&mut self, state: &State, node: NodeId, now: Wall) -> Vec<Record> {
         self.removed.insert(node);
-        self.give_up_node(state, node, Reason::NodeRemoved, now)
+        // The end of another run would take these from their queue, and the removal then lose them.
+        let mut records = Vec::new();
+        for (run, _) in state.open_runs() {
+            if run.node == node && state.is_queued(run) {
+                let ending = Ending::decided(FinalState::Missed, Reason::NodeRemoved, now);
+                records.push(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+            }
+        }
+        records.reverse();
+        records.extend(self.give_up_node(state, node, Reason::NodeRemoved, now));
+        records
     }
 
     /// The records that end those runs of `node` of which this leader knows more than the state.

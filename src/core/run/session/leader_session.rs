@@ -47,6 +47,8 @@ pub struct LeaderSession {
     briefing: Option<Briefing>,
     /// Whether [`SessionBody::Retired`] was sent in this session.
     has_retired: bool,
+    is_stop_confirmed: bool,
+    is_leader_stopping: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,6 +82,8 @@ impl LeaderSession {
             is_condition_wanted: false,
             briefing: None,
             has_retired: false,
+            is_stop_confirmed: false,
+            is_leader_stopping: false,
         }
     }
 
@@ -207,6 +211,21 @@ impl LeaderSession {
         self.message(SessionBody::Retired)
     }
 
+    /// Whether the last leader reads [`SessionBody::Retired`], even if its session is over.
+    pub fn has_been_briefed(&self) -> bool {
+        self.briefing.is_some()
+    }
+
+    /// Whether a leader has recorded that this node stops.
+    pub fn is_stop_confirmed(&self) -> bool {
+        self.is_stop_confirmed
+    }
+
+    /// Whether the last leader was the only server, and has announced its stop.
+    pub fn is_leader_stopping(&self) -> bool {
+        self.is_leader_stopping
+    }
+
     /// What the leader has said in the open session.
     pub fn briefing(&self) -> Option<&Briefing> {
         if self.is_open() { self.briefing.as_ref() } else { None }
@@ -265,8 +284,14 @@ impl LeaderSession {
                 self.refusals = 0;
                 self.briefing = None;
                 self.has_retired = false;
+                self.is_leader_stopping = false;
             }
-            SessionBody::Briefing(briefing) => self.briefing = Some((**briefing).clone()),
+            SessionBody::Briefing(briefing) => {
+                self.is_stop_confirmed |=
+                    self.has_retired && self.briefing.as_ref() == Some(briefing);
+                self.briefing = Some((**briefing).clone());
+            }
+            SessionBody::Retired => self.is_leader_stopping = true,
             SessionBody::Beat(..) if self.is_open() => {
                 self.phase = SessionPhase::Open { beat_at: now }
             }

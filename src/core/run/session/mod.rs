@@ -87,6 +87,7 @@ pub enum SessionBody {
     /// this.
     Briefing(Box<Briefing>),
     /// To the leader, if that has sent a briefing: the node is stopping, and starts no further run.
+    /// The leader confirms it by repeating its briefing. As the only server, it sends this too.
     Retired,
     /// To the leader, if that has sent a briefing: in each session, and after each change.
     Host(Box<HostReport>),

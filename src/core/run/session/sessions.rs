@@ -192,6 +192,12 @@ impl Sessions {
         Some(session.message(self.epoch, SessionBody::Briefing(Box::new(briefing.clone()))))
     }
 
+    /// The message that repeats the last briefing. It confirms [`SessionBody::Retired`].
+    pub fn brief_again(&mut self, node: NodeId) -> Option<SessionMessage> {
+        let briefing = self.by_node.get_mut(&node)?.briefing.take()?;
+        self.brief(node, &briefing)
+    }
+
     /// Ends the session of `node`, and returns the message that informs the node. `why` is the
     /// reason if the node is refused.
     pub fn end(&mut self, node: NodeId, why: Option<String>) -> Option<SessionMessage> {

@@ -5,17 +5,22 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::{Catchup, Spec};
+use bellwether_job::{Catchup, Feature};
 
+use super::policy::CatchupPolicy;
 use crate::schedule::{PastTimes, rules};
 use crate::store::{
-    DueRun, DueTime, Execution, FinalState, FireTrigger, Hindrance, Job, OWED_WAITING_MAX, Reason,
-    Role, RunState, SkipReason, State,
+    DueRun, DueTime, Execution, FinalState, FireTrigger, Hindrance, IncidentEnd, Job, MemberState,
+    OWED_WAITING_MAX, Reason, Role, RunState, SkipReason, State,
 };
+
+/// A run that has waited for its node can end an incident before the catch-up is claimed.
+const ENDED_LATELY: Duration = Duration::from_secs(600);
 
 /// A node, or with `None` the cluster.
 type Place = Option<NodeId>;
@@ -35,19 +40,22 @@ pub(super) struct Miss {
     pub(super) runs: Vec<Execution>,
     /// When it was recorded as missed.
     pub(super) recorded: Wall,
+    /// The end of its catch-up window.
+    pub(super) until: Second,
     /// Whether it depends on the end of an open fire if this is caught up.
     pub(super) must_wait: bool,
 }
 
-/// Whether `execution` is a first attempt that its node has kept from starting.
+/// Whether `execution` is an attempt that its node has kept from starting.
 pub(super) fn is_node_miss(execution: &Execution) -> bool {
-    let Some(ending) = execution.run.outcome() else { return false };
+    let RunState::Ended(ending) = execution.run.state else { return false };
     let is_of_node = matches!(
         ending.reason,
         Some(
             Reason::Unreachable
                 | Reason::Unable(_)
                 | Reason::Drained
+                | Reason::NodeRemoved
                 | Reason::Hindered(Hindrance::StuckRun)
         )
     );
@@ -61,6 +69,7 @@ pub(super) fn is_node_skip(reason: SkipReason) -> bool {
         SkipReason::Unreachable
             | SkipReason::Unable(_)
             | SkipReason::Drained
+            | SkipReason::NoNode
             | SkipReason::Hindered(Hindrance::StuckRun)
     )
 }
@@ -79,18 +88,15 @@ struct Newer {
 pub(super) fn owed<'a>(
     past: PastTimes<'a>,
     job: &'a Job,
-    spec: &Spec,
+    policy: CatchupPolicy<'_>,
     has_started: &dyn Fn(RunId) -> bool,
     now: Wall,
 ) -> Vec<OwedDueTime<'a>> {
-    let max = match spec.catchup {
-        Catchup::Skip => return Vec::new(),
-        Catchup::Latest => 1,
-        Catchup::All => {
-            usize::try_from(spec.catchup_max).unwrap_or(usize::MAX).min(OWED_WAITING_MAX)
-        }
-    };
-    let only_latest = spec.catchup == Catchup::Latest;
+    let max = policy.count().min(OWED_WAITING_MAX);
+    if max == 0 {
+        return Vec::new();
+    }
+    let only_latest = policy.spec.catchup == Catchup::Latest;
     let mut places = BTreeMap::<Place, Newer>::new();
     let mut found = Vec::new();
     for due in newest_first(past, job, max, now.second()) {
@@ -98,13 +104,17 @@ pub(super) fn owed<'a>(
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();
             let is_open = runs.iter().any(|run| run.role == Role::Pending);
-            if was_missed(past.state, job, &due, &runs) {
+            if was_missed(past.state, &due, &runs) {
                 newer.misses += 1;
-                let is_outdated =
-                    only_latest && (newer.has_success || has_dropped_newer_result(job, &due));
-                if newer.misses <= max
-                    && !is_outdated
-                    && let Some(mut miss) = still_owed(job, &due, place, &runs)
+                let is_outdated = if only_latest {
+                    newer.has_success || has_dropped_newer_result(job, &due)
+                } else {
+                    !has_current_incident(past.state, job, &due)
+                };
+                if !is_outdated
+                    && !has_other_schedule(job, &due)
+                    && let Some(until) = policy.selects_until(due.at, newer.misses - 1)
+                    && let Some(mut miss) = still_owed(job, &due, place, &runs, until)
                 {
                     let may_become_outdated = only_latest && newer.has_open_run;
                     let may_exceed_max = newer.misses + newer.unstarted > max;
@@ -130,12 +140,34 @@ pub(super) fn owed<'a>(
     found
 }
 
+/// Whether the incident of `due` is open, or has just ended. `all` has no window, and must not
+/// reach back to what was over under another `catchup`, or before an upgrade.
+fn has_current_incident(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
+    let is_recent = |end: &IncidentEnd| state.newest_wall() < end.at + ENDED_LATELY;
+    job.incidents().all().any(|it| it.due.contains(due.at) && it.end.as_ref().is_none_or(is_recent))
+}
+
+/// Whether `job` has got another schedule since `due` was decided. A one-off job that was postponed
+/// would otherwise run twice.
+fn has_other_schedule(job: &Job, due: &DueTime<'_>) -> bool {
+    let decided = due.skip.map(|entry| entry.index).or(due.first_execution().map(|it| it.group));
+    // Later due times may have joined an entry of skips.
+    let mut later = job.revisions().iter().filter(|it| it.until >= due.at.wall());
+    let Some(then) = later.find(|it| Some(it.index) > decided) else {
+        return false;
+    };
+    job.timing.parent.is_empty()
+        && (then.timing.schedule != job.timing.schedule
+            || then.timing.timezone != job.timing.timezone)
+}
+
 fn is_unstarted(execution: &Execution, has_started: &dyn Fn(RunId) -> bool) -> bool {
     execution.run.state == RunState::Open && !has_started(execution.id())
 }
 
 fn is_done(execution: &Execution) -> bool {
     execution.run.outcome().is_some_and(|ending| ending.is_done())
+        && !has_reason(execution, Reason::Transient)
 }
 
 fn has_reason(execution: &Execution, reason: Reason) -> bool {
@@ -184,7 +216,8 @@ fn is_missed_twice(older: &DueTime<'_>, newer: &DueTime<'_>) -> bool {
 
 /// The runs of `due` by their place. A skipped due time has its place even without runs.
 fn by_place(state: &State, job: &Job, due: &DueTime<'_>) -> BTreeMap<Place, Vec<DueRun>> {
-    let place_of = |node| if job.facts.per_node { Some(state.successor(node)) } else { None };
+    let is_bound = job.facts.per_node && !is_for_new_nodes(state, job, due);
+    let place_of = |node| if is_bound { Some(state.successor(node)) } else { None };
     let mut places = BTreeMap::<Place, Vec<DueRun>>::new();
     match due.skip {
         // Until a rerun has started, it is not known which nodes owe it.
@@ -200,8 +233,26 @@ fn by_place(state: &State, job: &Job, due: &DueTime<'_>) -> BTreeMap<Place, Vec<
     places
 }
 
+/// Whether `due` has run nowhere, and none of its nodes is expected back. The nodes that the job
+/// has now then take their place.
+fn is_for_new_nodes(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
+    let is_gone = |node| {
+        let node = state.successor(node);
+        state.is_transient(node)
+            || state.member(node).is_none_or(|it| it.state == MemberState::Left)
+    };
+    if let Some(entry) = due.skip {
+        return entry.skip.node.is_some_and(is_gone) && !job.runs_on_parent();
+    }
+    let Some(first) = due.first_execution() else { return false };
+    let mut original = due.executions().filter(|it| it.group == first.group);
+    original
+        .all(|it| (is_node_miss(it) || has_reason(it, Reason::Transient)) && is_gone(it.run.node))
+        && !job.runs_on_parent()
+}
+
 /// Whether the place with these `runs` has missed `due` because of its nodes.
-fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
+fn was_missed(state: &State, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     if let Some(entry) = due.skip {
         return is_node_skip(entry.skip.reason) && state.may_catch_up(entry.index);
     }
@@ -209,24 +260,22 @@ fn was_missed(state: &State, job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> b
     if first.trigger.is_requested() || !state.may_catch_up(first.group) {
         return false;
     }
-    for DueRun { execution, .. } in runs {
-        if execution.group != first.group || !is_node_miss(execution) {
-            continue;
-        }
-        // A drained node owes only work that no other node had, or that follows its parent's.
-        let is_excused = has_reason(execution, Reason::Drained)
-            && due.executions().any(|other| other.run.node != first.run.node)
-            && !job.runs_on_parent();
-        if !is_excused {
-            return true;
-        }
-    }
-    false
+    runs.iter().any(|DueRun { execution, .. }| {
+        execution.group == first.group
+            && is_node_miss(execution)
+            && (!execution.run.is_retry() || state.supports(Feature::Absences))
+    })
 }
 
 /// The miss of `due` at `place`, unless it is acknowledged, a rerun has been tried there, or a
 /// process may have been at work at that time.
-fn still_owed(job: &Job, due: &DueTime<'_>, place: Place, runs: &[DueRun]) -> Option<Miss> {
+fn still_owed(
+    job: &Job,
+    due: &DueTime<'_>,
+    place: Place,
+    runs: &[DueRun],
+    until: Second,
+) -> Option<Miss> {
     if was_rerun(job, due, runs) {
         return None;
     }
@@ -239,7 +288,9 @@ fn still_owed(job: &Job, due: &DueTime<'_>, place: Place, runs: &[DueRun]) -> Op
         is_behind_stuck_run = entry.skip.reason == SkipReason::Hindered(stuck);
     }
     for &DueRun { execution, role } in runs {
-        if role != Role::Superseded && is_node_miss(&execution) {
+        // The result of a missed retry is the failure before it.
+        let stands = role != Role::Superseded || (execution.run.is_retry() && !due.is_done());
+        if stands && is_node_miss(&execution) {
             recorded = recorded.max(execution.run.outcome().map(|ending| ending.finished));
             is_behind_stuck_run |= has_reason(&execution, Reason::Hindered(stuck));
             missed_runs.push(execution);
@@ -259,7 +310,7 @@ fn still_owed(job: &Job, due: &DueTime<'_>, place: Place, runs: &[DueRun]) -> Op
             Holder::None => {}
         }
     }
-    Some(Miss { node: place, runs: missed_runs, recorded: recorded?, must_wait })
+    Some(Miss { node: place, runs: missed_runs, recorded: recorded?, until, must_wait })
 }
 
 /// Whether the place with these `runs` has had a rerun of `due` that its nodes did not miss again.

@@ -4,11 +4,13 @@
 //! history alone: see `misses`. This module only remembers which jobs to examine, and when.
 
 mod misses;
+pub(super) mod policy;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Mono, Now, Second, Wall};
 use bellwether_job::{Feature, Spec};
 
@@ -18,9 +20,10 @@ use super::{
 };
 use crate::store::{
     Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Record, State, StateChange,
-    Unapplied,
+    TARGETS_MAX, Unapplied,
 };
 use misses::{Miss, OwedDueTime, is_node_miss, is_node_skip};
+use policy::CatchupPolicy;
 
 /// After a catch-up of a job for several nodes, further nodes wait so long, and then share one
 /// fire. Each fire adds to the cost of reading its due time.
@@ -58,6 +61,8 @@ impl CatchupView<'_> {
 pub struct NodeCatchups {
     /// The jobs to examine now.
     queue: BTreeSet<JobId>,
+    /// Those that were taken from it, by due time: jobs that share a lock may rely on their order.
+    ordered: BTreeSet<(Second, JobId)>,
     /// The jobs with misses under former leaders.
     inherited: Vec<JobId>,
     /// When these are examined, because the nodes have had time to connect. `None` without any.
@@ -81,7 +86,9 @@ pub struct NodeCatchups {
 impl NodeCatchups {
     /// For a new leader, which examines the earlier misses after `wait`.
     pub fn new(state: &State, wait: Duration, now: Now) -> Self {
-        let with_misses = state.jobs().filter(|job| job.counts().missed_count > 0);
+        let with_misses = state.jobs().filter(|job| {
+            job.counts().missed_count > 0 || (job.facts.retries > 0 && job.is_failing())
+        });
         let inherited: Vec<JobId> = with_misses.map(|job| job.id).collect();
         let inherited_at = if inherited.is_empty() { None } else { Some(now.mono + wait) };
         Self { inherited, inherited_at, ..Self::default() }
@@ -100,6 +107,10 @@ impl NodeCatchups {
             StateChange::Members | StateChange::Paused | StateChange::Restored(_) => {
                 self.queue.append(&mut self.deferred);
                 self.queue.append(&mut self.unbound);
+            }
+            // Its tags may match other nodes now.
+            StateChange::JobPut(job) if self.unbound.contains(&job) => {
+                self.queue.insert(job);
             }
             StateChange::Void(Some(job)) => self.resume(job),
             StateChange::Void(None) => {}
@@ -122,7 +133,7 @@ impl NodeCatchups {
     /// When [`NodeCatchups::poll`] must be called at the latest, if a claim is possible.
     pub fn poll_timeout(&self, node_changes: u64, now: Mono) -> Option<Mono> {
         let may_have_returned = !self.awaited.is_empty() && self.node_changes != node_changes;
-        if may_have_returned || !self.queue.is_empty() {
+        if may_have_returned || !self.queue.is_empty() || !self.ordered.is_empty() {
             return Some(now);
         }
         let gathered_at = self.gather_until.front().map(|(at, _)| *at);
@@ -134,14 +145,23 @@ impl NodeCatchups {
         self.end_waits(view.now.mono);
         self.find_returned(view);
         let state = view.past.state;
-        let mut records = Vec::new();
-        let mut runs = 0;
         let mut budget = Budget::step();
-        while runs < room && !budget.is_spent() {
+        while !budget.is_spent() {
             let Some(id) = self.queue.pop_first() else { break };
             budget.spend(1);
             let Some(job) = state.job(id) else { continue };
-            if self.gathering.contains(&id) {
+            let missed = job.incidents().open().iter().map(|incident| incident.due.last).max();
+            self.ordered.insert((missed.unwrap_or_default(), job.id));
+        }
+        let mut claims = Vec::new();
+        let mut examined = BTreeSet::new();
+        let mut runs = 0;
+        while runs < room && !budget.is_spent() {
+            let Some((_, id)) = self.ordered.pop_first() else { break };
+            budget.spend(1);
+            let Some(job) = state.job(id) else { continue };
+            // It may be there under two times, and its claims are not appended yet.
+            if self.gathering.contains(&id) || !examined.insert(id) {
                 continue;
             }
             if !view.unapplied.is_settled(id, state) {
@@ -151,11 +171,12 @@ impl NodeCatchups {
                 for claim in self.examine(view, job) {
                     budget.spend(CLAIM_UNITS);
                     runs += claim.targets.len();
-                    records.push(Record::Claim(claim));
+                    claims.push(claim);
                 }
             }
         }
-        records
+        claims.stable_sort_by_key(|claim| claim.due);
+        claims.into_iter().map(Record::Claim).collect()
     }
 
     /// Queues the inherited and the gathering jobs whose time has come.
@@ -201,7 +222,8 @@ impl NodeCatchups {
         let state = view.past.state;
         let mut room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
         let mut claims = Vec::new();
-        let owed = misses::owed(view.past, job, &spec, view.has_started, view.now.wall);
+        let policy = CatchupPolicy { scheduler: view.scheduler, job, spec: &spec };
+        let owed = misses::owed(view.past, job, policy, view.has_started, view.now.wall);
         for OwedDueTime { due, misses } in owed {
             let mut ready = Vec::new();
             for miss in misses {
@@ -214,7 +236,7 @@ impl NodeCatchups {
                     self.deferred.insert(job.id);
                     continue;
                 }
-                if !is_wanted(view, job, &spec, &due, &miss, returned) {
+                if !is_wanted(view, job, &due, &miss, returned) {
                     continue;
                 }
                 if miss.must_wait || room == 0 {
@@ -276,7 +298,7 @@ impl NodeCatchups {
 pub struct AwaitedCatchup {
     /// The nodes.
     pub nodes: Vec<NodeId>,
-    /// The end of the catch-up window.
+    /// The end of the catch-up window, or [`NO_END`](policy::NO_END).
     pub until: Second,
 }
 
@@ -310,9 +332,8 @@ pub fn awaited_catchups<'a>(
     if is_suspended(past.state, job, now) {
         return awaited;
     }
-    for owed in misses::owed(past, job, spec, &|_| true, now) {
-        let Some(window) = scheduler.catchup_window(job, spec, owed.due.at) else { continue };
-        let until = owed.due.at.plus(window);
+    for owed in misses::owed(past, job, CatchupPolicy { scheduler, job, spec }, &|_| true, now) {
+        let Some(until) = owed.misses.first().map(|miss| miss.until) else { continue };
         let mut nodes = Vec::new();
         for miss in owed.misses {
             let of_miss = nodes_of_miss(past.state, spec, miss.node);
@@ -358,7 +379,6 @@ enum Return {
 fn is_wanted(
     view: &CatchupView<'_>,
     job: &Job,
-    spec: &Spec,
     due: &DueTime<'_>,
     miss: &Miss,
     returned: Return,
@@ -372,13 +392,13 @@ fn is_wanted(
     let mut possible_since = now;
     if let Return::At(at) = returned {
         away_until = away_until.max(at);
-        possible_since = at.max(miss.recorded).min(now);
+        // Only an edit of its tags may have given the job this node.
+        possible_since = at.max(miss.recorded).max(job.updated).min(now);
     }
     if last_suspension(state, job).is_some_and(|end| end >= away_until) {
         return false;
     }
-    let Some(window) = view.scheduler.catchup_window(job, spec, due.at) else { return false };
-    possible_since.second() - due.at <= window
+    possible_since.second() <= miss.until
 }
 
 /// When `job` was last enabled again, or the last pause has ended.
@@ -403,6 +423,14 @@ fn targets(
         return nodes.into_iter().collect();
     };
     let state = view.past.state;
+    if job.facts.per_node && !job.runs_on_parent() {
+        let mut nodes = nodes_of_miss(state, spec, None);
+        nodes.retain(|&node| {
+            view.works(node) || !(state.is_transient(node) || state.is_left_out(node))
+        });
+        nodes.truncate(TARGETS_MAX);
+        return nodes;
+    }
     let repeated = Repeated { runs: unbound.runs.clone(), is_skip: unbound.runs.is_empty() };
     let rerun = Rerun::of(state, job, due, &repeated, false);
     rerun.choose(state, job, spec, &|node| view.works(node)).targets

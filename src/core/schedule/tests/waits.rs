@@ -1,11 +1,11 @@
 //! Tests of fires that wait for reachable nodes.
 
-use bellwether_base::ident::RunId;
 use bellwether_base::ident::comparisons::counted;
+use bellwether_base::ident::{ClusterId, RunId};
 use bellwether_job::RunOn;
 
 use super::*;
-use crate::store::{Claim, Ending, FinalState, Finished, Inputs, Reason};
+use crate::store::{Claim, Ending, FinalState, Finished, Inputs, Reason, SCHEMA, Servers, Skip};
 
 fn node(number: u32) -> NodeId {
     NodeId::new(number).unwrap()
@@ -83,7 +83,7 @@ fn a_fire_waits_for_its_nodes_until_its_deadline() {
     type Moment = (i64, &'static [u32], &'static str);
     // A job on three nodes. Each moment has a time, the nodes that become reachable, and the
     // decision.
-    let rows: [(&str, Spec, &[Moment]); 9] = [
+    let rows: [(&str, Spec, &[Moment]); 10] = [
         (
             "one node becomes reachable",
             on(RunOn::Any, "@every 100s"),
@@ -107,10 +107,14 @@ fn a_fire_waits_for_its_nodes_until_its_deadline() {
             quick,
             &[(100, &[1], ""), (103, &[], ""), (104, &[], "c100")],
         ),
-        // The due times during the wait were not missed in an outage, so all of them run.
         (
-            "further due times during the wait",
+            "further due times during the wait, of which the newest is caught up",
             on(RunOn::Any, "@every 20s"),
+            &[(20, &[], ""), (80, &[], "a20-20(1)"), (81, &[2], "a40-40(1) a60-60(1) c80")],
+        ),
+        (
+            "further due times during the wait, of which all are caught up",
+            Spec { catchup: Catchup::All, ..on(RunOn::Any, "@every 20s") },
             &[(20, &[], ""), (79, &[], ""), (80, &[], "a20-20(1)"), (81, &[2], "c40 c60 c80")],
         ),
         ("all nodes", each, &[(20, &[], "c20")]),
@@ -255,4 +259,38 @@ fn a_change_of_the_job_ends_the_wait() {
             "the reachable nodes, or else nodes that may still connect"
         );
     }
+}
+
+#[test]
+fn a_due_time_that_a_wrong_clock_has_missed_too_is_caught_up_once() {
+    let spec = Spec { catchup: Catchup::All, ..on(RunOn::Any, "0 * * * *") };
+    let (mut leader, job) = leadership(1, &spec);
+    let member = leader.state.member(node(1)).unwrap().clone();
+    leader.apply(Record::Node(Member { schema: SCHEMA, ..member }), at(0));
+    leader.apply(Record::Config(Servers::of(ClusterId(1), vec![node(1)])), at(0));
+    let due = Second(BEGIN + 3_600);
+    for (clock_era, reason) in [(0, SkipReason::Unreachable), (1, SkipReason::Drained)] {
+        if clock_era == 1 {
+            leader.apply(Record::ClockCorrected { to: Second(BEGIN) }, at(0));
+        }
+        let after = leader.state.job(job).unwrap().decided_until;
+        let skip = Skip {
+            job,
+            clock_era,
+            after,
+            until: due,
+            first: due,
+            count: 1,
+            more: false,
+            reason,
+            parent: None,
+            node: None,
+        };
+        leader.apply(Record::Skip(skip), at(3_660));
+    }
+    let job = leader.state.job(job).unwrap();
+    assert_eq!(job.skips().count(), 2);
+    let past = PastTimes { state: &leader.state, zones: &Utc };
+    let awaited = awaited_catchups(past, &leader.scheduler, job, &spec, &|_| false, at(3_700).wall);
+    assert_eq!(awaited.len(), 1);
 }

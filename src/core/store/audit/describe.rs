@@ -178,6 +178,9 @@ impl State {
                 let action = if *drained { AuditAction::Drain } else { AuditAction::Undrain };
                 self.about_to(action, self.node_text(*node))
             }
+            Operation::DrainUntil(node, _) => {
+                self.about_to(AuditAction::Drain, self.node_text(*node))
+            }
             Operation::Pause(note) | Operation::PauseUntil(note, _) => {
                 self.about_to(AuditAction::Pause, shortened(note, NOTE_MAX_BYTES).to_owned())
             }
@@ -268,7 +271,7 @@ fn details_of(record: &Record) -> AuditDetails {
         Record::Claim(claim) => {
             AuditDetails { due: claim.due, params: claim.inputs.params().clone(), ..none }
         }
-        Record::Operation(Operation::PauseUntil(_, until)) => {
+        Record::Operation(Operation::PauseUntil(_, until) | Operation::DrainUntil(_, until)) => {
             AuditDetails { until: Some(*until), ..none }
         }
         Record::Operation(Operation::Silence(_, until, note)) => {

@@ -166,8 +166,13 @@ impl State {
 
     /// Ends the incidents of a node that is being removed, except those of the runs that this
     /// loses: somebody must check their effects. The work of a job that has had no other node is
-    /// still wanted, too.
-    pub(in crate::store) fn end_incidents_of_node(&mut self, node: NodeId, wall: Wall) {
+    /// still wanted, too, and so is a miss of a transient worker, which has run nowhere.
+    pub(in crate::store) fn end_incidents_of_node(
+        &mut self,
+        node: NodeId,
+        was_transient: bool,
+        wall: Wall,
+    ) {
         if !rules::incidents_go_with_node() {
             return;
         }
@@ -175,9 +180,11 @@ impl State {
             if incident.node != Some(node) {
                 return false;
             }
+            if incident.is_unstarted() {
+                return !was_transient;
+            }
             let ending = incident.last.execution().and_then(|execution| execution.run.outcome());
-            incident.is_unstarted()
-                || ending.is_none_or(|it| it.reason != Some(Reason::NodeRemoved))
+            ending.is_none_or(|it| it.reason != Some(Reason::NodeRemoved))
         };
         let affected = self.jobs().filter(|job| job.incidents().open.iter().any(is_gone));
         let shared = affected.filter(|job| job.newest_executions().any(|it| it.run.node != node));

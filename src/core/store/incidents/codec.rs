@@ -54,7 +54,7 @@ variants!(Closure "end of an incident" {
     Acknowledged = 1 "acknowledged" { author, reason },
     Gone = 2 "ended" (removed),
 });
-variants!(Removed "end of an incident" { Job = 0, History = 1, Node = 2, Parameter = 3 });
+variants!(Removed "end of an incident" { Job = 0, History = 1, Node = 2, Parameter = 3, Time = 4 });
 
 impl Codec for WorkValues {
     fn encode(&self, out: &mut Encoder) {

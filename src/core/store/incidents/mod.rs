@@ -203,6 +203,8 @@ pub enum Removed {
     Node,
     /// A parameter that had another value than its default.
     Parameter,
+    /// The missed time of a one-off job, which has got a later one.
+    Time,
 }
 
 /// The time in which a job has had failed or lost runs, over all its nodes and values. It gives one

@@ -45,8 +45,8 @@ use crate::store::runs::lost::Lost;
 /// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
-/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`]
-/// and [`Feature::Incidents`].
+/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
+/// [`Feature::Incidents`] and [`Feature::Absences`].
 pub const SCHEMA: u16 = 11;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
@@ -82,6 +82,7 @@ variants!(Record "kind" {
     Problem = 25 "problem" (problem as ..),
     ProblemForgotten = 26 "problem_forgotten" (finding as ..),
     JobReturn = 27 "job_return" (returned as ..),
+    Stop = 28 "stop" { node },
 });
 
 impl State {
@@ -140,6 +141,9 @@ impl Record {
             ) => Feature::Controls.schema(),
             Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
             Self::Operation(Operation::Acknowledge(..)) => Feature::Incidents.schema(),
+            Self::Stop { .. } | Self::Operation(Operation::DrainUntil(..)) => {
+                Feature::Absences.schema()
+            }
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
             Self::Move { .. } | Self::Condition { .. } => Feature::Conditions.schema(),
             Self::ClockSetBack(_) => 2,
@@ -170,6 +174,7 @@ impl Ending {
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
             Some(Reason::FullNode(_)) => Feature::FullNodes.schema(),
+            Some(Reason::Transient) => Feature::Absences.schema(),
             Some(Reason::Unit(_)) => Feature::SystemdReasons.schema(),
             _ if self.is_shutdown() => Feature::SystemdReasons.schema(),
             Some(Reason::Hindered(_)) => Feature::OwedWork.schema(),
@@ -382,6 +387,7 @@ variants!(Reason "reason" {
     Hindered = 22 "hindered" (cause as "hindered"),
     Unit = 23 "unit" (failure as "unit"),
     FullNode = 24 "full_node" (limit as "max_running"),
+    Transient = 25 "transient",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
@@ -422,6 +428,7 @@ variants!(Operation "operation" {
     PlanSilence = 9 "plan_silence" (job as "job_id", from, until, note: PauseNote as (note.show())),
     KillLeftovers = 10 "kill_leftovers" (job, run),
     Acknowledge = 11 "acknowledge" (job as "job_id", seen, reason: PauseNote as (reason.show())),
+    DrainUntil = 12 "node_drain_until" (node, until),
 });
 
 // The formats below are only used in snapshots.

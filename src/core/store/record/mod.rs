@@ -137,6 +137,11 @@ pub enum Record {
     ClockReturned(ClockReturn),
     /// The job of a file was created again, and has missed due times while it was absent.
     JobReturn(Box<JobReturn>),
+    /// A node has announced that it stops.
+    Stop {
+        /// The node.
+        node: NodeId,
+    },
 }
 
 impl Record {
@@ -234,6 +239,8 @@ pub enum Operation {
     KillLeftovers(String, RunId),
     /// End the incidents that the job had after the record at this index. The text is the reason.
     Acknowledge(JobId, Index, String),
+    /// Drain the node until this second, when the leader ends that. The node owes all its work.
+    DrainUntil(NodeId, Second),
 }
 
 /// A change with the idempotency key of the request for it.
@@ -540,6 +547,8 @@ pub enum Reason {
     Unit(UnitFailure),
     /// The start deadline passed while the node was at this `max-running`.
     FullNode(u16),
+    /// The node was away, and is a transient worker. Only the state has this reason.
+    Transient,
 }
 
 /// Why a run did not get its lock.
@@ -665,10 +674,13 @@ impl Ending {
         self.end == FinalState::Killed && !self.is_replaced() && !self.is_interrupted()
     }
 
-    /// Whether the run has found that there is nothing to do. It is skipped, and lacks nothing.
+    /// Whether there was nothing to do on the node of the run. It is skipped, and lacks nothing.
     pub fn is_idle(&self) -> bool {
         self.end == FinalState::Skipped
-            && matches!(self.reason, Some(Reason::SkipCode | Reason::ConditionFalse))
+            && matches!(
+                self.reason,
+                Some(Reason::SkipCode | Reason::ConditionFalse | Reason::Transient)
+            )
     }
 
     /// Whether the run has succeeded, or has had nothing to do.

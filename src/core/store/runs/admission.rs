@@ -385,6 +385,9 @@ impl State {
                 Admission::Miss(hindrance) => RunState::Ended(self.refusal(hindrance, wall)),
             });
         }
+        if kind.is_current() {
+            self.waive_admissions(job, targets, &mut states, wall);
+        }
         states
     }
 

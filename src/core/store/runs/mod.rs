@@ -27,6 +27,7 @@ pub(super) mod verdicts;
 
 use std::rc::Rc;
 
+use super::jobs::Job;
 use super::jobs::origins::FollowUp;
 use super::record::hindrance::Hindrance;
 use super::record::inputs::Original;
@@ -86,7 +87,7 @@ impl State {
             kind,
             claimed: wall,
             spec: Rc::clone(&job.spec),
-            retries: job.facts.retries,
+            retries: retries_left(job, &claim),
             idempotent: job.facts.ends.is_idempotent(),
             per_node: job.facts.per_node,
             runs,
@@ -182,6 +183,7 @@ impl State {
         self.open.remove(&run);
         self.locks.release(run);
         let Some(job) = self.job_or_deleted(id) else { unreachable!("an open run has a job") };
+        ending = self.waive_ending(job, run, ending);
         let name = Rc::clone(&job.name);
         let is_ephemeral = self.job(id).is_some_and(|job| job.facts.ends.is_ephemeral());
         let has_outcomes = self.supports(Feature::Outcomes);
@@ -339,4 +341,21 @@ impl State {
         self.start_queued(id, kind, run.node, wall);
         StateChange::Retried(id, next)
     }
+}
+
+/// The retries of the fire of `claim`. A catch-up of a missed retry has only the remaining ones.
+fn retries_left(job: &Job, claim: &Claim) -> u8 {
+    let repeat = claim.inputs.repeats().filter(|repeat| repeat.is_node_catchup);
+    let Some(Original::Fire(group)) = repeat.map(|repeat| repeat.original) else {
+        return job.facts.retries;
+    };
+    let mut used = None;
+    for Execution { run, .. } in job.executions().filter(|it| it.group == group) {
+        let is_missed = matches!(run.state, RunState::Ended(it) if it.end == FinalState::Missed);
+        if is_missed && (!job.facts.per_node || claim.targets.contains(&run.node)) {
+            let attempts = u8::try_from(run.attempt - 1).unwrap_or(u8::MAX);
+            used = Some(used.map_or(attempts, |used: u8| used.min(attempts)));
+        }
+    }
+    job.facts.retries.saturating_sub(used.unwrap_or(0))
 }

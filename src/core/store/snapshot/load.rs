@@ -10,11 +10,12 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::Second;
 
 use super::{
-    AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INCIDENT, INCIDENTS,
-    INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE,
-    PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED, STORES_INCIDENTS,
-    SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
+    ABSENCES, AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INCIDENT,
+    INCIDENTS, INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, OPEN_FIRE, ORIGIN, OWED_ORIGIN,
+    PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED,
+    STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
 };
+use crate::store::absences::Absences;
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
 use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
@@ -125,6 +126,7 @@ impl SnapshotLoader {
                 HEADER => self.header(&mut input)?,
                 AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
                 PAUSE => self.add_pause(input.get()?, input.get()?)?,
+                ABSENCES => self.add_absences(input.get()?, input.get()?)?,
                 DRAIN_TIME => self.add_drain_time(input.get()?, input.get()?)?,
                 CONDITION => self.add_condition(input.get()?, input.get()?)?,
                 FORMER_NAME => self.add_name((input.get()?, input.get()?), input.get()?)?,
@@ -209,6 +211,19 @@ impl SnapshotLoader {
         self.position = LoadPosition::Header;
         self.state = input.get()?;
         Ok(())
+    }
+
+    fn add_absences(&mut self, node: NodeId, of_node: Absences) -> Result<(), SnapshotError> {
+        let State { members, absences, drain_times, conditions, former, .. } = &mut self.state;
+        let follows = absences.last_key_value().is_none_or(|(last, _)| *last < node);
+        absences.insert(node, of_node);
+        let is_first = drain_times.is_empty() && conditions.is_empty() && former.is_empty();
+        let is_valid = follows && is_first && members.contains_key(&node);
+        if self.position == LoadPosition::Header && is_valid {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("absences of nodes out of order"))
+        }
     }
 
     fn add_drain_time(&mut self, node: NodeId, at: Second) -> Result<(), SnapshotError> {

@@ -1,7 +1,7 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
-//! pause; the times of drains; the former names of nodes; the standing problems; the interruptions;
+//! pause; absences, drains and former names of nodes; the standing problems; the interruptions;
 //! the notifications; what pending fires follow; the claimed one-off times; a mark if incidents are
 //! stored; each job in order of id, followed by its open fires, the summaries of its ended fires,
 //! its skips, its former schedules, its controls, what its results need beside the summaries, the
@@ -69,6 +69,7 @@ pub(super) const ONE_OFF: u8 = 26;
 pub(super) const STORES_INCIDENTS: u8 = 27;
 pub(super) const INCIDENTS: u8 = 28;
 pub(super) const INCIDENT: u8 = 29;
+pub(super) const ABSENCES: u8 = 30;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -362,7 +363,9 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
         .conditions()
         .map(|(node, it)| Encoder::new().u8(CONDITION).put(&node).put(&it).take());
     let problems = state.problems.values().map(|it| Encoder::new().u8(PROBLEM).put(it).take());
-    let of_nodes = drains.chain(conditions).chain(names).chain(problems);
+    let absences = state.absences.iter();
+    let absences = absences.map(|(node, it)| Encoder::new().u8(ABSENCES).put(node).put(it).take());
+    let of_nodes = absences.chain(drains).chain(conditions).chain(names).chain(problems);
     let origins = state.chains.origins();
     let origins = origins.map(|(key, origin)| origin_entry(key, origin));
     let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);

@@ -67,6 +67,11 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
                 _ => Operation::Silence(job, Second(until), any_text(rng, 9)),
             })
         }
+        16 if rng.chance(1, 4) => Record::Stop { node: node(rng.below(9) as u32 + 1) },
+        16 if rng.chance(1, 4) => {
+            let end = Second(rng.below(2_000) as i64);
+            Record::Operation(Operation::DrainUntil(node(rng.below(9) as u32 + 1), end))
+        }
         16 => {
             Record::Condition { node: node(rng.below(9) as u32 + 1), condition: any_condition(rng) }
         }

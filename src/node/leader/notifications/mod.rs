@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_api::{LeaderView, Quorum, group_status};
-use bellwether_base::exec::order::{LauncherCommand, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES};
+use bellwether_base::exec::order::LauncherCommand;
 use bellwether_base::ident::{Index, NodeId, RecipientId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Second, Wall};
+use bellwether_core::run::dispatch::SESSIONS_WITHIN;
 use bellwether_core::store::{
-    Execution, Feature, Notification, NotificationChanges, Record, SettledNotifications,
-    StateChange,
+    Execution, Feature, Impairment, Notification, NotificationChanges, Record,
+    SettledNotifications, StateChange, node_subject,
 };
 use bellwether_notification as notification;
 use bellwether_notification::{
@@ -25,9 +26,6 @@ use crate::effect::{Effect, Level};
 use crate::output_reader::OutputsFor;
 use crate::view::View;
 
-/// How long a process may take to deliver a message, and then to end after SIGTERM.
-const TIMEOUT: Duration = Duration::from_secs(30);
-const KILL_GRACE: Duration = Duration::from_secs(5);
 /// An attempt has failed if the launcher has not reported its end after this time.
 const UNHEARD: Duration = Duration::from_secs(60);
 /// Most notifications and messages that one record settles, with 8 to 40 bytes each.
@@ -188,7 +186,14 @@ impl Leader {
             return;
         }
         self.notifier.nodes_at = now.mono + NODES_EVERY;
-        let condition_of = |node| self.dispatch.condition(node);
+        let condition_of = |node| {
+            let condition = self.dispatch.condition(node)?;
+            // It may have returned while there was no leader.
+            let is_unheard = condition.cause == Impairment::NoResponse
+                && self.sessions.age(now.mono) < SESSIONS_WITHIN
+                && view.state().notifications().notified(node_subject(node)).next().is_none();
+            if is_unheard { None } else { Some(condition) }
+        };
         let rules = &view.local.settings.notifications.rules;
         notification::examine_nodes(view.state(), rules, &condition_of, now.wall, changes);
         notification::examine_problems(view.state(), rules, now.wall, changes);
@@ -562,19 +567,7 @@ fn deliver(
 
 pub(super) fn start_delivery(cx: &mut Context<'_>, run: RunId, delivery: Delivery) {
     let Some(instance) = cx.runner.worker().launcher_instance() else { return };
-    let Delivery { program, env, input } = delivery;
-    let order = SpawnOrder {
-        run,
-        instance,
-        program,
-        env,
-        cwd: None,
-        timeout_ms: TIMEOUT.as_millis() as u64,
-        kill_grace_ms: KILL_GRACE.as_millis() as u64,
-        tail_max_bytes: TAIL_MAX_BYTES as u32,
-        extras: Box::new(SpawnExtras { input, ..SpawnExtras::default() }),
-    };
-    cx.effects.push(Effect::Launcher(LauncherCommand::Spawn(order)));
+    cx.effects.push(Effect::Launcher(LauncherCommand::Spawn(delivery.order(run, instance))));
 }
 
 #[cfg(test)]

@@ -38,6 +38,10 @@ const JOURNAL: Metric = Metric::gauge(
 const BUILD: Metric = Metric::gauge("bellwether_build_info", "The versions that this node uses.");
 const OPEN_RUNS: Metric = Metric::gauge("bellwether_open_runs", "Runs that have not ended.");
 const MEMBERS: Metric = Metric::gauge("bellwether_members", "Nodes of the cluster by status.");
+const ABSENCES: Metric = Metric::gauge(
+    "bellwether_expected_absences",
+    "Failed nodes that are away as announced, or transient.",
+);
 const VOTERS: Metric = Metric::gauge("bellwether_voters", "Voters by whether they store records.");
 const IMPAIRED: Metric =
     Metric::gauge("bellwether_impaired_nodes", "Nodes by what is wrong with them.");
@@ -145,6 +149,12 @@ impl Responder<'_> {
         MEMBERS.by(out, "status", members.map(|(status, count)| (status, count as f64)));
         let voters = [("alive", quorum.working()), ("failed", quorum.voters - quorum.working())];
         VOTERS.by(out, "status", voters.map(|(status, count)| (status, count as f64)));
+        let mut expected = view.failed_nodes();
+        expected.retain(|node| view.is_absence_expected(*node));
+        let voting = view.state.servers().voters.iter().filter(|it| expected.contains(it)).count();
+        let absences = [("true", voting), ("false", expected.len() - voting)];
+        let absences = absences.into_iter().filter(|(_, count)| *count > 0);
+        ABSENCES.by(out, "voter", absences.map(|(is_voter, count)| (is_voter, count as f64)));
         IMPAIRED.by(out, "cause", api::members_by_impairment(&view));
         PROBLEMS.by(out, "kind", api::problems_by_kind(view.state));
         TOLERANCE.single(out, quorum.tolerates() as f64);

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::Rng;
-use bellwether_core::store::{FinalState, Impairment, Reason, SkipReason};
+use bellwether_core::store::{FinalState, Impairment, MemberState, Reason, SkipReason};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::{NotificationKind, NotificationRule};
@@ -541,6 +541,10 @@ fn a_lock_on_an_unable_node_blocks_with_the_cause_and_the_remedy() {
         world.run_to("a process", |world| world.watch.spawns == 1);
         if has_left {
             world.fault(Fault::Leave(WORKER, LONG));
+            world.run_to("its departure", |world| {
+                world.watch.oracle.state.members().any(|it| it.state == MemberState::Left)
+            });
+            world.fault(Fault::Agent(WORKER, LONG));
         } else {
             begin(&mut world, WORKER, Trouble::FullDisk);
         }

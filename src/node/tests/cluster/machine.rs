@@ -109,6 +109,7 @@ pub(super) struct Machine {
     /// The earliest time of the next turn of the agent's loop.
     pub(super) turn_at: u64,
     pub(super) running_max: usize,
+    pub(super) remove_after: Option<std::time::Duration>,
     /// The newest record schema that its version can read.
     pub(super) schema: u16,
     /// For each run, the newest epoch of an order that this node had to accept.
@@ -147,6 +148,7 @@ impl Machine {
             node: None,
             clock,
             running_max: [1, 3, 100][own.below(3) as usize],
+            remove_after: None,
             schema: SCHEMA,
             rng: own,
             paused_until: 0,

@@ -5,6 +5,7 @@
 //! the events, and `CLUSTER_TELL=words` also prints all messages. `CLUSTER_LESS=1` removes the
 //! faults that are not needed for a failure. `CLUSTER_MISTAKE=name` breaks a rule on purpose.
 
+mod absences;
 mod absent_files;
 mod addresses;
 mod audit;

@@ -76,6 +76,7 @@ impl World {
             }
             Record::Problem(problem) => format!("problem {}", problem.finding.id()),
             Record::ProblemForgotten(finding) => format!("forget problem {}", finding.id()),
+            Record::Stop { node } => format!("{node} stops"),
             Record::Condition { node, condition: None } => format!("{node} works again"),
             Record::Retry(retry) => format!("{} is tried again on {}", retry.run, retry.node),
             Record::ClockCorrected { to } => {

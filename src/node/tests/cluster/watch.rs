@@ -283,6 +283,9 @@ impl Watch {
                     || self.oracle.slots.granted(run).is_some() => {}
             (FinalState::Missed, Some(Reason::Unreachable))
                 if run.attempt == 1 && self.is_withdrawn_by_file(claimed) => {}
+            (FinalState::Missed, Some(Reason::Unreachable))
+                if entry.wall.ms_since(since) > 10_000 - SKEW_MS
+                    && self.has_newer_waiting(run, claimed) => {}
             (FinalState::Missed, _) if !self.steps => {
                 let waited = entry.wall.ms_since(since);
                 let same = entry.epoch == claimed.epoch && retry.is_none();
@@ -300,6 +303,14 @@ impl Watch {
         let Some(job) = self.oracle.state.job(claimed.job) else { return true };
         let new = Spec::from_bytes(&job.spec).unwrap();
         new.source_disabled || new.command != old.command || new.env != old.env
+    }
+
+    /// Whether a newer due time waits for the same node, and the job catches up at most one.
+    fn has_newer_waiting(&self, run: RunId, claimed: &Claimed) -> bool {
+        let Some(job) = self.oracle.state.job(claimed.job) else { return false };
+        run.attempt == 1
+            && Spec::from_bytes(&job.spec).unwrap().catchup != bellwether_job::Catchup::All
+            && job.open_runs().any(|other| other.node == run.node && other.group > run.group)
     }
 
     /// Checks that a new leader has all records that were committed in lower epochs.

@@ -481,6 +481,7 @@ impl World {
             disk_budget: Default::default(),
             values: Settings {
                 running_max: machine.running_max,
+                remove_after: machine.remove_after,
                 snapshot_bytes: Some(self.snapshot_bytes),
                 metrics_jobs: self.metrics_jobs,
                 ..Settings::default()
@@ -662,7 +663,11 @@ impl World {
                 machine.launcher_due = machine.launcher_due.max(self.t + wait);
                 return machine.launcher.send(command);
             }
-            Effect::StopLauncher => panic!("jobs go on after their agent"),
+            Effect::StopLauncher => {
+                let machine = &mut self.machines[at];
+                let now = machine.clock.read(self.t);
+                return machine.launcher.kill_all(&mut machine.rng, now);
+            }
             Effect::ReadSpool(..) => panic!("no client asks for it"),
             Effect::Measure(id) => return self.input(at, Input::Measured(id, Box::default())),
             Effect::Watch(run, process) => return self.machines[at].launcher.watch(run, process),
@@ -860,7 +865,10 @@ impl World {
         for job in state.jobs().filter(|job| !job.facts.disabled) {
             let recent = RecentRuns::of(job);
             // Whoever kills a run knows of it.
-            let is_killed = recent.last.is_some_and(|(_, it)| it.end == FinalState::Killed);
+            let is_killed = match recent.last {
+                Some((_, ending)) => ending.end == FinalState::Killed,
+                None => self.watch.oracle.has_kill_at(job.counts().last_error),
+            };
             let failing = recent.failing_since.filter(|since| *since < before && !is_killed);
             let failing = failing.filter(|_| job.silences().end().is_none_or(|end| end < before));
             if failing.is_some() && state.notifications().notified(job.id).next().is_none() {

@@ -61,7 +61,9 @@ impl Oracle {
         let has_other = claim.targets.iter().any(|&node| !self.state.is_drained(node));
         let may_name = (claim.trigger == FireTrigger::Rerun || is_bound) && has_other
             || is_bound && claim.parent.is_some();
-        let drained = claim.targets.iter().find(|&&node| self.state.is_drained(node));
+        let is_owed = |node| job.facts.per_node && self.state.drain_end(node).is_some();
+        let drained =
+            claim.targets.iter().find(|&&node| self.state.is_drained(node) && !is_owed(node));
         assert!(drained.is_none() || may_name, "{}: a drained node gets nothing new", job.name);
         if let Some(end) = claim.parent {
             self.counts.chained += 1;

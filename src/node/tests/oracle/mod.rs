@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{
-    Ending, Entry, FinalState, FireTrigger, Job, Member, Operation, Reason, Record, State,
-    StateChange,
+    Claim, Ending, Entry, FinalState, FireTrigger, Job, Member, Operation, Original, Reason,
+    Record, State, StateChange,
 };
 use bellwether_cron::Schedule;
 use bellwether_job::Spec;
@@ -186,6 +186,7 @@ impl Oracle {
         | Record::Move { .. }
         | Record::Release(_)
         | Record::Condition { .. }
+        | Record::Stop { .. }
         | Record::Problem(_)
         | Record::ProblemForgotten(_)
         | Record::Operation(
@@ -213,7 +214,9 @@ impl Oracle {
         }
         match (&record, before) {
             (Record::Claim(claim), Some(job)) => {
-                self.claimed.insert(index, Spec::from_bytes(&job.spec).unwrap());
+                let mut spec = Spec::from_bytes(&job.spec).unwrap();
+                spec.retries = spec.retries.saturating_sub(self.attempts_before(claim, &spec));
+                self.claimed.insert(index, spec);
                 self.fires.insert(index, (job.id, claim.targets.clone()));
                 if claim.trigger == FireTrigger::Rerun && actor == "scheduler" {
                     self.catch_ups.insert(index);
@@ -284,6 +287,17 @@ impl Oracle {
         change
     }
 
+    /// How many attempts were made before the missed one that `claim` catches up.
+    fn attempts_before(&self, claim: &Claim, spec: &Spec) -> u64 {
+        let Some(repeat) = claim.inputs.repeats().filter(|it| it.is_node_catchup) else { return 0 };
+        let missed = self.ended.iter().filter(|(run, ending)| {
+            repeat.original == Original::Fire(run.group)
+                && ending.end == FinalState::Missed
+                && (!spec.runs_on_each() || claim.targets.contains(&run.node))
+        });
+        missed.map(|(run, _)| u64::from(run.attempt) - 1).min().unwrap_or(0)
+    }
+
     /// Applies a record without any check.
     pub(super) fn take_unchecked(&mut self, entry: Entry) {
         let index = entry.index;
@@ -352,6 +366,7 @@ impl Oracle {
                 self.ended.extend(meant.iter().map(|&(run, _)| (run, ending)));
             }
             Operation::Drain(..)
+            | Operation::DrainUntil(..)
             | Operation::Pause(_)
             | Operation::PauseUntil(..)
             | Operation::Unpause

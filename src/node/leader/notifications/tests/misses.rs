@@ -124,7 +124,7 @@ fn a_drained_node_that_a_rerun_leaves_out_is_no_new_alert() {
 
 #[test]
 fn a_scheduled_run_whose_node_is_drained_while_it_waits_is_told() {
-    let mut office = Office::new(&[job("a")]);
+    let mut office = Office::new(&[Spec { catchup: bellwether_job::Catchup::Skip, ..job("a") }]);
     let job = office.node.state().job_named("a").expect("it exists");
     let node = NodeId::new(99).expect("not 0");
     let claim = Claim {

@@ -120,7 +120,8 @@ impl Attention<'_> {
             // What fails while the job is disabled only begins its alert afterwards.
             let has_own = first.value.is_some() && !own.disabled.may_be_on(when);
             let mut sent = self.sent(when).filter(|it| it.index > first.at.index);
-            if lasts && first.end == End::Missed {
+            let may_be_held = self.story.may_be_held(self.job, first.node, first.at.when.until);
+            if lasts && first.end == End::Missed && !may_be_held {
                 demand(MISS_IS_TOLD, sent.any(|it| it.event == "missed"), &(when, first));
             } else if lasts && first.end == End::Failed && has_own {
                 // A lost run of the same fire may have named the values already.
@@ -269,8 +270,16 @@ impl Attention<'_> {
                 && last.is_none_or(|last| {
                     self.first_news(it).is_some_and(|first| last.at <= first.at.when.until)
                         || self.is_stale(last, new)
+                        || self.was_released_by_clock(last)
                 })
         })
+    }
+
+    /// A wrong clock lies outside each grace period. What it releases gets a wrong time, and is
+    /// sent once more.
+    fn was_released_by_clock(&self, message: &Message) -> bool {
+        self.story.has_wrong_clock(moment(message.at))
+            && self.story.may_be_held(self.job, None, message.at)
     }
 
     fn check_shown(&self, sight: &Sight, balance: &mut Balance) {

@@ -335,6 +335,7 @@ impl<'a> Books<'a> {
         let is_once = !story.may_follow_twice(self.job, run.due);
         let is_true = (0..story.made_up).contains(&run.due);
         let case = (run, before);
+        let has_failed = |run: &&Run| run.last().end == Some(ProcessEnd::Failed);
         match run.trigger {
             Trigger::Backfill | Trigger::Manual => {}
             Trigger::Rerun => {
@@ -345,6 +346,13 @@ impl<'a> Books<'a> {
             Trigger::Leader if story.follows_skip(run.job, run.due) => {
                 let is_done = before.is_some_and(|before| story.is_done(before));
                 self.check(NOTHING_RUNS_TWICE, !is_done || !is_once, &case);
+            }
+            // A missed retry is caught up with the attempts that are left.
+            Trigger::Leader if before.is_some_and(has_failed) => {
+                let so_far = all.iter().filter(|other| other.group <= run.group);
+                let attempts: u64 = so_far.map(|run| run.last().attempt).sum();
+                let is_retry = attempts <= story.jobs[run.job].keys.retries + 1;
+                self.check(NOTHING_RUNS_TWICE, is_retry || !is_once, &case);
             }
             Trigger::Schedule | Trigger::Catchup | Trigger::Parent | Trigger::Leader => {
                 self.check(NOTHING_RUNS_TWICE, before.is_none() || !is_once, &case);

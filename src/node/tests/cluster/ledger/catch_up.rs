@@ -39,7 +39,8 @@ pub(super) fn duty(story: &Story, of_job: &[Work], work: &Work) -> Duty {
 fn bar(story: &Story, of_job: &[Work], work: &Work) -> Option<&'static str> {
     let job = &story.jobs[work.job];
     let later = span(work.turn.from, FOREVER);
-    if work.is_manual || !ABSENCES.iter().any(|it| work.endings.contains(&Ending::Missed(*it))) {
+    let is_missed = ABSENCES.iter().any(|it| work.endings.contains(&Ending::Missed(*it)));
+    if work.is_manual || !(is_missed || may_have_missed_retry(story, work)) {
         return Some("it was not missed for its node");
     }
     if job.versions.always(later, |version| version.catchup == Catchup::Skip) {
@@ -74,6 +75,14 @@ fn bar(story: &Story, of_job: &[Work], work: &Work) -> Option<&'static str> {
         return Some("newer due times take its place");
     }
     None
+}
+
+fn may_have_missed_retry(story: &Story, work: &Work) -> bool {
+    let Some(&run) = story.runs_for(work.job, work.due, work.place).first() else { return false };
+    let open = story.may_be_open(run);
+    !run.has_succeeded()
+        && run.last().attempt <= story.jobs[work.job].keys.retries
+        && !story.is_calm(work.job, work.place, open)
 }
 
 /// Whether the leader has started `rerun` although it knew of a newer success under `latest`.
@@ -141,6 +150,7 @@ fn is_selected(story: &Story, of_job: &[Work], work: &Work) -> bool {
         && !story.has_wrong_clock(whole)
         && !may_be_passed(story, work)
         && !job.may_become_forbid(whole)
+        && job.keeps_schedule(span(work.due - SLACK_MS, quiet))
         && !job.may_be_acknowledged(whole)
         && !requests.any(|it| {
             it.job == work.job && (it.due == work.due || job.parent.is_some()) && it.at.meets(whole)
@@ -252,8 +262,12 @@ pub(super) fn due_at(story: &Story, work: &Work) -> Span {
 fn window(story: &Story, work: &Work) -> Span {
     let job = &story.jobs[work.job];
     let is_periodic = |it: &Version| matches!(it.schedule, Schedule::Every(_));
+    let is_all = |it: &Version| it.catchup == Catchup::All;
+    let later = span(work.due, FOREVER);
     match job.keys.window_ms {
         Some(window_ms) => moment(window_ms),
+        None if job.versions.always(later, is_all) => moment(FOREVER),
+        None if job.versions.may(later, is_all) => span(WINDOW_MS, FOREVER),
         None if job.parent.is_some() => moment(CHILD_WINDOW_MS),
         None if work.rank != Rank::CaughtUp
             && job.keys.valid.is_none()

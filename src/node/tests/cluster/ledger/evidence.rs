@@ -121,6 +121,8 @@ impl Trial {
             shaky: self.shaky.clone(),
             stalled: self.stalled.clone(),
             paused: Track::new(false),
+            stops: self.stops.clone(),
+            voters: self.swarm.voters,
             wrong_clocks: self.wrong_clocks.clone(),
             runs: Vec::new(),
             reruns: Vec::new(),

@@ -48,7 +48,10 @@ impl Trial {
         let is_general = matches!(event, Event::LossyNetwork | Event::Blackout);
         let fault = match event {
             Event::Crash | Event::Failover => Fault::Agent(at, lasts),
-            Event::Stop => Fault::Stop(at, lasts),
+            Event::Stop => {
+                self.stops.push((at, now));
+                Fault::Stop(at, lasts)
+            }
             Event::PowerLoss => Fault::Machine(at, lasts),
             Event::Partition => Fault::Part([at].into(), lasts),
             Event::Freeze => Fault::Pause(at, lasts),

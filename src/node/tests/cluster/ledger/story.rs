@@ -35,6 +35,9 @@ pub(super) struct Story {
     pub(super) paused: Track<bool>,
     /// When all clocks were wrong, and by how much.
     pub(super) wrong_clocks: Vec<(Span, i64)>,
+    /// When nodes have announced a stop. No simulation outlasts the grace of one.
+    pub(super) stops: Vec<(usize, i64)>,
+    pub(super) voters: usize,
     /// In the order of their claims.
     pub(super) runs: Vec<Run>,
     /// What users have asked for.
@@ -283,6 +286,15 @@ impl Story {
         self.nodes[node].down.around(since).is_some() && !self.shaky.meets(since)
     }
 
+    /// Whether an announced stop may hold back the alerts about `job` at `place`, `at` that time.
+    pub(super) fn may_be_held(&self, job: usize, place: Place, at: i64) -> bool {
+        let nodes = self.nodes_of(job, place);
+        let is_child = self.jobs[job].parent.is_some();
+        self.stops.iter().any(|&(node, since)| {
+            since <= at && (is_child || node < self.voters || nodes.contains(&node))
+        })
+    }
+
     pub(super) fn may_be_suspended(&self, job: usize, when: Span) -> bool {
         self.paused.may_be_on(when) || self.jobs[job].disabled.may_be_on(when)
     }
@@ -373,6 +385,10 @@ impl Job {
 
     pub(super) fn may_be_acknowledged(&self, when: Span) -> bool {
         self.acks.iter().any(|ack| ack.at.when.meets(when))
+    }
+
+    pub(super) fn keeps_schedule(&self, when: Span) -> bool {
+        self.versions.may(when, |one| self.versions.always(when, |it| it.schedule == one.schedule))
     }
 
     pub(super) fn may_become_forbid(&self, when: Span) -> bool {

@@ -49,6 +49,7 @@ pub(super) struct Trial {
     /// Until when each disk is full, and the network loses messages.
     pub(super) full_until: Vec<Option<i64>>,
     pub(super) lossy_until: i64,
+    pub(super) stops: Vec<(usize, i64)>,
     pub(super) power_losses: Vec<(usize, i64)>,
     pub(super) leaderless: Periods,
     pub(super) stalled: Periods,
@@ -151,6 +152,7 @@ impl Trial {
             sick_until: vec![0; swarm.nodes],
             full_until: vec![None; swarm.nodes],
             lossy_until: 0,
+            stops: Vec::new(),
             power_losses: Vec::new(),
             leaderless: Periods::default(),
             stalled: Periods::default(),

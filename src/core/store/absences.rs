@@ -1,0 +1,145 @@
+//! The absences of nodes that somebody has announced: stops, and drains with an end.
+//!
+//! They change nothing about the work that a node owes. They only give it a grace period, in which
+//! the alerts that its absence causes are held back.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bellwether_base::codec::fields;
+use bellwether_base::ident::NodeId;
+use bellwether_base::time::{Second, Wall};
+
+use super::record::condition::{Condition, Impairment};
+use super::{State, StateChange, rules};
+
+/// How long a node may be away after its stop, or after the end of its drain. As much presence
+/// renews that.
+pub const ABSENCE_GRACE: Duration = Duration::from_secs(600);
+
+/// The last announced absences of one node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Absences {
+    stop: Option<Stop>,
+    drain: Option<TimedDrain>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Stop {
+    /// The grace period.
+    since: Wall,
+    until: Wall,
+    /// When the node last started; `None` while it is stopped.
+    returned: Option<Wall>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct TimedDrain {
+    since: Wall,
+    end: Second,
+}
+
+fields!(Absences { stop, drain });
+fields!(Stop { since, until, returned });
+fields!(TimedDrain { since, end });
+
+impl Stop {
+    fn new(at: Wall) -> Self {
+        Self { since: at, until: at + ABSENCE_GRACE, returned: None }
+    }
+
+    /// A node that stops again soon has only the rest of its grace, so one that restarts in a loop
+    /// is reported. Its presence uses up none, because an upgrade is often followed by a reboot.
+    fn repeated(self, at: Wall) -> Self {
+        let Some(returned) = self.returned else { return self };
+        if !(returned..returned + ABSENCE_GRACE).contains(&at) || !rules::grace_needs_presence() {
+            return Self::new(at);
+        }
+        let presence = Duration::from_millis(at.0.abs_diff(returned.0));
+        let until = (self.until + presence).min(self.since + 2 * ABSENCE_GRACE);
+        Self { until, returned: None, ..self }
+    }
+}
+
+impl State {
+    /// When the drain of `node` ends by itself; `None` if it is not drained, or without an end.
+    pub fn drain_end(&self, node: NodeId) -> Option<Second> {
+        let drain = self.absences.get(&node)?.drain?;
+        if self.is_drained(node) { Some(drain.end) } else { None }
+    }
+
+    /// Whether `node` is drained without an end, so that the jobs for each node leave it out.
+    pub fn is_left_out(&self, node: NodeId) -> bool {
+        self.is_drained(node) && self.drain_end(node).is_none()
+    }
+
+    /// Whether `node` has announced a stop, and has not started since.
+    pub fn has_stopped(&self, node: NodeId) -> bool {
+        self.last_stop(node).is_some_and(|stop| stop.returned.is_none())
+    }
+
+    /// The grace period of the last announced stop of `node`.
+    pub fn grace_of_stop(&self, node: NodeId) -> Option<Range<Wall>> {
+        self.last_stop(node).map(|stop| stop.since..stop.until)
+    }
+
+    /// The grace period of the last timed drain of `node`.
+    pub fn grace_of_drain(&self, node: NodeId) -> Option<Range<Wall>> {
+        let drain = self.absences.get(&node)?.drain?;
+        Some(drain.since..drain.end.wall() + ABSENCE_GRACE)
+    }
+
+    /// Whether `node` is only away as announced, or as a transient worker, if it has this
+    /// `condition` at `now`.
+    pub fn is_absence_expected(&self, node: NodeId, condition: Condition, now: Wall) -> bool {
+        if condition.cause.is_about_disk() {
+            return false;
+        }
+        if condition.cause == Impairment::NoResponse && self.is_transient(node) {
+            return true;
+        }
+        if let Some(stop) = self.last_stop(node)
+            && (stop.since..stop.until).contains(&now)
+            && stop.returned.is_none_or(|returned| condition.since < returned)
+        {
+            return true;
+        }
+        self.grace_of_drain(node).is_some_and(|grace| grace.contains(&now))
+    }
+
+    fn last_stop(&self, node: NodeId) -> Option<Stop> {
+        self.absences.get(&node)?.stop
+    }
+
+    /// Applies [`Record::Stop`](super::Record::Stop).
+    pub(super) fn note_stop(&mut self, node: NodeId, wall: Wall) -> StateChange {
+        if self.members.contains_key(&node) {
+            let stop = self.last_stop(node).map_or(Stop::new(wall), |last| last.repeated(wall));
+            self.absences.entry(node).or_default().stop = Some(stop);
+        }
+        StateChange::Noted
+    }
+
+    pub(super) fn note_start(&mut self, node: NodeId, wall: Wall) {
+        if let Some(Absences { stop: Some(stop), .. }) = self.absences.get_mut(&node) {
+            stop.returned = Some(wall);
+        }
+    }
+
+    /// Gives the drain of `node` an `end`, or none. A drain that is extended keeps its beginning.
+    pub(super) fn set_drain_end(&mut self, node: NodeId, end: Option<Second>, wall: Wall) {
+        if let Some(end) = end {
+            let current = self.grace_of_drain(node).filter(|grace| grace.contains(&wall));
+            let since = current.map_or(wall, |grace| grace.start);
+            self.absences.entry(node).or_default().drain = Some(TimedDrain { since, end });
+        } else if let Some(absences) = self.absences.get_mut(&node) {
+            absences.drain = None;
+        }
+    }
+
+    pub(super) fn note_undrain(&mut self, node: NodeId, wall: Wall) {
+        if let Some(Absences { drain: Some(drain), .. }) = self.absences.get_mut(&node) {
+            drain.end = drain.end.min(wall.second());
+        }
+    }
+}
