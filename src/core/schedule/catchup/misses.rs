@@ -101,19 +101,19 @@ pub(super) fn owed<'a>(
     let mut found = Vec::new();
     for due in newest_first(past, job, max, now.second()) {
         let mut misses = Vec::new();
+        // By the number of newer misses, which most places have in common.
+        let mut ends = BTreeMap::<usize, Option<Second>>::new();
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();
             let is_open = runs.iter().any(|run| run.role == Role::Pending);
             if was_missed(past.state, &due, &runs) {
+                let until = *ends
+                    .entry(newer.misses)
+                    .or_insert_with(|| wanted_until(past.state, policy, &due, newer.misses));
                 newer.misses += 1;
-                let is_outdated = if only_latest {
-                    newer.has_success || has_dropped_newer_result(job, &due)
-                } else {
-                    !has_current_incident(past.state, job, &due)
-                };
+                let is_outdated = only_latest && newer.has_success;
                 if !is_outdated
-                    && !has_other_schedule(job, &due)
-                    && let Some(until) = policy.selects_until(due.at, newer.misses - 1)
+                    && let Some(until) = until
                     && let Some(mut miss) = still_owed(job, &due, place, &runs, until)
                 {
                     let may_become_outdated = only_latest && newer.has_open_run;
@@ -138,6 +138,22 @@ pub(super) fn owed<'a>(
     }
     found.reverse();
     found
+}
+
+/// Until when `due` is caught up at any place with so many `newer` misses.
+fn wanted_until(
+    state: &State,
+    policy: CatchupPolicy<'_>,
+    due: &DueTime<'_>,
+    newer: usize,
+) -> Option<Second> {
+    let until = policy.selects_until(due.at, newer)?;
+    let is_outdated = if policy.spec.catchup == Catchup::Latest {
+        has_dropped_newer_result(policy.job, due)
+    } else {
+        !has_current_incident(state, policy.job, due)
+    };
+    if is_outdated || has_other_schedule(policy.job, due) { None } else { Some(until) }
 }
 
 /// Whether the incident of `due` is open, or has just ended. `all` has no window, and must not

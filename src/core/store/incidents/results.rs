@@ -176,15 +176,12 @@ impl Incidents {
         let Some(done) = DoneWork::of(cx.job, due, group) else { return };
         for incident in &mut self.open {
             if let Some(run) = done.run_for(incident) {
-                if let Some(repeated) = done.repeated(incident.node) {
+                let is_each_owed = cx.owes_each(incident.kind, &incident.values);
+                let ends_all = !is_each_owed && done.follows(incident, cx.wall.second());
+                if !ends_all && let Some(repeated) = done.repeated(incident.node) {
                     incident.make_up(repeated);
                 }
-                let is_over = if cx.owes_each(incident.kind, &incident.values) {
-                    incident.lacking.is_empty()
-                } else {
-                    done.follows(incident, cx.wall.second())
-                };
-                if is_over {
+                if ends_all || (is_each_owed && incident.lacking.is_empty()) {
                     incident.end = Some(cx.end(Closure::Recovered(run)));
                 }
             } else if done.overtakes(incident) {

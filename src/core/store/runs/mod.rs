@@ -345,6 +345,9 @@ impl State {
 
 /// The retries of the fire of `claim`. A catch-up of a missed retry has only the remaining ones.
 fn retries_left(job: &Job, claim: &Claim) -> u8 {
+    if job.facts.retries == 0 {
+        return 0;
+    }
     let repeat = claim.inputs.repeats().filter(|repeat| repeat.is_node_catchup);
     let Some(Original::Fire(group)) = repeat.map(|repeat| repeat.original) else {
         return job.facts.retries;
