@@ -45,6 +45,10 @@ pub(super) fn rerun_of(state: &State, job: &Job, due: &DueTime<'_>) -> RerunOf {
     }
 }
 
+fn is_settled(due: &DueTime<'_>) -> bool {
+    !due.is_open() && due.is_done()
+}
+
 fn is_manual(due: &DueTime<'_>) -> bool {
     due.trigger() == FireTrigger::Manual
 }
@@ -54,7 +58,6 @@ impl<'a> WhyQuestion<'a> {
     pub(super) fn newest(&self, range: impl RangeBounds<Second>) -> Option<DueTime<'a>> {
         let mut all = self.job.due_times().filter(|due| range.contains(&due.at)).peekable();
         let first = all.peek().cloned();
-        let is_settled = |due: &DueTime<'_>| !due.is_open() && due.is_done();
         let due = all.find(|due| !is_settled(due)).or(first)?;
         Some(DueTime { at: self.view.past().last_due_time(self.job, &due), ..due })
     }
@@ -78,8 +81,9 @@ impl<'a> WhyQuestion<'a> {
     /// If a success has followed that, work that is still undone says more.
     pub(super) fn most_telling(&self) -> Option<DueTime<'a>> {
         let newest = self.newest(..).filter(|due| !self.is_postponed(due));
-        let is_settled = |due: DueTime<'_>| !due.is_open() && due.is_done();
-        if self.job.has_open_fire() || !self.job.due_times().next().is_none_or(is_settled) {
+        if self.job.has_open_fire()
+            || self.job.due_times().next().is_some_and(|it| !is_settled(&it))
+        {
             return newest;
         }
         self.last_undone().or(newest)
