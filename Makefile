@@ -9,7 +9,7 @@ CARGO_TARGET_DIR ?= target
 
 .PHONY: all build release test compat check lint audit run bench fuzz fuzz-api client-test sim soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
-        arm64-test sign-on-test screenshot bench-dashboard clean
+        image-full arm64-test sign-on-test screenshot bench-dashboard clean
 
 all: build
 
@@ -36,7 +36,8 @@ check: lint
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 
 SCRIPTS = .ci/run $(wildcard examples/*.sh fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh \
-          packaging/deb/post* packaging/deb/pre* packaging/notify/*) tests/screenshot/work
+          packaging/container/*.sh packaging/deb/post* packaging/deb/pre* packaging/notify/*) \
+          tests/screenshot/work
 
 # The configuration is for ESLint 6, which Debian has, to 8. Elsewhere, set ESLINT='npx eslint@8'.
 # Only Debian's own node finds the modules of Debian's eslint without NODE_PATH.
@@ -229,6 +230,10 @@ image: static
 	cp -RL /usr/share/zoneinfo "$(image_dir)/zoneinfo"
 	rm -rf "$(image_dir)/zoneinfo/posix" "$(image_dir)/zoneinfo/right"
 	$(DOCKER) build -t bellwether "$(image_dir)"
+
+# An image that runs jobs. packaging/container/build.sh lists the variables, such as BASE.
+image-full: $(if $(PROGRAM),,release)
+	DOCKER="$(DOCKER)" CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" sh packaging/container/build.sh
 
 image-test: image
 	sh tests/packages/image.sh "$(DOCKER)" $(DOCKER_RUN_OPTIONS)
