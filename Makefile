@@ -183,12 +183,12 @@ install-service:
 		"$(DESTDIR)$(sysconfdir)/needrestart/conf.d/bellwether.conf"
 	cd "$(DESTDIR)$(sysconfdir)/bellwether" && { test -e launcher.conf || \
 		$(INSTALL) -m 644 "$(CURDIR)/packaging/launcher.conf" launcher.conf; }
-	$(INSTALL) -D -m 644 packaging/defaults.conf "$(DESTDIR)$(datadir)/bellwether/defaults.conf"
+	$(INSTALL) -m 644 packaging/bellwether.conf packaging/defaults.conf \
+		"$(DESTDIR)$(datadir)/bellwether"
 	test -n "$(DESTDIR)" -o -e "$(sysconfdir)/bellwether/bellwether.conf" || \
 		$(INSTALL) -m 644 packaging/defaults.conf "$(sysconfdir)/bellwether"
-	test -e "$(DESTDIR)$(sysconfdir)/bellwether/bellwether.conf" || \
-		{ "$(writer)" check-config --example && cat packaging/service.conf; } \
-			>"$(DESTDIR)$(sysconfdir)/bellwether/bellwether.conf"
+	cd "$(DESTDIR)$(sysconfdir)/bellwether" && { test -e bellwether.conf -o -L bellwether.conf || \
+		$(INSTALL) -m 644 "$(CURDIR)/packaging/bellwether.conf" bellwether.conf; }
 
 # Packages for this machine in $(CARGO_TARGET_DIR)/packages, and those of a release in dist.
 # packaging/build.sh lists the variables, such as SIGN_KEY.

@@ -114,10 +114,12 @@ stage() {
     doc=$stage/usr/share/doc/bellwether
     rm -rf "$stage"
     program=$(program "$1")
-    # It also writes the completions and the configuration, so it must run here.
+    # It also writes the completions, so it must run here.
     writer=$(program "$native")
     make --silent install-files install-service DESTDIR="$stage" prefix=/usr sysconfdir=/etc \
         program="$program" writer="$writer"
+    # The scripts of the packages create it, so that no upgrade asks which version to keep.
+    rm "$stage/etc/bellwether/bellwether.conf"
     "$(tool "$1" strip)" -s -R .comment "$stage"/usr/bin/*
     glibc=$(readelf --version-info "$stage"/usr/bin/* |
         sed -n 's/.*Name: GLIBC_\([0-9][0-9.]*\).*/\1/p' | sort -V | tail -n 1)

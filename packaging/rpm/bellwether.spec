@@ -32,8 +32,8 @@ cp -a %{stage}/. %{buildroot}
 systemd-sysusers --replace=/usr/lib/sysusers.d/bellwether.conf - <<'END'
 %(cat %{source}/packaging/systemd/sysusers.conf)
 END
-# An erase has renamed the changed settings, and the data that it has left needs them. A file that
-# was put there since then goes first.
+# An erase has renamed a changed policy, and up to 0.4.0 also changed settings. The data that it has
+# left needs them. A file that was put there since then goes first.
 for file in %{settings}; do
     if [ $1 -eq 1 ] && [ -e $file.rpmsave ] && [ ! -e $file ]; then
         mv $file.rpmsave $file.rpmrestore
@@ -50,6 +50,14 @@ for file in %{settings}; do
         echo "bellwether: $file is restored from the last installation" >&2
     fi
 done
+file=/etc/bellwether/bellwether.conf
+if [ ! -e $file ] && [ ! -L $file ]; then
+    install -m 640 -g bellwether /usr/share/bellwether/bellwether.conf $file
+    if ! command -v sendmail >/dev/null; then
+        printf '%%s\n' "bellwether: nobody is notified when a job fails: this host has no sendmail." \
+            "Install a mail server, or name a recipient in $file." >&2
+    fi
+fi
 if [ $1 -eq 1 ]; then
     # The presets of the system decide whether the units are enabled.
     systemctl --no-reload preset %{launcher} %{agent} || :
@@ -134,7 +142,8 @@ fi
 %dir /etc/bellwether
 %dir /etc/bellwether/jobs.d
 %dir /etc/bellwether/cron.d
-%attr(640, root, bellwether) %config(noreplace) /etc/bellwether/bellwether.conf
+# Without this line, an upgrade from 0.4.0 would rename the settings to .rpmsave.
+%ghost %attr(640, root, bellwether) %config(noreplace) /etc/bellwether/bellwether.conf
 %config(noreplace) /etc/bellwether/launcher.conf
 %ghost %attr(644, root, root) %config(noreplace) /etc/bellwether/defaults.conf
 %config(noreplace) /etc/needrestart/conf.d/bellwether.conf

@@ -22,6 +22,7 @@ start() {
 # install_package FILE
 install_package() {
     check "install" rpm -i --nodeps "$1"
+    cp /run/out /root/installed
     check "the preset counts" fails systemctl is-enabled bellwether
     check "it is not started" fails systemctl is-active bellwether
     start
@@ -37,6 +38,7 @@ erase() {
 has_old_settings() {
     check "the files are the same" diff /root/settings <(settings)
     check "no copy is left" fails compgen -G "$etc/*.rpm[sr]*"
+    check "no other settings are offered" test ! -e $etc/bellwether.conf.rpmnew
     check "the user of the policy" succeeds_with admin as-admin
     check "the address of the settings" curl -fs 127.0.0.1:4445/health
 }
@@ -44,6 +46,8 @@ has_old_settings() {
 first_installation() {
     step "a first installation has the defaults, and an erase leaves only settings and data"
     install_package new.rpm
+    check "it says that sendmail is missing" grep 'nobody is notified' /root/installed
+    check "the settings" cmp $etc/bellwether.conf /usr/share/bellwether/bellwether.conf
     check "verify" rpm -V --nodeps bellwether
     check "the defaults" cmp $etc/defaults.conf /usr/share/bellwether/defaults.conf
     check "the settings are secret" test "$(stat -c '%G %a' $etc/bellwether.conf)" = 'bellwether 640'
@@ -51,6 +55,18 @@ first_installation() {
     check "a job" succeeds_with bellwether-job first
     erase
     check "the data is kept" test -e /var/lib/bellwether/hard
+    rm -r $etc /var/lib/bellwether
+}
+
+saved_settings() {
+    step "settings that an erase of the last release has renamed come back"
+    install_package released.rpm
+    echo '# changed' >>$etc/bellwether.conf
+    settings >/root/settings
+    erase
+    install_package new.rpm
+    check "the files are the same" diff /root/settings <(settings)
+    erase
     rm -r $etc /var/lib/bellwether
 }
 
@@ -89,6 +105,7 @@ reinstallation() {
     echo '# changed' >>$etc/defaults.conf
     settings >/root/settings
     erase
+    check "the settings stay in place" grep 4445 $etc/bellwether.conf
     install_package new.rpm
     has_old_settings
     check "the history" has long 'start.nend'
@@ -114,6 +131,7 @@ fi
 mkdir -p /etc/systemd/system-preset
 echo 'disable *' >/etc/systemd/system-preset/99-default.preset
 first_installation
+saved_settings
 upgrade
 reinstallation
 step "a reboot"

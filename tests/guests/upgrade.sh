@@ -6,6 +6,10 @@ set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock
+conf=/etc/bellwether/bellwether.conf
+
+# Any change to the settings, and any copy beside them, changes what this prints.
+settings() { stat -c '%n %i %z %U %G %a' $conf* && cat $conf; }
 
 # pss UNIT: the proportional set size of its main process, in KiB.
 pss() { awk '/^Pss:/ { print $2 }' "/proc/$(property "$1" MainPID)/smaps_rollup"; }
@@ -19,7 +23,8 @@ step "the released version runs jobs"
 check "install" dpkg -i released.deb
 # As on a host that began with version 0.1.0. The file would change where its jobs run.
 rm /etc/bellwether/defaults.conf
-echo 'http-addr = 127.0.0.1:4445' >>/etc/bellwether/bellwether.conf
+echo 'http-addr = 127.0.0.1:4445' >>$conf
+settings >/root/settings
 check "restart" systemctl restart bellwether
 until_true 10 "the agent is ready" bellwether status --quiet
 step "idle: agent $(pss bellwether) KiB, launcher $(pss bellwether-launcher) KiB"
@@ -32,7 +37,8 @@ start endless
 launcher=$(property bellwether-launcher MainPID)
 
 step "upgrade: the launcher becomes the new program, and keeps its jobs"
-check "upgrade" dpkg -i --force-confold new.deb
+check "upgrade" dpkg -i new.deb
+check "the settings are untouched" diff /root/settings <(settings)
 until_true 20 "the agent is ready" bellwether status --quiet
 until_true 10 "the new program" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
 check "the new agent" test /usr/bin/bellwether -ef "/proc/$(property bellwether MainPID)/exe"
@@ -62,4 +68,13 @@ check "restart" systemctl restart bellwether-launcher bellwether
 until_true 20 "the agent is ready" bellwether status --quiet
 step "idle: agent $(pss bellwether) KiB, launcher $(pss bellwether-launcher) KiB"
 check "a job" timeout 30 bellwether run -f long
+
+step "the former conffile outlasts another upgrade and a removal, but not a purge"
+check "upgrade" dpkg -i new.deb
+check "remove" dpkg -r bellwether
+check "install" dpkg -i new.deb
+check "the settings are untouched" diff /root/settings <(settings)
+until_true 20 "they are in use" curl -fs 127.0.0.1:4445/health
+check "purge" dpkg -P bellwether
+check "nothing is left" test ! -e /etc/bellwether
 step "passed"

@@ -35,9 +35,9 @@ install() {
     check "the rights of the settings" test "$(stat -c '%U:%G %a' $conf)" = "root:bellwether 640"
 }
 
-# unchanged [PATTERN]: no file of the package has changed, but for those that match.
+# No file of the package has changed.
 unchanged() {
-    check "dpkg -V" test -z "$(dpkg -V bellwether | grep -v "${1-^$}")"
+    check "dpkg -V" test -z "$(dpkg -V bellwether)"
 }
 
 files >/test/before
@@ -68,7 +68,7 @@ check "the data is kept" test -e /var/lib/bellwether/test
 install new "$new"
 check "the settings are kept" grep debug $conf
 check "the unit is enabled" test -L $wanted
-unchanged $conf
+unchanged
 
 step "downgrade and upgrade: settings are kept, and a disabled unit stays disabled"
 install old 0.0.1-1
@@ -76,7 +76,22 @@ check "disable" systemctl disable bellwether.service
 install new "$new"
 check "the settings are kept" grep debug $conf
 check "the unit is disabled" test ! -e $wanted
-unchanged $conf
+unchanged
+
+step "absent settings are created, but a link to absent ones stays"
+ln -sf /mnt/settings $conf
+check "install" dpkg -i /test/new.deb
+check "the link" test -L $conf -a ! -e $conf
+rm $conf
+install new "$new"
+check "the settings" cmp $conf /usr/share/bellwether/bellwether.conf
+
+step "settings that are there before the first installation are kept"
+check "purge" dpkg -P bellwether
+mkdir /etc/bellwether
+(umask 077 && echo "log-level = debug" >$conf)
+install new "$new"
+check "the settings" test "$(cat $conf)" = "log-level = debug"
 
 step "purge: only the users are left"
 check "purge" dpkg -P bellwether

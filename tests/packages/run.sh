@@ -39,11 +39,11 @@ same_files() {
     dpkg-deb -c "$work/test/new.deb" | awk '{ print $1, $2, $3, substr($6, 2) }' |
         grep -v -e ^d -e /copyright -e /changelog.Debian -e /lintian/ |
         sed 's/vendor-completions/site-functions/' | sort >"$work/deb"
-    # In the Debian package, postinst gives the settings their group. Scripts write defaults.conf.
+    # Scripts write the settings and the defaults, which only rpm lists.
     rpm -qp "$work"/*.rpm --qf \
         '[%{FILEMODES:perms} %{FILEUSERNAME}/%{FILEGROUPNAME} %{FILESIZES} %{FILENAMES}\n]' |
-        grep -v -e ^d -e /licenses/ -e ' /etc/bellwether/defaults.conf' |
-        sed 's|^-rw-r----- root/bellwether|-rw-r--r-- root/root|' | sort >"$work/rpm"
+        grep -v -e ^d -e /licenses/ -e ' /etc/bellwether/defaults.conf' \
+            -e ' /etc/bellwether/bellwether.conf' | sort >"$work/rpm"
     diff "$work/deb" "$work/rpm" >&2 || fail "the packages differ"
 }
 
