@@ -177,6 +177,8 @@ fn the_examples_of_the_manual_do_what_it_says_at_a_terminal() {
 fn the_first_steps_of_the_readme_succeed() {
     let readme = include_str!("../../../README.md");
     let (start, steps) = readme.split_once("## First steps\n\n```sh\n").expect("the section");
+    // That job needs the package, so tests/guests/defaults.sh runs it.
+    let (start, _) = start.split_once("### A job that runs as root").expect("the section");
     let start = start.lines().filter_map(|line| line.strip_prefix("sudo "));
     let start = start.filter(|line| line.starts_with("bellwether "));
     let lines: Vec<_> = start.chain(steps.lines().take_while(|line| *line != "```")).collect();
