@@ -158,7 +158,7 @@ fn delivers_files(state: &State, member: &Member) -> bool {
 }
 
 /// Whether the file has removed or disabled `job` since `run` was claimed, or asks for another
-/// process. A retry continues a run that has started, as it does after a reload.
+/// process or time. A retry continues a run that has started, as it does after a reload.
 fn is_outdated(state: &State, job: JobId, run: RunId) -> bool {
     if run.attempt > 1 {
         return false;
@@ -167,6 +167,11 @@ fn is_outdated(state: &State, job: JobId, run: RunId) -> bool {
     let Some(fire) = state.fire(job, run.group) else { return false };
     let Some(claimed) = launch::claimed_spec(fire) else { return false };
     let Ok(current) = Spec::from_bytes(&stored.spec) else { return false };
+    let is_rescheduled =
+        current.schedule != claimed.schedule || current.timezone != claimed.timezone;
+    if is_rescheduled && current.parent_job.is_empty() && !fire.trigger.is_requested() {
+        return true;
+    }
     let order = |spec| launch::spawn_order(state, job, run, spec);
     (current.source_disabled && !claimed.source_disabled) || order(&current) != order(&claimed)
 }

@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
+use bellwether_cron::one_off_time;
 use bellwether_job::{Feature, SpecReader};
 
 use super::list::{Incidents, JobIncidents};
@@ -122,6 +123,7 @@ impl State {
     pub(in crate::store) fn note_attempt(&mut self, id: JobId, execution: &Execution, wall: Wall) {
         if is_noted_at_once(execution) {
             self.change_incidents(id, wall, |list, cx| list.note_run(execution, cx));
+            self.end_postponed_misses(id, wall);
         }
     }
 
@@ -191,6 +193,20 @@ impl State {
         for id in shared.map(|job| job.id).collect::<Vec<_>>() {
             self.end_incidents(id, Removed::Node, wall, is_gone);
         }
+    }
+
+    /// Ends the misses of a one-off job that has got a new time, which is still to come. A run that
+    /// has waited for its node may be missed only after that change.
+    pub(in crate::store) fn end_postponed_misses(&mut self, id: JobId, wall: Wall) {
+        let Some(job) = self.job(id).filter(|job| !job.incidents().open.is_empty()) else { return };
+        if one_off_time(&job.timing.schedule).is_none_or(|at| at <= wall.second()) {
+            return;
+        }
+        let former: Vec<Second> =
+            job.revisions().iter().filter_map(|it| one_off_time(&it.timing.schedule)).collect();
+        self.end_incidents(id, Removed::Time, wall, |incident| {
+            incident.kind == IncidentKind::Missed && former.contains(&incident.due.last)
+        });
     }
 
     /// Ends the incidents with a parameter that the job no longer has.

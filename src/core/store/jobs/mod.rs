@@ -32,11 +32,10 @@ use super::runs::fires::{Execution, Fire};
 use super::runs::history::History;
 use super::runs::lost::Lost;
 use super::runs::summary::Summary;
-use super::{IncidentKind, Removed, State, StateChange};
+use super::{Removed, State, StateChange};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_cron::one_off_time;
 use bellwether_job::node_files::Source;
 use bellwether_job::{Counts, Feature, Lock, SpecReader};
 use controls::Controls;
@@ -561,14 +560,9 @@ impl State {
         }
         self.expiries.add(job);
         self.timings.put_back(&before);
-        let is_postponed = before.schedule != job.timing.schedule
-            && one_off_time(&before.schedule).is_some()
-            && one_off_time(&job.timing.schedule) > Some(wall.second());
-        if is_postponed {
-            self.end_incidents(id, Removed::Time, wall, |it| it.kind == IncidentKind::Missed);
-        }
         if is_revised {
             self.revise(id, (before, was_disabled, &former), ended);
+            self.end_postponed_misses(id, wall);
         }
         self.end_incidents_of_params(id, wall);
         self.settle_chained(id, index, wall);

@@ -2,6 +2,7 @@
 
 use bellwether_base::rng::Rng;
 use bellwether_core::store::SCHEMA;
+use bellwether_cron::civil::format_utc;
 
 use super::files::{BAD, Files, reload};
 use super::machine::{MS, SECOND};
@@ -34,9 +35,7 @@ fn after(keys: &str) -> String {
     section("edited", 2, keys) + &off + &section("same", 1, keys)
 }
 
-/// Stops the agent five seconds before the first due time, for `seconds`, and gives it `files`.
-fn stop_and_change(place: Place, keys: &str, seconds: u64, files: &Files<'_>) -> World {
-    let (crew, at, schema) = place;
+fn world_of((crew, at, schema): Place) -> World {
     let mut world = World::of(crew, Plan::calm(0), Rng::new(1)).without_clients();
     for machine in &mut world.machines {
         machine.launcher.quick = true;
@@ -44,6 +43,13 @@ fn stop_and_change(place: Place, keys: &str, seconds: u64, files: &Files<'_>) ->
     }
     world.machines[at].schema = schema;
     world.pass(5 * SECOND);
+    world
+}
+
+/// Stops the agent five seconds before the first due time, for `seconds`, and gives it `files`.
+fn stop_and_change(place: Place, keys: &str, seconds: u64, files: &Files<'_>) -> World {
+    let (_, at, _) = place;
+    let mut world = world_of(place);
     reload(&mut world, at, &[("f", &before(keys))]);
     world.pass(95 * SECOND);
     world.fault(Fault::Agent(at, seconds * SECOND));
@@ -109,13 +115,45 @@ fn a_single_node_misses_nothing_of_an_edited_job() {
 }
 
 #[test]
-fn a_due_time_of_the_former_schedule_is_caught_up_with_the_new_command() {
+fn a_new_schedule_cancels_the_catch_up_and_the_incident_stays() {
     for place in [SINGLE, WORKER] {
-        let text = section("edited", 2, "").replace("100s", "200s");
-        let mut world = stop_and_change(place, "", 10, &[("f", &text)]);
-        world.pass(30 * SECOND);
-        assert_eq!(started(&world), "edited2", "{place:?}");
+        for (seconds, edition) in [(10, 1), (10, 2), (30, 1), (30, 2)] {
+            let text = section("edited", edition, "").replace("100s", "200s");
+            let mut world = stop_and_change(place, "", seconds, &[("f", &text)]);
+            world.pass(50 * SECOND);
+            assert_eq!(started(&world), "", "{place:?}, {seconds} s, edition {edition}");
+            assert_eq!(open_incidents(&world), 1, "{place:?}, {seconds} s, edition {edition}");
+        }
     }
+}
+
+#[test]
+fn a_postponed_one_off_runs_only_at_its_new_time() {
+    for place @ (_, at, _) in [SINGLE, SERVER, WORKER] {
+        for seconds in [10, 30] {
+            let mut world = world_of(place);
+            let now = world.watch.oracle.state.newest_wall().second();
+            let due_in = |seconds| {
+                section("once", 1, "").replace(
+                    "@every 100s",
+                    &format!("@at {}", format_utc(now.plus(seconds).wall())),
+                )
+            };
+            reload(&mut world, at, &[("f", &due_in(103))]);
+            world.pass(95 * SECOND);
+            world.fault(Fault::Agent(at, seconds * SECOND));
+            reload(&mut world, at, &[("f", &due_in(200))]);
+            world.pass(60 * SECOND);
+            assert_eq!(started(&world), "", "{place:?}, {seconds} s");
+            assert_eq!(open_incidents(&world), 0, "{place:?}, {seconds} s");
+            world.pass(60 * SECOND);
+            assert_eq!(started(&world), "once1", "{place:?}, {seconds} s");
+        }
+    }
+}
+
+fn open_incidents(world: &World) -> usize {
+    world.watch.oracle.state.jobs().map(|job| job.incidents().open().len()).sum()
 }
 
 #[test]

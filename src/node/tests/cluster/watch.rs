@@ -297,12 +297,15 @@ impl Watch {
         }
     }
 
-    /// Whether the file of the job no longer asks for the process that was `claimed`.
+    /// Whether the file of the job no longer asks for the process or the time that was `claimed`.
     fn is_withdrawn_by_file(&self, claimed: &Claimed) -> bool {
         let Some(old) = &claimed.of_file else { return false };
         let Some(job) = self.oracle.state.job(claimed.job) else { return true };
         let new = Spec::from_bytes(&job.spec).unwrap();
-        new.source_disabled || new.command != old.command || new.env != old.env
+        new.source_disabled
+            || new.command != old.command
+            || new.env != old.env
+            || new.schedule != old.schedule
     }
 
     /// Whether a newer due time waits for the same node, and the job catches up at most one.
