@@ -236,6 +236,13 @@ impl<'a> DueTime<'a> {
         let last_attempts = fire.iter().filter(|run| run.role != Role::Superseded);
         let fire_nodes: BTreeSet<NodeId> =
             last_attempts.map(|run| run.execution.run.node).collect();
+        // A due time of many nodes may have many reruns, so the usual one reads no earlier result.
+        let is_undisputed = |run: &DueRun| {
+            run.role != Role::Result || run.execution.run.outcome().is_some_and(always_counts)
+        };
+        if fire.iter().all(is_undisputed) {
+            return self.add_results(fire, &|_| true, &fire_nodes);
+        }
         let earlier = EarlierResults::of(self, &fire_nodes);
         self.add_results(fire, &|execution| earlier.accepts(execution), &fire_nodes);
     }
@@ -253,7 +260,7 @@ impl<'a> DueTime<'a> {
         // A run that does not count gives way to an earlier outcome: to earlier results, or to a
         // skip, unless another run of this fire counts. If there is neither, it stays a result.
         let has_earlier_outcome =
-            self.worst().is_some() || (self.skip.is_some() && !has_counting_run);
+            self.results().next().is_some() || (self.skip.is_some() && !has_counting_run);
         if has_earlier_outcome {
             for run in &mut fire {
                 if run.role == Role::Result && !counts(&run.execution) {
@@ -284,17 +291,19 @@ impl<'a> DueTime<'a> {
         // Sorted, as the runs of a fire are.
         let mut unmatched_nodes: Vec<NodeId> =
             new_results.map(|run| run.execution.run.node).collect();
-        let mut replaceable = Vec::new();
-        for earlier in &mut self.runs {
-            if earlier.role != Role::Result {
-                continue;
-            }
-            let node = earlier.execution.run.node;
-            if let Ok(at) = unmatched_nodes.binary_search(&node) {
+        for earlier in self.runs.iter_mut().filter(|run| run.role == Role::Result) {
+            if let Ok(at) = unmatched_nodes.binary_search(&earlier.execution.run.node) {
                 unmatched_nodes.remove(at);
                 earlier.role = Role::Superseded;
-            } else if severity_of_run(earlier) > Severity::Done && !protected_nodes.contains(&node)
-            {
+            }
+            if unmatched_nodes.is_empty() {
+                return;
+            }
+        }
+        let mut replaceable = Vec::new();
+        for earlier in self.runs.iter_mut().filter(|run| run.role == Role::Result) {
+            let node = earlier.execution.run.node;
+            if severity_of_run(earlier) > Severity::Done && !protected_nodes.contains(&node) {
                 replaceable.push(earlier);
             }
         }
@@ -342,6 +351,11 @@ impl EarlierResults {
         }
         ending.was_tried()
     }
+}
+
+/// Whether [`EarlierResults::accepts`] a run with this `ending` whatever those are.
+fn always_counts(ending: Ending) -> bool {
+    ending.was_tried() && !ending.is_idle()
 }
 
 /// How urgently an operator must know of a result, from least to most.
