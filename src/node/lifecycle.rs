@@ -19,8 +19,8 @@ pub(crate) const HANDOVER_WAIT: Duration = Duration::from_secs(5);
 const ZONES_TRIED: Duration = Duration::from_secs(3_600);
 /// How long a node that leaves the cluster waits until the registry has recorded this.
 const LEAVE_WAIT: Duration = Duration::from_secs(15);
-/// How long jobs that end with this node have from SIGTERM to SIGKILL, if the stop may take that
-/// long; the `kill_grace` of a job can be shorter.
+/// How long jobs that end with this node have from SIGTERM to SIGKILL at most; the `kill_grace` of
+/// a job can be shorter.
 const GRACE: Duration = Duration::from_secs(10);
 /// How long this node has to record the ends of killed jobs.
 const RECORD_WAIT: Duration = Duration::from_secs(1);
@@ -177,15 +177,16 @@ impl Lifecycle {
         Some(request)
     }
 
-    /// Plans the ends of the jobs. Those that get some time are terminated [`GRACE`] before they
-    /// are killed, and killed [`RECORD_WAIT`] before its end.
+    /// Plans the ends of the jobs. Those that get some time are killed [`RECORD_WAIT`] before its
+    /// end. Their grace period takes at most a quarter of it, so that short runs can finish.
     pub(crate) fn wait_for_jobs(&mut self, ends: JobEnds, now: Mono) {
         self.stage = Stage::Jobs(match ends {
             JobEnds::Never => Vec::new(),
             JobEnds::AtOnce => vec![now],
             JobEnds::Within(wait) => {
                 let kill_after = wait.saturating_sub(RECORD_WAIT);
-                vec![now + kill_after.saturating_sub(GRACE), now + kill_after]
+                let grace = GRACE.min(wait / 4);
+                vec![now + kill_after.saturating_sub(grace), now + kill_after]
             }
         });
     }
@@ -259,8 +260,9 @@ mod tests {
         for (stops_jobs, is_quick, wanted) in [
             (None, false, vec![(1, "exit")]),
             (Some(15), true, vec![(3, "exit")]),
-            (Some(15), false, vec![(5, "stop launcher"), (15, "stop launcher"), (20, "exit")]),
-            (Some(8), false, vec![(1, "stop launcher"), (8, "stop launcher"), (20, "exit")]),
+            (Some(15), false, vec![(12, "stop launcher"), (15, "stop launcher"), (20, "exit")]),
+            (Some(8), true, vec![(3, "exit")]),
+            (Some(8), false, vec![(6, "stop launcher"), (8, "stop launcher"), (20, "exit")]),
         ] {
             let mut node = node_after(records_of(&every_second()), 0);
             node.local.settings.stops_jobs = stops_jobs.map(Duration::from_secs);
