@@ -103,6 +103,10 @@ pub enum Feature {
     Incidents,
     /// Announced stops, drains with an end, transient workers, and the catch-up of retries.
     Absences,
+    /// The audit log shows some words that only look like passwords, such as the tag of an image.
+    NarrowMasks,
+    /// The umask that all lines of a crontab get does not make one an edit of another.
+    LineUmasks,
 }
 
 impl Feature {
@@ -147,7 +151,9 @@ impl Feature {
             | Self::FullNodes
             | Self::DefaultRunOn
             | Self::Incidents
-            | Self::Absences => 11,
+            | Self::Absences
+            | Self::NarrowMasks
+            | Self::LineUmasks => 11,
         }
     }
 

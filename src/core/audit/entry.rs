@@ -11,7 +11,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::fields::processors::Processors;
 use bellwether_job::fields::value::MASK;
-use bellwether_job::{FIELDS, MaskRules, Spec, shown_part};
+use bellwether_job::{FIELDS, MaskRules, Spec};
 use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 use bellwether_json::string::JsonStr;
@@ -232,7 +232,7 @@ impl LogEntry {
 /// The keys in which two canonical definitions differ. A secret that has changed is listed, with
 /// its values masked.
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
-    masked_changes(before, after, MaskRules::ByType)
+    masked_changes(before, after, MaskRules::Narrow)
 }
 
 /// With former `masks`, the result must stay what older servers write.
@@ -250,7 +250,7 @@ fn masked_changes(before: &[u8], after: &[u8], masks: MaskRules) -> Vec<KeyChang
         if values[0] == values[1] {
             continue;
         }
-        let is_masked = field.is_secret || (field.key == "command" && masks == MaskRules::ByType);
+        let is_masked = field.is_secret || (field.key == "command" && masks >= MaskRules::ByType);
         let shown = if is_masked {
             let jobs = masked.get_or_insert_with(|| [before, after].map(without_secrets));
             jobs.each_ref().map(|job| job.get(field.key).unwrap_or(&Value::Null))
@@ -284,8 +284,7 @@ fn parts(key: &str, values: [&Value; 2], shown: [&Value; 2], masks: MaskRules) -
     let mut found = Vec::new();
     for name in changed {
         let values = values.map(|all| &all[name]);
-        let label =
-            if masks == MaskRules::ByType { shown_changed_part(key, name, values) } else { name };
+        let label = part_label(key, name, values, masks);
         found.push(change(format!("{key}.{label}"), values, shown.map(|all| &all[name])));
     }
     found
@@ -293,8 +292,12 @@ fn parts(key: &str, values: [&Value; 2], shown: [&Value; 2], masks: MaskRules) -
 
 /// What everybody may see of the `name` of a part of `key`, whose old and new `values` differ.
 pub fn shown_changed_part<'n>(key: &str, name: &'n str, values: [&Value; 2]) -> &'n str {
+    part_label(key, name, values, MaskRules::Narrow)
+}
+
+fn part_label<'n>(key: &str, name: &'n str, values: [&Value; 2], masks: MaskRules) -> &'n str {
     let mut texts = values.into_iter().filter_map(Value::as_str);
-    if texts.any(|text| shown_part(key, name, text) == MASK) { MASK } else { name }
+    if texts.any(|text| masks.shown_part(key, name, text) == MASK) { MASK } else { name }
 }
 
 fn change(key: String, values: [&Value; 2], shown: [&Value; 2]) -> KeyChange {

@@ -25,6 +25,19 @@ fn is_identifier(name: &str) -> bool {
 }
 
 fn is_random(name: &str) -> bool {
+    is_mixed(name) && !is_camel_case(name)
+}
+
+/// Whether `name` is like `S3BucketName`: an abbreviation that ends in a digit, and then words.
+fn is_camel_case(name: &str) -> bool {
+    let Some((start, rest)) = name.split_once(|c: char| c.is_ascii_digit()) else { return false };
+    let mut words = rest.split(|c: char| c.is_ascii_uppercase());
+    let is_word = |end: &str| end.len() >= 2 && end.chars().all(|c| c.is_ascii_lowercase());
+    (1..=2).contains(&start.len()) && words.next() == Some("") && words.all(is_word)
+}
+
+/// Whether `name` is long, and has capitals, small letters and digits.
+pub(crate) fn is_mixed(name: &str) -> bool {
     let has_digit = name.contains(|c: char| c.is_ascii_digit());
     name.len() >= RANDOM_MIN_BYTES && has_digit && has_both_cases(name)
 }

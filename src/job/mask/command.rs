@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value};
 
+use super::MaskRules;
+use super::harmless::is_harmless;
 use super::passwords::passwords;
 use crate::dkron::as_sent::CONFIG;
 use crate::fields::value::MASK;
@@ -13,24 +15,39 @@ pub(crate) const COMMAND: &str = "command";
 
 /// `command` with [`MASK`] in the place of each password.
 pub fn masked(command: &str) -> Cow<'_, str> {
+    masked_by(command, MaskRules::Narrow)
+}
+
+pub(super) fn masked_by(command: &str, rules: MaskRules) -> Cow<'_, str> {
     let mut shown = Cow::Borrowed(command);
     for password in passwords(command).into_iter().rev() {
-        shown.to_mut().replace_range(password, MASK);
+        let before = &command[..password.start];
+        if rules != MaskRules::Narrow || !is_harmless(before, &command[password.clone()]) {
+            shown.to_mut().replace_range(password, MASK);
+        }
     }
     shown
 }
 
-/// Whether `new` is no `stored` text, but the masked form of some other. One that has asterisks
-/// beside a password means them, for example to remove passwords from a log.
+/// Whether `new` has a mask for which nothing is stored: it is an edit of the masked form of
+/// `stored`, or the masked form of another text. Otherwise it means its asterisks, for example to
+/// remove passwords from a log.
 pub(super) fn has_lost_password(new: &str, stored: &str) -> bool {
-    new != stored && matches!(masked(new), Cow::Owned(shown) if shown == new)
+    if new == stored || !new.contains(MASK) {
+        return false;
+    }
+    let is_edited_mask =
+        masked(stored) != stored && new.matches(MASK).count() > stored.matches(MASK).count();
+    is_edited_mask || matches!(masked(new), Cow::Owned(shown) if shown == new)
 }
 
-/// Puts the `stored` command in the place of its masked form in `request`.
+/// Puts the `stored` command in the place of its masked form in `request`, which may be an export
+/// of a former version.
 pub(super) fn unmask(request: &mut Map<String, Value>, stored: &str) {
-    let Cow::Owned(shown) = masked(stored) else { return };
+    let Cow::Owned(former) = masked_by(stored, MaskRules::ByType) else { return };
+    let shown = masked(stored);
     let restore = |value: Option<&mut Value>| {
-        if let Some(value) = value.filter(|value| **value == shown) {
+        if let Some(value) = value.filter(|value| **value == *shown || **value == former) {
             *value = stored.into();
         }
     };
@@ -69,6 +86,14 @@ mod tests {
             "cd /srv/mongo && mkdir -p old; gzip -P a; sqlplus / as sysdba @bin/a.sql",
             "mysqldump -p\"$PW\" shop; mysql -p; docker run -u 1:1 x",
             "dump --password=$(cat /a) --token-file=a --secret=/etc/key password=",
+            "docker run -e TOKEN=«a» registry.example/auth:1.4.2 && podman pull a/token:latest",
+            "wget h/cron/token:«a1»; xfreerdp /password:«1.2»; login password:«1.2»",
+            "php artisan auth:clear-resets --password=«a»; curl -H auth:«clear-resets» h",
+            "bin/rake token:refresh; rake auth:«login[ann,hush]»",
+            "find /var/backups/mysql -mtime +7 -print; mysql -p«rint»",
+            "find /a -exec mysql -p«Hush» {} +; /opt/backup-mysql.sh -p«Hush»",
+            "ssh mongo1 -p 2222 true; ssh db1 mongo -p «2222»; ssh mongo1 -p «Hush»",
+            "list --sort-key=id --sort-key id --sort-key-secret=«a» --primary-key=«b»",
             "curl https://example.org:8443/a@b https://ann:$PW@h",
         ] {
             let command = row.replace(['«', '»'], "");
@@ -79,6 +104,31 @@ mod tests {
             assert_eq!(has_lost_password(&wanted, &command), row.contains('«'), "{row}");
             assert!(!has_lost_password(&wanted, &wanted), "{row}");
         }
+    }
+
+    #[test]
+    fn asterisks_are_not_stored_in_the_place_of_a_password() {
+        let filter = "mysql -pa | sed s/b/********/";
+        for (stored, new, is_lost) in [
+            ("mysql -pa | curl -u b:c h", "mysql -pnew | curl -u ******** h", true),
+            ("mongo1.sh -p a", "db1.sh -p ********", true),
+            ("", "mysql -p********", true),
+            ("", filter, false),
+            (filter, "mysql -pnew | sed s/b/********/", false),
+            ("mysql -pa", "mysql -pnew", false),
+        ] {
+            assert_eq!(has_lost_password(new, stored), is_lost, "{stored} -> {new}");
+        }
+    }
+
+    #[test]
+    fn the_masks_of_the_former_rules_stay_and_are_restored() {
+        let stored = "docker run registry.example/auth:1.4.2";
+        let former = masked_by(stored, MaskRules::ByType);
+        assert_eq!(former, "docker run registry.example/auth:********");
+        let mut request = Map::from_iter([(COMMAND.to_owned(), former.into())]);
+        unmask(&mut request, stored);
+        assert_eq!(request[COMMAND], stored);
     }
 
     #[test]

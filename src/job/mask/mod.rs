@@ -2,6 +2,7 @@
 
 pub(super) mod command;
 mod former;
+mod harmless;
 mod names;
 mod passwords;
 
@@ -10,12 +11,13 @@ use serde_json::{Map, Value};
 use super::error::DefinitionError;
 use super::fields::config::URL;
 use super::fields::http::get;
+use super::fields::part_names::{CONFIG, ENV, is_mixed, shown_part};
 use super::fields::url::Url;
 use super::fields::value::{MASK, check_text};
 use super::spec::{FIELDS, PAYLOAD_MAX_BYTES, Spec};
 
 /// How the versions of bellwether mask a definition, oldest first.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum MaskRules {
     /// The headers and the password of a request are masked only if the job sends one.
     ByExecutor,
@@ -23,22 +25,40 @@ pub enum MaskRules {
     ByKey,
     /// See [`Feature::MasksByType`](super::Feature::MasksByType).
     ByType,
+    /// See [`Feature::NarrowMasks`](super::Feature::NarrowMasks).
+    Narrow,
+}
+
+impl MaskRules {
+    /// Like [`shown_part`], by these rules.
+    #[doc(hidden)]
+    pub fn shown_part<'n>(self, key: &str, name: &'n str, value: &str) -> &'n str {
+        match self {
+            Self::ByExecutor | Self::ByKey => name,
+            Self::ByType if [ENV, CONFIG].contains(&key) && is_mixed(name) => MASK,
+            Self::ByType | Self::Narrow => shown_part(key, name, value),
+        }
+    }
 }
 
 impl Spec {
     /// The definition with [`MASK`] instead of secrets, for clients that may not see them. A client
     /// can send it back without changing the stored secrets.
     pub fn masked(&self) -> Self {
+        self.masked_by_type(MaskRules::Narrow)
+    }
+
+    fn masked_by_type(&self, rules: MaskRules) -> Self {
         let mut shown = self.with_masked_values();
-        names::mask(self, &mut shown);
-        shown.command = command::masked(&self.command).into_owned();
+        names::mask(self, &mut shown, rules);
+        shown.command = command::masked_by(&self.command, rules).into_owned();
         if let Some(text) = shown.executor_config.get_mut(URL).filter(|text| !text.is_empty()) {
             match Url::parse(text).map(|url| url.password()) {
                 Ok(Some(password)) => text.replace_range(password, MASK),
                 Ok(None) => {}
                 Err(_) => *text = MASK.into(),
             }
-            *text = with_masked_query(text);
+            *text = with_masked_query(text, rules);
         }
         shown.sent = self.sent.masked();
         shown
@@ -50,7 +70,7 @@ impl Spec {
         match rules {
             MaskRules::ByExecutor => former::by_executor(self),
             MaskRules::ByKey => former::by_key(self),
-            MaskRules::ByType => self.masked(),
+            MaskRules::ByType | MaskRules::Narrow => self.masked_by_type(rules),
         }
     }
 
@@ -78,9 +98,9 @@ fn query(url: &str) -> &str {
     url.find('?').map_or("", |start| &url[start..])
 }
 
-fn with_masked_query(url: &str) -> String {
+fn with_masked_query(url: &str, rules: MaskRules) -> String {
     let query = query(url);
-    [&url[..url.len() - query.len()], &command::masked(query)].concat()
+    [&url[..url.len() - query.len()], &command::masked_by(query, rules)].concat()
 }
 
 /// Puts the query that `stored` has in the place of its masked form, if the rest of the URL is as
@@ -145,6 +165,20 @@ mod tests {
     fn request(url: &str) -> Spec {
         let executor_config = [(URL.to_owned(), url.to_owned())].into();
         Spec { executor: Executor::Http, executor_config, ..Spec::default() }
+    }
+
+    #[test]
+    fn a_name_of_words_is_shown_when_all_servers_show_it() {
+        for (name, is_shown) in [
+            ("S3BucketName", true),
+            ("Ec2InstanceType", true),
+            ("Summer2024Secret", false),
+            ("c2VjcmV0c2VjcmV0", false),
+            ("S3cretPassword", false),
+        ] {
+            assert_eq!(MaskRules::Narrow.shown_part(ENV, name, "a") == name, is_shown, "{name}");
+            assert_eq!(MaskRules::ByType.shown_part(ENV, name, "a"), MASK, "{name}");
+        }
     }
 
     #[test]

@@ -192,7 +192,9 @@ impl State {
     }
 
     fn mask_rules(&self) -> MaskRules {
-        if self.supports(Feature::MasksByType) {
+        if self.supports(Feature::NarrowMasks) {
+            MaskRules::Narrow
+        } else if self.supports(Feature::MasksByType) {
             MaskRules::ByType
         } else if self.supports(Feature::MasksByKey) {
             MaskRules::ByKey
