@@ -20,5 +20,4 @@ mod variables;
 pub use random::RandomTimes;
 pub use read::read_crontab;
 pub use types::CrontabKind;
-pub use types::{Crontab, Dialect, ImportRules, ImportedJob, Remark};
-pub use variables::has_session;
+pub use types::{Crontab, Dialect, ImportRules, ImportedJob, Remark, has_session};

@@ -58,6 +58,59 @@ fn inherits_path(root: &Path, dialect: Dialect) -> bool {
     false
 }
 
+/// The umasks of cron, as far as they withhold more than that of jobs.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct StricterUmasks {
+    usual: Option<u32>,
+    with_own_group: Option<u32>,
+    users_with_own_group: BTreeSet<String>,
+}
+
+impl StricterUmasks {
+    /// Those of the system below `root`.
+    pub fn read(root: &Path, dialect: Dialect) -> Self {
+        let session = Session::read(root, dialect);
+        let stricter = |has_own_group| {
+            let mask = session.other_umask(has_own_group)? | JOB_UMASK;
+            if mask == JOB_UMASK { None } else { Some(mask) }
+        };
+        let mut umasks =
+            Self { usual: stricter(false), with_own_group: stricter(true), ..Self::default() };
+        if umasks.usual != umasks.with_own_group {
+            umasks.users_with_own_group = users_with_own_group(root);
+        }
+        umasks
+    }
+
+    /// The umask for the lines of `user`; `None` for that of jobs.
+    pub fn of(&self, user: &str) -> Option<u32> {
+        if self.users_with_own_group.contains(user) { self.with_own_group } else { self.usual }
+    }
+}
+
+/// The local users but root whose primary group has their name. The agent asks no name service,
+/// which may hang.
+fn users_with_own_group(root: &Path) -> BTreeSet<String> {
+    let group_file = read(root, "/etc/group");
+    let mut groups = BTreeSet::new();
+    for line in group_file.lines() {
+        if let [name, _, gid, ..] = Vec::from_iter(line.split(':'))[..] {
+            groups.insert((name, gid));
+        }
+    }
+    let mut users = BTreeSet::new();
+    for line in read(root, "/etc/passwd").lines() {
+        if let [name, _, uid, gid, ..] = Vec::from_iter(line.split(':'))[..]
+            && uid != "0"
+            && groups.contains(&(name, gid))
+        {
+            users.insert(name.to_owned());
+        }
+    }
+    users
+}
+
 /// The configuration of PAM for cron.
 #[derive(Debug, Default)]
 pub struct Session {

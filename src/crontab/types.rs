@@ -43,6 +43,11 @@ impl ImportRules {
     }
 }
 
+/// Whether cron asks PAM before it runs a line of `user`.
+pub fn has_session(rules: &ImportRules, user: &str) -> bool {
+    !(rules.dialect == Dialect::Cronie && rules.is_system && user == "root")
+}
+
 /// What is found in a crontab, in the order of its lines.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Crontab {
@@ -79,13 +84,26 @@ impl ImportedJob {
     /// Appends the job as the section `name` of a job file.
     pub fn write(&self, name: &str, out: &mut String) {
         out.push_str(&format!("[{name}]\n"));
-        for (key, value) in &self.keys {
-            let value = match self.umask {
-                Some(mask) if key == "command" => format!("umask {mask:03o}; {value}"),
-                _ => value.clone(),
-            };
+        for (key, value) in self.entries() {
             entry(out, key, &value.into());
         }
+    }
+
+    /// The keys and their values, with a command that sets the umask.
+    #[doc(hidden)]
+    pub fn entries(&self) -> impl Iterator<Item = (&str, String)> {
+        self.keys.iter().map(|(key, value)| match self.umask {
+            Some(mask) if key == "command" => (key.as_str(), format!("umask {mask:03o}; {value}")),
+            _ => (key.as_str(), value.clone()),
+        })
+    }
+
+    /// Whether PAM sets the umask of the line, and its command can do so too. A crontab may name
+    /// any interpreter.
+    #[doc(hidden)]
+    pub fn takes_umask(&self, rules: &ImportRules) -> bool {
+        let has_shell = self.get("shell").is_some_and(|it| it == "true" || it.ends_with("sh"));
+        has_shell && has_session(rules, &self.user)
     }
 
     /// The value of `key`.

@@ -7,7 +7,7 @@ use bellwether_job::fields::notify::addresses;
 use bellwether_job::spec::SPEC_MAX_BYTES;
 
 use super::line::{DEBIAN_TEXT_MAX_BYTES, Variable};
-use super::types::{Dialect, ImportRules};
+use super::types::{Dialect, ImportRules, has_session};
 
 const STANDARD_SHELL: &str = "/bin/sh";
 
@@ -188,11 +188,6 @@ fn recipients(mailto: &str) -> Result<String, String> {
     } else {
         addresses(mailto)
     }
-}
-
-/// Whether cron asks PAM before it runs a line of `user`.
-pub fn has_session(rules: &ImportRules, user: &str) -> bool {
-    !(rules.dialect == Dialect::Cronie && rules.is_system && user == "root")
 }
 
 /// Whether cronie passes this variable of its own process on.

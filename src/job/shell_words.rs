@@ -333,6 +333,14 @@ fn unclosed(opened: usize, quote: char) -> Diagnostic {
     Diagnostic::new(opened, opened + 1, format!("has a {quote} that is never closed"))
 }
 
+/// The rest of a `command` that begins like `umask 002; `.
+#[doc(hidden)]
+pub fn after_umask(command: &str) -> Option<&str> {
+    let (mask, rest) = command.strip_prefix("umask ")?.split_once("; ")?;
+    let is_mask = mask.len() == 3 && mask.bytes().all(|byte| matches!(byte, b'0'..=b'7'));
+    is_mask.then_some(rest)
+}
+
 #[cfg(test)]
 mod tests {
     use bellwether_base::rng::Rng;

@@ -10,7 +10,7 @@ use bellwether_job::format::file::{FileJob, add};
 use super::CheckedFile;
 use bellwether_crontab::files::installed_dialect;
 use bellwether_crontab::names::{JobNames, short_hash};
-use bellwether_crontab::session::session_env;
+use bellwether_crontab::session::{StricterUmasks, session_env};
 use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark, read_crontab};
 
 /// How the cron of this host would read such a file.
@@ -18,6 +18,11 @@ pub fn rules_of_host() -> ImportRules {
     let root = Path::new("/");
     let dialect = installed_dialect(root);
     ImportRules { session_env: session_env(root, dialect), ..rules_of(dialect) }
+}
+
+/// The umasks that the cron of this host would give the lines.
+pub(super) fn umasks_of_host(rules: &ImportRules) -> StricterUmasks {
+    StricterUmasks::read(Path::new("/"), rules.dialect)
 }
 
 pub(super) fn rules_of(dialect: Dialect) -> ImportRules {
@@ -42,6 +47,7 @@ pub(super) fn sections(
     bytes: &[u8],
     file_name: &str,
     rules: &ImportRules,
+    umasks: &StricterUmasks,
     found: &mut CheckedFile,
 ) -> Vec<FileJob> {
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
@@ -57,11 +63,14 @@ pub(super) fn sections(
     let former_jobs = Vec::from_iter(crontab.jobs.iter().map(ImportedJob::with_former_name));
     let former_names = section_names(&former_jobs, file_name);
     let mut sections = Vec::new();
-    for ((job, name), former) in crontab.jobs.into_iter().zip(names).zip(former_names) {
+    for ((mut job, name), former) in crontab.jobs.into_iter().zip(names).zip(former_names) {
         let former_name = Some(former).filter(|former| *former != name);
         let mut keys = Map::from_iter([("name".to_owned(), name.into())]);
-        for (key, value) in job.keys {
-            found.errors.extend(add(&mut keys, &key, value).err().map(|why| (job.line, why)));
+        if job.takes_umask(rules) {
+            job.umask = umasks.of(&job.user);
+        }
+        for (key, value) in job.entries() {
+            found.errors.extend(add(&mut keys, key, value).err().map(|why| (job.line, why)));
         }
         sections.push(FileJob { keys, line: job.line, former_name, ..FileJob::default() });
     }

@@ -25,11 +25,13 @@ use bellwether_job::{Context, DefinitionError, Spec};
 use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 
+use super::cron::umasks_of_host;
 use super::misnamed::{has_jobs, is_set_aside};
 use super::watch::Fingerprint;
-use super::{CheckedFile, FileKind, IS_EMPTY, check, located, rules_of_host};
+use super::{CheckedFile, FileKind, IS_EMPTY, check_with, located, rules_of_host};
 use bellwether_crontab::CrontabKind;
 use bellwether_crontab::files::ignored_name;
+use bellwether_crontab::session::StricterUmasks;
 
 /// Largest file, in bytes.
 pub const FILE_MAX_BYTES: u64 = 1 << 20;
@@ -59,6 +61,7 @@ pub struct Reading {
     unterminated: BTreeSet<u64>,
     /// The only such files that may be taken; `None` if all may.
     confirmed: Option<BTreeSet<u64>>,
+    umasks: StricterUmasks,
     /// Why files or jobs were not taken.
     pub errors: Vec<FileProblem>,
     /// The files that are passed over because of their names, or because they are empty.
@@ -136,7 +139,9 @@ impl JobDirs {
             reading.add_directory(dir, FileKind::Jobs, node, context);
         }
         if let Some(dir) = &self.cron {
-            reading.add_directory(dir, FileKind::Cron(&rules_of_host()), node, context);
+            let rules = rules_of_host();
+            reading.umasks = umasks_of_host(&rules);
+            reading.add_directory(dir, FileKind::Cron(&rules), node, context);
         }
         if !reading.files.is_valid() {
             reading.files = NodeFiles::default();
@@ -211,7 +216,11 @@ impl Reading {
                 self.keep(&path, None, why.into());
             } else {
                 let source = Source { node: node.into(), path: text };
-                self.add_file(&path, check(&bytes, &source, kind, context), source);
+                self.add_file(
+                    &path,
+                    check_with(&bytes, &source, kind, &self.umasks, context),
+                    source,
+                );
             }
             if self.errors.len() > known_errors && kind == FileKind::Jobs {
                 self.keep_sections(&bytes);

@@ -21,6 +21,7 @@ use bellwether_job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJo
 use serde_json::{Map, Value};
 
 use bellwether_crontab::ImportRules;
+use bellwether_crontab::session::StricterUmasks;
 
 pub use cron::{is_crontab, rules_of_host};
 
@@ -74,6 +75,17 @@ pub fn check(
     kind: FileKind<'_>,
     context: &Context<'_>,
 ) -> CheckedFile {
+    check_with(bytes, source, kind, &StricterUmasks::default(), context)
+}
+
+/// Like [`check`], with the `umasks` for the lines of a crontab.
+fn check_with(
+    bytes: &[u8],
+    source: &Source,
+    kind: FileKind<'_>,
+    umasks: &StricterUmasks,
+    context: &Context<'_>,
+) -> CheckedFile {
     let mut checked = CheckedFile::default();
     if bytes.is_empty() && kind != FileKind::Applied {
         let error = (1, format!("the file {IS_EMPTY}"));
@@ -85,7 +97,9 @@ pub fn check(
             checked.errors.push((1, why.into()));
             Vec::new()
         }
-        FileKind::Cron(rules) => cron::sections(bytes, source.file_name(), rules, &mut checked),
+        FileKind::Cron(rules) => {
+            cron::sections(bytes, source.file_name(), rules, umasks, &mut checked)
+        }
         FileKind::Applied | FileKind::Jobs => {
             let (jobs, errors) = parse_partly(bytes);
             checked.errors = errors;

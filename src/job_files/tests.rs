@@ -215,3 +215,30 @@ fn a_file_that_ends_within_a_line_is_taken_only_at_a_reload() {
         assert_eq!(found, if is_taken { (1, 0) } else { (0, 1) }, "{command:?} {is_reload}");
     }
 }
+
+#[test]
+fn a_line_gets_the_umask_of_cron_where_that_is_stricter_and_keeps_its_name() {
+    let root = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(root.path().join(name), text).unwrap();
+    fs::create_dir_all(root.path().join("etc/pam.d")).unwrap();
+    write("etc/pam.d/cron", "session optional pam_umask.so\n");
+    write("etc/passwd", "root:x:0:0:::\nann:x:7:7:::\nbob:x:8:100:::\n");
+    write("etc/group", "root:x:0:\nann:x:7:\nbob:x:8:\n");
+    let rules = debian();
+    let kind = FileKind::Cron(&rules);
+    let source = Source { node: "n".into(), path: "/d/shop".into() };
+    for (mask, text, wanted) in [
+        ("077", "@daily root dump\n", "umask 077; dump"),
+        ("077", "@daily ann dump\n", "umask 027; dump"),
+        ("077", "@daily bob dump\n", "umask 077; dump"),
+        ("077", "SHELL=/usr/bin/python3\n@daily root dump\n", "dump"),
+        ("022", "@daily ann dump\n", "dump"),
+        ("002", "@daily root dump\n", "dump"),
+    ] {
+        write("etc/login.defs", &format!("UMASK {mask}\nUSERGROUPS_ENAB yes\n"));
+        let umasks = StricterUmasks::read(root.path(), Dialect::Debian);
+        let (_, spec) = &check_with(text.as_bytes(), &source, kind, &umasks, &context()).jobs[0];
+        assert_eq!(spec.command, wanted, "{mask}: {text}");
+        assert_eq!(spec.name, checked(text, kind).jobs[0].1.name, "{mask}: {text}");
+    }
+}

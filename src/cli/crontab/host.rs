@@ -92,10 +92,7 @@ impl Host<'_> {
     }
 
     fn umask_of(&mut self, job: &ImportedJob) -> Option<u32> {
-        let shell = job.get("shell")?;
-        // A crontab may name any interpreter.
-        let is_shell = shell == "true" || shell.ends_with("sh");
-        if !is_shell || !has_session(self.rules, &job.user) {
+        if !job.takes_umask(self.rules) {
             return None;
         }
         let account = self.account(&job.user)?;

@@ -7,7 +7,7 @@ use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
 use bellwether_base::exec::unit::timer_warning;
 use bellwether_base::rng::stable_hash;
 use bellwether_cron as cron;
-use bellwether_job::shell_words::command_words;
+use bellwether_job::shell_words::{after_umask, command_words};
 use bellwether_job::{DefinitionError, Executor, Shell, Spec};
 
 use crate::store::{Finding, ProblemCause, ProblemSubject};
@@ -257,13 +257,6 @@ pub fn essence(command: &str) -> &str {
         command = rest;
     }
     command.strip_suffix("|| true").unwrap_or(command).trim_end()
-}
-
-/// The rest of a `command` that begins like `umask 002; `.
-fn after_umask(command: &str) -> Option<&str> {
-    let (mask, rest) = command.strip_prefix("umask ")?.split_once("; ")?;
-    let is_mask = mask.len() == 3 && mask.bytes().all(|byte| matches!(byte, b'0'..=b'7'));
-    is_mask.then_some(rest)
 }
 
 /// Why each run of the job `spec` would succeed with a part of its work undone, if that is so.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
 use bellwether_job::node_files::Source;
+use bellwether_job::shell_words::after_umask;
 use bellwether_job::{Feature, SpecReader};
 
 use super::Job;
@@ -42,6 +43,8 @@ struct NewJob<'a> {
     source: Source,
     command: String,
     user: String,
+    /// See [`Feature::LineUmasks`].
+    ignores_umask: bool,
 }
 
 impl NewJob<'_> {
@@ -84,7 +87,7 @@ impl NewJob<'_> {
             return None;
         }
         let mut spec = SpecReader::new(&former.spec);
-        let command = spec.command().get();
+        let command = compared_part(&spec.command().get(), self.ignores_umask);
         if spec.run_as_user().get() == self.user { Some(command) } else { None }
     }
 
@@ -96,6 +99,13 @@ impl NewJob<'_> {
     fn most_alike<'j>(&self, jobs: impl Iterator<Item = &'j Job>) -> Option<FormerJob<'j>> {
         let rated = jobs.filter_map(|job| Some(FormerJob { job, likeness: self.likeness(job)? }));
         rated.max_by_key(|former| (former.likeness, former.job.id))
+    }
+}
+
+fn compared_part(command: &str, ignores_umask: bool) -> String {
+    match after_umask(command) {
+        Some(rest) if ignores_umask => rest.to_owned(),
+        Some(_) | None => command.to_owned(),
     }
 }
 
@@ -137,8 +147,10 @@ impl State {
     ) -> Option<FormerJob<'a>> {
         let source = Source::of(spec)?;
         let mut reader = SpecReader::new(spec);
-        let command = reader.command().get();
-        let new = NewJob { name, schedule, source, command, user: reader.run_as_user().get() };
+        let ignores_umask = self.supports(Feature::LineUmasks);
+        let command = compared_part(&reader.command().get(), ignores_umask);
+        let user = reader.run_as_user().get();
+        let new = NewJob { name, schedule, source, command, user, ignores_umask };
         let remembers = self.supports(Feature::OwedWork);
         let gone_within = |span: Duration| {
             let newest_first =
