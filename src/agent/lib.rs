@@ -15,6 +15,7 @@ mod net;
 mod outages;
 mod processes;
 mod programs;
+mod recipients;
 mod renewal;
 pub mod secrets;
 mod startup;
@@ -53,6 +54,7 @@ use bellwether_sys::logger;
 use bellwether_sys::{process, service};
 use disk::datadir;
 use event_loop::AgentExit;
+use recipients::RecipientSettings;
 
 /// The socket in the data directory to which the agent sends the result of a reload.
 pub const RELOAD_SOCKET: &str = "agent.reload";
@@ -60,6 +62,25 @@ pub const RELOAD_SOCKET: &str = "agent.reload";
 /// Reads the configuration again. Returns the names of the settings that differ from those at the
 /// start, or all errors.
 pub type ChangedSettings<'a> = &'a dyn Fn() -> Result<Vec<&'static str>, Vec<String>>;
+
+/// Reads the configuration again, or returns all its errors.
+#[doc(hidden)]
+pub type SettingsReader<'a> = &'a dyn Fn() -> Result<RereadSettings, Vec<String>>;
+
+/// What a running agent takes from its configuration.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct RereadSettings {
+    recipients: RecipientSettings,
+    awaiting_restart: Vec<&'static str>,
+}
+
+impl RereadSettings {
+    /// `awaiting_restart` has the names of the changed `settings` that a reload does not apply.
+    pub fn of(settings: &AgentSettings, awaiting_restart: Vec<&'static str>) -> Self {
+        Self { recipients: RecipientSettings::of(settings), awaiting_restart }
+    }
+}
 
 /// The settings of an agent. The crate `config` creates and checks them.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -147,13 +168,19 @@ impl AgentSettings {
 /// Runs an agent until it receives a request to stop, and returns the exit code of the process. If
 /// the agent cannot start or continue, logs the reason. The process must have only one thread.
 pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
+    serve(settings, &|| Ok(RereadSettings::of(settings, changed()?)))
+}
+
+/// Like [`run`], with recipients that a reload can change.
+#[doc(hidden)]
+pub fn serve(settings: &AgentSettings, reread: SettingsReader<'_>) -> ExitCode {
     // Best effort: on older kernels jobs start later while the machine is busy.
     let _ = process::ask_for_short_slices();
     start_log(settings);
     for warning in &settings.warnings {
         warn!(warning; "setting");
     }
-    let ended = run_until_the_end(settings.clone(), changed);
+    let ended = run_until_the_end(settings.clone(), reread);
     log::logger().flush();
     journald::flush();
     ended.unwrap_or_else(|StartupError { why, is_lasting }| {
@@ -206,13 +233,17 @@ impl StartupError {
 /// that runs as a member of that cluster.
 fn run_until_the_end(
     mut settings: AgentSettings,
-    changed: ChangedSettings<'_>,
+    reread: SettingsReader<'_>,
 ) -> Result<ExitCode, StartupError> {
     let mut opened = None;
     let mut ports = Vec::new();
     loop {
         let is_first = opened.is_none();
-        let agent = event_loop::Agent::start(&mut settings, opened, ports, changed)?;
+        // A reload while the node waited for its cluster must not be undone.
+        if !is_first && let Ok(current) = reread() {
+            current.recipients.write_to(&mut settings);
+        }
+        let agent = event_loop::Agent::start(&mut settings, opened, ports, reread)?;
         if is_first {
             agent.audit_start(&settings);
         }

@@ -47,7 +47,7 @@ impl KnownPrograms {
 
 /// Whether `program` certainly does not exist, or nobody may execute it. `path` has the directories
 /// for a name without a slash, and is empty if they are unknown.
-fn is_missing(program: &str, path: &str) -> bool {
+pub(super) fn is_missing(program: &str, path: &str) -> bool {
     let is_absent = |file: &Path| match file.metadata() {
         Ok(found) => found.mode() & 0o111 == 0,
         Err(error) => error.kind() == ErrorKind::NotFound,

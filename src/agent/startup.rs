@@ -17,7 +17,6 @@ use bellwether_core::settings::DiskBudget;
 use bellwether_core::store::AuditAction;
 use bellwether_launcher as launcher;
 use bellwether_node::{self as node, Level, LogRecord};
-use bellwether_notification::NotificationSettings;
 use bellwether_sys::file::Dir;
 use bellwether_sys::{random, tcp, unix_socket, user};
 
@@ -27,6 +26,7 @@ use super::disk::datadir::{BootError, OpenDirectory, name};
 use super::net::dns;
 use super::net::listener::Listener;
 use super::net::peers::{PeerSockets, Port};
+use super::recipients::RecipientSettings;
 use super::timezone::FileZones;
 use super::timezone::system::system_zone;
 use super::{AgentSettings, KeyFiles, NodeAddress, Peers, StartupError, secrets};
@@ -43,6 +43,7 @@ pub(super) const FIRST_LISTENER: usize = 16;
 /// The settings of the node.
 pub(super) fn node_settings(
     settings: &AgentSettings,
+    recipients: &RecipientSettings,
     zones: &FileZones,
     mut warnings: Vec<&'static str>,
     disk_budget: DiskBudget,
@@ -72,7 +73,7 @@ pub(super) fn node_settings(
         restored_at_once: bellwether_core::store::RESTORED_AT_ONCE,
         seed: random::u64().map_err(|error| format!("cannot draw a random number: {error}"))?,
         warnings,
-        notifications: notifications(settings)?,
+        notifications: recipients.in_effect(&settings.node_name),
     })
 }
 
@@ -91,15 +92,6 @@ fn user_name() -> String {
         Ok(Ok(Some(user))) => user.name.to_string_lossy().into_owned(),
         Ok(Ok(None) | Err(_)) | Err(_) => uid.to_string(),
     }
-}
-
-/// The settings for notifications, with the password of the mail server.
-pub(super) fn notifications(settings: &AgentSettings) -> Result<NotificationSettings, String> {
-    let mut notifications = settings.notifications.clone();
-    if let Some(path) = &settings.mail_password_file {
-        notifications.set_mail_password(secrets::read_password(path, secrets::Reader::Myself)?);
-    }
-    Ok(notifications)
 }
 
 /// Opens the data directory unless it is `opened`, and writes the name of its node into `settings`.
@@ -136,7 +128,6 @@ fn keep_name(settings: &mut AgentSettings, opened: &OpenDirectory) {
     {
         let host = std::mem::replace(&mut settings.node_name, last.clone());
         log::info!(name = last, host; "the node keeps its name; node-name sets another one");
-        settings.notifications.node_name = last;
         // Clients reach the API by the name of the host.
         settings.hosts.names.push(host.to_ascii_lowercase());
     }

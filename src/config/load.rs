@@ -24,9 +24,9 @@ use bellwether_notification::NotificationSettings;
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
 use super::value::{Value, Values};
-use super::{World, credentials, crypto_policy, dkron, file, pass_env, value};
+use super::{World, credentials, crypto_policy, dkron, file, notify, pass_env, value};
 use bellwether_agent as agent;
-use bellwether_agent::AgentSettings;
+use bellwether_agent::{AgentSettings, RereadSettings};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and those of clients.
@@ -79,13 +79,15 @@ pub fn run_agent(given: &[GivenSetting], world: &World) -> Result<ExitCode, Vec<
     let sum = Sum::gather(given.to_vec(), world);
     let file = sum.file.clone();
     let (settings, at_start) = sum.settle(world)?;
-    Ok(agent::run(&settings, &|| {
+    Ok(agent::serve(&settings, &|| {
         // A pipe can be read only once, and would block the agent.
         if file.exists() && !file.is_file() {
-            return Ok(Vec::new());
+            return Ok(RereadSettings::of(&settings, Vec::new()));
         }
-        let (_, values) = Sum::gather(given.to_vec(), world).settle(world)?;
-        Ok(at_start.differences(&values))
+        let (current, values) = Sum::gather(given.to_vec(), world).settle(world)?;
+        let mut changed = at_start.differences(&values);
+        changed.retain(|name| !notify::is_reloaded(name));
+        Ok(RereadSettings::of(&current, changed))
     }))
 }
 

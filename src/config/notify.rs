@@ -16,6 +16,13 @@ use super::World;
 use super::given::{Findings, SettingSource};
 use super::value::{Address, Value, Values};
 
+/// Whether the setting `name` is read only here, so that a reload applies it.
+pub(super) fn is_reloaded(name: &str) -> bool {
+    const PREFIXES: [&str; 6] =
+        ["notify-", "default-notify-", "heartbeat", "mail-", "webhook-", "pre-webhook-"];
+    name != "notify-no-leader" && PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
 impl Findings {
     /// The settings of the agent for notifications, without the password in `mail-password-file`.
     pub(super) fn notifications(&mut self, values: &Values, world: &World) -> NotificationSettings {
@@ -31,38 +38,7 @@ impl Findings {
             .and_then(|url| self.format(values, [url, "webhook-payload", "webhook-headers"]));
         let start_webhook = self
             .format(values, ["pre-webhook-endpoint", "pre-webhook-payload", "pre-webhook-headers"]);
-        let owner = mail_server.as_ref().map(|_| OWNER.to_owned());
-        let rule = NotificationRule {
-            mail: values.text("notify-mail").or(owner).unwrap_or_default(),
-            command: text("notify-command"),
-            webhook: text("notify-webhook"),
-            on: kinds(&text("notify-on").into()).unwrap_or_default(),
-            after: values.settings.notify_after,
-            remind: values.settings.notify_remind,
-            each_run: false,
-        };
-        let only = |webhook: &WebhookFormat, on: &[NotificationKind]| {
-            let mail = String::new();
-            let command = String::new();
-            let webhook = webhook.url.clone();
-            NotificationRule { mail, command, webhook, on: on.into(), each_run: true, ..rule }
-        };
-        let ends = [NotificationKind::Failure, NotificationKind::Success];
-        let ends = if values.given("notify-on").is_some() { &*rule.on } else { &ends };
-        let mut rules: Vec<NotificationRule> =
-            webhook.iter().map(|webhook| only(webhook, ends)).collect();
-        rules.extend(start_webhook.iter().map(|webhook| only(webhook, &[NotificationKind::Start])));
-        if [&rule.mail, &rule.command, &rule.webhook].iter().any(|to| !to.is_empty()) {
-            rules.insert(0, rule);
-        }
-        if rules.is_empty() {
-            for name in ["notify-on", "notify-after", "notify-remind"] {
-                if let Some(given) = values.given(name) {
-                    let others = "notify-mail, notify-command or notify-webhook";
-                    self.warn(format!("{given}: has no effect without {others}"));
-                }
-            }
-        }
+        let rules = self.rules(values, webhook.as_ref(), start_webhook.as_ref());
         let url = text("notify-url");
         let url = url.trim_end_matches('/');
         let heartbeat = values.text("heartbeat").map(|heartbeat| {
@@ -85,6 +61,53 @@ impl Findings {
             node_name: String::new(),
             path: world.variable("PATH").map_or_else(String::new, with_sbin),
         }
+    }
+
+    /// The rules for the jobs that have none of their own.
+    fn rules(
+        &mut self,
+        values: &Values,
+        webhook: Option<&WebhookFormat>,
+        start_webhook: Option<&WebhookFormat>,
+    ) -> Vec<NotificationRule> {
+        let text = |name| values.text(name).unwrap_or_default();
+        let owner = values.given("mail-host").map(|_| OWNER.to_owned());
+        let rule = NotificationRule {
+            mail: values.text("notify-mail").or(owner).unwrap_or_default(),
+            command: text("notify-command"),
+            webhook: text("notify-webhook"),
+            on: kinds(&text("notify-on").into()).unwrap_or_default(),
+            after: values.settings.notify_after,
+            remind: values.settings.notify_remind,
+            each_run: false,
+        };
+        let only = |webhook: &WebhookFormat, on: &[NotificationKind]| {
+            let mail = String::new();
+            let command = String::new();
+            let webhook = webhook.url.clone();
+            NotificationRule { mail, command, webhook, on: on.into(), each_run: true, ..rule }
+        };
+        let ends = [NotificationKind::Failure, NotificationKind::Success];
+        let ends = if values.given("notify-on").is_some() { &*rule.on } else { &ends };
+        let mut rules: Vec<NotificationRule> =
+            webhook.iter().map(|webhook| only(webhook, ends)).collect();
+        rules.extend(start_webhook.iter().map(|webhook| only(webhook, &[NotificationKind::Start])));
+        if [&rule.mail, &rule.command, &rule.webhook].iter().any(|to| !to.is_empty()) {
+            rules.insert(0, rule);
+        } else if rules.is_empty()
+            && let Some(mail) = values.text("default-notify-mail")
+        {
+            rules.push(rule.into_fallback(&mail));
+        }
+        if rules.is_empty() {
+            for name in ["notify-on", "notify-after", "notify-remind"] {
+                if let Some(given) = values.given(name) {
+                    let others = "notify-mail, notify-command or notify-webhook";
+                    self.warn(format!("{given}: has no effect without {others}"));
+                }
+            }
+        }
+        rules
     }
 
     /// Warns if the agent's environment names a proxy, and none is among the `passed` variables.

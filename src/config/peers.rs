@@ -154,7 +154,9 @@ impl Findings {
         let one =
             [("advertise-addr", "ADDRESS", "in addition, with the one that others can reach")];
         let own = [("bind-addr", "ADDRESS", "with an address of this host that others can reach")];
-        if bind.ip().is_unspecified() && values.given("advertise-addr").is_none() {
+        // With nodes to join, the agent finds its address by the route to them.
+        let has_address = values.given("advertise-addr").is_some() || !join.is_empty();
+        if bind.ip().is_unspecified() && !has_address {
             let why = "means all addresses of this host, and others need to know one of them";
             self.add_error(given, format!("{bind} {why}{}", given.remedies(&one)));
         } else if let Some(far) = join.iter().find(|far| is_far(far) && is_loopback(advertised)) {

@@ -23,6 +23,7 @@ use bellwether_core::run::session;
 use bellwether_core::store::{Entry, State};
 use bellwether_http::{BodyPiece, Request, Response};
 use bellwether_job::node_files::{FileFault, NodeFiles};
+use bellwether_notification::NotificationSettings;
 
 pub use log::Level;
 
@@ -87,6 +88,9 @@ pub enum Input {
     Host(Box<HostReport>),
     /// The password of the mail server has changed to this one.
     MailPassword(String),
+    /// The settings for notifications have changed to these.
+    #[doc(hidden)]
+    Notifications(Box<NotificationSettings>),
     /// The launcher has reported the state of its policy.
     Policy(Box<PolicyStatus>),
     /// The launcher finds the processes of runs by this method.

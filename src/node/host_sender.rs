@@ -25,8 +25,10 @@ impl HostSender {
     pub(crate) fn set_report(&mut self, mut report: HostReport, local: &Local) {
         if local.settings.server {
             let rules = &local.settings.notifications.rules;
+            // Servers differ in the fallback by when they were installed, and with what.
+            let chosen = rules.iter().filter(|rule| !rule.is_fallback());
             let ids: BTreeSet<RecipientId> =
-                rules.iter().flat_map(recipients).map(|to| to.id()).collect();
+                chosen.flat_map(recipients).map(|to| to.id()).collect();
             report.recipients = Some(stable_hash(&ids.to_bytes()));
             for why in local.delivery_tools().warnings(rules, "this server") {
                 let cause = ProblemCause::RecipientUnreachable;

@@ -74,6 +74,8 @@ impl Agent<'_> {
 
     /// Finds the problems of this node again.
     pub(super) fn look_at_host(&mut self) {
+        // A mail server may have been installed or removed.
+        self.apply_recipients();
         let mut facts = self.read_facts();
         if self.host.watch.is_none() && (facts.units.is_some() || !facts.cron_lines.is_empty()) {
             self.host.watch = self.watch_host();

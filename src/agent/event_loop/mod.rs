@@ -38,7 +38,7 @@ use bellwether_sys::logger::{RUN_END, report_suppressed};
 use bellwether_sys::process::ProcessEnd;
 use bellwether_sys::signal::SignalPipe;
 
-use super::ChangedSettings;
+use super::SettingsReader;
 use super::certificates::TlsFiles;
 use super::disk::audit::AuditWriter;
 use super::disk::read::Read;
@@ -55,6 +55,7 @@ use super::processes::launcher_client::LauncherLink;
 use super::processes::orphans;
 use super::processes::orphans::{ProcessFate, Watches};
 use super::processes::output_log::Publisher;
+use super::recipients::RecipientSettings;
 use super::renewal::CertificateWatch;
 use super::startup::FIRST_LISTENER;
 use super::systemd::ServiceManager;
@@ -113,11 +114,11 @@ pub(super) struct Agent<'a> {
     /// The connections to other nodes; `None` for a cluster of one node.
     peers: Option<PeerSockets>,
     accounts: SocketAccounts,
-    changed_settings: ChangedSettings<'a>,
+    reread_settings: SettingsReader<'a>,
     /// The file with the tokens of the API, which is read again on SIGHUP.
     token_file: Option<PathBuf>,
-    /// The file with the password of the mail server, which is read again on SIGHUP.
-    mail_password_file: Option<PathBuf>,
+    /// Those of the start or of the last reload.
+    recipients: RecipientSettings,
     /// The files of TLS, which are read again on SIGHUP.
     tls_files: Option<TlsFiles>,
     certificate: Option<CertificateWatch>,
@@ -269,14 +270,10 @@ impl Agent<'_> {
     }
 
     fn input(&mut self, input: Input) {
-        match &input {
-            Input::Launcher(event) if self.outage_sender.take(event, &mut self.link, self.now) => {
-                return;
-            }
-            Input::MailPassword(password) => {
-                self.outage_sender.settings.set_mail_password(password.clone());
-            }
-            _ => {}
+        if let Input::Launcher(event) = &input
+            && self.outage_sender.take(event, &mut self.link, self.now)
+        {
+            return;
         }
         self.node.handle(input, self.now);
         self.effects();

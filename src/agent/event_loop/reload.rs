@@ -9,7 +9,8 @@ use bellwether_node::Input;
 
 use super::Agent;
 use super::files::Occasion;
-use crate::{secrets, startup};
+use crate::recipients::RecipientSettings;
+use crate::{RereadSettings, secrets, startup};
 
 impl Agent<'_> {
     /// Handles SIGHUP.
@@ -17,11 +18,13 @@ impl Agent<'_> {
         let zone_error = self.read_zones();
         self.accounts.look_up_again();
         self.conns.forget_accounts();
-        let mut report = self.compare_settings();
+        let settings = (self.reread_settings)();
+        let mut report = self.report_settings(&settings);
         report.errors.extend(zone_error);
         report.errors.extend(self.read_keys());
         report.errors.extend(self.read_tokens("the tokens were read again"));
-        report.errors.extend(self.read_mail_password());
+        let recipients = settings.map_or_else(|_| self.recipients.clone(), |it| it.recipients);
+        report.errors.extend(self.replace_recipients(recipients));
         self.read_tls_files(&mut report);
         self.review_rights();
         self.audit_access();
@@ -86,29 +89,45 @@ impl Agent<'_> {
         self.report(ProblemKind::KeyFileInvalid, Vec::from_iter(result.err()))
     }
 
-    fn read_mail_password(&mut self) -> Vec<String> {
-        let Some(path) = &self.mail_password_file else { return Vec::new() };
-        let result = secrets::read_password(path, secrets::Reader::Myself)
-            .map(|new| self.input(Input::MailPassword(new)));
+    fn replace_recipients(&mut self, mut new: RecipientSettings) -> Vec<String> {
+        let result = new.read_password();
         match &result {
-            Ok(()) => info!("the mail password was read again"),
-            Err(why) => error!(why; "the old mail password stays in use"),
+            Ok(has_file) => {
+                if *has_file {
+                    info!("the mail password was read again");
+                }
+                self.recipients = new;
+                self.apply_recipients();
+            }
+            Err(why) => error!(why; "the old mail password stays in use, with the old recipients"),
         }
         self.report(ProblemKind::MailPasswordInvalid, Vec::from_iter(result.err()))
+    }
+
+    /// Passes the settings for notifications on, if a reload or the host has changed them.
+    pub(super) fn apply_recipients(&mut self) {
+        let former = self.outage_sender.settings();
+        let settings = self.recipients.in_effect(&former.node_name);
+        if settings != *former {
+            info!("the settings for notifications have changed");
+            self.outage_sender.set_settings(settings.clone());
+            self.input(Input::Notifications(Box::new(settings)));
+        }
     }
 
     /// Finds an error in the configuration file before it keeps the agent from starting.
     pub(super) fn watch_settings(&mut self) {
         let was_invalid = self.node.host().problem(ProblemKind::ConfigInvalid).is_some();
-        if (self.changed_settings)().is_err() != was_invalid {
-            self.compare_settings();
+        let settings = (self.reread_settings)();
+        if settings.is_err() != was_invalid {
+            self.report_settings(&settings);
         }
     }
 
-    fn compare_settings(&mut self) -> ReloadReport {
-        let (changed, errors) = match (self.changed_settings)() {
-            Ok(changed) => (changed, Vec::new()),
-            Err(errors) => (Vec::new(), errors),
+    fn report_settings(&mut self, settings: &Result<RereadSettings, Vec<String>>) -> ReloadReport {
+        let (changed, errors) = match settings {
+            Ok(settings) => (settings.awaiting_restart.clone(), Vec::new()),
+            Err(errors) => (Vec::new(), errors.clone()),
         };
         for why in &errors {
             error!(why; "the configuration file has an error");

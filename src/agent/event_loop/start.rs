@@ -22,7 +22,7 @@ use bellwether_sys::signal::SignalPipe;
 use bellwether_sys::{limits, process};
 
 use super::super::disk::Disk;
-use super::super::{AgentSettings, ChangedSettings, Guests, StartupError};
+use super::super::{AgentSettings, Guests, SettingsReader, StartupError};
 use super::files::JobFiles;
 use super::host::HostWatch;
 use super::signals::Stop;
@@ -37,10 +37,12 @@ use crate::net::accounts::SocketAccounts;
 use crate::net::dns::NameLookup;
 use crate::net::local_users::LocalUsers;
 use crate::net::pool::Conns;
+use crate::net::route;
 use crate::outages::OutageSender;
 use crate::processes::launcher_client::LauncherLink;
 use crate::processes::orphans::Watches;
 use crate::processes::output_log::Publisher;
+use crate::recipients::RecipientSettings;
 use crate::renewal::CertificateWatch;
 use crate::secrets::Reader;
 use crate::systemd::ServiceManager;
@@ -60,9 +62,12 @@ impl<'a> Agent<'a> {
         settings: &mut AgentSettings,
         opened: Option<OpenDirectory>,
         ports: Vec<TcpListener>,
-        changed_settings: ChangedSettings<'a>,
+        reread_settings: SettingsReader<'a>,
     ) -> Result<Self, StartupError> {
         let (signals, files_max) = prepare_process()?;
+        if let Some(peers) = &mut settings.peers {
+            route::choose_address(peers, &signals)?;
+        }
         let (poll, waker) = event_queue()?;
         let (tls, certificate) = tls_server(settings, &waker)?.unzip();
         let opened = startup::directory(settings, opened)?;
@@ -81,7 +86,10 @@ impl<'a> Agent<'a> {
         let threads = disk_threads(settings, opened.files, opened.budget, &waker);
         let (disk, audit) = threads.map_err(failed("start a thread"))?;
         let zones = Rc::new(FileZones::system());
-        let of_node = startup::node_settings(settings, &zones, opened.warnings, opened.budget)?;
+        let mut recipients = RecipientSettings::of(settings);
+        recipients.read_password()?;
+        let of_node =
+            startup::node_settings(settings, &recipients, &zones, opened.warnings, opened.budget)?;
         let path = of_node.notifications.path.clone();
         let zone = of_node.default_zone.clone();
         let outage_sender =
@@ -112,9 +120,9 @@ impl<'a> Agent<'a> {
             node,
             peers,
             accounts: accounts.map_err(failed("start a thread"))?,
-            changed_settings,
+            reread_settings,
             token_file: settings.values.token_file.clone(),
-            mail_password_file: settings.mail_password_file.clone(),
+            recipients,
             tls_files: settings.tls.clone(),
             certificate,
             zones,

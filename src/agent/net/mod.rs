@@ -3,7 +3,7 @@
 //! For the API, a `listener` accepts a client, whose user the kernel may name (`owner`, `login`).
 //! The `pool` then holds its `connection`, whose `socket` may use `tls`. `access` says what the
 //! client may do at each moment, with the help of `accounts` and `local_users`. `peers` has the
-//! sockets between nodes, and `dns` looks up the nodes to join.
+//! sockets between nodes, `dns` looks up the nodes to join, and `route` the address of this one.
 
 pub(super) mod access;
 pub(super) mod accounts;
@@ -16,6 +16,7 @@ mod owner;
 pub(super) mod peers;
 pub(super) mod pool;
 mod received;
+pub(super) mod route;
 mod socket;
 mod tls;
 mod user_ids;

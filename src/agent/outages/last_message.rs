@@ -14,6 +14,7 @@ use bellwether_sys::signal::{Signal, SignalPipe};
 
 use super::{OutageSender, store};
 use crate::processes::launcher_client::LauncherLink;
+use crate::recipients::RecipientSettings;
 use crate::{AgentSettings, FileZones, LOCK, ReadStorage, startup};
 
 /// How long the exit waits for the recipients.
@@ -55,8 +56,10 @@ fn cluster_of(dir: &Dir) -> Option<ClusterId> {
 fn deliver(settings: &AgentSettings, dir: &Dir, cluster: ClusterId) -> io::Result<()> {
     let zones = FileZones::system();
     let zone = startup::default_zone(settings.values.timezone.as_deref(), &zones);
-    let notifications =
-        startup::notifications(settings).unwrap_or_else(|_| settings.notifications.clone());
+    let mut recipients = RecipientSettings::of(settings);
+    // The other recipients need no password.
+    let _ = recipients.read_password();
+    let notifications = recipients.in_effect(&settings.node_name);
     let mut sender = OutageSender::new(dir, cluster, notifications, zone.unwrap_or_default());
     let began = clock::now();
     sender.outages.start_failed(began.wall);

@@ -29,7 +29,7 @@ const RETRY_MIN: Duration = Duration::from_secs(2);
 /// The outages of this node, and the processes that report them.
 pub(crate) struct OutageSender {
     pub(crate) outages: Outages,
-    pub(crate) settings: NotificationSettings,
+    settings: NotificationSettings,
     default_zone: String,
     launcher: Option<Instance>,
     running: BTreeMap<RunId, (Outage, Recipient)>,
@@ -59,6 +59,15 @@ impl OutageSender {
             attempts: 0,
             next_attempt: Mono(0),
         }
+    }
+
+    pub(crate) fn settings(&self) -> &NotificationSettings {
+        &self.settings
+    }
+
+    pub(crate) fn set_settings(&mut self, settings: NotificationSettings) {
+        self.outages.set_rules(&settings.rules);
+        self.settings = settings;
     }
 
     /// When [`OutageSender::send`] must be called at the latest.

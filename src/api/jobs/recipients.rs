@@ -87,7 +87,7 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     }
     if mails_only_output(&spec.notify)
         && !is_marked_like_cron(&spec.metadata)
-        && view.notification_rules.iter().any(|rule| !rule.each_run)
+        && view.notification_rules.iter().any(|rule| !rule.each_run && !rule.is_fallback())
     {
         warnings.push(
             "notify: has only the event output, so a failure without output reaches nobody, and no \

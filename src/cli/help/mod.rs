@@ -7,7 +7,6 @@ pub(super) mod completion;
 pub(super) mod usage;
 
 use std::fmt::Write;
-use std::time::Duration;
 
 use bellwether_core::settings;
 use bellwether_core::settings::types::{Fallback, Setting, Support, ValueKind};
@@ -112,33 +111,56 @@ pub(super) fn example_config() -> String {
     text
 }
 
-/// A value that `setting` accepts.
+/// A value that an operator might give `setting`; empty if none is known.
 fn example(setting: &Setting) -> &'static str {
-    match &setting.kind {
-        ValueKind::Flag => "true",
-        ValueKind::Text | ValueKind::Name | ValueKind::Tag(_) => "alpha",
-        ValueKind::Host => "cron.example.com",
-        ValueKind::Origin => "https://dashboard.example.com",
-        ValueKind::Variable => "LANG",
-        ValueKind::Zone => "Europe/Paris",
-        ValueKind::SocketRole => "group:adm read",
-        ValueKind::ProxyRole => "group:ops write",
-        ValueKind::Notification(kind) => bellwether_config::notify_value::example(*kind),
-        ValueKind::Path if setting.name == "socket" => "/run/bellwether/api.sock",
-        ValueKind::Path if setting.name == "token-file" => "/etc/bellwether/tokens",
-        ValueKind::Path if setting.name == "cert-file" => "/etc/bellwether/tls.crt",
-        ValueKind::Path if setting.name == "key-file" => "/etc/bellwether/tls.key",
-        ValueKind::Path if setting.name == "trusted-ca-file" => "/etc/bellwether/clients.crt",
-        ValueKind::Path => "/etc/bellwether/cluster.key",
-        ValueKind::Address => "127.0.0.1:8080",
-        ValueKind::PeerOrName(_) if setting.name == "mail-host" => "mail.example.com",
-        ValueKind::Peer(_) | ValueKind::PeerOrName(_) => "127.0.0.1:8946",
-        ValueKind::Pair => "role=web",
-        ValueKind::Count(_) => "1",
-        ValueKind::Size(_) => "1GiB",
-        ValueKind::Duration(range) if *range.start() > Duration::from_secs(15) => "24h",
-        ValueKind::Duration(_) | ValueKind::DurationOrNever => "15s",
-        ValueKind::Word(words, _) => words.first().copied().unwrap_or_default(),
+    match setting.name {
+        "node-name" => "db1",
+        "tag" => "role=web",
+        "datacenter" => "dc1",
+        "region" => "global",
+        "http-addr" => "127.0.0.1:8080",
+        "jobs-dir" => "/etc/bellwether/jobs.d",
+        "cron-dir" => "/etc/bellwether/cron.d",
+        "socket" => "/run/bellwether/api.sock",
+        "socket-role" => "group:adm read",
+        "proxy-role" => "group:ops write",
+        "http-host" => "cron.example.com",
+        "cors-origin" => "https://dashboard.example.com",
+        "token-file" => "/etc/bellwether/tokens",
+        "cert-file" => "/etc/bellwether/tls.crt",
+        "key-file" => "/etc/bellwether/tls.key",
+        "trusted-ca-file" => "/etc/bellwether/clients.crt",
+        "bind-addr" | "advertise-addr" => "192.0.2.2:8946",
+        "join" | "retry-join" => "192.0.2.1:8946",
+        "remove-after" => "5m",
+        "encrypt-file" => "/etc/bellwether/cluster.key",
+        "server-key" => "/etc/bellwether/server.key",
+        "worker-key" => "/etc/bellwether/worker.key",
+        "timezone" => "Europe/Paris",
+        "pass-env" => "LANG",
+        "http-client" => "built-in",
+        "notify-webhook" | "webhook-endpoint" | "webhook-url" => "https://hooks.example.com/cron",
+        "pre-webhook-endpoint" => "https://hooks.example.com/cron/start",
+        "pre-webhook-payload" => r#"{"text": "{{ .JobName }} has started"}"#,
+        "notify-remind" => "24h",
+        "default-notify-mail" => "root",
+        "snapshot-after" => "64MiB",
+        "audit-size" => "256MiB",
+        "spool-bytes" => "1GiB",
+        "spool-dir" => "/var/spool/bellwether",
+        "leave-timeout" => "15s",
+        "mail-host" => "mail.example.com",
+        "mail-username" => "cron@example.com",
+        "mail-password" => "PASSWORD",
+        "mail-password-file" => "/etc/bellwether/mail-password",
+        "mail-ca-file" => "/etc/bellwether/mail-ca.crt",
+        "mail-subject-prefix" => "Production:",
+        "mail-payload" => "{{ .JobName }} wrote: {{ .Output }}",
+        _ => match setting.kind {
+            ValueKind::Flag => "true",
+            ValueKind::Notification(kind) => bellwether_config::notify_value::example(kind),
+            _ => "",
+        },
     }
 }
 

@@ -230,9 +230,9 @@ ignored. The exit code is 0 or 2.",
                 .help("The data directory. Default: /var/lib/bellwether"),
         ])
         .help(
-            "Makes the agent of this host read its job files, tokens, keys, certificates and time
-zones again, as SIGHUP does, and waits for the result. Names each changed setting that needs a
-restart. The exit code is 1 if a file has an error.",
+            "Makes the agent of this host read its job files, recipients, tokens, keys,
+certificates and time zones again, as SIGHUP does, and waits for the result. Names each changed
+setting that needs a restart. The exit code is 1 if a file has an error.",
         )
         .local(|line| Ok(Invocation::Reload(reload::parse(line)))),
     reads("keygen", "print a new key for the nodes of a cluster")

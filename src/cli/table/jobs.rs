@@ -408,7 +408,7 @@ pub(super) const DEFINE: &[Row] = &[
         .help(
             "Creates a job whose command a shell runs. It never replaces a job. A single word
 after -- is a shell script; several words are a program and its arguments:
-  bellwether add backup '0 3 * * *' -- 'pg_dump shop | gzip > /srv/shop.gz'
+  bellwether add backup '0 3 * * *' -- 'pg_dump -Fc shop > /srv/shop.dump'
   bellwether add space @monthly --timeout 5m --env LANG=C -- df -h
 
 A job with --unit has no command:

@@ -91,12 +91,16 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
     let example = help::example_config();
     assert!(example.lines().all(|line| line.is_empty() || line.starts_with('#')));
     let mut names = BTreeSet::new();
+    let mut paths = BTreeSet::new();
     for line in example.lines().filter_map(|line| line.strip_prefix('#')) {
         if !line.starts_with(char::is_alphabetic) {
             continue;
         }
         let name = line.split(' ').next().unwrap();
         assert!(names.insert(name), "{name} comes twice");
+        let (_, value) = line.split_once(" = ").unwrap();
+        assert!(!value.is_empty(), "{name} has no example");
+        assert!(!value.starts_with('/') || paths.insert(value), "{name} has the file of another");
         // Settings about other nodes need a key, and a key of a worker needs servers.
         let beside = match name {
             "worker-key" | "remove-after" => "join = ",
@@ -106,7 +110,8 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
             _ => line,
         };
         let mut text = example.clone();
-        for used in [line, "encrypt-file = ", "cert-file = ", "key-file = ", beside] {
+        for used in [line, "bind-addr = ", "encrypt-file = ", "cert-file = ", "key-file = ", beside]
+        {
             text = text.replacen(&format!("\n#{used}"), &format!("\n{used}"), 1);
         }
         if name == "proxy-role" {

@@ -40,6 +40,13 @@ fn the_settings_make_rules_for_jobs_that_have_none() {
             &["--notify-command=tell me", "--notify-remind=24h"],
             vec![NotificationRule { command: "tell me".into(), remind: day, ..rule("") }],
         ),
+        (&["--default-notify-mail=root"], vec![rule("").into_fallback("root")]),
+        (&["--default-notify-mail=root", "--notify-webhook=http://a/"], vec![webhook("http://a/")]),
+        (&["--default-notify-mail=root", "--mail-host=localhost"], vec![rule("owner_email")]),
+        (
+            &["--default-notify-mail=root", "--webhook-url=http://a/"],
+            vec![each_run("http://a/", &[Failure, Success])],
+        ),
         (&["--mail-host=localhost"], vec![rule("owner_email")]),
         (&["--mail-host=localhost", "--notify-mail=a"], vec![rule("a")]),
         (&["--webhook-url=http://a/"], vec![each_run("http://a/", &[Failure, Success])]),

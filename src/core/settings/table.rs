@@ -211,8 +211,9 @@ settings! {
     text("advertise-addr", "ADDRESS:PORT", ValueKind::Peer(0))
         .or_else("the address in bind-addr")
         .help(
-            "The address at which other nodes reach this one. Required if bind-addr means all \
-             addresses of the host, as 0.0.0.0 does.",
+            "The address at which other nodes reach this one. If bind-addr means all addresses of \
+             the host, as 0.0.0.0 does, the default is the address from which this host reaches \
+             the nodes in join. The start waits up to a minute for that.",
         );
     text("join", "ADDRESS:PORT", ValueKind::PeerOrName(PEERS_PORT))
         .up_to(ADDRESSES_MAX)
@@ -365,6 +366,12 @@ settings! {
     duration("notify-remind", MINUTE..=DAY.saturating_mul(365))
         .help("Repeats the notification at this interval while an alert is active.")
         => notify_remind: Option<Duration>;
+    text("default-notify-mail", "ADDRESSES", ValueKind::Notification(NotificationValue::Addresses))
+        .help(
+            "Stands for notify-mail while the settings name no recipient and the host has \
+             sendmail. It leaves out the lines of crontabs, which mail their output. A new \
+             installation of the package sets root in /etc/bellwether/defaults.conf.",
+        );
     flag("notify-no-leader").or("false").help(
         "Whether a node without a vote reports that it has reached no leader for two minutes, or \
          cannot start. Voters always do. Set it on one worker of a cluster with one server.",
@@ -429,10 +436,11 @@ settings! {
     flag("stop-jobs")
         .or_else("true if the agent is the first process of a container, else false")
         .help(
-            "Whether running jobs end when the agent stops. It then waits for them, sends SIGTERM \
-             10 seconds before they must have ended and SIGKILL after their kill_grace, and \
-             records how they ended. With false, they continue. Set it if something else ends \
-             them together with the agent, such as a container with an init process.",
+            "Whether running jobs end when the agent stops. It then waits for them, and records \
+             how they ended. Those that are left get SIGKILL one second before leave-timeout, and \
+             SIGTERM a quarter of that timeout earlier, at most 10 seconds. With false, they \
+             continue. Set it if something else ends them together with the agent, such as a \
+             container with an init process.",
         )
         => stop_jobs: Option<bool>;
     // These have the names that Dkron gives them.

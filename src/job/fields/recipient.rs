@@ -81,6 +81,31 @@ pub fn program_label(word: &str) -> String {
 /// The address in the rules of the agent that stands for the `owner_email` of a job.
 pub const OWNER: &str = "owner_email";
 
+/// The first address in the rule of `default-notify-mail`. It stands for nobody, and is not valid
+/// in any other rule.
+const FALLBACK: &str = "<>";
+
+impl NotificationRule {
+    /// This rule of the agent for `addresses` that nobody has chosen.
+    #[doc(hidden)]
+    pub fn into_fallback(self, addresses: &str) -> Self {
+        Self { mail: format!("{FALLBACK}, {addresses}"), ..self }
+    }
+
+    /// Whether it is a result of [`NotificationRule::into_fallback`].
+    #[doc(hidden)]
+    pub fn is_fallback(&self) -> bool {
+        self.addresses().len() < self.mail.len()
+    }
+
+    fn addresses(&self) -> &str {
+        match self.mail.split_once(", ") {
+            Some((FALLBACK, addresses)) => addresses,
+            Some(_) | None => &self.mail,
+        }
+    }
+}
+
 /// The key of `metadata` in which `migrate cron` names the node and the crontab of a job, as in
 /// `db1:user:ann`.
 pub const CRONTAB_KEY: &str = "crontab";
@@ -93,7 +118,7 @@ pub const LIKE_CRON: (&str, &str) = ("crontab_alerts", "settings");
 /// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
 /// Dkron's webhooks apply to every job, because programs keep their records by them. A job that
 /// only mails its output, as cron does, has the `defaults` too if it is from a file or
-/// [`LIKE_CRON`].
+/// [`LIKE_CRON`], but not the fallback: root would get two mails.
 pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
     let is_marked = || is_marked_like_cron(&SpecReader::new(spec).metadata().get());
     let mut spec = SpecReader::new(spec);
@@ -103,7 +128,8 @@ pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [Noti
     match own {
         mut rules if is_like_cron => {
             let owner = owner.get();
-            rules.extend(defaults.iter().map(|rule| for_owner(rule, &owner)));
+            let chosen = defaults.iter().filter(|rule| !rule.is_fallback());
+            rules.extend(chosen.map(|rule| for_owner(rule, &owner)));
             Cow::Owned(rules)
         }
         mut rules if !rules.is_empty() => {
@@ -164,12 +190,12 @@ fn for_owner(rule: &NotificationRule, owner: &str) -> NotificationRule {
 /// The recipients of a rule.
 pub fn recipients(rule: &NotificationRule) -> impl Iterator<Item = Recipient> + '_ {
     let all = [
-        (&rule.mail, Recipient::Mail as fn(String) -> Recipient),
+        (rule.addresses(), Recipient::Mail as fn(String) -> Recipient),
         (&rule.command, Recipient::Command),
         (&rule.webhook, Recipient::Webhook),
     ];
     let named = all.into_iter().filter(|(address, _)| !address.is_empty());
-    named.map(|(address, recipient)| recipient(address.clone()))
+    named.map(|(address, recipient)| recipient(address.to_owned()))
 }
 
 #[cfg(test)]
@@ -186,6 +212,25 @@ mod tests {
             (Recipient::Webhook("https://u:hu/sh@h/".into()), MASK),
         ] {
             assert_eq!(recipient.label(), wanted);
+        }
+    }
+
+    #[test]
+    fn the_fallback_is_only_for_jobs_that_mail_nobody_else() {
+        let defaults = [NotificationRule::default().into_fallback("root")];
+        assert!(super::super::notify::addresses(&defaults[0].mail).is_err());
+        let rule =
+            |mail: &str, on| NotificationRule { mail: mail.into(), on, ..Default::default() };
+        for (notify, wanted) in [
+            (vec![], "root"),
+            (vec![rule("", vec![])], ""),
+            (vec![rule("ann", vec![NotificationKind::Failure])], "ann"),
+            (vec![rule("ann", vec![NotificationKind::Output])], "ann"),
+        ] {
+            let spec = Spec { notify, source_file: "/d/a".into(), ..Spec::default() };
+            let rules = rules(&spec.to_bytes(), &defaults);
+            let labels = Vec::from_iter(rules.iter().flat_map(recipients).map(|to| to.label()));
+            assert_eq!(labels.join(" "), wanted, "{:?}", spec.notify);
         }
     }
 

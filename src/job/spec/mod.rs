@@ -220,7 +220,7 @@ job_fields! {
     command: String = String::new(), 32_000, EMPTY, dkron = Some("command"),
         example = r#""/usr/local/bin/backup --all""#;
     /// Whether a shell runs `command`: `true` means `/bin/sh`, a path another one. Pipes,
-    /// redirections and variables need a shell.
+    /// redirections, variables, `*` and `$(...)` need a shell.
     shell: Shell = Shell::None, (), "false", dkron = Some("shell"),
         schema = |json| if json.starts_with(b"\"") { 2 } else { 1 }, example = r#""/bin/bash""#;
     /// The person or team responsible for the job; for information only.

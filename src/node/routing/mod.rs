@@ -22,6 +22,7 @@ use bellwether_core::audit::{ArchiveEvent, Reader};
 use bellwether_core::problems::HostReport;
 use bellwether_core::run::session::SessionBody;
 use bellwether_core::store::{Feature, Record};
+use bellwether_notification::NotificationSettings;
 
 use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
@@ -80,6 +81,7 @@ impl Node {
             Input::MailPassword(password) => {
                 self.local.settings.notifications.set_mail_password(password);
             }
+            Input::Notifications(settings) => self.notifications_changed(*settings),
             Input::Policy(status) => self.health.set_policy(*status),
             Input::Problems(kind, messages) => self.health.set_problems(kind, messages),
             Input::Peer(from, message) => self.receive(from, message),
@@ -299,6 +301,13 @@ impl Node {
             self.health.launcher_gone();
         }
         self.runner.launcher_event(event, now);
+    }
+
+    fn notifications_changed(&mut self, settings: NotificationSettings) {
+        let former = std::mem::replace(&mut self.local.settings.notifications, settings);
+        if let Some((leader, cx)) = self.leading() {
+            leader.follow_rules(cx.view(), &former.rules);
+        }
     }
 
     fn host_examined(&mut self, report: HostReport) {

@@ -78,21 +78,19 @@ impl Outages {
     /// Those of the node `node`, whose settings have these `rules`. `stored` is the last result of
     /// [`Outages::take_change`]; if it cannot be read, there are none.
     pub fn new(rules: &[NotificationRule], cluster: ClusterId, node: &str, stored: &[u8]) -> Self {
-        let mut all = BTreeMap::new();
-        for rule in node_rules(rules) {
-            if !rule.each_run && rule.on.contains(&NotificationKind::Failure) {
-                let wants_end = rule.on.contains(&NotificationKind::Recovery);
-                all.extend(recipients(&rule).map(|to| (to.id(), (to, wants_end))));
-            }
-        }
         Self {
             list: Decoder::new(stored).get().unwrap_or_default(),
-            recipients: all,
+            recipients: recipients_of(rules),
             cluster,
             node: node.to_owned(),
             contact: None,
             is_changed: false,
         }
+    }
+
+    /// Replaces the rules of the settings.
+    pub fn set_rules(&mut self, rules: &[NotificationRule]) {
+        self.recipients = recipients_of(rules);
     }
 
     /// Notes that the agent cannot start.
@@ -203,4 +201,15 @@ impl Outages {
         });
         self.is_changed |= self.list.len() < before;
     }
+}
+
+fn recipients_of(rules: &[NotificationRule]) -> BTreeMap<RecipientId, (Recipient, bool)> {
+    let mut all = BTreeMap::new();
+    for rule in node_rules(rules) {
+        if !rule.each_run && rule.on.contains(&NotificationKind::Failure) {
+            let wants_end = rule.on.contains(&NotificationKind::Recovery);
+            all.extend(recipients(&rule).map(|to| (to.id(), (to, wants_end))));
+        }
+    }
+    all
 }

@@ -603,6 +603,14 @@ impl Outbox {
         settled
     }
 
+    /// Stops trying to deliver the message to `id`. It begins again if a rule still names `id`.
+    #[doc(hidden)]
+    pub fn withdraw(&mut self, id: RecipientId) {
+        if let Some(mailbox) = self.mailboxes.get_mut(&id) {
+            mailbox.message.take_if(|message| !matches!(message.step, DeliveryStep::Ended { .. }));
+        }
+    }
+
     /// Forgets a message that an applied record has settled, and counts its notifications.
     pub fn forget(&mut self, settled: &SettledNotifications) -> Option<OpenMessage> {
         let id = settled.recipient;

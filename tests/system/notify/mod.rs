@@ -4,6 +4,7 @@
 mod alertmanager;
 pub(crate) mod incidents;
 mod outages;
+mod settings;
 
 use crate::common::server::read_request;
 use crate::common::{Agent, DEADLINE, wait_until, write_program};

@@ -257,10 +257,11 @@ fn a_reload_names_the_changed_settings_and_fails_for_a_wrong_one() {
     };
     assert_eq!(reload(&agent, "wrong", &["--dry-run"]), (Some(0), String::new()));
     assert_eq!(agent.unix().get("/ready").json()["problems"], json!([]));
-    let (exit_code, said) = reload(&agent, "socket-role = user:1 read\nnotify-mail = a@b.c", &[]);
+    let (exit_code, said) =
+        reload(&agent, "socket-role = user:1 read\nmax-running = 7\nnotify-mail = a@b.c", &[]);
     assert_eq!((exit_code, said.matches("needs a restart").count()), (Some(0), 2), "{said}");
-    assert!(agent.wait_for_log("need a restart").contains("socket-role, notify-mail"));
-    wait_for_problem(&agent, 200, "restart_required", "notify-mail");
+    assert!(agent.wait_for_log("need a restart").contains("socket-role, max-running"));
+    wait_for_problem(&agent, 200, "restart_required", "max-running");
     let (exit_code, said) = reload(&agent, "mail-password secret", &[]);
     assert!(exit_code == Some(1) && said.contains(":1:1: "), "{said}");
     wait_for_problem(&agent, 200, "config_invalid", "check-config");

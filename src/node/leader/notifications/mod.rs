@@ -14,6 +14,7 @@ use bellwether_core::store::{
     Execution, Feature, Impairment, Notification, NotificationChanges, Record,
     SettledNotifications, StateChange, node_subject,
 };
+use bellwether_job::NotificationRule;
 use bellwether_notification as notification;
 use bellwether_notification::{
     Caveat, Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox,
@@ -99,6 +100,20 @@ impl Leader {
         } else {
             // All jobs are examined when the last server is upgraded.
             *watch = Watch::new(cx.replica.state(), &cx.local.settings.notifications.rules);
+        }
+    }
+
+    /// Goes on as a new leader would, if the rules in the settings differ from the `former` ones.
+    pub(crate) fn follow_rules(&mut self, view: View<'_>, former: &[NotificationRule]) {
+        let rules = &view.local.settings.notifications.rules;
+        if rules == former {
+            return;
+        }
+        self.notifier.watch = Watch::new(view.state(), rules);
+        for recipient in former.iter().flat_map(notification::recipients) {
+            if rules.iter().flat_map(notification::recipients).all(|it| it != recipient) {
+                self.notifier.outbox.withdraw(recipient.id());
+            }
         }
     }
 
