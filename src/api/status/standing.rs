@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::ident::NodeId;
 use bellwether_base::sort::StableSort;
-use bellwether_core::problems::{problems_of, subjects_of, warning};
+use bellwether_core::problems::{HostFacts, problems_of, subjects_of, warning};
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{Feature, Finding, Job, ProblemSubject, State};
 use bellwether_job::Spec;
@@ -68,8 +69,7 @@ pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     let mut first: Option<Finding> = None;
     let mut nodes = Vec::new();
     for member in view.state.members().filter(|member| is_node_of(view.state, member, spec)) {
-        let reported = view.leads.and_then(|leads| leads.problems.facts(member.id));
-        let facts = if member.id == view.me { Some(view.host.facts()) } else { reported };
+        let facts = host_facts(view, member.id);
         let Some(finding) = subjects.iter().find_map(|it| facts?.check(it)) else { continue };
         if first.as_ref().is_none_or(|first| *first == finding) {
             first = Some(finding);
@@ -78,4 +78,9 @@ pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     }
     nodes.sort_unstable();
     Some(warning(&first?, "the job", &listed(&nodes)))
+}
+
+/// What `node` has reported about its host. Only the leader knows that of other nodes.
+pub(crate) fn host_facts<'a>(view: &ApiView<'a>, node: NodeId) -> Option<&'a HostFacts> {
+    if node == view.me { Some(view.host.facts()) } else { view.leads?.problems.facts(node) }
 }

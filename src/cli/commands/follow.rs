@@ -23,7 +23,7 @@ use bellwether_sys::random;
 use bellwether_sys::signal::{Signal, SignalPipe};
 
 use super::incidents::ENDED_STATES;
-use super::states::word_of_run;
+use super::states::{user_of, word_of_run};
 use super::{groups, leftovers, selection};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
@@ -232,6 +232,11 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
                 pause();
                 continue;
             }
+        }
+        if last.iter().any(|run| run.state.is(Ended(Failed)))
+            && let Some(user) = user_of(cx, job.name.raw())
+        {
+            log::info!("{} runs as the user {user}", job.name);
         }
         if last.is_empty() {
             log::warn!("no run has appeared; see: bellwether why {}", job.name);

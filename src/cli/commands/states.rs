@@ -1,7 +1,7 @@
 //! Puts the states of a job into words, for `status`, `jobs` and `job show`. The agent has decided
 //! them.
 
-use bellwether_api::types::{Execution, ExecutionState, JobState, JobStateName};
+use bellwether_api::types::{Execution, ExecutionState, Explanation, JobState, JobStateName};
 use bellwether_core::run::last_line::{SEARCHED_BYTES, with_last_line};
 
 use crate::client::{in_path, job_path};
@@ -174,4 +174,14 @@ pub(super) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
         Some(activity) if cx.is_for_people() => activity.to_string(),
         Some(_) | None => run.state.to_string(),
     }
+}
+
+/// Who runs the job `name`; `None` if the agent does not tell.
+pub(super) fn user_of(cx: &Context<'_>, name: &str) -> Option<String> {
+    let why: Explanation<'_> = cx.client.get(&format!("{}/why", job_path(name))).ok()?;
+    if why.users.is_empty() { None } else { Some(users(&why)) }
+}
+
+pub(super) fn users(why: &Explanation<'_>) -> String {
+    Vec::from_iter(why.users.iter().map(ToString::to_string)).join(" or ")
 }

@@ -12,7 +12,7 @@ use bellwether_cron::{self as cron, Zones};
 
 use super::follow::{run_with_id, runs_of};
 use super::lists::is_foreign;
-use super::states::word_of_run;
+use super::states::{users, word_of_run};
 use super::{groups, incidents};
 use crate::client::failure::Failure;
 use crate::client::{in_path, job_path};
@@ -89,9 +89,7 @@ fn jobs_meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Vec<String>, 
 
 fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
-    for problem in &why.standing_problems {
-        lines += &cx.wrap(format!("  Standing problem: {}", problem.message));
-    }
+    lines += &definition_lines(cx, why, "  ");
     let mut next = cx.time(why.next_run);
     if cx.is_terminal && why.next_run.is_some() && is_foreign(cx, why.timezone.raw()) {
         next += &format!(", {}", cx.zone().name());
@@ -111,6 +109,21 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
         lines += &format!("  Output: bellwether output {run}\n");
     }
     lines + &incident_lines(cx, why)
+}
+
+/// What to know about the definition of the job.
+fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> String {
+    let mut lines = String::new();
+    for problem in &why.standing_problems {
+        lines += &cx.wrap(format!("{indent}Standing problem: {}", problem.message));
+    }
+    for warning in &why.warnings {
+        lines += &cx.wrap(format!("{indent}Warning: {warning}"));
+    }
+    if !why.users.is_empty() {
+        lines += &cx.wrap(format!("{indent}User: {}", users(why)));
+    }
+    lines
 }
 
 /// The open incidents, and the commands that end them.
@@ -154,9 +167,7 @@ fn of_group(cx: &Context<'_>, group: &JobGroup, query: &str) -> Result<String, F
         let head = if is_about_present { cx.marked(&format!("{state} on")) } else { "On".into() };
         lines += &cx.wrap(format!("  {head} {hosts}"));
         lines += &cx.wrap(format!("    {}: {}", why.job_name, why.text));
-        for problem in &why.standing_problems {
-            lines += &cx.wrap(format!("    Standing problem: {}", problem.message));
-        }
+        lines += &definition_lines(cx, why, "    ");
         if !why.advice.is_empty() {
             lines += &cx.wrap(format!("    Hint: {}", why.advice));
         }

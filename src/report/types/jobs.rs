@@ -138,6 +138,12 @@ json_struct! {
         /// The number of further ones.
         #[serde(skip_serializing_if = "is_default")]
         pub further_incidents: usize,
+        /// The user who runs the job now; several if the default users of its nodes differ.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub users: Vec<JsonStr<'a>>,
+        /// What is probably a mistake in its command.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<JsonStr<'a>>,
     }
 
     /// How long after a due time the nodes of a job with spread start their runs.

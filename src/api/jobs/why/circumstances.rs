@@ -1,9 +1,11 @@
 //! What holds for a job as a whole, beside the account of one time; and which remedy comes first.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::ident::RunId;
 use bellwether_core::run::blocked::{Blockage, advice_if_lost};
 use bellwether_core::run::launch::node_name;
-use bellwether_core::schedule::replaced_in_a_row;
+use bellwether_core::schedule::{is_node_of, replaced_in_a_row};
 use bellwether_core::store::{DueTime, FinalState, Impairment, Silence};
 use bellwether_job::Feature;
 
@@ -13,7 +15,9 @@ use super::explanation::{
 };
 use super::history::rerun_of;
 use crate::cluster::health::{NO_COMMIT, why_no_commit};
+use crate::jobs::stored::stored_spec;
 use crate::runs::holders::awaited;
+use crate::status::standing::host_facts;
 
 impl WhyQuestion<'_> {
     /// Completes `account`. `is_latest` says that the question is about the present.
@@ -59,6 +63,28 @@ impl WhyQuestion<'_> {
             None => remedy = remedy.or(account.remedy.take()),
         }
         Explained { circumstances, account, last_problem, remedy }
+    }
+
+    /// The users who run the job, as far as its nodes have reported them. A unit has its own.
+    pub(super) fn users(&self) -> BTreeSet<String> {
+        let state = self.view.state;
+        let mut users = BTreeSet::new();
+        let Ok(spec) = stored_spec(self.job) else { return users };
+        if !spec.unit.is_empty() || self.is_deleted() {
+            return users;
+        }
+        if !spec.run_as_user.is_empty() {
+            return [spec.run_as_user].into();
+        }
+        for member in state.members().filter(|member| is_node_of(state, member, &spec)) {
+            let facts = host_facts(self.view, member.id);
+            let Some(policy) = facts.and_then(|facts| facts.policy.as_ref()) else { continue };
+            match policy.path {
+                Some(_) => users.extend(policy.default_user.clone()),
+                None => users.extend(policy.users.first().map(|(own, _)| own.clone())),
+            }
+        }
+        users
     }
 
     /// The silence that holds now or at the time of the question, and the next one.

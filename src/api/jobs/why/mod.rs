@@ -23,8 +23,8 @@ use bellwether_base::time::{Now, Second, Wall};
 use bellwether_core::store::{Job, JobTiming, Paused, Revision};
 use bellwether_cron::{JobTraits, Schedule, Zone};
 use bellwether_http::{Body, Response};
-use bellwether_job::SpecReader;
 use bellwether_job::format::canonical::disabled_reason;
+use bellwether_job::{SpecReader, warnings};
 use explanation::{Account, Act, End, Event, Explained, Note, Remedy};
 use moment::Subject;
 use reply::WhyReply;
@@ -174,6 +174,9 @@ impl WhyQuestion<'_> {
             incidents: Vec::new(),
             further_incidents: 0,
             standing_problems: standing::of_job(self.view, self.job),
+            users: self.users(),
+            // Tags without a node are a standing problem.
+            warnings: warnings::lasting(&self.job.spec, &|_| true),
         }
     }
 

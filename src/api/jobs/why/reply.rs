@@ -1,6 +1,8 @@
 //! The response that says why a job did or did not run. It owns its data, because it may have to
 //! wait until the output of a run is read.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::time::Wall;
 use bellwether_core::run::last_line::last_line;
 use bellwether_json::object::ToJson;
@@ -23,6 +25,8 @@ pub(crate) struct WhyReply {
     pub(super) standing_problems: Vec<StandingProblemItem>,
     pub(super) incidents: Vec<IncidentItem>,
     pub(super) further_incidents: usize,
+    pub(super) users: BTreeSet<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 impl WhyReply {
@@ -48,6 +52,8 @@ impl WhyReply {
             standing_problems: self.standing_problems,
             incidents: self.incidents,
             further_incidents: self.further_incidents,
+            users: JsonStr::all(self.users),
+            warnings: JsonStr::all(self.warnings),
         };
         object.write_json(out);
     }
