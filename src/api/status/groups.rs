@@ -13,12 +13,13 @@ use bellwether_core::schedule::Budget;
 use bellwether_core::store::{FinalState, GroupName, IncidentKind, Job, Reason, State};
 use bellwether_job::fields::value::Word;
 
+use super::standing;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::RankedJob;
 use crate::jobs::state::problems_of;
 use crate::response::incremental::next_within;
-use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName};
+use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED};
 
 /// Most parts with a cause of their own. Further causes share one part for each state.
 pub(crate) const CAUSES_MAX: usize = 10;
@@ -55,6 +56,7 @@ enum Condition {
     Problem(JobStateName),
     Disabled,
     Paused,
+    Misconfigured,
     Fine,
 }
 
@@ -64,6 +66,7 @@ impl Condition {
             Self::Problem(state) => state.as_str(),
             Self::Disabled => "disabled",
             Self::Paused => "paused",
+            Self::Misconfigured => MISCONFIGURED,
             Self::Fine => "fine",
         }
     }
@@ -138,7 +141,7 @@ impl GroupTally {
                 None => {
                     budget.read_state(view.scheduler, job);
                     let last_line = failure.as_ref().and_then(|kind| kind.last_line);
-                    let part = self.part_for(view, job, last_line);
+                    let part = self.part_for(view, job, last_line, budget);
                     self.failures.extend(failure.map(|kind| (kind, part)));
                     part
                 }
@@ -149,7 +152,13 @@ impl GroupTally {
     }
 
     /// The position of the part to which `job` belongs. That may be a new one.
-    fn part_for(&mut self, view: &ApiView<'_>, job: &Job, last_line: Option<u64>) -> usize {
+    fn part_for(
+        &mut self,
+        view: &ApiView<'_>,
+        job: &Job,
+        last_line: Option<u64>,
+        budget: &mut Budget,
+    ) -> usize {
         let mut first = problems_of(view, job);
         let cause = String::new();
         let mut key = PartKey { condition: Condition::Fine, is_silenced: false, cause, last_line };
@@ -169,6 +178,8 @@ impl GroupTally {
                 key.condition = Condition::Disabled;
             } else if view.state.paused().is_some() {
                 key.condition = Condition::Paused;
+            } else if standing::concerns(view, job, budget) {
+                key.condition = Condition::Misconfigured;
             }
         }
         let is_new = self.parts.iter().all(|part| part.key != key);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::NodeId;
 use bellwether_base::sort::StableSort;
 use bellwether_core::problems::{HostFacts, problems_of, subjects_of, warning};
-use bellwether_core::schedule::is_node_of;
+use bellwether_core::schedule::{Budget, is_node_of};
 use bellwether_core::store::{Feature, Finding, Job, ProblemSubject, State};
 use bellwether_job::Spec;
 use bellwether_job::fields::value::Word;
@@ -47,6 +47,17 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<StandingProblemItem> 
     let Ok(spec) = stored_spec(job) else { return Vec::new() };
     let own = problems_of(state, &spec).into_iter();
     own.map(|(id, problem)| problem_object(state, id, problem, Some(&job.name))).collect()
+}
+
+/// Whether any problem concerns `job`.
+pub(super) fn concerns(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> bool {
+    let count = view.state.standing_problems().count();
+    if count == 0 {
+        return false;
+    }
+    budget.spend(8);
+    budget.scan_entries(count + view.state.members().len());
+    stored_spec(job).is_ok_and(|spec| !problems_of(view.state, &spec).is_empty())
 }
 
 /// How many standing problems there are of each kind that has any.

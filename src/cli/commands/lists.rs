@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use bellwether_api::types::{
     ATTENTION, DeletedJob, Execution, ExecutionState, IncidentItem, IncidentKindName, Job,
-    JobGroup, JobState, JobStateName, Member, SkippedCount,
+    JobGroup, JobState, JobStateName, MISCONFIGURED, Member, SkippedCount,
 };
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
@@ -75,8 +75,11 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             let with_states = format!("fields={JOB_FIELDS},{STATE_FIELDS},planned_silences");
             let mut queries = vec![with_states.clone(), format!("fields={JOB_FIELDS}")];
             let is_overview = !has_filter(cx) || cx.line.option("state") == Some(ATTENTION);
+            if cx.is_terminal {
+                queries.insert(0, format!("{with_states},standing_problems"));
+            }
             if cx.is_fitted() && cx.line.args.is_empty() && is_overview {
-                queries.insert(0, format!("grouped&{with_states},group"));
+                queries.insert(0, format!("grouped&{with_states},standing_problems,group"));
             }
             let targets = queries.iter().map(|query| format!("/v1/jobs?{filters}{query}"));
             job_table(cx, cx.client.open_first(targets)?)?;
@@ -282,6 +285,7 @@ impl StateCounts {
             None if is_failing(job) => JobStateName::Failing.as_str().into(),
             None if job.disabled => "disabled".into(),
             None if job.states.iter().flatten().any(is_suspended) => "paused".into(),
+            None if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
             None => FINE.into(),
         };
         self.count(word, 1);
@@ -389,6 +393,7 @@ fn is_failing(job: &Job) -> bool {
 fn worst_state(cx: &Context<'_>, job: &Job) -> String {
     match job.states.as_deref() {
         Some([worst, ..]) => word(cx, worst),
+        Some([]) if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
         Some([]) => FINE.into(),
         None if is_failing(job) => JobStateName::Failing.as_str().into(),
         None => String::new(),
@@ -411,6 +416,7 @@ fn job_remark(cx: &Context<'_>, job: &Job, detail: Detail) -> String {
     if !job.totals.planned_silences.is_empty() {
         clauses.push("silence planned".into());
     }
+    clauses.extend(job.standing_problems.iter().map(|problem| problem.message.to_string()));
     clauses.join("; ")
 }
 
@@ -496,7 +502,11 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     if is_wide {
         head.extend(["TRIGGER", "EXIT"]);
     }
+    let is_filtered = ["failed", "since", "until", "node", "user"].iter().any(|it| cx.line.has(it));
     let empty = match cx.line.option("state") {
+        None if response.total == Some(0) && !is_filtered && is_new(cx) => {
+            "the job has not run yet"
+        }
         Some("failed") => "there is no such run; --failed also lists timed-out and lost ones",
         Some(_) | None => "there is no such run",
     };
@@ -525,6 +535,12 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
         rows.push(row)
     })?;
     rows.finish()
+}
+
+/// Whether a person asks for the runs of a job that has never had one.
+fn is_new(cx: &Context<'_>) -> bool {
+    let Some(name) = cx.line.option("job") else { return false };
+    cx.is_terminal && cx.client.job(name).is_ok_and(|job| job.status.to_string().is_empty())
 }
 
 /// What follows the state of a run: since when or how often, its values, and the reason.

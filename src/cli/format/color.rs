@@ -2,6 +2,7 @@
 //! the same. Both appear only on a terminal.
 
 use bellwether_api::types::ExecutionState::{Running, Starting, Terminating};
+use bellwether_api::types::MISCONFIGURED;
 use bellwether_core::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
 
 use crate::context::Context;
@@ -18,7 +19,7 @@ const NONE: &str = "";
 const MARKS: [(char, &str, &[&str]); 5] = [
     ('●', GREEN, &[Succeeded.name(), "fine"]),
     ('✕', RED, &[Failed.name(), TimedOut.name(), "timed out", Lost.name(), "failing"]),
-    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked", "unknown"]),
+    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked", "unknown", MISCONFIGURED]),
     ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name(), "long"]),
     ('◔', NONE, &[]),
 ];

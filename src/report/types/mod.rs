@@ -42,7 +42,7 @@ pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
 pub use outcomes::{
     ATTENTION, BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
-    StandingProblemItem,
+    MISCONFIGURED, StandingProblemItem,
 };
 pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};
 pub use runs::{

@@ -41,6 +41,10 @@ keywords! {
 /// The filter for the jobs with any state that is a problem.
 pub const ATTENTION: &str = "attention";
 
+/// The word for a job that would be fine without its standing problem.
+#[doc(hidden)]
+pub const MISCONFIGURED: &str = "misconfigured";
+
 impl JobStateName {
     /// Whether the job needs attention.
     pub fn is_problem(self) -> bool {
