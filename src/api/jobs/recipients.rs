@@ -108,6 +108,10 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     warnings
 }
 
+pub(crate) fn settings_name_recipient(view: &ApiView<'_>) -> bool {
+    view.notification_rules.iter().flat_map(recipients).next().is_some()
+}
+
 /// The warning about those of `jobs` that nobody is notified of.
 pub(crate) fn without_recipient<'a>(
     view: &ApiView<'_>,
@@ -119,7 +123,7 @@ pub(crate) fn without_recipient<'a>(
     let mut unheard = jobs.filter(|job| !has_recipient(job));
     let name = &unheard.next()?.name;
     let others = if unheard.next().is_some() { " and other jobs" } else { "" };
-    let remedy = if view.notification_rules.iter().flat_map(recipients).next().is_some() {
+    let remedy = if settings_name_recipient(view) {
         "its key notify names nobody, as after MAILTO=\"\" in a crontab"
     } else {
         "set notify-mail, notify-webhook or notify-command"

@@ -16,7 +16,7 @@ use crate::cluster::operations::pause_object;
 use crate::cluster::{count_members, leader_name};
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Rank;
-use crate::jobs::recipients::without_recipient;
+use crate::jobs::recipients::{settings_name_recipient, without_recipient};
 use crate::jobs::render::undelivered;
 use crate::response::etag::Responder;
 use crate::response::incremental;
@@ -93,6 +93,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             unstarted: brief(view, unstarted),
             undelivered: undelivered(view, SHOWN_MAX, style),
             notify_warnings: notify_warnings(view, &problems.jobs),
+            no_recipient: !view.scope.is_limited() && !settings_name_recipient(view),
             open_runs,
             open: brief(view, &open),
             next,

@@ -46,6 +46,9 @@ json_struct! {
         /// attention and have no recipient.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub notify_warnings: Vec<JsonStr<'a>>,
+        /// Whether the settings name no recipient of notifications.
+        #[serde(skip_serializing_if = "is_default")]
+        pub no_recipient: bool,
         /// The number of open runs.
         pub open_runs: usize,
         /// The oldest of them.

@@ -23,7 +23,7 @@ use crate::context::Context;
 use crate::format::table::{Format, copy};
 use crate::terminal::Content;
 use cluster::{cluster, worker};
-use problems::{has_kind, needs};
+use problems::{has_kind, needs, notified};
 use runs::{next, running};
 use suspensions::{paused, suspended};
 
@@ -93,7 +93,9 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     };
     let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files);
     let ended = |_: &Context<'_>| Ok(ended.clone());
-    let parts: [Part<'_>; 7] = [&paused, &cluster, &needs, &ended, &suspended, &running, &next];
+    let notified = |cx: &Context<'_>| Ok(notified(cx, summary.as_ref()));
+    let parts: [Part<'_>; 8] =
+        [&paused, &cluster, &needs, &ended, &suspended, &running, &next, &notified];
     for (at, part) in parts.into_iter().enumerate() {
         match part(cx) {
             Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,

@@ -45,6 +45,16 @@ pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String
     Ok(notification_lines(cx, &summary.undelivered, &summary.notify_warnings) + &lines)
 }
 
+/// Says that the settings have no recipient, unless a warning about a job does.
+pub(super) fn notified(cx: &Context<'_>, summary: Option<&Summary<'_>>) -> String {
+    if summary.is_some_and(|it| it.no_recipient && it.notify_warnings.is_empty()) {
+        return cx.wrap(
+            "Alerts:  nobody is notified unless a job names a recipient; set notify-mail".into(),
+        );
+    }
+    String::new()
+}
+
 pub(super) fn has_kind(problems: &[StandingProblemItem], cause: ProblemCause) -> bool {
     problems.iter().any(|problem| problem.kind == cause.as_str())
 }
