@@ -197,6 +197,7 @@ function remarksOn({ change, failure, obstacle, awaited, response, body }, all) 
     obstacle && h("p", mark("warning", sentence(obstacle))),
     response?.headers.has("X-Unchanged") && h("p", "Nothing changes."),
     ...consequences.map(({ text }) => h("p", sentence(text))),
+    ...(body && change.foresee?.(body) || []).map((text) => h("p", text)),
     ...warningsIn(body),
     change.needsSameJob && changes.length > 0 && differences(changes),
   ].filter(Boolean);

@@ -16,6 +16,7 @@ import { isProblem } from "../base/states.js";
  * @property {boolean} [needsSameJob] whether it fails if the job has changed since the dry run
  * @property {boolean} [startsRun] whether a repeated request would do its work twice
  * @property {boolean} [skipsParent] whether it starts a run that does not wait for a parent
+ * @property {(body: object) => string[]} [foresee] says what else its dry run has found
  * @property {(response: Response) => void} [then] is called after a success
  */
 
@@ -90,7 +91,7 @@ export async function readEach(items, read) {
  * @param {{parent_job?: string}} child
  * @returns {Promise<?Awaited>}
  */
-export async function readAwaited(child) {
+async function readAwaited(child) {
   let awaited = null;
   let name = child.parent_job;
   for (let level = 0; name && level < ANCESTORS_MAX; level += 1) {

@@ -37,10 +37,10 @@ export const rerunAction = (names, then) => ({
 /**
  * The same for one job. A single failure needs no dialog.
  * @param {object} job
- * @param {object} state its state `failing` or `missed`
+ * @param {string} [label]
  * @returns {Element | false}
  */
-export function rerunUndoneButton(job, state) {
+export function rerunUndoneButton(job, label) {
   const action = rerunAction([job.name]);
   const refine = async () => {
     const undone = await readUndone(job.name);
@@ -64,7 +64,6 @@ export function rerunUndoneButton(job, state) {
         "They run one after another, with the definition that the job has now."].join(". "),
     };
   };
-  const label = state.state === "missed" ? `Rerun ${count(state.count ?? 1, "due time")}` : "Rerun";
   return may("run", job) && button({ ...action, refine }, {}, label);
 }
 

@@ -104,13 +104,16 @@ export const getFirst = ([path, ...older]) => get(path).catch((error) => {
 });
 
 /**
- * Reads a list of runs, with the keys about open runs that the leader knows.
+ * Reads a list of runs, with the newer keys that the leader knows.
  * @param {string} path that ends with the parameter `fields`
  * @returns {Promise<object[]>}
  */
-export const getRuns = (path) => getFirst(
-  [",unknown_since,still_running,activity", ",unknown_since,still_running", ""]
-    .map((keys) => path + keys));
+export const getRuns = (path) => getFirst([
+  `${path},unknown_since,still_running,activity,resolution`,
+  `${path},unknown_since,still_running,activity`,
+  `${path},unknown_since,still_running`,
+  path,
+]);
 
 /**
  * Whether the node that serves the page is ready. Null if a proxy answers in its place.

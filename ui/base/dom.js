@@ -188,14 +188,14 @@ function named(nodes) {
 /**
  * Makes the children of `parent` like `wanted`, and changes only what differs. So the focus, the
  * selection, a typed text and an open menu survive. If nobody has asked for the update, no row
- * moves while the pointer or the focus is in its list, which has the class `steady`.
+ * moves while the pointer or the keyboard is in its list, which has the class `steady`.
  * @param {Element} parent
  * @param {Child[]} wanted
  * @param {boolean} [isByTimer]
  */
 export function update(parent, wanted, isByTimer) {
   const old = named(parent.childNodes);
-  const isInUse = isByTimer && parent.matches(".steady:is(:hover, :focus-within)");
+  const isInUse = isByTimer && parent.matches(".steady:is(:hover, :has(:focus-visible))");
   const next = [...named(present(wanted))].map(([name, fresh]) => {
     const known = old.get(name);
     if (known && known !== fresh) change(known, fresh, isByTimer);

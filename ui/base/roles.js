@@ -35,6 +35,9 @@ export const may = (right, job) => identity.roles.some((role, at) =>
   // The first role decides what the caller sees, so each job on the page is in its scope.
   ROLES[right].includes(role.role) && (!job || at === 0 || isInScope(job, role)));
 
+/** @returns {boolean} */
+export const hasSeveralRoles = () => identity.roles.length > 1;
+
 /**
  * Whether the caller can edit or delete a job. Nobody can if a file on a node defines it.
  * @param {{name: string, source_file?: string}} job

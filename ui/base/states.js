@@ -4,33 +4,39 @@ import { h } from "./dom.js";
 import { moment, words } from "./text.js";
 
 const RING = "M8 1.5a6.5 6.5 0 1 0 0 13a6.5 6.5 0 1 0 0-13";
+const TICK = `${RING}M5 8.3l2 2l4-4.3`;
 const DIAMOND = "M8 1l7 7l-7 7l-7-7z";
 
 // `name` is the class that gives the colour, and `shape` a path in a square of 16 units.
 const FAMILIES = [
-  { name: "fine", shape: `${RING}M5 8.3l2 2l4-4.3`, states: ["succeeded", "alive", "fine"] },
+  { name: "fine", shape: TICK, states: ["succeeded", "alive", "fine"] },
+  { name: "off", shape: TICK, states: ["mended", "recovered", "acknowledged", "ended"] },
   {
     name: "broken",
     shape: `${RING}M5.7 5.7l4.6 4.6m0-4.6l-4.6 4.6`,
-    states: ["failed", "timed_out", "lost", "failing"],
+    states: ["failed", "timed_out", "lost", "failing", "no_response", "disk_full", "no_launcher"],
   },
   {
     name: "absent",
     shape: `${DIAMOND}M8 5v3.3m0 2.4v.1`,
-    states: ["missed", "blocked", "unknown", "late", "warning"],
+    states: [
+      "missed", "blocked", "unknown", "late", "warning", "disk_low", "standing", "undelivered",
+      "misconfigured",
+    ],
   },
   {
     name: "live",
     shape: `${RING}M6.7 5.5l3.8 2.5l-3.8 2.5z`,
     states: ["starting", "running", "terminating", "long"],
   },
-  { name: "off", shape: RING, states: ["idle"] },
+  { name: "off", shape: RING, states: ["idle", "repeated"] },
+  { name: "off", shape: "M2 6h2.5L8 3v10l-3.5-3H2zM11 6l4 4m0-4l-4 4", states: ["silenced"] },
   { name: "off", shape: DIAMOND, states: ["skipped"] },
   { name: "off", shape: `${RING}M6 6h4v4h-4z`, states: ["killed"] },
   {
     name: "off",
     shape: `${RING}M6.5 5.7v4.6m3-4.6v4.6`,
-    states: ["disabled", "paused", "suspended", "silenced", "drained", "left"],
+    states: ["disabled", "paused", "suspended", "drained", "left", "away"],
   },
   { name: "off", shape: `${RING}M8 4.7v3.5l2.2 1.3`, states: ["claimed", "queued", "waiting"] },
 ];
@@ -44,6 +50,8 @@ const OUTCOMES = {
 export const OPEN_STATES = "claimed,queued,starting,running,terminating";
 /** The same for the runs that `bellwether runs --failed` lists. */
 export const FAILED_STATES = "failed,timed_out,killed,lost";
+/** The same with the misses. */
+export const UNDONE_STATES = `${FAILED_STATES},missed`;
 
 const familyOf = (state) =>
   FAMILIES.find(({ states }) => states.includes(state)) ?? FAMILIES.at(-1);

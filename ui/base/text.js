@@ -7,6 +7,7 @@ export const SECOND = 1_000;
 export const MINUTE = 60 * SECOND;
 export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
+const WEEKDAY_WITHIN_MS = 6 * DAY;
 const UNITS = [[DAY, "d"], [HOUR, "h"], [MINUTE, "min"], [SECOND, "s"], [1, "ms"]];
 const SIZES = [[2 ** 30, "GiB"], [2 ** 20, "MiB"], [2 ** 10, "KiB"]];
 
@@ -111,7 +112,7 @@ export function short(at, zone = ownZone) {
   const day = { dateStyle: "short" };
   const far = Math.abs(moment(at) - now());
   let style = { weekday: "short", ...clock };
-  if (far > 6 * DAY) style = { dateStyle: "medium", timeStyle: "short" };
+  if (far > WEEKDAY_WITHIN_MS) style = { dateStyle: "medium", timeStyle: "short" };
   else if (format(at, zone, day) === format(now(), zone, day)) style = clock;
   const text = format(at, zone, style);
   const isOwn = format(at, zone, clock) === format(at, ownZone, clock);
@@ -134,6 +135,22 @@ export const withLocalTime = (clause) =>
  */
 export const time = (at, job = {}) => moment(at) !== null && h("time",
   { title: full(at, zoneOf(job)) }, away(at), " ", h("small", short(at, zoneOf(job))));
+
+/**
+ * A time for a narrow column: "03:00", "Tue 03:00" or "9 d ago".
+ * @param {string} [at]
+ * @returns {Element | false}
+ */
+export const brief = (at) => moment(at) !== null && h("time", { title: `${full(at)}, ${away(at)}` },
+  Math.abs(moment(at) - now()) > WEEKDAY_WITHIN_MS ? away(at) : short(at));
+
+/**
+ * A text of the API, with the commands that it suggests set as code.
+ * @param {string} text
+ * @returns {import("./dom.js").Child[]}
+ */
+export const withCommands = (text) => text.split(/(?<=: )(bellwether .+?)(?=[.,;](?: |$)|$)/)
+  .map((part, at) => (at % 2 ? h("code", part) : part));
 
 /**
  * Quotes a word for a shell. User input must not become a command.

@@ -24,6 +24,7 @@ import { count } from "../base/text.js";
  * @property {Set<string>} unmasked The rows of the form whose secret values are shown.
  * @property {string} zone The time zone of the job.
  * @property {{zones: string[][], jobs: string[][]}} names Suggestions, once they are needed.
+ * @property {Object<string, string>[]} nodes The tags of each node, likewise.
  */
 
 const MEBIBYTE = 2 ** 20;
@@ -36,6 +37,9 @@ const lineCount = (state, least) => Math.min(Math.max(state.split("\n").length, 
 
 const options = (choices, chosen) => Object.entries(choices).map(([value, label]) =>
   h("option", { value, selected: value === chosen }, label));
+
+const datalist = (id, suggestions) =>
+  h("datalist", { id }, suggestions.map(([value, label]) => h("option", { value, label })));
 
 const tickBox = (isChecked, set, attributes) => h("input", {
   ...attributes, type: "checkbox", checked: isChecked, oninput: ({ target }) => set(target.checked),
@@ -60,8 +64,7 @@ export const text = ({ isCode, suggest } = {}) => ({
     return [
       h(isCode ? "input.edit-code" : "input",
         { ...attributes, ...EXACT, list, placeholder, value: state, oninput: onValue(set) }),
-      list && h("datalist", { id: list },
-        suggest(slot).map(([value, label]) => h("option", { value, label }))),
+      list && datalist(list, suggest(slot)),
     ];
   },
 });
@@ -260,8 +263,9 @@ const partAttributes = ({ wrongPath, attributes }, path) => ({
   "aria-describedby": path === wrongPath && attributes["aria-describedby"],
 });
 
-const nameCell = (row, change) => h("input.edit-code", {
+const nameCell = (row, change, list) => h("input.edit-code", {
   ...EXACT,
+  list,
   "aria-label": "Name",
   placeholder: "Name",
   value: row.name,
@@ -318,6 +322,37 @@ export const pairs = (noun, { isSecret } = {}) => ({
     (row, change) => h("div.edit-pair", nameCell(row, change),
       (isSecret ? maskedCell : valueCell)(slot, row, change))),
 });
+
+/** Each of the words once, with the number of nodes that have it. */
+function withNodeCounts(words) {
+  const counts = new Map();
+  for (const word of words) counts.set(word, (counts.get(word) ?? 0) + 1);
+  return [...counts].map(([word, number]) => [word, count(number, "node")]);
+}
+
+function tagCells(slot, row, change) {
+  const id = `${slot.attributes.id}-${row.id}`;
+  const known = slot.nodes.flatMap(Object.entries);
+  const values = known.filter(([name]) => name === row.name).map(([, value]) => value);
+  return h("div.edit-pair", nameCell(row, change, `${id}-names`),
+    h("input.edit-code", {
+      ...partAttributes(slot, `tags.${row.name}`),
+      "aria-label": "Value",
+      placeholder: "Value",
+      list: `${id}-values`,
+      value: row.value,
+      oninput: onValue((value) => change({ value })),
+    }),
+    datalist(`${id}-names`, withNodeCounts(known.map(([name]) => name))),
+    datalist(`${id}-values`, withNodeCounts(values)));
+}
+
+/** @type {Control} Tags, with those of the nodes as suggestions. */
+export const tags = {
+  ...pairs("tag"),
+  render: (slot) => itemList(slot, "tag", { "Add tag": { name: "", value: "" } },
+    (row, change) => tagCells(slot, row, change)),
+};
 
 const headerRow = (line, id) => {
   const [, name, value] = line.match(/^([^:]*):?\s*([^]*)$/);

@@ -35,6 +35,7 @@ export class Editor {
     this.schema = schema;
     this.origin = origin;
     this.names = { zones: [], jobs: [] };
+    this.nodes = [];
     this.defaultZone = "UTC";
     // Counts the changes, so that a late response is recognized, and the restarts.
     this.revision = 0;
@@ -206,6 +207,13 @@ export class Editor {
       zones: [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone]),
       jobs: jobs.filter(({ name }) => name !== this.stored?.name).map(({ name }) => [name]),
     };
+    draw();
+  }
+
+  /** Reads the names and tags of the nodes. */
+  async suggestTags() {
+    const members = await get("/members?cluster&_sort=Name").catch(() => []);
+    this.nodes = members.map((member) => ({ node: member.Name, ...member.Tags }));
     draw();
   }
 

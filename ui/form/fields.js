@@ -121,8 +121,10 @@ export const GROUPS = [
     about: "On how many nodes, and on which",
     fields: [
       field("run_on", "Run on", controls.nodeCount, { hint: "Among those that have the tags." }),
-      field("tags", "Tags", pairs("tag"),
-        { hint: "A node needs all of them. A value such as web:2 chooses two nodes." }),
+      field("tags", "Tags", controls.tags, {
+        hint: "A node needs all of them. The tag node is its name. A value such as web:2 chooses"
+          + " two nodes.",
+      }),
     ],
   },
   {

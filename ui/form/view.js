@@ -155,7 +155,10 @@ function renderGroup(editor, { title, about, fields }, zone) {
   };
   const wrong = labelsOf(fields.filter((field) => errorAt(editor, field)));
   const set = fields.filter(isSet).map(brief).join(" · ");
-  const onclick = fields.includes(fieldAt("parent_job")) && (() => editor.suggestNames());
+  const onclick = () => {
+    if (fields.includes(fieldAt("parent_job"))) editor.suggestNames();
+    if (fields.includes(fieldAt("tags"))) editor.suggestTags();
+  };
   return h("details", { key: title },
     h("summary", { onclick }, h("b", title), " ", wrong
       ? h("span.edit-error", `Error in ${wrong}`)
@@ -192,6 +195,7 @@ function renderField(editor, field, zone) {
     unmasked: editor.unmasked,
     zone,
     names: editor.names,
+    nodes: editor.nodes,
   });
   const note = h("div.edit-note", { key: "note", id: `${id}-note`, "aria-live": "polite" },
     error ? h("span.edit-error", error.message) : h(words ? "b" : "span", words || field.hint));

@@ -3,7 +3,7 @@
 import { getOptional, getReadiness } from "../base/api.js";
 import { h, joined } from "../base/dom.js";
 import { banner, mark } from "../base/states.js";
-import { count, listed, sentence, words } from "../base/text.js";
+import { count, listed, sentence, withCommands, words } from "../base/text.js";
 
 /** The problems of /ready about other nodes. Without a token, they have no names. */
 const ABOUT_NODES = ["node_failed", "node_impaired"];
@@ -30,30 +30,30 @@ export async function readHealth() {
   const [voters, readiness] = await Promise.all([getOptional("/voters"), getReadiness()]);
   const isNeeded = readiness?.problems?.some(({ code }) => ABOUT_NODES.includes(code));
   const members = isNeeded ? await getOptional("/members?cluster&_sort=Name") : null;
+  if (members?.some((node) => node.expected_absence) && !members.some(causeOf)) {
+    readiness.problems = readiness.problems.filter(({ code }) => !ABOUT_NODES.includes(code));
+  }
   return { voters, readiness, members };
 }
 
 /**
  * One line on the cluster. It says "healthy" only if all that it knows is in order.
  * @param {object} agent the node that serves the page
- * @param {{alive: number, failed: number}} nodes
+ * @param {{alive: number, failed: number, away: number}} nodes
  * @param {?{voters: ?object, readiness: ?object}} health null while it is unknown
- * @param {{problem_jobs?: number, disabled_jobs?: number, standing_problems?: object[]}} [summary]
+ * @param {{jobs: number, disabled_jobs?: number}} [summary]
  * @returns {Element}
  */
-export function healthLine(agent, { alive, failed }, health, summary = {}) {
-  const { problem_jobs: problemJobs, standing_problems: standing } = summary;
-  const total = count(alive + failed, "node");
+export function healthLine(agent, { alive, failed, away }, health, summary) {
+  const total = count(alive + failed + away, "node");
   return h("p.health", joined([
-    problemJobs > 0 && mark("failed",
-      `${count(problemJobs, "job")} ${problemJobs === 1 ? "needs" : "need"} attention`),
-    standing?.length > 0 && mark("failed", count(standing.length, "standing problem")),
-    summary.disabled_jobs > 0
-      && h("a", { href: "#/jobs?disabled=true" }, count(summary.disabled_jobs, "disabled job")),
     verdict(agent, failed, health),
-    h("a", { href: "#/nodes" }, failed ? `no response from ${failed} of ${total}` : total),
-    agent.leader && h("span", `leader ${agent.leader}`),
-    agent.leader && health?.voters && alive + failed > 1 && h("span", tolerance(health.voters)),
+    h("a", { href: "#/nodes" }, failed || away ? `${alive} of ${total}` : total),
+    summary?.jobs > 0 && h("a", { href: "#/jobs" }, count(summary.jobs, "job")),
+    summary?.disabled_jobs > 0
+      && h("a", { href: "#/jobs?disabled=true" }, `${summary.disabled_jobs} disabled`),
+    !summary && agent.leader && health?.voters && alive + failed + away > 1
+      && h("span", tolerance(health.voters)),
   ], " · "));
 }
 
@@ -61,36 +61,40 @@ export function healthLine(agent, { alive, failed }, health, summary = {}) {
  * What is wrong with the node that serves the page, and with the others.
  * @param {object} agent
  * @param {?{readiness: ?object, members: ?object[]}} health
- * @param {boolean} [hasStanding] whether the view lists standing problems
+ * @param {boolean} [hasList] whether the view lists other nodes and standing problems
  * @returns {Element[]}
  */
-export function nodeProblems(agent, health, hasStanding) {
+export function nodeProblems(agent, health, hasList) {
   const { reasons = [], problems = [] } = health?.readiness ?? {};
   // The page has a message of its own for a missing leader.
   const unexplained = reasons.filter((reason) =>
     reason !== "no_leader" && !problems.some(({ code }) => code === reason));
   const others = conditions(agent, health?.members ?? []);
   const own = problems.filter(({ code }) => !(others.length && ABOUT_NODES.includes(code))
-    && !(hasStanding && STANDING.includes(code)));
+    && !(hasList && STANDING.includes(code)));
   return [
     ...unexplained.map((reason) =>
       banner("failed", `${agent.name} is not ready: ${words(reason)}.`)),
-    ...others,
+    ...(hasList ? [] : others),
     ...own.map(({ code, message }) =>
-      banner(reasons.includes(code) ? "failed" : "warning", sentence(message))),
+      banner(reasons.includes(code) ? "failed" : "warning", withCommands(sentence(message)))),
   ];
 }
 
+function causeOf({ statusText: status, condition, expected_absence: isExpected }) {
+  if (status === "failed") return !isExpected && "no_response";
+  return status === "alive" && condition?.cause;
+}
+
 function conditions(agent, members) {
-  const causeOf = ({ statusText: status, condition }) =>
-    (status === "failed" ? "no_response" : status === "alive" && condition?.cause);
   return Object.entries(CONDITIONS).flatMap(([cause, [one, several, step]]) => {
     const names = members.filter((node) => causeOf(node) === cause && node.Name !== agent.name)
       .map((node) => node.Name);
     if (!names.length) return [];
     const isFatal = cause === "no_response" && !agent.leader;
     const what = `${listed(names, NAMES_SHOWN)} ${names.length === 1 ? one : several}.`;
-    return banner("warning", h("b", what), " ", isFatal ? RESTORE_MAJORITY : step, " ",
+    return banner("warning", h("b", what), " ",
+      isFatal ? withCommands(RESTORE_MAJORITY) : step, " ",
       !location.hash.startsWith("#/nodes") && h("a", { href: "#/nodes" }, "Show the nodes"));
   });
 }

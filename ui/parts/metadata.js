@@ -8,9 +8,6 @@ import { count } from "../base/text.js";
 import { background, draw } from "../shell/page.js";
 
 const MAX_AGE_MS = 30_000;
-/** How many keys, and values of each, are shown before the filters are unfolded. */
-const FOLDED_KEYS = 3;
-const FOLDED_VALUES = 6;
 
 // Each filter opens a new view. The counts outlive it, so that the page does not jump.
 const counts = background(() => get("/metadata"));
@@ -18,8 +15,8 @@ const counts = background(() => get("/metadata"));
 /**
  * @param {object} chosen the parameters such as metadata[team] in the address
  * @param {(changed: object) => string} address makes the address with other parameters
- * @returns {{poll: () => void, render: (states: Element[]) => Element}} `states` are further
- *   filters, which are shown on request
+ * @returns {{poll: () => void, button: () => Element, render: (states: Element[]) => Element}}
+ *   `states` are further filters. Until the button is pressed, only the chosen ones are shown.
  */
 export function metadataFilters(chosen, address) {
   let isUnfolded = parameter("filters") === "all";
@@ -30,17 +27,16 @@ export function metadataFilters(chosen, address) {
   };
   const render = (states) => {
     const keys = withChosen(counts.value?.keys ?? [], chosen);
-    const shown = keys.filter((one, at) => isUnfolded || at < FOLDED_KEYS || one.chosen);
+    const shown = keys.filter((one) => isUnfolded || one.chosen);
     const shownStates = states.filter((link) => isUnfolded || link.ariaCurrent);
-    return h(`nav.facets${isUnfolded ? ".unfolded" : ""}`,
-      { key: "facets", "aria-label": "More filters" },
+    return h("nav.facets", { key: "facets", "aria-label": "More filters" },
       shownStates.length > 0 && h("div.facet", { key: " ", role: "group", "aria-label": "State" },
         h("span.off", "State"), h("div", shownStates)),
-      shown.map((one) => facet(one, address, isUnfolded)),
-      h("button.plain", { onclick: toggle, "aria-expanded": String(isUnfolded) },
-        isUnfolded ? "Fewer filters" : "More filters"));
+      shown.map((one) => facet(one, address, isUnfolded)));
   };
-  return { poll: () => counts.poll(MAX_AGE_MS), render };
+  const button = () => h("button.plain", { onclick: toggle, "aria-expanded": String(isUnfolded) },
+    isUnfolded ? "Fewer filters" : "More filters");
+  return { poll: () => counts.poll(MAX_AGE_MS), button, render };
 }
 
 // A filter in the address must be on the page even if the agent does not list it.
@@ -65,8 +61,7 @@ function facet({ key, values, chosen, more_values: hasMore }, address, isUnfolde
   ["failing", "missed", "disabled"].map((state) => counts[state] > 0
     && [" ", mark(state, `${counts[state].toLocaleString("en")} ${state}`)]));
   // An address cannot have an empty filter.
-  const shown = values.filter(({ value }, at) =>
-    value && (isUnfolded || at < FOLDED_VALUES || value === chosen));
+  const shown = values.filter(({ value }) => value && (isUnfolded || value === chosen));
   return h("div.facet", { key, role: "group", "aria-label": key },
     h("span.off", key === "set" ? "Set" : key),
     h("div", shown.map(chip),

@@ -5,14 +5,17 @@ import { now, path, query } from "../base/api.js";
 import { h, table, unseen } from "../base/dom.js";
 import { FAILED_STATES, isOpen, mark } from "../base/states.js";
 import { plainLines } from "../base/terminal.js";
-import { away, jobLink, moment, runPath, short, span, time, withLocalTime } from "../base/text.js";
+import {
+  away, jobLink, moment, runPath, short, span, time, withLocalTime, words,
+} from "../base/text.js";
+import { clipped } from "./rows.js";
 
 /** How much of the end of an output is read for its last line. */
 export const OUTPUT_END_BYTES = 400;
 /** The part of a query that asks for what the table shows. */
 export const RUN_FIELDS = `output_size_limit=${OUTPUT_END_BYTES}&fields=id,job_name,node_name,`
   + "group,state,trigger,scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,"
-  + "skipped_count,attempt,nothing_to_do,output";
+  + "skipped_count,attempt,nothing_to_do,exit_code,output";
 const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skipped"];
 
 /**
@@ -26,21 +29,35 @@ export const runTable = (runs, job) => table(
     unseen("Actions")],
   runs.map((run) => [
     run.id,
-    mark(stateOf(run)),
+    mark(run.resolution ?? stateOf(run),
+      [words(stateOf(run)), run.resolution && `, ${run.resolution}`]),
     job ? null : jobLink(run.job_name),
     [h("a", { href: runPath(run) }, hasStarted(run)
       ? time(run.started_at)
       : h("span.whole", run.unknown_since ? "may be running " : "not started ",
         h("small", `due ${short(run.scheduled_for)}`))),
-      parseInt(run.skipped_count, 10) > 1 && h("small", `${run.skipped_count} due times`)],
+      parseInt(run.skipped_count, 10) > 1 && h("small.below", `${run.skipped_count} due times`)],
     duration(run),
     run.node_name && h("span.whole", run.node_name),
     h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
-    reasonOf(run) && h("span.off.cause", reasonOf(run),
-      FAILED_STATES.split(",").includes(run.state) && [" ", lastLine(run, run.reason)]),
+    reasonOf(run) && h("div.reason", clipped(briefCause(reasonOf(run), run))),
     run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
       : explainLink(run),
   ]));
+
+/**
+ * A cause for a line that may be cut off. What a run has printed says more than its exit status.
+ * @param {string} reason
+ * @param {?object} [run]
+ * @returns {import("../base/dom.js").Child}
+ */
+export function briefCause(reason = "", run) {
+  if (!FAILED_STATES.split(",").includes(run?.state) || isOpen(run)) return withLocalTime(reason);
+  const line = lastLine(run, run.reason);
+  if (!line) return run.reason;
+  if (run.state !== "failed" || !run.exit_code) return [run.reason, ": ", line];
+  return [line, " ", h("small", `status ${run.exit_code}`)];
+}
 
 /**
  * The last line of the output of a run, unless its `cause` has that already.

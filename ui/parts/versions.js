@@ -6,13 +6,11 @@ import { get, getOptional, path } from "../base/api.js";
 import { differences } from "../base/changes.js";
 import { card, h, joined } from "../base/dom.js";
 import { banner } from "../base/states.js";
-import { moment, time } from "../base/text.js";
+import { time } from "../base/text.js";
 import { background, draw } from "../shell/page.js";
 
 /** How many versions are shown before the list is unfolded. */
 const FOLDED_MAX = 4;
-/** A change of only these keys cannot make a run fail. */
-const HARMLESS = /^(disabled|source_disabled|note|owner|displayname|metadata|notify)/;
 
 /**
  * The versions of the job `name`. `loadOfDeleted` says whether a job that does not exist has any.
@@ -35,7 +33,7 @@ export function versionList(name) {
     draw();
   };
   return {
-    poll: (job) => versions.poll(Infinity, job.version),
+    poll: (job) => versions.poll(Infinity, `${job.version} ${job.last_success}`),
     async loadOfDeleted() {
       versions.value = await getOptional(address);
       return versions.value?.length > 0;
@@ -58,17 +56,12 @@ export function versionList(name) {
   };
 }
 
-// The first such change is the likeliest cause of a failure.
 function changeSinceSuccess(job, all) {
-  const success = moment(job.last_success);
-  const matters = ({ time: at, changes }) =>
-    moment(at) > success && changes?.some(({ key }) => !HARMLESS.test(key));
-  const at = all.findLastIndex(matters);
-  if (!success || at < 0) return false;
-  const { time: changed, author, changes } = all[at];
-  return banner("warning", h("b", "The job was changed since its last success:"), " ",
-    time(changed), author && ` by ${author}`, all.filter(matters).length > 1 && ", and again later",
-    ".", differences(changes), h("div.tools", wayBack(job, all[at], all[at + 1])));
+  const since = all.find(({ current }) => current)?.since_success;
+  return Boolean(since) && banner("warning",
+    h("b", "The job was changed since its last success,"), " last ", time(since.time),
+    since.author && ` by ${since.author}`, ".", differences(since.changes),
+    h("div.tools", rollbackButton(job, since.version, "Roll back")));
 }
 
 const versionItem = (job, version, before) => h("li", { key: version.version },

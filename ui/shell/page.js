@@ -16,6 +16,7 @@ import { countProblems, setTitle } from "./title.js";
  * @property {(data: any, agent: object) => any} render builds elements from the result of `load`
  *   and the state of the node that serves the page
  * @property {(data: any, agent: object) => any} [tools] builds the buttons beside the title
+ * @property {(data: any) => any} [verdict] replaces the title while the data are current
  * @property {(data: any) => boolean} [isLive] whether the view is to be loaded again soon
  * @property {Array<[string, string]>} [parents] the title and the address of the views above it
  */
@@ -104,7 +105,8 @@ export function refreshAfterChange() {
 export function draw(isByTimer) {
   if (shown.view !== view) return;
   const { data, agent } = shown;
-  update($("main"), [heading(view.tools?.(data, agent)), view.render(data, agent)], isByTimer);
+  const head = heading(view.tools?.(data, agent), view.verdict?.(data));
+  update($("main"), [head, view.render(data, agent)], isByTimer);
   $("command").textContent = view.command;
   restoreScroll();
 }
@@ -153,11 +155,11 @@ function clear() {
   scrollTo(0, 0);
 }
 
-const heading = (tools) => h("div.heading", { key: "heading" },
+const heading = (tools, verdict) => h("div.heading", { key: "heading" },
   h("div",
     view.parents && h("nav.parents", { "aria-label": "Breadcrumb" },
       joined(view.parents.map(([title, href]) => h("a", { href }, title)), " / ")),
-    h("h1", { tabindex: -1 }, view.title)),
+    h("h1", { tabindex: -1 }, verdict && h("span.verdict", verdict), h("span", view.title))),
   tools && h("div.tools", tools));
 
 function showFailure(failure) {

@@ -44,9 +44,8 @@ export function countProblems(isOutdated) {
   if (isOutdated || !timer) readSummary().catch(() => {});
 }
 
-function badgeOf({ leader, problems, problem_jobs: jobs = 0, nodes_failed: nodes, ...others }) {
-  if (!leader || !problems) return "?";
-  const number = jobs + nodes + (others.undelivered?.length ?? 0)
-    + (others.standing_problems?.length ?? 0);
-  return [number, others.pause?.paused && "paused"].filter(Boolean).join(", ");
+function badgeOf({ leader, triage, pause }) {
+  if (!leader || !triage) return "?";
+  const number = triage.omitted ? `${triage.open.length}+` : triage.open.length;
+  return [number, pause?.paused && "paused"].filter(Boolean).join(", ");
 }

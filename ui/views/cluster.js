@@ -6,7 +6,7 @@ import { get, getOptional, getRuns, query } from "../base/api.js";
 import { card, h, joined, table, unseen } from "../base/dom.js";
 import { mayForAll } from "../base/roles.js";
 import { OPEN_STATES, banner, mark } from "../base/states.js";
-import { count, jobLink, runPath, sentence, time, words } from "../base/text.js";
+import { away, count, jobLink, runPath, sentence, time, words } from "../base/text.js";
 import { healthLine, nodeProblems, readHealth } from "../parts/health.js";
 import { pages } from "../parts/pagination.js";
 import { stateOf } from "../parts/run-table.js";
@@ -44,8 +44,9 @@ export function clusterView({ start }) {
       return { nodes, health, runs, locks };
     },
     tools({ nodes, health }, agent) {
-      const number = (status) => nodes.filter((node) => node.statusText === status).length;
-      return healthLine(agent, { alive: number("alive"), failed: number("failed") }, health);
+      const number = (status) => nodes.filter((node) => statusOf(node) === status).length;
+      const counts = { alive: number("alive"), failed: number("failed"), away: number("away") };
+      return healthLine(agent, counts, health);
     },
     render: ({ nodes, health, runs, locks }, agent) => [
       nodeProblems(agent, health),
@@ -67,7 +68,8 @@ const nodeTable = (nodes, voters, runs) => table(
   ["State", "Node", "Role", "Vote", "Open runs", "Tags", "Last seen", "Version", unseen("Actions")],
   nodes.map((node) => [
     node.id,
-    stateOfNode(node),
+    [stateOfNode(node),
+      node.drained_until && h("small.below", `drain ends ${away(node.drained_until)}`)],
     [h("span.name", node.Name), h("small.below", node.Addr)],
     h("span.whole", node.role),
     h("span.whole", voteOf(node, voters)),
@@ -78,8 +80,14 @@ const nodeTable = (nodes, voters, runs) => table(
     h("div.tools", drainButton(node), removeButton(node, voteOf(node, voters) === "voter")),
   ]));
 
-function stateOfNode({ statusText: status, drained, condition }) {
-  if (status === "failed") return mark(status, "no response");
+const statusOf = ({ statusText: status, expected_absence: isExpected }) =>
+  (isExpected && status !== "alive" ? "away" : status);
+
+function stateOfNode(node) {
+  const { drained, condition } = node;
+  const status = statusOf(node);
+  if (status === "away") return mark(status, "away as expected");
+  if (status === "failed") return mark("no_response");
   if (status !== "alive") return mark(status);
   return condition ? mark("warning", words(condition.cause)) : mark(drained ? "drained" : status);
 }

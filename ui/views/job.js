@@ -1,7 +1,8 @@
 // One job: its state, what it runs when and where, its history, and its versions.
 
+import { button } from "../actions/dialog.js";
 import {
-  deleteButton, disableButton, runButton, silenceButton,
+  acknowledgeAction, deleteButton, disableButton, runButton, silenceButton,
 } from "../actions/jobs.js";
 import { rerunUndoneButton } from "../actions/reruns.js";
 import { get, getOptional, getRuns, path, query } from "../base/api.js";
@@ -14,7 +15,7 @@ import {
 import { commandOf, jobFacts } from "../parts/job-facts.js";
 import { historyPlot, readHistory } from "../parts/plot.js";
 import {
-  causeOf, circumstancesOf, nodeRemedies, readRun, standingProblems, statesUnknown, undelivered,
+  causeOf, circumstancesOf, nodeRemedies, runAddress, standingProblems, statesUnknown, undelivered,
 } from "../parts/problems.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
@@ -105,7 +106,7 @@ async function readDetails(name, failedId, why, masked) {
     get(own + query({ fields: "schedule_text,file", masked })),
     get(`${own}/next?count=${DUE_TIMES_SHOWN}`),
     readHistory(name),
-    readRun(name, failedId),
+    failedId && getOptional(runAddress(name, failedId)),
     why !== undefined && get(`${own}/why${query({ at: why, timezone: ownZone })}`),
     getOptional(`/incidents${query({ job: name, _end: INCIDENTS_SHOWN + 1 })}`),
   ]);
@@ -149,19 +150,23 @@ function status(job, failure) {
     remedies(one, job, at === 0)));
 }
 
-function remedies(state, job, isWorst) {
-  const buttons = (isWorst && nodeRemedies(state, job))
-    || (["failing", "missed"].includes(state.state) && rerunUndoneButton(job, state));
-  return buttons && h("div.tools", buttons);
+function remedies(one, job, isWorst) {
+  const { state, count: number = 1 } = one;
+  const ofNode = isWorst && nodeRemedies(one, job);
+  if (ofNode) return h("div.tools", ofNode);
+  const label = state === "missed" ? `Rerun ${count(number, "due time")}` : "Rerun";
+  return ["failing", "lost", "missed"].includes(state)
+    && h("div.tools", state !== "lost" && rerunUndoneButton(job, label), acknowledgeButton(job));
 }
+
+const acknowledgeButton = (job) => may("write", job) && button(acknowledgeAction([job.name]));
 
 // A state says all about a single one.
 const incidentList = (job, incidents) => incidents?.length > (job.disabled ? 0 : 1)
   && card("Open incidents",
     incidents.length > INCIDENTS_SHOWN && h("span.off", `the first ${INCIDENTS_SHOWN}`),
-    h("ul.problems", incidents.slice(0, INCIDENTS_SHOWN).map(incidentItem)),
-    h("div.card-foot", "If nothing is left to do: ",
-      h("code", `bellwether ack ${job.name} --reason TEXT`)));
+    h("ul.incidents", incidents.slice(0, INCIDENTS_SHOWN).map(incidentItem)),
+    job.disabled && h("div.card-foot", acknowledgeButton(job)));
 
 function incidentItem(incident) {
   const { job_name: name, execution_id: id } = incident;
@@ -170,10 +175,10 @@ function incidentItem(incident) {
     incident.per_node && `on ${incident.node_name}`,
     withValues(incident.params),
   ];
-  return h("li", h("div.problem-text",
+  return h("li",
     h("p", mark(incident.kind), " ", circumstances.filter(Boolean).join(", ")),
     h("p.cause", sentence(incident.reason), " ",
-      id && h("a", { href: runPath({ job_name: name, id }) }, "Show the run"))));
+      id && h("a", { href: runPath({ job_name: name, id }) }, "Show the run")));
 }
 
 const silenceBanner = (head, { until, author, note }) => banner("silenced",

@@ -4,15 +4,17 @@ import { rollbackButton } from "../actions/jobs.js";
 import { selectBox, selectionBar } from "../actions/selection.js";
 import { parameter, remember } from "../base/address.js";
 import { get, getFirst, getOptional, query } from "../base/api.js";
-import { choices, h, joined, table, unseen } from "../base/dom.js";
-import { groupLink, partLine } from "../base/groups.js";
+import { choices, facts, h, table, unseen } from "../base/dom.js";
+import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
-import { isProblem, mark, outcomeOf, shownStates, strip } from "../base/states.js";
-import { count, jobLink, options, quote, short, time } from "../base/text.js";
+import { icon, isProblem, mark, outcomeOf, shownStates, strip } from "../base/states.js";
+import { brief, count, jobLink, options, ownZone, quote, span, time } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
-import { causeOf, detailsOfJobs, problemLine, readRun, troubled } from "../parts/problems.js";
+import { OUTPUTS_MAX, runAddress, stateLine } from "../parts/problems.js";
+import { clipped, evenTable, lookups } from "../parts/rows.js";
+import { briefCause } from "../parts/run-table.js";
 import { noJobs } from "../parts/welcome.js";
 import { background, refresh } from "../shell/page.js";
 import { readSummary } from "../shell/title.js";
@@ -21,9 +23,8 @@ const PAGE_SIZE = 50;
 const TYPING_MS = 150;
 const FIELDS = `${SCOPE_KEYS},displayname,parent_job,status,states,last_outcome,next_run,recent,`
   + "timezone,zone,schedule_text";
+const NEWER_FIELDS = `${FIELDS},group,standing_problems`;
 const COUNTS_MAX_AGE_MS = 10_000;
-/** For how many failures on a page the last line of the output is read. */
-const OUTPUTS_MAX = 20;
 /** The label of each filter, its parameters, and its count in the summary. */
 const MAIN_FILTERS = [
   ["All", {}, "jobs"],
@@ -47,7 +48,8 @@ const summary = background(readSummary);
  */
 export function jobsView(parameters) {
   const { q = "", start = 0, sort = "", state, status, disabled, group, ...others } = parameters;
-  const outputs = detailsOfJobs(readRun);
+  const outputs = lookups();
+  const opened = new Set();
   const labels = Object.fromEntries(Object.entries(others).filter(([key]) => key !== "filters"));
   const filters = { ...labels, state, status, disabled, group, q, sort };
   const address = (changed) =>
@@ -83,38 +85,41 @@ export function jobsView(parameters) {
       const page = { _start: first, _end: first + PAGE_SIZE };
       if (isOfDeleted) return { jobs: await get(deletedPath(page)) };
       const isGrouped = !group && (!state || state === "attention") && !status && !disabled;
-      const grouped = listPath({ ...page, grouped: isGrouped, fields: `${FIELDS},group` });
+      const grouped = listPath({ ...page, grouped: isGrouped, fields: NEWER_FIELDS });
       const jobs = await getFirst([grouped, listPath({ ...page, fields: FIELDS })]);
       metadata.poll();
       summary.poll(COUNTS_MAX_AGE_MS);
-      outputs.poll(jobs.flatMap(problemsOfRow)
-        .filter(({ states }) => states[0].state === "failing").slice(0, OUTPUTS_MAX));
+      outputs.poll(shownFailures(jobs, opened));
       const maySeekDeleted = filters.q || (!jobs.length && !isFiltered());
       return { jobs, deleted: maySeekDeleted && await getOptional(deletedPath({ _end: 1 })) };
     },
-    tools: () => (group ? h("a.button", { href: `#/runs${query({ job: group })}` }, "Runs")
-      : may("write") && h("a.button.main", { href: "#/new" }, "New job")),
+    tools: ({ jobs }) => [
+      (jobs.length > 0 || isFiltered())
+        && [searchBox(filters.q, type), mainFilters(filters, stateAddress), metadata.button()],
+      group ? h("a.button", { href: `#/runs${query({ job: group })}` }, "Runs")
+        : may("write") && h("a.button.main", { href: "#/new" }, "New job"),
+    ],
     render({ jobs, deleted }) {
       if (!jobs.length && !isFiltered()) return [noJobs(), deletedLink(deleted)];
-      const list = isOfDeleted ? deletedTable(jobs) : jobTable(jobs, sort, address, outputs.of);
+      const list = isOfDeleted ? deletedTable(jobs)
+        : evenTable(headings(sort, address), jobs.map((job) => rowOf(job, outputs)), opened);
       return [
-        h("div.tools", { key: "search" },
-          h("input.search", {
-            type: "search", name: "q", value: filters.q, oninput: type, autocomplete: "off",
-            "aria-label": "Search jobs", placeholder: "Search by name, or team=shop",
-            "data-key": "/",
-          }),
-          mainFilters(filters, stateAddress)),
         metadata.render(otherFilters(filters, stateAddress)),
         !isOfDeleted
           && selectionBar(jobs, (end) => get(listPath({ _end: end, fields: SCOPE_KEYS }))),
-        h("div.card", { key: "list" }, jobs.length ? list : h("p.empty", "No matching jobs.")),
+        h("div.card.jobs", { key: "list" },
+          jobs.length ? list : h("p.empty", "No matching jobs.")),
         pages(jobs.total, first, PAGE_SIZE, jobs.some((job) => job.group) ? "row" : "job", address),
         deletedLink(deleted),
       ];
     },
   };
 }
+
+const searchBox = (value, oninput) => h("input.search", {
+  type: "search", name: "q", value, oninput, autocomplete: "off", "data-key": "/",
+  "aria-label": "Search jobs", placeholder: "Search by name, or team=shop",
+});
 
 const isChosen = (filter, { state, status, disabled }) =>
   filter.state === state && filter.status === status && filter.disabled === disabled;
@@ -152,59 +157,98 @@ function commandFor({ q, state, status, disabled, group = "", sort }, labels) {
     + options({ state: disabled === "true" ? "disabled" : state, sort });
 }
 
-function jobTable(jobs, sort, address, runOf) {
+function headings(sort, address) {
   const sorter = (text, key) =>
     h("a.sorter", { href: address({ sort: key }), "aria-current": sort === key && "true" }, text);
-  return table(
-    ["State", sorter("Name", ""), "Schedule", sorter("Next run", "next"), "Last outcome",
-      "Last 10 runs"],
-    jobs.map((job) => (job.group ? groupRow(job, runOf) : jobRow(job, runOf))));
+  return ["State", sorter("Name", ""), "Schedule", sorter("Next run", "next"), "Last outcome",
+    "Last run", "Duration", "Last 10 runs"];
 }
 
-const jobRow = (job, runOf) => [
-  job.name,
-  [selectBox(job), statesOf(shownStates(job))],
-  [jobLink(job.name), job.displayname && h("small.below", job.displayname)],
-  scheduleOf(job),
-  time(job.next_run, job),
-  [lastOutcome(job),
-    problemsOfRow(job).map((one) => h("p.cause", causeOf(one.states[0], runOf(one))))],
-  strip(job.recent),
-];
+const keyOf = ({ name, group }) => (group ? `${group.name}/${group.file}` : name);
 
-const groupRow = ({ group, ...first }, runOf) => [
-  `${group.name}/${group.file}`,
-  [selectBox({ ...first, group }), mark(group.parts[0].state)],
-  [groupLink(group.name), h("small.below", group.file)],
-  scheduleOfGroup(group, first),
-  time(first.next_run, first),
-  [group.text, group.parts.filter(({ state }) => state !== "fine").map((part) =>
-    (part.states.length ? problemLine(group, part, runOf(part)) : partLine(group, part)))],
-  "",
-];
+// Takes a job, or a part of a group.
+const failureOf = ({ name, job_name: first = name, states: [worst] }) =>
+  worst?.state === "failing" && runAddress(first, worst.execution_id);
+
+function shownFailures(jobs, opened) {
+  const inRows = jobs.filter(({ group }) => !group).map(failureOf).filter(Boolean);
+  const open = jobs.filter((job) => opened.has(keyOf(job)));
+  const inDetails = open.flatMap((job) => job.group?.parts ?? job).map(failureOf);
+  return [...inDetails, ...inRows.slice(0, OUTPUTS_MAX)];
+}
+
+const rowOf = (job, outputs) => (job.group ? groupRow(job, outputs) : jobRow(job, outputs));
+
+function jobRow(job, outputs) {
+  const standing = (job.standing_problems ?? [])
+    .map(({ message, since }) => ({ state: "misconfigured", reason: message, since }));
+  const states = [...shownStates(job), ...standing];
+  const [worst = { state: "fine" }, ...others] = states;
+  const { name, displayname, last_outcome: last } = job;
+  const run = outputs.of(failureOf(job));
+  const cells = [
+    [selectBox(job), clipped(mark(worst.state), others.map(({ state }) => stateIcon(state)))],
+    clipped(jobLink(name), displayname && [" ", h("small", displayname)]),
+    clipped(briefSchedule(job)),
+    brief(job.next_run),
+    clipped(isProblem(worst) ? briefCause(worst.reason, run)
+      : standing[0]?.reason ?? lastOutcome(job)),
+    last?.outcome !== "missed" && brief(last?.finished_at),
+    last?.duration_ms > 0 && span(last.duration_ms),
+    strip(job.recent),
+  ];
+  const details = () => facts([
+    ["Name", [name, displayname && ` (${displayname})`]],
+    ["Schedule", scheduleOf(job)],
+    ["Next run", time(job.next_run, job)],
+    ["State", states.map((state) => stateLine(state, run))],
+  ]);
+  return { key: keyOf(job), name, cells, details };
+}
+
+function groupRow(job, outputs) {
+  const { group } = job;
+  const [worst] = group.parts;
+  const cells = [
+    [selectBox(job), clipped(mark(worst.state), worst.silenced_until && stateIcon("silenced"))],
+    clipped(groupLink(group.name), " ", h("small", group.file)),
+    clipped(scheduleOfGroup(group, job)),
+    brief(job.next_run),
+    clipped(worst.states.length ? group.text : h("span.off", group.text)),
+    brief(group.last_finished_at),
+    group.last_duration_ms > 0 && span(group.last_duration_ms),
+    strip(group.recent ?? ""),
+  ];
+  const partLines = (part) => [
+    part.states.length
+      ? stateLine(part.states[0], outputs.of(failureOf(part)), part.nodes[1] && part.job_name)
+      : h("p", mark(part.state)),
+    jobLinks(namesIn(group, part.nodes)),
+  ];
+  const details = () => facts([
+    ["Name", `${group.name} in ${group.file}`],
+    ["Schedule", scheduleOfGroup(group, job)],
+    ["Next run", time(job.next_run, job)],
+    ["Hosts", group.parts.map(partLines)],
+  ]);
+  return { key: keyOf(job), name: group.name, cells, details };
+}
+
+const stateIcon = (state) => [unseen(`, ${state}`), icon(state)];
+
+const briefSchedule = (job) =>
+  scheduleOf({ ...job, schedule_text: job.schedule_text?.replace(`, ${ownZone}`, "") });
 
 function scheduleOfGroup(group, job) {
   if (group.schedules_differ) return "differs by host";
   const host = job.name.slice(group.name.length);
-  if (!job.parent_job?.endsWith(host)) return scheduleOf(job);
+  if (!job.parent_job?.endsWith(host)) return briefSchedule(job);
   return ["after ", groupLink(job.parent_job.slice(0, -host.length))];
 }
 
-function problemsOfRow({ name, group, states }) {
-  if (group) return troubled(group);
-  return states.length && isProblem(states[0]) ? [{ job_name: name, states }] : [];
-}
-
-const statesOf = (states) =>
-  (states.length ? h("span.states", joined(states.map(withEnd), ", ")) : mark("fine"));
-
-const withEnd = ({ state, until }) =>
-  h("span.whole", mark(state), until && [" ", h("small", `until ${short(until)}`)]);
-
 // A job from a backup has a status, but no history.
-const lastOutcome = (job, last = job.last_outcome) => (last
-  ? [mark(last.outcome, outcomeOf(last)), " ", h("small.below", time(last.finished_at, job))]
-  : !job.status && h("span.off", "none yet"));
+const lastOutcome = ({ last_outcome: last, status }) =>
+  h("span.off", last ? outcomeOf(last) : !status && "none yet");
 
 const deletedTable = (jobs) => table(["State", "Name", "Deleted", "By", unseen("Actions")],
   jobs.map(({ name, deleted_at: at, author, version }) => [

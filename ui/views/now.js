@@ -1,13 +1,13 @@
-// The first view: health, problems, open runs, the timeline, and what is due.
+// The first view: the verdict, problems, open runs, the timeline, and what is due.
 
 import { card, h } from "../base/dom.js";
-import { itemLink } from "../base/groups.js";
-import { OPEN_STATES, banner } from "../base/states.js";
-import { count, sentence, time } from "../base/text.js";
+import { OPEN_STATES, UNDONE_STATES, banner, icon } from "../base/states.js";
+import { count, sentence, withCommands } from "../base/text.js";
 import { healthLine, nodeProblems, readHealth } from "../parts/health.js";
-import { problemList, standingProblems, undelivered } from "../parts/problems.js";
+import { statesUnknown } from "../parts/problems.js";
 import { runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
+import { triageList } from "../parts/triage.js";
 import { noJobs } from "../parts/welcome.js";
 import { background } from "../shell/page.js";
 import { readSummary } from "../shell/title.js";
@@ -24,12 +24,12 @@ export function nowView(firstSummary) {
   const unread = [firstSummary];
   // A failure must not outlast its cause, such as a missing token.
   firstSummary.catch(() => { unread.length = 0; });
-  const problems = problemList();
+  const problems = triageList();
   const lanes = timeline();
   const upcoming = upcomingCard();
   const health = background(readHealth);
   const pollParts = (summary) => {
-    problems.poll(summary);
+    if (summary.triage) problems.poll(summary.triage);
     health.poll(HEALTH_MAX_AGE_MS, `${summary.leader} ${summary.nodes_alive}`);
     if (summary.jobs) {
       upcoming.poll();
@@ -48,28 +48,45 @@ export function nowView(firstSummary) {
       else pollParts(summary);
       return summary;
     },
-    tools: (summary, agent) => healthLine(agent,
-      { alive: summary.nodes_alive, failed: summary.nodes_failed },
-      health.error ? null : health.value, summary),
+    verdict: ({ triage, jobs }) => triage && (jobs > 0 || triage.open.length > 0)
+      && [icon(triage.open.length ? "failed" : "fine"), triage.verdict],
+    tools: (summary, agent) =>
+      healthLine(agent, nodeCounts(summary), health.error ? null : health.value, summary),
     render: (summary, agent) => [
-      nodeProblems(agent, health.value, Boolean(summary.standing_problems)),
-      standingProblems(summary),
+      nodeProblems(agent, health.value, Boolean(agent.leader && summary.triage)),
+      summary.triage ? lists(summary.triage, problems) : statesUnknown(),
       !summary.standing_problems?.some(({ kind }) => kind === "recipient_unreachable")
-        && summary.notify_warnings?.map((warning) => banner("warning", sentence(warning))),
-      undelivered(summary),
-      !summary.jobs ? noJobs()
-        : problems.render(summary)
-          || !summary.standing_problems?.length && allClear(agent, summary.jobs, upcoming.first()),
+        && summary.notify_warnings?.map((text) => banner("warning", withCommands(sentence(text)))),
+      !summary.jobs && noJobs(),
       summary.open_runs > 0 && openRuns(summary),
       summary.jobs > 0 && [lanes.render(), upcoming.render()],
     ],
   };
 }
 
-// Without a leader, nobody knows whether something has failed.
-const allClear = (agent, jobs, next) => agent.leader && banner("succeeded",
-  h("b", "No job needs attention."), " ", h("a", { href: "#/jobs" }, count(jobs, "job")), ".",
-  next && [" Next: ", itemLink(next), " ", time(next.next)]);
+function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader }) {
+  if (!triage || !leader) return { alive, failed, away: 0 };
+  const number = (rows, wanted) =>
+    rows.filter(({ state }) => state === wanted).flatMap(({ nodes }) => nodes).length;
+  const away = number(triage.silenced, "away");
+  return { alive, away, failed: away ? number(triage.open, "no_response") : failed };
+}
+
+function lists(triage, { table }) {
+  const { open, silenced, ended } = triage;
+  const more = (number, href) => number > 0
+    && h("div.card-foot", h("a", { href }, `${number.toLocaleString("en")} more`));
+  const calm = (title, ...content) =>
+    h("section.calm", { key: title }, h("h2", title), h("div.card.triage", content));
+  return [
+    open.length > 0 && h("div.card.triage.problems", { key: "open" },
+      table(open), more(triage.omitted, "#/jobs?state=attention")),
+    silenced.length > 0 && calm("Silenced or expected",
+      table(silenced, "Reason", "Until"), more(triage.omitted_silenced, "#/jobs?state=silenced")),
+    ended.length > 0 && calm("Ended in the last 24 hours", table(ended, "Cause", "Ended"),
+      more(triage.omitted_ended, `#/runs?state=${UNDONE_STATES}&since=24h`)),
+  ];
+}
 
 const openRuns = ({ open, open_runs: total }) => card("Open runs",
   h("a", { href: `#/runs?state=${OPEN_STATES}` },

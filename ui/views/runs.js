@@ -2,7 +2,7 @@
 
 import { get, getRuns, query } from "../base/api.js";
 import { choices, form, h, input, joined } from "../base/dom.js";
-import { FAILED_STATES, OPEN_STATES, banner, isOpen } from "../base/states.js";
+import { FAILED_STATES, OPEN_STATES, UNDONE_STATES, banner, isOpen } from "../base/states.js";
 import { count, options, ownZone, quote, sentence } from "../base/text.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { draw } from "../shell/page.js";
@@ -11,7 +11,7 @@ const PAGE_SIZE = 50;
 const SUGGESTED_MAX = 10;
 const STATES = [
   ["All", "all"],
-  ["Failed", FAILED_STATES],
+  ["Failed", UNDONE_STATES],
   ["Not started", "missed,skipped"],
   ["Succeeded", "succeeded"],
   ["Open", OPEN_STATES],

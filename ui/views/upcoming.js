@@ -43,7 +43,7 @@ export function upcomingView({ start }) {
 
 /**
  * The first of these due times, for Now.
- * @returns {{poll: () => void, first: () => object | undefined, render: () => Element | null}}
+ * @returns {{poll: () => void, render: () => Element | null}}
  */
 export function upcomingCard() {
   const data = background(() => read(CARD_JOBS));
@@ -53,7 +53,6 @@ export function upcomingCard() {
     dueTable(dueTimes.slice(0, CARD_ROWS), total));
   return {
     poll: () => data.poll(CARD_MAX_AGE_MS),
-    first: () => data.value?.first,
     render: () => data.value && content(data.value),
   };
 }
@@ -61,7 +60,9 @@ export function upcomingCard() {
 async function read(jobsMax) {
   const address = `/upcoming?_end=${jobsMax}`;
   const withLater = `${address}&fields=job_name,next,count,offsets,later`;
-  const jobs = await getFirst([`${withLater},jobs,last&grouped`, withLater, address]);
+  const jobs = await getFirst([
+    `${withLater},jobs,last,frequent&grouped`, `${withLater},jobs,last&grouped`, withLater, address,
+  ]);
   // After this time, the jobs that were not read would be missing.
   const cutAt = jobs.total > jobsMax && jobs.at(-1).next;
   const isFrequent = (job) => job.count > 1 && !job.later;
@@ -71,7 +72,7 @@ async function read(jobsMax) {
     .sort((one, other) => one.at - other.at);
   const frequent = jobs.filter(isFrequent)
     .sort((one, other) => one.job_name.localeCompare(other.job_name));
-  return { first: jobs[0], dueTimes, frequent, total: jobs.total, cutAt };
+  return { dueTimes, frequent, total: jobs.total, cutAt };
 }
 
 function dueTable(dueTimes, total) {

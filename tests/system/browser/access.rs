@@ -26,7 +26,7 @@ fn axe_finds_no_violation_in_any_view() {
     let mut found = Vec::new();
     for (view, text) in [
         ("#/", "Due"),
-        ("#/jobs", "1 failing"),
+        ("#/jobs?filters=all", "1 failing"),
         ("#/jobs/bad?why", "Undo this change"),
         ("#/runs", "failed"),
         ("#/nodes", "slow"),
@@ -38,6 +38,7 @@ fn axe_finds_no_violation_in_any_view() {
         tab.go(view, text);
         tab.wait("!document.body.innerText.includes('Loading')");
         tab.eval("document.querySelectorAll('details').forEach((one) => { one.open = true; })");
+        tab.eval("document.querySelector('.opener')?.click()");
         found.extend(violations(&tab, view));
     }
     tab.focus("[name=find]");

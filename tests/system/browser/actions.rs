@@ -128,7 +128,7 @@ fn one_outage_takes_one_silence() {
     assert_eq!(agent.get("/v1/jobs/shop-0").json()["silence"]["note"], "earlier");
 
     agent.patch("/v1/jobs/shop-50", json!({"tags": {"rack": "none"}})).expect(201);
-    tab.go("#/jobs?state=silenced&q=shop-5", "silenced until");
+    tab.go("#/jobs?state=silenced&q=shop-5", "silenced");
     tab.click_on("document.querySelector('.selected .pick')");
     tab.click(".selected", "Run");
     assert!(effect(&tab).contains(&"It runs on 3 nodes: n1, n2, n3.".to_owned()));

@@ -35,10 +35,10 @@ const TABS: [&str; 10] = [
 const WATCHED: Duration = Duration::from_secs(60);
 const CORE_SHARE_MAX: f64 = 0.05;
 
-/// Notes when the first frame with a row or a problem is drawn, in milliseconds since the page
+/// Notes when the first frame with a row is drawn, in milliseconds since the page
 /// was requested.
 const STOPWATCH: &str = "new MutationObserver((_, observer) => {
-    if (!document.querySelector('tbody tr, .problems li')) return;
+    if (!document.querySelector('tbody tr')) return;
     observer.disconnect();
     requestAnimationFrame(() => setTimeout(() => { window.firstRowsMs = performance.now(); }));
 }).observe(document, {childList: true, subtree: true})";
@@ -67,7 +67,7 @@ fn with_100_000_jobs_first_rows_come_at_once_and_ten_tabs_cost_little() {
 
     let idle = core_shares([leader, follower]);
     let tabs = TABS.map(|view| open(&browser, follower, view));
-    tabs.iter().for_each(|tab| tab.wait("document.querySelector('tbody tr, .problems li')"));
+    tabs.iter().for_each(|tab| tab.wait("document.querySelector('tbody tr')"));
     let busy = core_shares([leader, follower]);
     for tab in &tabs {
         assert_eq!(tab.eval("document.hidden"), false, "a hidden tab asks for nothing");
@@ -104,7 +104,7 @@ fn with_50_failing_jobs_on_200_hosts_the_problems_come_at_once() {
     let (status, during_status) = with_longest_health_ms(leader, || status_ms(follower));
     let now = address(follower);
     let (rows, during_rows) = with_longest_health_ms(leader, || first_rows_ms(&tab, &now));
-    tab.sees("200 of 200 hosts failing");
+    assert_eq!(tab.texts(".problems td[data-label=Hosts]"), ["200 of 200"; JOBS_OF_HOST]);
     say(&format!("longest /health: {idle:.0} ms idle, {during_status:.0} ms during status"));
     say(&format!("longest /health: {during_rows:.0} ms while the page loads"));
     assert!(status.max(rows) < FIRST_ROWS_MAX_MS);

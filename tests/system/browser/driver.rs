@@ -329,6 +329,12 @@ impl Tab<'_> {
         ));
     }
 
+    /// Shows the details of the row with this name.
+    #[track_caller]
+    pub(crate) fn open_row(&self, name: &str) {
+        self.click_on(&format!("document.querySelector('[aria-label=\"Details of {name}\"]')"));
+    }
+
     /// Presses a button of the dialog once that is enabled, and waits until the dialog closes.
     #[track_caller]
     pub(crate) fn confirm(&self, text: &str) {

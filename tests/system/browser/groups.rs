@@ -8,8 +8,9 @@ use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::access::inspect;
-use super::driver::{Browser, Tab};
+use super::driver::Browser;
 use super::fleet::{Fleet, SETTLES_WITHIN, nightly};
+use super::overviews::rows_in_sight;
 use super::{add_job, open};
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, at_terminal, program, wait_until};
@@ -134,7 +135,7 @@ fn at_a_terminal_a_group_is_one_line_and_its_name_works() {
 
     fill(&fleet, &disk);
     for problem in ["cert-renew", "logrotate", "invoices"] {
-        shows(server, "status", &["Cluster: 3 servers", "n15 has had a", "full disk", problem]);
+        shows(server, "status", &["Cluster: 3 servers", "node n15", "full disk", problem]);
     }
     disk.free();
     wait_until(SETTLES_WITHIN, "the disk has room", || {
@@ -175,16 +176,6 @@ fn at_a_terminal_a_group_is_one_line_and_its_name_works() {
     );
 }
 
-/// The headings of the problems that are wholly on the screen.
-fn problems_in_sight(tab: &Tab<'_>) -> BTreeSet<String> {
-    let names = tab.eval(
-        "[...document.querySelectorAll('.problems > li')]
-            .filter((row) => row.getBoundingClientRect().bottom <= innerHeight)
-            .map((row) => row.querySelector('h3 a').innerText)",
-    );
-    serde_json::from_value(names).expect("names")
-}
-
 #[test]
 fn in_the_browser_all_problems_are_on_the_first_screen_and_a_group_has_one_button() {
     let Some(browser) = Browser::start() else { return };
@@ -198,22 +189,23 @@ fn in_the_browser_all_problems_are_on_the_first_screen_and_a_group_has_one_butto
         tab.sees(text);
     }
     inspect(&tab, "groups-now");
-    let in_sight = problems_in_sight(&tab);
-    for name in ["cert-renew", "logrotate", "invoices"] {
-        assert!(in_sight.contains(name), "{in_sight:?}");
+    let names = tab.texts(".problems .name");
+    assert_eq!(rows_in_sight(&tab, ".problems"), names.len() as u64);
+    for name in ["n15", "cert-renew", "logrotate", "invoices"] {
+        assert!(names.contains(&name.to_owned()), "{names:?}");
     }
-    let disk_bottom = "document.querySelector('main .banner').getBoundingClientRect().bottom";
-    assert!(tab.texts("main .banner")[0].contains("full disk"));
-    assert_eq!(tab.eval(&format!("{disk_bottom} <= innerHeight")), true);
     disk.free();
     tab.wait("!document.body.innerText.includes('full disk')");
-    tab.sees("9 of 12 hosts fine, 3 failing");
+    tab.sees("3 of 12");
     tab.sees("1 disabled");
 
     tab.go("#/jobs", "11 of 12 hosts fine, 1 disabled");
     tab.sees("the bank refuses the login");
     let rows = tab.texts("td[data-label=Name] a");
     assert_eq!(rows, ["cert-renew", "invoices", "logrotate", "backup", "updates"]);
+    assert_eq!(tab.texts("td .strip").len(), rows.len());
+    tab.open_row("logrotate");
+    tab.sees("no space left on device");
     inspect(&tab, "groups-jobs");
     tab.click("td", "logrotate");
     tab.sees("logrotate.n15");
@@ -251,7 +243,7 @@ fn a_group_whose_problem_has_no_run_is_shown() {
     fleet.wait_for_jobs("state=late", 2);
     let Some(browser) = Browser::start() else { return };
     let tab = open(&browser, fleet.follower(), "");
-    tab.sees("late on 2 hosts");
+    tab.sees("2 of 2");
     tab.go("#/jobs", "2 of 2 hosts late");
     assert_eq!(tab.complaints(), Vec::<Value>::new());
 }
@@ -284,8 +276,11 @@ fn the_due_times_that_a_drained_host_has_missed_are_found_and_rerun_once() {
     };
     assert!(missed() > 0);
 
-    let tab = open(&browser, server, "");
-    tab.sees("Explain");
+    let tab = open(&browser, server, "#/runs");
+    tab.click(".choices", "Failed");
+    tab.wait("document.querySelector('.choices [aria-current]').innerText === 'Failed'");
+    assert!(tab.texts("td .state").contains(&"missed".to_owned()), "{}", tab.text());
+    tab.go("#/", "missed");
     tab.click_on("document.querySelector('.problems [data-command*=rerun]')");
     tab.confirm("Rerun");
     tab.sees("No job needs attention");

@@ -23,10 +23,11 @@ fn a_failure_is_understood_in_one_click_and_run_again_in_two() {
     run_to_end(follower, "backup");
 
     let tab = open(&browser, follower, "");
-    tab.sees("It exited with status 3. disk full");
+    tab.sees("disk full status 3");
+    tab.open_row("backup");
     tab.sees("Note: Ask Ann");
     tab.sees("Cluster healthy");
-    tab.click(".problems", "Output");
+    tab.click(".problems", "disk full");
     tab.sees("dumping\ndisk full");
     assert_eq!(tab.texts(".command"), [command]);
     assert_eq!(tab.texts(".siblings .state"), ["failed"; 2]);
@@ -49,6 +50,7 @@ fn each_value_that_has_failed_is_shown_and_repeated() {
     }
     agent.patch("/v1/jobs/pay", json!({"command": "true"})).expect(201);
     let tab = open(&browser, &agent, "");
+    tab.open_row("pay");
     tab.sees("last with N=\"2\"");
     tab.go("#/jobs/pay", "Open incidents");
     tab.sees("with N=\"1\"");
@@ -98,10 +100,10 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
     tab.focus("dialog [name=reason]");
     tab.write("looking into it");
     tab.press("Enter");
-    tab.sees("silenced until");
-    tab.wait("/Silenced by .*: looking into it/.test(document.body.innerText)");
+    tab.sees("No job needs attention");
+    tab.sees("looking into it by ");
     assert_eq!(job()["silence"]["note"], "looking into it");
-    tab.click(".problems", "report");
+    tab.click(".calm", "report");
     tab.sees("The job was changed since its last success");
     tab.sees("+ command = ehco sales");
     assert_eq!(tab.texts(".versions del"), ["− command = echo sales"]);
@@ -133,6 +135,25 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
     tab.click(".heading", "Restore");
     tab.confirm("Restore");
     tab.sees("Overview");
+}
+
+#[test]
+fn several_edits_since_a_success_are_one_difference_until_they_are_undone() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "report", json!({"command": "true"}));
+    run_to_end(&agent, "report");
+    agent.patch("/v1/jobs/report", json!({"timeout": "30m"})).expect(201);
+    agent.patch("/v1/jobs/report", json!({"command": "false"})).expect(201);
+    run_to_end(&agent, "report");
+    let tab = open(&browser, &agent, "#/jobs/report");
+    tab.sees("since its last success");
+    assert_eq!(tab.texts(".banner ins"), ["+ command = false", "+ timeout = 30m0s"]);
+    tab.click(".banner", "Roll back");
+    tab.confirm("Roll back");
+    tab.wait("!document.body.innerText.includes('since its last success')");
+    tab.sees("Failing");
+    assert_eq!(agent.get("/v1/jobs/report").json()["command"], "true");
 }
 
 #[test]
@@ -177,7 +198,7 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     wait_until(DEADLINE, "it runs", || (runs()[0]["state"] == "running").then_some(()));
     let tab = open(&browser, cluster.follower(), "");
     cluster.servers[victim].kill9();
-    tab.sees(&format!("Its lock db is held on n{}, which does not respond", victim + 1));
+    tab.sees(&format!("its lock db is held on n{}, which does not respond", victim + 1));
     let id = runs()[0]["id"].as_str().expect("an id").to_owned();
     tab.go("#/jobs?state=unknown", "dump");
     tab.go("#/jobs/dump", "Unknown: since");
@@ -196,8 +217,9 @@ fn a_dead_node_blocks_a_lock_and_its_lost_run_is_repeated_only_after_a_question(
     tab.sees("Remove vote");
     tab.sees("Forget the holder");
     inspect(&tab, "dead-server");
-    tab.go("#/", "2 jobs need attention");
+    tab.go("#/", "3 problems need attention");
     assert_eq!(tab.eval("document.title"), "(3) Now · bellwether");
+    tab.open_row("vacuum");
     tab.click(".problems", "Forget the blocking run");
     tab.sees("The lock db becomes free for vacuum.");
     inspect(&tab, "forget");
@@ -249,7 +271,7 @@ fn a_lost_run_that_still_has_a_process_can_be_killed() {
 }
 
 #[test]
-fn a_late_child_leads_to_its_failing_parent_and_a_manual_run_warns() {
+fn a_late_child_stands_under_its_failing_parent_and_a_manual_run_warns() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     add_job(&agent, "export", json!({"command": "false", "expect": "1m"}));
@@ -273,13 +295,8 @@ fn a_late_child_leads_to_its_failing_parent_and_a_manual_run_warns() {
     }
     let late = || agent.get("/v1/jobs?state=late").header("x-total-count") == Some("3");
     wait_until(SETTLES_WITHIN, "the chain is late", || late().then_some(()));
-    for child in ["send", "archive"] {
-        let actions = format!("[aria-label=\"Actions for {child}\"]");
-        tab.go("#/", "It runs after export, which is failing");
-        tab.wait(&format!("document.querySelector('{actions}').children.length === 3"));
-        assert_eq!(tab.texts(&format!("{actions} > *")), ["Explain", "Show the cause", "Silence"]);
-        tab.click(&actions, "Show the cause");
-        tab.wait("document.querySelector('h1').innerText === 'export'");
-    }
+    tab.go("#/", "which is failing");
+    assert_eq!(tab.texts(".problems .name"), ["export", "archive, send"]);
+    assert_eq!(tab.texts(".follows + .name"), ["archive, send"]);
     assert_eq!(tab.complaints(), Vec::<Value>::new());
 }

@@ -15,9 +15,10 @@ fn the_filters_show_in_which_set_something_fails() {
     }
     run_to_end(&agent, "b");
     let tab = open(&browser, &agent, "#/jobs");
+    tab.click(".heading", "More filters");
     tab.sees("1 failing");
     let chips = ["shop 2 jobs 1 failing", "ops 1 job", "red & co 1 job 1 failing", "red 2 jobs"];
-    assert_eq!(tab.texts(".facets a"), chips);
+    assert_eq!(tab.texts(".facet:not([aria-label=State]) a"), chips);
     for (chip, count, jobs) in [
         ("shop", "2 jobs", &["b", "c"][..]),
         ("red & co", "1 job", &["b"]),
@@ -57,7 +58,7 @@ fn the_audit_log_is_filtered_and_paged() {
 }
 
 #[test]
-fn many_problems_are_folded_and_counted() {
+fn many_problems_are_all_listed_and_counted() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     for name in (0..23).map(|number| format!("job-{number}")) {
@@ -65,11 +66,8 @@ fn many_problems_are_folded_and_counted() {
         run_to_end(&agent, &name);
     }
     let tab = open(&browser, &agent, "");
-    tab.sees("Needs attention");
-    assert_eq!(tab.texts(".card-head > span"), ["23 jobs"]);
-    assert_eq!(tab.texts(".problems h3").len(), 5);
-    tab.click("main", "Show 15 more");
-    tab.wait("document.querySelectorAll('.problems .cause').length === 20");
+    tab.sees("23 problems need attention");
+    assert_eq!(tab.texts(".problems .cause").len(), 23);
 }
 
 /// Lets the page see that the job `report` is late. A real one takes longer than a test may.
@@ -78,9 +76,10 @@ const LATE: &str = "const send = window.fetch;
         if (!/summary|fields=.*states/.test(url)) return send(url, options);
         const reason = 'it waits for the lock db';
         const states = ['late', 'queued'].map((state) => ({state, since: new Date(), reason}));
-        const problems = [{job_name: 'report', states: states.slice(0, 1)}];
         const body = await (await send(url)).json();
-        const found = {states, problem_jobs: 1, problem_groups: [{jobs: 1, parts: problems}]};
+        const row = {...states[0], kind: 'job', name: 'report', job_name: 'report', cause: reason};
+        const open = [{...row, states: states.slice(0, 1)}];
+        const found = {states, triage: {...body.triage, verdict: '1 problem', open}};
         return Response.json(body[0] ? [{...body[0], states}] : {...body, ...found});
     };";
 
@@ -92,11 +91,15 @@ fn a_job_whose_success_is_overdue_does_not_look_healthy_and_has_a_cause() {
     run_to_end(&agent, "report");
     let tab = open(&browser, &agent, "#/runs");
     tab.eval(LATE);
-    tab.go("#/", "should have succeeded");
-    assert_eq!(tab.texts(".cause"), ["It waits for the lock db."]);
+    tab.go("#/", "late");
+    assert_eq!(tab.texts(".cause"), ["it waits for the lock db"]);
+    tab.open_row("report");
+    tab.sees("should have succeeded");
+    tab.wait("document.querySelector('.details [data-command=\"bellwether run report\"]')");
     assert!(!tab.text().contains("No job needs attention"));
     tab.click(".problems", "Explain");
     tab.sees("Late: should have succeeded");
     assert_eq!(tab.texts(".banner.absent .cause"), ["It waits for the lock db."]);
-    tab.go("#/jobs", "late, queued");
+    tab.go("#/jobs", "late");
+    assert_eq!(tab.eval("document.querySelector('td [title]').title"), "late, queued");
 }

@@ -18,6 +18,7 @@ mod looks;
 mod much;
 mod navigation;
 mod output;
+mod overviews;
 mod proxy;
 mod roles;
 mod running;

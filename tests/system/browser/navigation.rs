@@ -21,20 +21,19 @@ fn a_link_a_reload_and_back_show_the_same() {
         run_to_end(agent, &name);
     }
     let tab = open(&browser, agent, "");
-    tab.click("main", "Show 4 more");
-    tab.wait("document.querySelectorAll('.note a').length === 9");
+    tab.open_row("shop-0");
+    tab.wait("document.querySelectorAll('.note a').length === 1");
     assert_eq!(tab.eval("document.querySelector('.note a').href"), "https://wiki.example/a?b=1");
     tab.click("main", "7 days");
-    tab.reload("Show fewer");
+    tab.reload("9 problems");
     assert_eq!(tab.texts("[aria-pressed=true]"), ["7 days"]);
-    tab.wait("document.querySelectorAll('.note a').length === 9");
     tab.sees("Nothing will run");
     tab.eval("addEventListener('click', () => { window.leftAt = scrollY; })");
     tab.click(".lane", "shop-0");
     tab.sees("env.DB_PASSWORD = ********");
     assert_eq!(tab.eval("[document.title, scrollY]"), json!(["(9) shop-0 · bellwether", 0]));
     tab.eval("history.back()");
-    tab.sees("Show fewer");
+    tab.sees("9 problems");
     tab.wait("leftAt > 100 && Math.abs(scrollY - leftAt) < 2");
 
     tab.go("#/jobs/shop-0", "Definition");
@@ -58,7 +57,7 @@ fn the_next_24_hours_are_a_list_in_the_order_of_the_clock() {
     let Some(browser) = Browser::start() else { return };
     let cluster = Cluster::start();
     let agent = cluster.follower();
-    for (name, every) in [("sync", "430m"), ("backup", "630m"), ("ping", "10m"), ("far", "30h")] {
+    for (name, every) in [("sync", "430m"), ("backup", "630m"), ("ping", "2h"), ("far", "30h")] {
         let job = json!({"name": name, "schedule": format!("@every {every}"), "command": "true"});
         agent.post("/v1/jobs", job).expect(201);
     }

@@ -9,7 +9,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 /// The buttons beside the title of a view.
-const TOOLS: &str = ".heading :is(button, .button)";
+const TOOLS: &str = ".heading :is(button, .button):not(.plain)";
+const REMEDIES: &str = "Rerun Acknowledge Silence";
 const EDITS: &str = "Run Edit Duplicate Silence Disable Delete";
 
 #[test]
@@ -17,12 +18,12 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
     let Some(browser) = Browser::start() else { return };
     // The token, its role and its limits, and its buttons for a problem, a job, and the cluster.
     let rows = [
-        ("read", Role::Read, "", "Output", "", ""),
-        ("audit", Role::Audit, "", "Output", "", ""),
-        ("run", Role::Run, "", "Output Rerun", "Run", ""),
-        ("scoped", Role::Write, " jobs=back*", "Output Rerun Silence", EDITS, ""),
-        ("write", Role::Write, "", "Output Rerun Silence", EDITS, "Pause all schedules"),
-        ("admin", Role::Admin, "", "Output Rerun Silence", EDITS, "Drain Pause all schedules"),
+        ("read", Role::Read, "", "", "", ""),
+        ("audit", Role::Audit, "", "", "", ""),
+        ("run", Role::Run, "", "Rerun", "Run", ""),
+        ("scoped", Role::Write, " jobs=back*", REMEDIES, EDITS, ""),
+        ("write", Role::Write, "", REMEDIES, EDITS, "Pause all schedules"),
+        ("admin", Role::Admin, "", REMEDIES, EDITS, "Drain Pause all schedules"),
     ];
     let lines =
         rows.map(|(name, role, limits, ..)| token_line(name, role, name).expect("a name") + limits);
@@ -42,7 +43,7 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
         tab.load("about:blank");
         tab.load(&format!("{}#t={name}", address(&agent)));
         tab.sees("status 1");
-        assert_eq!(buttons(".problems .tools > *"), for_problem, "{name}");
+        assert_eq!(buttons(".actions button"), for_problem, "{name}");
         let has_audit = ["audit", "write", "admin"].contains(&name);
         assert_eq!(buttons("header nav a").contains("Audit"), has_audit, "{name}");
         tab.go("#/jobs", "backup");

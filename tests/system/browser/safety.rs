@@ -37,8 +37,8 @@ fn names_notes_and_output_stay_text() {
         assert_eq!(tab.eval("document.querySelectorAll('img, body script').length"), 0, "{place}");
     };
     for (view, places) in [
-        ("#/", &["#trouble", ".problems samp", ".problems .note"][..]),
-        ("#/jobs", &["td .name + small", ".facets"]),
+        ("#/", &["#trouble", ".calm td[data-label=Reason]", ".details samp", ".note"][..]),
+        ("#/jobs?filters=all", &[".details", "td .name + small", ".facets"]),
         ("#/jobs/job", &[".banner samp", ".command", ".facts .note", ".facts .chip", "pre"]),
         ("#/jobs/job?why", &[".versions ins", ".banner.off"]),
         ("#/nodes", &["td[data-label=Reason]"]),
@@ -46,6 +46,7 @@ fn names_notes_and_output_stay_text() {
         (&run, &[".command", ".output .broken"]),
     ] {
         tab.go(view, "");
+        tab.eval("document.querySelector('.opener')?.click()");
         places.iter().for_each(|place| shows(place));
     }
     tab.go("#/jobs/job", "Undo this change");

@@ -59,7 +59,7 @@ fn a_run_that_waits_is_not_running_and_has_no_start() {
     }
     let tab = open(&browser, agent, "#/jobs");
     tab.sees("running");
-    tab.click(".facets", "More filters");
+    tab.click(".heading", "More filters");
     for (filter, job) in [("Running", "dump"), ("Queued", "vacuum")] {
         let state = filter.to_lowercase();
         tab.click(".facets", filter);
@@ -83,7 +83,7 @@ fn a_run_that_waits_is_not_running_and_has_no_start() {
     tab.click("td", "Kill");
     tab.confirm("Kill");
     tab.click(".choices", "Failed");
-    tab.sees("bellwether runs dump --failed");
+    tab.sees("bellwether runs dump --state");
     tab.sees("it was killed on request");
 }
 
@@ -96,6 +96,8 @@ fn a_failure_on_one_node_of_three_names_that_node() {
     add_job(follower, "disk", json!({"command": command, "shell": true, "run_on": "all"}));
     run_to_end(follower, "disk");
     let tab = open(&browser, follower, "");
+    tab.open_row("disk");
+    assert_eq!(tab.texts("td[data-label=Hosts]"), ["n2"]);
     tab.sees("on n2 (1 of 3)");
     tab.go("#/jobs/disk", "on n2 (1 of 3)");
     tab.sees("0 of 1 due time succeeded");
@@ -114,7 +116,9 @@ fn the_next_run_is_the_first_that_no_suspension_covers() {
         let next = format!("in {hours} h");
         tab.go("#/jobs/sync", &format!("The next run is {next}"));
         assert!(tab.texts(".due-times li")[0].starts_with(&next), "{}", tab.text());
-        tab.go("#/jobs?state=suspended", &next);
+        tab.go("#/jobs?state=suspended", "sync");
+        tab.open_row("sync");
+        tab.sees(&next);
     };
     next_is(3);
     agent.post("/v1/jobs/sync/enable", "").expect(200);
@@ -187,7 +191,7 @@ const OLD_LEADER: &str = "const send = window.fetch;
         if (url.includes('/outcomes')) return refuse(404);
         if (!url.includes('summary')) return send(url, options);
         const body = await (await send(url)).json();
-        const {problems, problem_jobs, problem_groups, ...summary} = body;
+        const {problems, problem_jobs, problem_groups, triage, ...summary} = body;
         return Response.json(summary);
     };";
 
@@ -206,6 +210,6 @@ fn with_an_older_leader_no_view_claims_that_all_is_well() {
         (&run, "It exited with status 1"),
     ] {
         tab.go(view, text);
-        assert_eq!(tab.texts(".banner.fine"), Vec::<String>::new(), "{view}");
+        assert_eq!(tab.texts(".banner.fine, .verdict"), Vec::<String>::new(), "{view}");
     }
 }

@@ -55,8 +55,9 @@ fn a_standing_problem_is_on_the_first_view_and_on_its_job_until_it_is_gone() {
     let tab = open(&browser, &agent, "");
     let message = "the redirection to a file has no effect";
     tab.sees(message);
-    tab.sees("1 standing problem");
+    tab.sees("1 problem needs attention");
     assert!(!tab.text().contains("No job needs"));
+    tab.go("#/jobs", "misconfigured");
     tab.go("#/jobs/backup", message);
     tab.go("#/jobs/other", "It has not run yet");
     assert!(!tab.text().contains(message));
@@ -71,7 +72,11 @@ const UNDELIVERED: &str = "const send = window.fetch;
         if (!/summary|jobs.backup.masked$/.test(url)) return send(url, options);
         const reason = 'the mailbox is full';
         const notice = { job_name: 'backup', to: 'ops@example.com', since: new Date(), reason };
-        return Response.json({ ...await (await send(url)).json(), undelivered: [notice] });
+        const body = await (await send(url)).json();
+        body.triage?.open.push({
+            id: 'ops', kind: 'notification', state: 'undelivered', name: notice.to, cause: reason,
+        });
+        return Response.json({ ...body, undelivered: [notice] });
     };";
 
 #[test]
@@ -82,9 +87,16 @@ fn the_page_says_who_could_not_be_told() {
     let tab = open(&browser, &agent, "#/runs");
     tab.eval(UNDELIVERED);
     tab.resize(360, false);
-    for view in ["#/", "#/jobs/backup"] {
-        tab.go(view, "ops@example.com about backup failed; undelivered since");
-        tab.sees("The mailbox is full.");
+    for (view, recipient, cause) in [
+        ("#/", "ops@example.com", "the mailbox is full"),
+        (
+            "#/jobs/backup",
+            "ops@example.com about backup failed; undelivered",
+            "The mailbox is full.",
+        ),
+    ] {
+        tab.go(view, recipient);
+        tab.sees(cause);
         let is_fitting = "document.documentElement.scrollWidth <= 360";
         assert_eq!(tab.eval(is_fitting), true, "{view}");
     }

@@ -557,3 +557,19 @@ fn what_is_edited_keeps_its_control_characters() {
     tab.wait("location.hash === '#/jobs/backup'");
     assert_eq!(agent.get("/v1/jobs/backup").json()["command"], format!("{command} "));
 }
+
+#[test]
+fn the_names_and_tags_of_the_nodes_are_suggested() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::builder().flag("--node-name", "db01").flag("--tag", "rack=r7").start();
+    let tab = open(&browser, &agent, "#/new");
+    tab.click("main", "Nodes");
+    let offered = "[...document.activeElement.list.options].map((option) => option.value)";
+    for (name, value) in [("node", "db01"), ("rack", "r7")] {
+        click(&tab, "Add tag");
+        tab.wait(&format!("{offered}.includes('{name}')"));
+        tab.write(name);
+        tab.press("Tab");
+        assert_eq!(tab.eval(offered), json!([value]));
+    }
+}

@@ -1,0 +1,148 @@
+//! Now and Jobs fit a bad night on one screen, and what is over does not look open.
+
+use serde_json::{Value, json};
+
+use super::access::inspect;
+use super::driver::{Browser, Tab};
+use super::fleet::{Fleet, nightly};
+use super::{add_job, open, run_to_end};
+use crate::common::Agent;
+
+const LONG_TEXT: &str = "a text that is far too long for any column of any table on a screen, \
+                         and then goes on for some time";
+
+/// Checks that all rows in `area` have one height. Returns how many are wholly above the footer.
+#[track_caller]
+pub(super) fn rows_in_sight(tab: &Tab<'_>, area: &str) -> u64 {
+    assert_eq!(tab.eval("[innerWidth, innerHeight, scrollY]"), json!([1280, 800, 0]));
+    let boxes = format!(
+        "[...document.querySelectorAll('{area} tbody tr')].map((tr) => tr.getBoundingClientRect())"
+    );
+    let heights = format!("...{boxes}.map((box) => box.height)");
+    assert_eq!(tab.eval(&format!("Math.max({heights}) - Math.min({heights}) < 1")), true);
+    let end = "document.querySelector('footer').getBoundingClientRect().top";
+    let count = tab.eval(&format!("{boxes}.filter((box) => box.bottom <= {end}).length"));
+    count.as_u64().expect("a number")
+}
+
+#[test]
+fn twelve_problems_are_visible_at_1280_by_800() {
+    let Some(browser) = Browser::start() else { return };
+    let mut fleet = Fleet::new(|server| server);
+    fleet.write_file("certs.conf", &format!("[renew]\n{}\ncommand = false\n", nightly()));
+    fleet.add_worker(Agent::builder());
+    fleet.add_worker(Agent::builder());
+    fleet.wait_for_jobs("", 2);
+    let leader = fleet.leader();
+    for number in 1..=8 {
+        let command = format!("echo {LONG_TEXT}; exit {number}");
+        let keys = json!({"command": command, "shell": true, "note": LONG_TEXT});
+        add_job(leader, &"x".repeat(16 * number), keys);
+    }
+    for job in fleet.names("") {
+        run_to_end(leader, &job);
+    }
+    add_job(leader, "dump", json!({"command": "true > file", "shell": false}));
+    add_job(leader, "index", json!({"command": "sleep 600", "tags": {"node": "n5"}}));
+    leader.post("/v1/jobs/index/run", "").expect(200);
+    fleet.wait_for_jobs("state=running", 1);
+    fleet.workers[1].kill9();
+
+    let tab = open(&browser, fleet.follower(), "");
+    tab.wait("document.querySelector('h1')?.innerText === '12 problems need attention'");
+    tab.sees(LONG_TEXT);
+    assert_eq!(rows_in_sight(&tab, ".problems"), 12);
+    assert_eq!(tab.texts(".problems .name")[..2], ["n5", "index"]);
+    assert_eq!(tab.texts(".follows + .name"), ["index"]);
+    for verb in ["rerun", "ack", "silence"] {
+        let buttons = format!("document.querySelectorAll('[data-command^=\"bellwether {verb}\"]')");
+        let places = format!("[...{buttons}].map((one) => one.getBoundingClientRect().x)");
+        assert_eq!(tab.eval(&format!("new Set({places}).size")), 1, "{verb}");
+    }
+    for name in ["n5", "index", "renew"] {
+        tab.open_row(name);
+    }
+    inspect(&tab, "twelve-problems");
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+#[test]
+fn jobs_shows_14_rows_whatever_their_states() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    for number in 1..=16 {
+        let name = "x".repeat(8 * number);
+        let job = json!({
+            "name": name, "displayname": LONG_TEXT, "schedule": "7,19 3,5 29 2 *",
+            "timezone": "Pacific/Auckland", "metadata": {"set": name, "team": "shop"},
+            "command": format!("sleep 0.01; echo {LONG_TEXT}; exit {}", number % 2), "shell": true,
+        });
+        agent.post("/v1/jobs", job).expect(201);
+        run_to_end(&agent, &name);
+        for (route, every) in [("silence", 3), ("disable", 5)] {
+            if number % every == 0 {
+                agent.post(&format!("/v1/jobs/{name}/{route}"), json!({"for": "72h"})).expect(200);
+            }
+        }
+    }
+    agent.post("/v1/pause", "").expect(200);
+    let tab = open(&browser, &agent, "#/jobs");
+    tab.wait("document.querySelector('td samp')");
+    assert!(rows_in_sight(&tab, ".jobs") >= 14);
+    assert!(tab.texts("td[data-label=Duration]").iter().all(|text| text.ends_with('s')));
+    tab.open_row(&"x".repeat(24));
+    assert!(tab.texts(".details")[0].contains("until"), "{}", tab.text());
+    inspect(&tab, "even-jobs");
+
+    assert!(tab.texts("td[data-label=Schedule]")[0].contains("Auckland"));
+    tab.call("Emulation.setTimezoneOverride", json!({"timezoneId": "Pacific/Auckland"}));
+    tab.reload("Schedule");
+    assert!(!tab.texts("td[data-label=Schedule]")[0].contains("Auckland"));
+}
+
+#[test]
+fn a_failure_that_was_mended_or_acknowledged_is_calm() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    for name in ["export", "payroll", "sync"] {
+        add_job(&agent, name, json!({"command": "false"}));
+        run_to_end(&agent, name);
+    }
+    agent.patch("/v1/jobs/export", json!({"command": "true"})).expect(201);
+    let tab = open(&browser, &agent, "");
+    tab.click("[aria-label='Actions for payroll']", "Acknowledge");
+    tab.sees("This ends 1 incident.");
+    assert_eq!(tab.eval("document.querySelector('dialog[open] form').checkValidity()"), false);
+    tab.focus("dialog [name=reason]");
+    tab.write("by hand");
+    tab.press("Enter");
+    tab.sees("bellwether ack payroll --reason 'by hand'");
+    tab.sees("2 problems need attention");
+    tab.click("[aria-label='Actions for export']", "Rerun");
+    tab.sees("Succeeded.");
+    tab.go("#/", "1 problem needs attention");
+    assert_eq!(tab.texts(".calm .state"), ["recovered", "acknowledged"]);
+    assert!(tab.texts(".calm td[data-label=Cause]")[1].starts_with("by hand by "));
+    inspect(&tab, "ended");
+    tab.go("#/runs", "succeeded");
+    assert_eq!(tab.texts("td .state.broken"), ["failed"]);
+    assert_eq!(tab.texts("td .state.off"), ["failed, acknowledged", "failed, mended"]);
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+#[test]
+fn a_node_that_is_away_as_announced_is_no_problem() {
+    let Some(browser) = Browser::start() else { return };
+    let mut fleet = Fleet::new(|server| server);
+    fleet.add_worker(Agent::builder());
+    add_job(fleet.leader(), "backup", json!({"command": "true"}));
+    fleet.workers[0].signal(libc::SIGTERM);
+    let tab = open(&browser, fleet.follower(), "#/nodes");
+    tab.sees("away as expected");
+    tab.sees("Cluster healthy");
+    tab.go("#/", "No job needs attention");
+    tab.sees("Cluster healthy");
+    tab.sees("3 of 4 nodes");
+    assert_eq!(tab.texts(".calm :is(.state, .name)"), ["away", "n4"]);
+    assert_eq!(tab.eval("document.title"), "Now · bellwether");
+}

@@ -1,0 +1,63 @@
+// Tables with fixed columns and one line in each row. A row opens to show what does not fit.
+
+import { getOptional } from "../base/api.js";
+import { h, table, unseen } from "../base/dom.js";
+import { background, draw, refresh } from "../shell/page.js";
+
+const LOOKUP_MAX_AGE_MS = 45_000;
+
+/**
+ * @param {import("../base/dom.js").Child[]} headings
+ * @param {Array<{key: string, name: string, cells: any[], details: () => any}>} rows
+ * @param {Set<string>} opened the keys of the open rows
+ * @returns {Element}
+ */
+export function evenTable(headings, rows, opened) {
+  const element = table([...headings, unseen("More")],
+    rows.map((row) => [row.key, ...row.cells, opener(row, opened)]));
+  element.className = "even";
+  const lines = [...element.tBodies[0].rows];
+  for (const [at, { key, details }] of rows.entries()) {
+    if (!opened.has(key)) continue;
+    lines[at].after(h("tr.details", { key: `${key} details` },
+      h("td", { colspan: headings.length + 1 }, details())));
+  }
+  return element;
+}
+
+const opener = ({ key, name }, opened) => h("button.plain.opener", {
+  "aria-label": `Details of ${name}`,
+  "aria-expanded": String(opened.has(key)),
+  onclick() {
+    if (!opened.delete(key)) opened.add(key);
+    draw();
+    refresh();
+  },
+});
+
+/**
+ * Content that may be cut off, with all of it as a tooltip.
+ * @param {...import("../base/dom.js").Child} children
+ * @returns {Element}
+ */
+export function clipped(...children) {
+  const element = h("span", children);
+  element.title = element.textContent;
+  return element;
+}
+
+/**
+ * Reads what rows show besides their list, without delaying that. Empty paths are ignored.
+ * @returns {{poll: (paths: string[]) => void, of: (path: string) => any}}
+ */
+export function lookups() {
+  let known = new Map();
+  return {
+    poll(paths) {
+      known = new Map(paths.filter(Boolean)
+        .map((path) => [path, known.get(path) ?? background(() => getOptional(path))]));
+      for (const part of known.values()) part.poll(LOOKUP_MAX_AGE_MS);
+    },
+    of: (path) => known.get(path)?.value,
+  };
+}

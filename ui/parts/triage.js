@@ -1,0 +1,145 @@
+// The list on Now. The agent decides its rows, their order, and which one follows from which.
+
+import { button } from "../actions/dialog.js";
+import {
+  acknowledgeAction, actionOn, killButton, rerunButton, runButton,
+} from "../actions/jobs.js";
+import { rerunAction, rerunUndoneButton } from "../actions/reruns.js";
+import { path, query } from "../base/api.js";
+import { facts, h, unseen } from "../base/dom.js";
+import { groupLink, jobLinks, namesIn } from "../base/groups.js";
+import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
+import { mark } from "../base/states.js";
+import { brief, count, jobLink, runPath, time, withCommands, withLinks } from "../base/text.js";
+import { OUTPUTS_MAX, nodeRemedies, runAddress, stateLine } from "./problems.js";
+import { clipped, evenTable, lookups } from "./rows.js";
+import { briefCause } from "./run-table.js";
+
+/**
+ * @typedef {object} TriageList
+ * @property {(triage: object) => void} poll
+ * @property {(rows: object[], cause?: string, when?: string) => Element} table with the headings of
+ *   two columns
+ */
+
+/** @returns {TriageList} */
+export function triageList() {
+  const opened = new Set();
+  const read = lookups();
+  const rowOf = (row) => {
+    const job = read.of(jobAddress(row)) ?? { name: row.job_name };
+    const run = read.of(runOf(row));
+    return {
+      key: keyOf(row),
+      name: row.name,
+      cells: cellsOf(row, job, run),
+      details: () => detailsOf(row, job, run),
+    };
+  };
+  return {
+    poll({ open, silenced, ended }) {
+      const all = [...open, ...silenced, ...ended];
+      const detailed = all.filter((row) => opened.has(keyOf(row)));
+      const quoted = all.filter((row) => hasOutput(row) && !row.author).slice(0, OUTPUTS_MAX);
+      // Which of several roles applies depends on the job.
+      const jobs = hasSeveralRoles() ? all : detailed;
+      read.poll([...detailed.map(runOf), ...quoted.map(runOf), ...jobs.map(jobAddress)]);
+    },
+    table: (rows, cause = "Cause", when = "Since") => evenTable(
+      ["State", "Name", cause, "Hosts", when, "Times", unseen("Actions")], rows.map(rowOf), opened),
+  };
+}
+
+const keyOf = ({ id, until, ended_at: end }) => `${id} ${end ?? until}`;
+const runOf = (row) => hasOutput(row) && runAddress(row.job_name, row.execution_id);
+const jobAddress = (row) =>
+  row.states && `${path("jobs", row.job_name)}?fields=${SCOPE_KEYS},note,params,parent_job`;
+
+const jobsOf = (row) =>
+  (row.kind === "group" ? namesIn(row, row.nodes) : row.job_names ?? [row.job_name]);
+
+const timeOf = (row) => row.ended_at ?? row.until ?? (row.state !== "away" && row.since);
+
+function cellsOf(row, job, run) {
+  const cause = row.author ? remarkOf(row) : briefCause(row.cause, run);
+  // The history may have dropped the run of an incident that has ended.
+  const href = !row.author && (row.states || run) && evidenceOf(row);
+  return [
+    mark(row.state),
+    clipped(row.depth && h(`span.follows.depth-${row.depth}`, unseen("Consequence: ")),
+      nameOf(row)),
+    clipped(href && row.cause ? h("a.cause", { href }, cause) : cause),
+    hostsOf(row),
+    brief(timeOf(row)),
+    row.count && `${row.count.toLocaleString("en")}${row.more ? "+" : ""}`,
+    row.states && actionsOf(row, job),
+  ];
+}
+
+function nameOf({ kind, name, job_name: job }) {
+  if (name === job) return jobLink(name);
+  if (kind === "group") return groupLink(name);
+  return kind === "node" ? h("a.name", { href: "#/nodes" }, name) : h("span.name", name);
+}
+
+const remarkOf = ({ author, note }) =>
+  [note ? withLinks(note) : "No reason", " ", h("small", `by ${author}`)];
+
+const hasOutput = ({ state, execution_id: id }) =>
+  Boolean(id) && !["missed", "late", "blocked"].includes(state);
+
+// The view that says most about the cause.
+function evidenceOf(row) {
+  if (hasOutput(row)) return runPath({ job_name: row.job_name, id: row.execution_id });
+  return `#${path("jobs", row.job_name)}${query({ why: row.states[0].scheduled_for }) || "?why"}`;
+}
+
+function hostsOf({ nodes = [], group_jobs: hosts, states }) {
+  if (states?.[0].nodes_in_all) return count(states[0].nodes_in_all, "host");
+  if (nodes.length < 2) return nodes.length > 0 && clipped(nodes[0]);
+  const all = hosts ?? states?.[0].nodes;
+  return h("span", { title: nodes.join(", ") },
+    all >= nodes.length ? `${nodes.length} of ${all}` : count(nodes.length, "host"));
+}
+
+function actionsOf(row, job) {
+  const names = jobsOf(row);
+  const rerun = () => (names.length > 1 ? button(rerunAction(names))
+    : rerunUndoneButton({ ...job, silence: row.until }));
+  return h("div.actions", { role: "group", "aria-label": `Actions for ${row.name}` },
+    h("span", row.can_rerun && may("run", job) && rerun()),
+    h("span", row.can_acknowledge && may("write", job) && button(acknowledgeAction(names))),
+    h("span", may("write", job) && button(actionOn(row.until ? "unsilence" : "silence", names))));
+}
+
+function detailsOf(row, job, run) {
+  const { kind, states, nodes = [], job_name: first } = row;
+  const names = jobsOf(row).filter(Boolean);
+  const areMany = names.length > 1;
+  return facts([
+    ["Recipient", kind === "notification" && row.name],
+    [areMany ? "Jobs" : "Job", names.length > 0 && jobLinks(names)],
+    ["Hosts", kind !== "group" && nodes.join(", ")],
+    ["Cause", states?.map((state) => stateLine(state, run, areMany && first))
+      ?? (run ? briefCause(row.cause, run) : withCommands(row.cause ?? ""))],
+    ["Since", !states && time(row.since)],
+    [row.until ? "Silenced" : "Reason", row.author && h("p", remarkOf(row))],
+    ["Note", job.note && h("p.note", withLinks(job.note))],
+    ["Next step", states ? h("div.tools", remediesOf(row, job, run))
+      : withCommands(row.advice ?? "")],
+  ]);
+}
+
+function remediesOf(row, job, run) {
+  const { kind, state, name } = row;
+  // A child would run without the work of its parent, and again after that.
+  const canRun = kind === "job" && state === "late" && job.parent_job === "";
+  return [
+    h("a.button", { href: evidenceOf(row) }, hasOutput(row) ? "Output" : "Explain"),
+    kind !== "jobs" && h("a.button", { href: `#/runs${query({ job: name })}` }, "Runs"),
+    nodeRemedies(row.states[0], job),
+    state === "long" && run && killButton(run, job),
+    state === "lost" && run && rerunButton(job, run),
+    canRun && runButton(job),
+  ];
+}
