@@ -13,7 +13,9 @@ use std::time::Duration;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Mono, Second};
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{DELETED_MAX, JOBS_MAX, Job, JobCursor, State, StateChange};
+use bellwether_core::store::{
+    DELETED_MAX, ENDED_INCIDENTS_MAX, JOBS_MAX, Job, JobCursor, State, StateChange,
+};
 
 use super::order::{Order, Rank};
 use crate::response::paging::JobQuery;
@@ -24,9 +26,9 @@ use crate::{ApiView, Scope};
 
 /// Most lists that are kept.
 const LISTS_MAX: usize = 16;
-/// Most jobs in all lists together, each of which takes about 120 bytes: the four lists of the
+/// Most jobs in all lists together, each of which takes about 120 bytes: the lists of the
 /// summary and that of the lanes, with as many jobs as there may be.
-const ENTRIES_MAX: usize = 5 * JOBS_MAX + DELETED_MAX;
+const ENTRIES_MAX: usize = 5 * JOBS_MAX + DELETED_MAX + ENDED_INCIDENTS_MAX;
 /// How long a list is kept after the last request for it.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
 
@@ -41,6 +43,8 @@ pub(crate) enum ListQuery {
     Attention { is_paused: bool },
     /// For the jobs with an incident that is not part of a streak of failures, by its last record.
     OtherIncidents,
+    /// For the jobs whose incidents have all ended, by the last end.
+    EndedIncidents,
     /// For the lanes of a timeline: all jobs, by what has happened to them in the period.
     Lanes(Period),
 }
@@ -53,6 +57,7 @@ impl ListQuery {
             Self::Runs(query) => query.rank(view, job, budget),
             Self::Attention { is_paused } => attention::rank(view, job, *is_paused, budget),
             Self::OtherIncidents => attention::rank_by_other_incidents(job),
+            Self::EndedIncidents => attention::rank_by_last_end(job),
             Self::Lanes(period) => Some(period.rank(view, job, budget)),
         }
     }
@@ -305,6 +310,12 @@ impl JobLists {
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.lists.len()
+    }
+
+    /// The number of jobs in all lists.
+    #[cfg(test)]
+    pub(crate) fn entries(&self) -> usize {
+        self.lists.iter().map(|list| list.order.len()).sum()
     }
 
     /// Drops all lists, because any job may have changed. They are read again on request.

@@ -10,10 +10,14 @@ use crate::index::Pending;
 use crate::index::order::{RankedJob, Snapshot};
 use crate::response::incremental::{next_within, once};
 use crate::response::paging::Page;
+use crate::runs::history::outcomes;
 use crate::status::blocked::BlockedJobs;
 use crate::status::groups::{GroupTally, Row, Rows};
 use crate::status::problems::Candidates;
 use crate::types::JobGroup;
+
+/// The letters of [`outcomes`], worst last.
+const BY_SEVERITY: &str = "skmltf";
 
 /// Collects a page of that list, in steps.
 pub(super) struct GroupedPage {
@@ -84,9 +88,10 @@ impl GroupedPage {
             Ok((entries, troubled.len() + others.len()))
         })?;
         while let Some((position, tally)) = self.tallies.front_mut() {
-            let group = tally.step(view, budget)?;
+            let mut group = tally.step(view, budget)?;
             let id = &mut entries[*position].id;
             *id = due_first(view, *id, budget).unwrap_or(*id);
+            add_history(view, *id, &mut group, budget);
             self.groups.insert(*id, group);
             self.tallies.pop_front();
         }
@@ -145,6 +150,38 @@ fn due_first(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> Option<JobId
         due.extend(view.scheduler.next_run(view.state, job, view.now).map(|at| (at, job.id)));
     }
     due.into_iter().min().map(|(_, id)| id)
+}
+
+/// Adds the last results of its hosts to `group`, which is that of the job `id`.
+fn add_history(view: &ApiView<'_>, id: JobId, group: &mut JobGroup, budget: &mut Budget) {
+    let Some(name) = view.state.group_of(id) else { return };
+    let mut newest_first: Vec<char> = Vec::new();
+    for job in view.state.jobs_of_group(name).filter_map(|id| view.job(id)) {
+        budget.spend(4);
+        // Its last results would stay in the strip for as long as it is disabled.
+        if job.facts.disabled {
+            continue;
+        }
+        for (age, letter) in outcomes(job).chars().rev().enumerate() {
+            match newest_first.get_mut(age) {
+                Some(worst) if BY_SEVERITY.find(letter) > BY_SEVERITY.find(*worst) => {
+                    *worst = letter
+                }
+                Some(_) => {}
+                None => newest_first.push(letter),
+            }
+        }
+        let counts = job.counts();
+        group.last_finished_at =
+            group.last_finished_at.max(counts.last_success).max(counts.last_error);
+        if let Some(last) = job.ended_due_times().next()
+            && let Some((_, ending)) = last.worst()
+            && ending.end.is_measured()
+        {
+            group.last_duration_ms = group.last_duration_ms.max(Some(ending.duration_ms));
+        }
+    }
+    group.recent = String::from_iter(newest_first.iter().rev()).into();
 }
 
 /// If a filter takes only a part of a group, whoever selects the item must not get the others.

@@ -243,13 +243,18 @@ fn failed_nodes(job: &Job, first: Index) -> usize {
     nodes.len()
 }
 
-/// What has happened last in `incident`: the cause, the node, the execution and its due time.
-pub(crate) fn of_incident(view: &ApiView<'_>, job: &Job, incident: &Incident) -> JobState {
-    let name = match incident.kind {
+/// The state that an open incident of this kind gives its job.
+pub(crate) fn name_of(kind: IncidentKind) -> JobStateName {
+    match kind {
         IncidentKind::Failed => JobStateName::Failing,
         IncidentKind::Lost => JobStateName::Lost,
         IncidentKind::Missed => JobStateName::Missed,
-    };
+    }
+}
+
+/// What has happened last in `incident`: the cause, the node, the execution and its due time.
+pub(crate) fn of_incident(view: &ApiView<'_>, job: &Job, incident: &Incident) -> JobState {
+    let name = name_of(incident.kind);
     let skip_reason = incident.last.skip_reason();
     let mut state = match last_entry(job, incident) {
         Some(shown) => about(view, job, name, &shown),

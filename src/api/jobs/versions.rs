@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use bellwether_base::sort::StableSort;
-use bellwether_core::audit::changes;
+use bellwether_core::audit::{KeyChange, changes};
 use bellwether_core::store::{DELETED_MAX, Job, Operation, Revision, VERSIONS_MAX, Version};
 use bellwether_http::Response;
 use bellwether_job::fields::processors;
@@ -26,13 +26,18 @@ use crate::error::{ApiError, ErrorCode};
 use crate::response::etag::check_version;
 use crate::response::paging::Page;
 use crate::router::params::{NAME_PART, USER, VERSION};
-use crate::types::{DeletedJob, JobVersion};
+use crate::runs::outcomes::has_succeeded;
+use crate::types::{ChangeSinceSuccess, DeletedJob, JobVersion};
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, JobStyle, OnApplied, StoredJobResponse, conflict,
 };
 
 /// Most items in one response.
 const SHOWN_MAX: usize = VERSIONS_MAX + 2;
+
+/// How the keys begin whose change cannot make a run fail.
+const HARMLESS: [&str; 7] =
+    ["disabled", "source_disabled", "note", "owner", "displayname", "metadata", "notify"];
 
 /// One step in the history of a name.
 enum Step<'a> {
@@ -54,13 +59,52 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     if page.descending {
         order.reverse();
     }
-    let current = call.view.job_named(call.segment(0)).map(|job| job.version);
+    let job = call.view.job_named(call.segment(0));
+    let current = job.map(|job| job.version);
     let mut shown = Vec::new();
     for position in page.cut(order).into_iter().take(SHOWN_MAX) {
-        shown.push(object(&steps[..=position], current, call.definition_style()));
+        let mut item = object(&steps[..=position], current, call.definition_style());
+        if item.current {
+            item.since_success = job.and_then(|job| since_success(call.view, job));
+        }
+        shown.push(item);
     }
     let response = Response::json(200, shown.to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", steps.len().to_string())))
+}
+
+/// How `job` differs from its last version that has succeeded, if that is kept and in the scope.
+pub(super) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<ChangeSinceSuccess> {
+    let versions = view.state.versions(job);
+    // A run keeps its version if the job is changed before it ends.
+    let position = match job.newest_executions().find(has_succeeded) {
+        Some(run) => {
+            let number = view.state.version_at(job, run.group)?;
+            versions.iter().position(|version| version.number == number)?
+        }
+        None => {
+            let success = job.counts().last_success?;
+            versions.iter().rposition(|version| version.stored <= success)?
+        }
+    };
+    let versions = &versions[position..];
+    if !versions.iter().all(|version| view.scope.allows_definition(&version.spec)) {
+        return None;
+    }
+    let mut found = changes(&versions[0].spec, &job.spec);
+    found.retain(|change| !HARMLESS.iter().any(|start| change.key.raw().starts_with(start)));
+    if found.is_empty() {
+        return None;
+    }
+    let remains = |change: &KeyChange| found.iter().any(|it| it.key == change.key);
+    let mut edits = versions.windows(2);
+    let last = &edits.rfind(|pair| changes(&pair[0].spec, &pair[1].spec).iter().any(remains))?[1];
+    Some(ChangeSinceSuccess {
+        version: versions[0].number,
+        time: view.state.stored_at(last),
+        author: last.author.to_string().into(),
+        changes: found,
+    })
 }
 
 /// Lists the last deleted job of each name that no job has now.
@@ -231,6 +275,7 @@ fn object(steps: &[Step<'_>], current: Option<u64>, style: JobStyle) -> JobVersi
                 deleted: false,
                 definition,
                 changes: newest_versions(steps).nth(1).map(|before| changes(&before.spec, spec)),
+                since_success: None,
             }
         }
         Some(Step::Deleted(deletion)) => JobVersion {

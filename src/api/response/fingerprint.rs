@@ -107,7 +107,10 @@ pub(crate) fn of_runs(
     let Print { unread: Some(unread), out } = print else { return Ok(None) };
     while let Some((id, item)) = next_within(budget, unread)? {
         let Some((job, shown)) = item.find(view, id) else { continue };
-        spend_on_run(view, job, &shown, budget);
+        spend_on_run(view, job, &shown, style, budget);
+        if let Some(resolution) = shown.resolution(job, style) {
+            out.u64(resolution as u64);
+        }
         match shown {
             // The rest of the object of an ended run changes only with a record about it.
             HistoryEntry::Run(execution) if !execution.run.is_open() && !style.contact => {

@@ -126,9 +126,13 @@ pub(super) fn spend_on_run(
     view: &ApiView<'_>,
     job: &Job,
     shown: &HistoryEntry<'_>,
+    style: Style,
     budget: &mut Budget,
 ) {
     budget.spend(2);
+    if style.resolution {
+        budget.read_outcomes(job);
+    }
     budget.scan_bytes(job.spec.len());
     budget.scan_entries(view.state.fire(job.id, shown.group()).map_or(0, |fire| fire.runs.len()));
     // The time of a kill is looked up in the audit trail.
@@ -311,7 +315,7 @@ impl ResponseStream {
             }),
             Items::Executions(items, style) => items.pop_front().map(|(job, item)| {
                 if let Some((job, shown)) = item.find(view, job) {
-                    spend_on_run(view, job, &shown, budget);
+                    spend_on_run(view, job, &shown, *style, budget);
                     let record = shown.output(view.state, job, *style);
                     let output = record.and_then(|at| self.outputs.remove(&at));
                     shown.render(view, job, *style, output.flatten().as_deref(), piece);

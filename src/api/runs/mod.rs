@@ -5,6 +5,7 @@
 //! `holders` of its lock, or the `contact` with its node. `outcomes` shows what has become of each
 //! due time, and `rerun` repeats those that lack a success. `leftovers` lists and ends the
 //! processes of ended runs. Incidents keep some runs that the history has `dropped`.
+//! `resolution` says what has followed a failure.
 
 pub(super) mod activity;
 pub(super) mod all_jobs;
@@ -18,6 +19,7 @@ pub(super) mod output;
 pub(super) mod query;
 pub(super) mod render;
 pub(super) mod rerun;
+mod resolution;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -256,6 +258,7 @@ impl RunList {
             output_max,
             usual: fields.names("usual_ms"),
             reason: fields.has("reason"),
+            resolution: fields.names("resolution"),
             ..style
         };
         Ok(Self { fields, style, responder: Responder::of(call) })
@@ -290,5 +293,5 @@ impl RunList {
 }
 
 pub(super) fn style(call: &Call<'_>, contact: bool) -> Result<Style, ApiError> {
-    Ok(Style { output_max: call.number(&OUTPUT_MAX)?, contact, usual: false, reason: true })
+    Ok(Style { output_max: call.number(&OUTPUT_MAX)?, contact, reason: true, ..Style::default() })
 }

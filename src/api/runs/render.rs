@@ -12,8 +12,9 @@ use bellwether_report::execution::{RunProgress, run_object, skip_object};
 
 use super::activity::{Activity, OpenRun};
 use super::contact::contact;
+use super::resolution;
 use crate::ApiView;
-use crate::types::{self, ExecutionState};
+use crate::types::{self, ExecutionState, Resolution};
 use bellwether_report::reason::Cause;
 
 /// One run, or one range of skipped due times.
@@ -108,6 +109,15 @@ impl HistoryEntry<'_> {
         (is_needed && execution.may_have_output()).then_some(execution.run.record)
     }
 
+    /// What has followed a failure or a miss, if `style` shows that.
+    pub(crate) fn resolution(&self, job: &Job, style: Style) -> Option<Resolution> {
+        match self {
+            _ if !style.resolution => None,
+            HistoryEntry::Run(execution) => resolution::of_run(job, execution),
+            HistoryEntry::Skip(index, _, skip) => resolution::of_skip(job, *index, skip),
+        }
+    }
+
     /// Appends the JSON object. `output` is the end of the output, if it is known.
     pub(crate) fn render(
         &self,
@@ -117,7 +127,9 @@ impl HistoryEntry<'_> {
         output: Option<&[u8]>,
         out: &mut Vec<u8>,
     ) {
-        self.object(view, job, style, output).write_json(out);
+        let mut object = self.object(view, job, style, output);
+        object.resolution = self.resolution(job, style).map(Into::into);
+        object.write_json(out);
     }
 }
 

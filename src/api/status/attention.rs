@@ -87,3 +87,12 @@ pub(crate) fn rank_by_other_incidents(job: &Job) -> Option<Rank> {
     let record = others.map(|incident| incident.last.record).max()?;
     Some(Rank { number: record.0 as i64, text: job.name.clone() })
 }
+
+/// The place of `job` among those whose incidents have all ended.
+pub(crate) fn rank_by_last_end(job: &Job) -> Option<Rank> {
+    if !job.incidents().open().is_empty() {
+        return None;
+    }
+    let end = job.incidents().ended().last()?.end.as_ref()?;
+    Some(Rank { number: end.at.0, text: job.name.clone() })
+}

@@ -8,16 +8,17 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
+use bellwether_base::time::Wall;
 use bellwether_core::run::last_line::gist;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{FinalState, GroupName, IncidentKind, Job, Reason, State};
+use bellwether_core::store::{Execution, FinalState, GroupName, IncidentKind, Job, Reason, State};
 use bellwether_job::fields::value::Word;
 
 use super::standing;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::RankedJob;
-use crate::jobs::state::problems_of;
+use crate::jobs::state::{name_of, problems_of};
 use crate::response::incremental::next_within;
 use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED};
 
@@ -40,6 +41,25 @@ struct Part {
     key: PartKey,
     first: JobProblems,
     nodes: Vec<String>,
+    since: Option<Wall>,
+    count: u32,
+}
+
+impl Part {
+    fn add(&mut self, job: &Job, node: &str) {
+        self.nodes.push(node.to_owned());
+        for incident in job.active_incidents() {
+            if self.key.condition == Condition::Problem(name_of(incident.kind)) {
+                let since = if incident.is_unstarted() {
+                    incident.due.first.wall()
+                } else {
+                    incident.since
+                };
+                self.since = Some(self.since.map_or(since, |known| known.min(since)));
+                self.count = self.count.max(incident.count());
+            }
+        }
+    }
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -85,9 +105,7 @@ struct FailureKind {
 
 impl FailureKind {
     fn of(view: &ApiView<'_>, job: &Job, node: &str) -> Option<Self> {
-        let failed = job.active_incidents().iter().filter(|it| it.kind == IncidentKind::Failed);
-        let incident = failed.max_by_key(|incident| incident.last.record)?;
-        let execution = incident.last.execution()?;
+        let execution = last_failure(job)?;
         let run = execution.id();
         let ending = execution.run.outcome()?;
         // Only a node that does not work causes a worse problem.
@@ -103,6 +121,11 @@ impl FailureKind {
             is_silenced: job.silence_at(view.now.wall).is_some(),
         })
     }
+}
+
+fn last_failure(job: &Job) -> Option<Execution> {
+    let failed = job.active_incidents().iter().filter(|it| it.kind == IncidentKind::Failed);
+    failed.max_by_key(|incident| incident.last.record)?.last.execution()
 }
 
 impl GroupTally {
@@ -140,33 +163,32 @@ impl GroupTally {
                 Some((_, part)) => *part,
                 None => {
                     budget.read_state(view.scheduler, job);
-                    let last_line = failure.as_ref().and_then(|kind| kind.last_line);
-                    let part = self.part_for(view, job, last_line, budget);
+                    let part = self.part_for(view, job, budget);
                     self.failures.extend(failure.map(|kind| (kind, part)));
                     part
                 }
             };
-            self.parts[part].nodes.push(node.to_owned());
+            self.parts[part].add(job, node);
         }
         Ok(self.finish())
     }
 
     /// The position of the part to which `job` belongs. That may be a new one.
-    fn part_for(
-        &mut self,
-        view: &ApiView<'_>,
-        job: &Job,
-        last_line: Option<u64>,
-        budget: &mut Budget,
-    ) -> usize {
+    fn part_for(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> usize {
         let mut first = problems_of(view, job);
         let cause = String::new();
-        let mut key = PartKey { condition: Condition::Fine, is_silenced: false, cause, last_line };
+        let mut key =
+            PartKey { condition: Condition::Fine, is_silenced: false, cause, last_line: None };
         if let Some(worst) = first.states.first()
             && let Some(state) = worst.state.known()
         {
             key.condition = Condition::Problem(state);
             key.is_silenced = first.silenced_until.is_some();
+            if state == JobStateName::Failing
+                && let Some(run) = last_failure(job)
+            {
+                key.last_line = view.overview.last_lines.digest(job.id, run.id());
+            }
             // An exit status is part of a cause, unlike the id of a run.
             key.cause = match state {
                 JobStateName::Failing => worst.reason.raw().replace(self.name.node_of(job), ""),
@@ -193,7 +215,7 @@ impl GroupTally {
             worst.execution_id = "".into();
         }
         self.parts.iter().position(|part| part.key == key).unwrap_or_else(|| {
-            self.parts.push(Part { key, first, nodes: Vec::new() });
+            self.parts.push(Part { key, first, nodes: Vec::new(), since: None, count: 0 });
             self.parts.len() - 1
         })
     }
@@ -216,6 +238,8 @@ impl GroupTally {
             first: part.first,
             state: part.key.condition.word().into(),
             nodes: part.nodes.into_iter().map(Into::into).collect(),
+            since: part.since,
+            count: part.count.into(),
         };
         JobGroup {
             name: self.name.section.clone().into(),
@@ -224,6 +248,7 @@ impl GroupTally {
             text: in_words(counts, jobs).into(),
             schedules_differ: self.schedules_differ,
             parts: parts.into_iter().map(object).collect(),
+            ..JobGroup::default()
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::types::{JobGroup, JobProblems, JobStateName};
 
 /// Most jobs and groups that are examined of each list of candidates. The others are only counted.
 const EXAMINED_MAX: usize = 100;
-/// How many problems the dashboard and the commands show at least.
+/// How many of `problem_groups` a client is taken to show at least.
 const LEADING: usize = 5;
 
 /// The jobs that an index takes to have a problem, each list with the newest problem first.
@@ -62,6 +62,8 @@ pub(super) struct Problems {
     pub(super) groups: Vec<JobGroup>,
     /// The number of all jobs with a problem.
     pub(super) count: usize,
+    /// How many of them are silenced.
+    pub(super) silenced: usize,
 }
 
 /// Examines the jobs that may have a problem, in steps.
@@ -74,7 +76,9 @@ pub(super) struct ProblemList {
     /// The jobs that are only counted, by their group. Several sources may have the same job.
     unexamined: BTreeMap<Option<Rc<GroupName>>, Vec<JobId>>,
     /// The jobs without a group that were examined.
-    single_jobs: Vec<JobId>,
+    single_jobs: BTreeSet<JobId>,
+    /// The candidates that are silenced.
+    silenced: BTreeSet<JobId>,
     tallies: VecDeque<GroupTally>,
     found: Problems,
 }
@@ -85,6 +89,8 @@ enum Source {
     FailedNode,
     Health,
     Incidents,
+    /// Any of these, for a job that is silenced.
+    Silenced,
 }
 
 #[derive(Default)]
@@ -128,27 +134,38 @@ impl ProblemList {
         }
         let Problems { mut jobs, groups, .. } = std::mem::take(&mut self.found);
         jobs.stable_sort_by_key(rank);
-        let unexamined = self.count_unexamined();
-        let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined;
-        Ok(Problems { jobs, groups: ordered(groups), count })
+        let unexamined = self.take_unexamined();
+        let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined.len();
+        let mut silenced = unexamined.iter().filter(|id| self.silenced.contains(id)).count();
+        for part in groups.iter().flat_map(JobGroup::problems) {
+            if part.first.silenced_until.is_some() {
+                silenced += part.nodes.len().max(1);
+            }
+        }
+        Ok(Problems { jobs, groups: ordered(groups), count, silenced })
     }
 
-    fn count_unexamined(&mut self) -> usize {
+    fn take_unexamined(&mut self) -> Vec<JobId> {
         let mut jobs = Vec::new();
         for mut of_group in std::mem::take(&mut self.unexamined).into_values() {
             jobs.append(&mut of_group);
         }
         // The jobs of one source are all different, and there may be very many.
-        if self.progress.len() == 1 && !self.progress.contains_key(&Source::FailedNode) {
-            return jobs.len();
+        if let [Source::Health | Source::Incidents] = Vec::from_iter(self.progress.keys())[..] {
+            return jobs;
         }
         jobs.sort_unstable();
         jobs.dedup();
-        jobs.len() - self.single_jobs.iter().filter(|id| jobs.binary_search(id).is_ok()).count()
+        jobs.retain(|id| !self.single_jobs.contains(id));
+        jobs
     }
 
-    fn examine(&mut self, view: &ApiView<'_>, source: Source, id: JobId, budget: &mut Budget) {
+    fn examine(&mut self, view: &ApiView<'_>, mut source: Source, id: JobId, budget: &mut Budget) {
         budget.scan_entries(2);
+        if is_silenced(view, id, budget) {
+            source = Source::Silenced;
+            self.silenced.insert(id);
+        }
         let progress = self.progress.entry(source).or_default();
         progress.read += 1;
         let group = view.state.group_of(id);
@@ -170,7 +187,7 @@ impl ProblemList {
         }
         let stands_alone = is_taken && group.is_none();
         if stands_alone {
-            self.single_jobs.push(id);
+            self.single_jobs.insert(id);
         }
         let is_listed = stands_alone || progress.read <= EXAMINED_MAX;
         if !is_listed || !self.seen_jobs.insert(id) {
@@ -187,6 +204,15 @@ impl ProblemList {
         }
         self.found.jobs.push(problems);
     }
+}
+
+fn is_silenced(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
+    let now = view.now.wall;
+    if view.state.silenced_jobs(now).next().is_none() {
+        return false;
+    }
+    budget.scan_entries(4);
+    view.state.job(id).is_some_and(|job| job.silence_at(now).is_some())
 }
 
 /// The index does not know which runs have a process, and so which jobs are late or long.

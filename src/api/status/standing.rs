@@ -6,7 +6,9 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::sort::StableSort;
 use bellwether_core::problems::{HostFacts, problems_of, subjects_of, warning};
 use bellwether_core::schedule::{Budget, is_node_of};
-use bellwether_core::store::{Feature, Finding, Job, ProblemSubject, State};
+use bellwether_core::store::{
+    Feature, Finding, Job, ProblemId, ProblemSubject, StandingProblem, State,
+};
 use bellwether_job::Spec;
 use bellwether_job::fields::value::Word;
 use bellwether_report::{listed, problem_object};
@@ -21,6 +23,10 @@ pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
     if !view.state.supports(Feature::Problems) {
         return None;
     }
+    Some(visible(view).into_iter().map(|(id, problem)| object(view, id, problem)).collect())
+}
+
+pub(super) fn visible<'a>(view: &ApiView<'a>) -> Vec<(ProblemId, &'a StandingProblem)> {
     let mut problems = Vec::new();
     for (id, problem) in view.state.standing_problems() {
         let job = view.state.job_named(&problem.finding.job);
@@ -29,13 +35,17 @@ pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
         }
     }
     problems.stable_sort_by_key(|(_, problem)| &problem.finding);
-    let mut items = Vec::new();
-    for (id, problem) in problems {
-        // Whether other jobs have it is outside of a scope.
-        let job = view.scope.is_limited().then_some(&*problem.finding.job);
-        items.push(problem_object(view.state, id, problem, job));
-    }
-    Some(items)
+    problems
+}
+
+pub(super) fn object(
+    view: &ApiView<'_>,
+    id: ProblemId,
+    problem: &StandingProblem,
+) -> StandingProblemItem {
+    // Whether other jobs have it is outside of a scope.
+    let job = view.scope.is_limited().then_some(&*problem.finding.job);
+    problem_object(view.state, id, problem, job)
 }
 
 /// The problems that concern `job`.

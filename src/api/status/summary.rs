@@ -12,6 +12,7 @@ use super::blocked::BlockedJobs;
 use super::problems::ProblemList;
 use super::suspensions::SilencedCount;
 use super::timeline::AlertList;
+use super::triage::TriageList;
 use crate::cluster::operations::pause_object;
 use crate::cluster::{count_members, leader_name};
 use crate::index::job_lists::ListQuery;
@@ -49,6 +50,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let mut blocked = BlockedJobs::new();
     let mut examined = ProblemList::default();
     let mut problems = None;
+    let mut triage = TriageList::default();
     let mut disabled = None;
     let mut silenced = SilencedCount::new(call.view);
     // The result of each list is kept, so the lists need not be in the cache at the same time.
@@ -60,6 +62,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         let unstarted = once(&mut unstarted, || Ok(Vec::from(runs.step(view, budget)?.items)))?;
         blocked.step(view, budget, SHOWN_MAX)?;
         let problems = once(&mut problems, || examined.step(view, &mut blocked.affected, budget))?;
+        triage.step(view, problems, budget)?;
         let silenced_jobs = silenced.step(view, budget)?;
         let mut jobs = view.state.jobs().len();
         let mut first = None;
@@ -79,10 +82,13 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         let (open, open_runs) = open_runs(view);
         let open = open.take(SHOWN_MAX).map(|(run, job)| (job, ExecutionItem::Run(run)));
         let open: Vec<_> = open.collect();
+        let undelivered = undelivered(view, SHOWN_MAX, style);
+        problems.count = problems.count.max(blocked.count);
         let summary = Summary {
             jobs,
+            triage: Some(std::mem::take(&mut triage).finish(view, problems, &undelivered)),
             problems: Some(problems.jobs.iter().take(SHOWN_MAX).cloned().collect()),
-            problem_jobs: blocked.count.max(problems.count),
+            problem_jobs: problems.count,
             problem_groups: Some(problems.groups.iter().take(SHOWN_MAX).cloned().collect()),
             disabled_jobs,
             silenced_jobs,
@@ -91,7 +97,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,
             unstarted: brief(view, unstarted),
-            undelivered: undelivered(view, SHOWN_MAX, style),
+            undelivered,
             notify_warnings: notify_warnings(view, &problems.jobs),
             no_recipient: !view.scope.is_limited() && !settings_name_recipient(view),
             open_runs,

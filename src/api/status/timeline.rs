@@ -30,6 +30,8 @@ use crate::{ApiError, ApiView, Call, Handled};
 const UPCOMING_MAX: usize = 1_000;
 /// Most due times of one job that the list names. It only counts those of more frequent jobs.
 const LISTED_TIMES_MAX: u64 = 12;
+/// From so many due times a day, people want one line for a job.
+const FREQUENT_FROM: u64 = 5;
 /// How far that list reaches without `until`, in seconds.
 const UPCOMING_REACH: i64 = 24 * 3_600;
 /// Most jobs in the list of those that need someone.
@@ -131,6 +133,8 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     let now = call.view.now.wall.second();
     let until =
         call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
+    let days = (until - now).max(1).unsigned_abs().div_ceil(86_400);
+    let frequent_from = (FREQUENT_FROM * days).min(LISTED_TIMES_MAX + 1);
     let is_grouped = call.has(&GROUPED);
     let responder = Responder::of(call);
     let mut counter = DueCounter::new(now, vec![until]);
@@ -159,7 +163,9 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
                 };
                 let mut item = upcoming_item(view, job, row, budget);
                 item.count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
-                if fields.names("later") && (2..=LISTED_TIMES_MAX).contains(&item.count) {
+                item.frequent = fields.names("frequent") && item.count >= frequent_from;
+                let is_listed = !item.frequent && (2..=LISTED_TIMES_MAX).contains(&item.count);
+                if fields.names("later") && is_listed {
                     for at in view.past().scheduled(job, &(item.next.second().plus(1)..=until)) {
                         budget.spend(view.scheduler.search_cost(job));
                         item.later.push(format_utc(at.wall()).into());

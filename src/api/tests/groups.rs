@@ -48,7 +48,7 @@ fn deploy(world: &mut World, file: &str, section: &str, hosts: std::ops::Range<u
 }
 
 /// Lets a run of `name` on the node with this number end with `status`.
-fn exit(world: &mut World, name: &str, number: u32, status: i32) {
+pub(super) fn exit(world: &mut World, name: &str, number: u32, status: i32) {
     exit_after(world, name, number, status, "");
 }
 
@@ -90,7 +90,7 @@ fn miss(world: &mut World, name: &str, reason: SkipReason) {
 }
 
 /// `backup` has been missed on `w2`, is disabled on `w3`, and fails in two ways on `w4` to `w6`.
-fn with_troubled_backup() -> World {
+pub(super) fn with_troubled_backup() -> World {
     let mut world = fleet();
     deploy(&mut world, "backup.conf", "backup", workers());
     world.now.wall = why::at(1);
@@ -118,7 +118,11 @@ fn each_host_counts_once_and_those_with_the_same_cause_share_a_part() {
     assert_eq!(values(parts, "nodes"), json!([["w5", "w6"], ["w4"], ["w2"], ["w3"], fine]));
     assert_eq!((&summary["problem_jobs"], &summary["disabled_jobs"]), (&json!(4), &json!(1)));
     assert_eq!(summary["problems"].as_array().unwrap().len(), 4, "the released list has jobs");
-    assert_eq!(world.body("GET /v1/jobs?grouped&fields=name,group", 200)[0]["group"], *group);
+    let mut listed = group.clone();
+    listed["recent"] = "f".into();
+    listed["last_duration_ms"] = 0.into();
+    listed["last_finished_at"] = "2026-06-01T12:01:00Z".into();
+    assert_eq!(world.body("GET /v1/jobs?grouped&fields=name,group", 200)[0]["group"], listed);
 }
 
 #[test]

@@ -127,8 +127,9 @@ fn the_reason_for_disabling_is_kept_apart_from_the_note() {
             (&put("a", r#""note":"runbook""#).replace("@manually", "@daily"), "201"),
             (disable, &format!("200 | {}", shown("db down"))),
             ("POST /v1/jobs/a/disable", &format!("200 | X-Unchanged: true | {}", shown("db down"))),
-            ("GET /v1/jobs/a/why", "200 | ~ db down | ! runbook"),
         ]);
+        let text = world.body("GET /v1/jobs/a/why", 200)["text"].to_string();
+        assert!(text.contains("db down") && !text.contains("runbook"), "{text}");
         assert!(world.ask(enable).status < 300);
         world.talk(&[("GET /v1/jobs/a", &format!("200 | {} | ! warnings", shown("")))]);
     }

@@ -45,6 +45,7 @@ mod steps;
 mod streams;
 mod suspensions;
 mod timeline;
+mod triage;
 mod versions;
 mod voters;
 mod why;

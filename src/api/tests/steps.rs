@@ -260,7 +260,7 @@ fn a_search_ends_although_time_passes_and_its_lists_displace_each_other() {
     for target in ["summary", "upcoming", "executions?until=0s&fields=id", "timeline?step=2m"] {
         let (turns, body) = get_while(&mut world, target, |world| world.now.wall.0 += 60_000);
         assert!(turns > 2 && body.get("error").is_none(), "{target}: {turns} turns");
-        assert_eq!(world.overview.lists.len(), 1);
+        assert_eq!(world.overview.lists.entries(), 2_000, "one list of all jobs is kept");
     }
 }
 

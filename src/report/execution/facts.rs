@@ -93,6 +93,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             unknown_since: run.unknown_since,
             activity: run.activity.map(Into::into),
             job_group: run.job_group.into(),
+            resolution: None,
             held_up: run.held_up,
             still_running: run.still_running,
             nothing_to_do: run.ending.is_some_and(|ending| ending.is_idle()),

@@ -26,6 +26,8 @@ pub struct Style {
     pub usual: bool,
     /// Whether to read an output that is not shown, if it has the cause of a failure.
     pub reason: bool,
+    /// Whether to show what has followed a failure or a miss.
+    pub resolution: bool,
 }
 
 /// What the state alone does not tell about a run.

@@ -28,6 +28,22 @@ json_struct! {
         pub definition: Value,
         /// How it differs from the version before it, with secrets masked; null if none is kept.
         pub changes: Option<Vec<KeyChange>>,
+        /// How the current version differs from the last one that has succeeded.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub since_success: Option<ChangeSinceSuccess>,
+    }
+
+    /// A change of a job since its last success that can make it fail.
+    pub struct ChangeSinceSuccess {
+        /// The version that has succeeded.
+        pub version: u64,
+        /// When one of these keys was last changed.
+        #[serde(with = "rfc3339")]
+        pub time: Wall,
+        /// Who did that; empty if it is no longer known.
+        pub author: JsonStr<'static>,
+        /// The keys that differ now, with secrets masked.
+        pub changes: Vec<KeyChange>,
     }
 
     /// A deleted job that a rollback can create again.

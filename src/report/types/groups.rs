@@ -1,6 +1,8 @@
 //! The responses about groups: the jobs from the same section of the same file on several nodes.
 
+use bellwether_base::time::Wall;
 use bellwether_json::object::{is_default, json_struct};
+use bellwether_json::rfc3339;
 
 use super::{JobProblems, JsonStr};
 
@@ -22,6 +24,16 @@ json_struct! {
         pub schedules_differ: bool,
         /// The jobs by their state and its cause, worst first.
         pub parts: Vec<GroupPart>,
+        /// In a list of jobs: like recent of a job, with the worst result of any host.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub recent: JsonStr<'static>,
+        /// In a list of jobs: the longest last run of any host, in milliseconds.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub last_duration_ms: Option<u64>,
+        /// In a list of jobs: when the last run of any host ended.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub last_finished_at: Option<Wall>,
     }
 
     /// The jobs of a group that are in the same state for the same cause.
@@ -34,6 +46,13 @@ json_struct! {
         /// Their nodes, sorted. The name of a job is that of the group, a dot, and its node.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub nodes: Vec<JsonStr<'static>>,
+        /// When the first of their incidents of that kind began.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub since: Option<Wall>,
+        /// The most due times in one of these incidents.
+        #[serde(skip_serializing_if = "is_default")]
+        pub count: u64,
     }
 
     /// The key of a job object that stands for its group.
@@ -60,7 +79,7 @@ impl From<JobProblems> for JobGroup {
     fn from(job: JobProblems) -> Self {
         let name = job.job_name.clone();
         let state = job.states.first().map(|worst| worst.state.to_string()).unwrap_or_default();
-        let part = GroupPart { first: job, state: state.into(), nodes: Vec::new() };
+        let part = GroupPart { first: job, state: state.into(), ..GroupPart::default() };
         Self { name, jobs: 1, parts: vec![part], ..Self::default() }
     }
 }

@@ -10,7 +10,8 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::{
-    DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword, StandingProblemItem,
+    ChangeSinceSuccess, DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword,
+    StandingProblemItem,
 };
 use crate::NAMED_MAX;
 
@@ -144,6 +145,13 @@ json_struct! {
         /// What is probably a mistake in its command.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<JsonStr<'a>>,
+        /// The note of the job.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub note: JsonStr<'a>,
+        /// What was changed since its last success, if it has an open incident and the query names
+        /// no time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub since_success: Option<ChangeSinceSuccess>,
     }
 
     /// How long after a due time the nodes of a job with spread start their runs.

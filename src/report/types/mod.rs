@@ -20,6 +20,7 @@ mod outcomes;
 mod reruns;
 mod runs;
 mod status;
+mod triage;
 
 pub use backup::{BackupFooter, BackupHeader, JobDifference, RestoreResult, RestoredJob};
 pub use caller::{CallerRole, Identity};
@@ -28,8 +29,8 @@ pub use cluster::{
     NodeStatus, PauseState, Problem, Readiness, Voter, VoterList,
 };
 pub use controls::{
-    DeletedJob, FailedDueTime, HeldLock, JobVersion, LockHolder, RerunPlan, Suspension,
-    SuspensionKind,
+    ChangeSinceSuccess, DeletedJob, FailedDueTime, HeldLock, JobVersion, LockHolder, RerunPlan,
+    Suspension, SuspensionKind,
 };
 pub use effect::{Consequence, ConsequenceKind, DryRunKeys, Effect};
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
@@ -46,12 +47,14 @@ pub use outcomes::{
 };
 pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};
 pub use runs::{
-    ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, SkippedCount,
+    ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, Resolution,
+    SkippedCount,
 };
 pub use status::{
     AttentionItem, BlockedJob, DayStats, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary,
     MetadataValue, NextJob, RunSpan, Stats, Summary, Timeline, TimelineStep, UpcomingJob,
 };
+pub use triage::{RowKind, Triage, TriageRow};
 
 pub use bellwether_json::string::JsonStr;
 

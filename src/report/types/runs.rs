@@ -27,6 +27,20 @@ keywords! {
     }
 }
 
+keywords! {
+    /// Why an execution without a success no longer needs attention.
+    pub enum Resolution {
+        /// A retry or a rerun has done its work.
+        Mended = "mended",
+        /// A retry or a rerun has taken its place, so far without a success.
+        Repeated = "repeated",
+        /// A later success has ended its incident.
+        Recovered = "recovered",
+        /// Somebody has taken care of it.
+        Acknowledged = "acknowledged",
+    }
+}
+
 json_struct! {
     /// One run, or one range of skipped due times.
     pub struct Execution<'a> {
@@ -76,6 +90,10 @@ json_struct! {
         pub output_truncated: bool,
         /// Why the run ended so, or what it waits for.
         pub reason: JsonStr<'a>,
+        /// What has followed a failure or a miss, if fields names it: mended, repeated, recovered
+        /// or acknowledged.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub resolution: Option<Keyword<Resolution>>,
         /// The version of the job that the run has.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub job_version: Option<u64>,

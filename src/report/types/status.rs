@@ -7,7 +7,7 @@ use bellwether_json::rfc3339;
 
 use super::{
     BriefExecutions, ExecutionState, JobGroup, JobProblems, JsonStr, Keyword, Offsets, PauseState,
-    StandingProblemItem,
+    StandingProblemItem, Triage,
 };
 
 json_struct! {
@@ -15,6 +15,9 @@ json_struct! {
     pub struct Summary<'a> {
         /// The number of jobs.
         pub jobs: usize,
+        /// All problems in one list for people.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub triage: Option<Triage>,
         /// The jobs that need attention, the worst first and silenced ones last.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub problems: Option<Vec<JobProblems>>,
@@ -129,6 +132,10 @@ json_struct! {
         /// The due times after the next one, if there are at most 11 and fields names this key.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub later: Vec<JsonStr<'static>>,
+        /// Whether it is due at least five times a day, or too often for later, if fields names
+        /// this key. It then lacks later.
+        #[serde(skip_serializing_if = "is_default")]
+        pub frequent: bool,
         /// When its nodes start their runs, if the job has spread.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub offsets: Option<Offsets>,

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::RunId;
+use bellwether_base::time::Wall;
 use bellwether_core::run::blocked::{Blockage, advice_if_lost};
-use bellwether_core::run::launch::node_name;
+use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{is_node_of, replaced_in_a_row};
 use bellwether_core::store::{DueTime, FinalState, Impairment, Silence};
 use bellwether_job::Feature;
@@ -61,6 +62,14 @@ impl WhyQuestion<'_> {
         match self.awaited_lock(&account.event) {
             Some(clause) => account.sequel = Some(Sequel::AwaitedLock(clause)),
             None => remedy = remedy.or(account.remedy.take()),
+        }
+        if account.sequel.is_none()
+            && let Some((run, since)) = self.overlapping_run(&account.event)
+        {
+            let id = execution_id(self.view.state, run);
+            let node = node_name(self.view.state, run).into_owned();
+            remedy.get_or_insert(Remedy::Kill(id.clone()));
+            account.sequel = Some(Sequel::StillRunning { id, node, since: since.second() });
         }
         Explained { circumstances, account, last_problem, remedy }
     }
@@ -170,6 +179,16 @@ impl WhyQuestion<'_> {
             runs.take_while(|run| run.run.outcome().is_none_or(|end| end.is_replaced()));
         !account.executions.is_empty()
             && latest.any(|run| run.scheduled_for().second() < self.until)
+    }
+
+    /// The run that has caused an overlap, and its start, if it still has a process.
+    fn overlapping_run(&self, event: &Event) -> Option<(RunId, Wall)> {
+        if !event.is_overlap() {
+            return None;
+        }
+        let earlier = self.job.open_fires().filter(|fire| fire.claimed.second() < self.from);
+        let mut runs = earlier.flat_map(|fire| fire.executions());
+        runs.find_map(|run| Some((run.id(), self.view.running_since(&run)?)))
     }
 
     /// The clause about the holders of the lock, if the run that has caused an overlap still waits

@@ -283,6 +283,12 @@ pub(super) enum Sequel {
     Acknowledged(Option<Act>, String),
     /// The run that was in the way still waits, for what this clause says.
     AwaitedLock(String),
+    /// The run that was in the way still runs.
+    StillRunning {
+        id: String,
+        node: String,
+        since: Second,
+    },
 }
 
 /// The key of a job that has kept a due time from being caught up.

@@ -14,7 +14,7 @@ mod moment;
 pub(crate) mod reply;
 mod words;
 
-use crate::jobs::offsets;
+use crate::jobs::{offsets, versions};
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::status::{incidents, standing};
@@ -85,6 +85,9 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
         let listed = open.iter().take(INCIDENTS_MAX);
         reply.incidents = listed.map(|incident| incidents::object(view, job, incident)).collect();
         reply.further_incidents = open.len() - reply.incidents.len();
+        if !open.is_empty() {
+            reply.since_success = versions::since_success(view, job);
+        }
     }
     let Some(record) = reply.explained.awaited_output() else {
         let mut body = Vec::new();
@@ -174,6 +177,8 @@ impl WhyQuestion<'_> {
             incidents: Vec::new(),
             further_incidents: 0,
             standing_problems: standing::of_job(self.view, self.job),
+            note: SpecReader::new(&self.job.spec).note().get(),
+            since_success: None,
             users: self.users(),
             // Tags without a node are a standing problem.
             warnings: warnings::lasting(&self.job.spec, &|_| true),

@@ -9,7 +9,9 @@ use bellwether_json::object::ToJson;
 
 use super::explanation::Explained;
 use super::words::{self, Wording};
-use crate::types::{Explanation, IncidentItem, JsonStr, Offsets, StandingProblemItem};
+use crate::types::{
+    ChangeSinceSuccess, Explanation, IncidentItem, JsonStr, Offsets, StandingProblemItem,
+};
 
 /// The response to a question.
 #[derive(Debug)]
@@ -27,6 +29,8 @@ pub(crate) struct WhyReply {
     pub(super) further_incidents: usize,
     pub(super) users: BTreeSet<String>,
     pub(super) warnings: Vec<String>,
+    pub(super) note: String,
+    pub(super) since_success: Option<ChangeSinceSuccess>,
 }
 
 impl WhyReply {
@@ -54,6 +58,8 @@ impl WhyReply {
             further_incidents: self.further_incidents,
             users: JsonStr::all(self.users),
             warnings: JsonStr::all(self.warnings),
+            note: self.note.into(),
+            since_success: self.since_success,
         };
         object.write_json(out);
     }

@@ -346,6 +346,9 @@ impl Wording {
             Sequel::NotCaughtUp(limit) => not_caught_up(*limit),
             Sequel::ForgottenRerun => "It was rerun later, but that run is no longer kept.".into(),
             Sequel::AwaitedLock(clause) => format!("That run is queued: {clause}."),
+            Sequel::StillRunning { id, node, since } => {
+                format!("The run {id} has been running on {node} since {}.", self.time(*since))
+            }
         }
     }
 }

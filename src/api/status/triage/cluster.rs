@@ -1,0 +1,124 @@
+//! The rows about nodes, standing problems and notifications.
+
+use bellwether_core::problems::title;
+use bellwether_core::run::blocked::advice_if_lost;
+use bellwether_core::store::Impairment::{DiskFull, DiskLow, NoLauncher, NoResponse};
+use bellwether_core::store::{Member, MemberState, ProblemId, StandingProblem};
+use bellwether_job::UndeliveredNotification;
+use bellwether_job::fields::value::Word;
+use bellwether_report::listed;
+
+use crate::ApiView;
+use crate::status::standing;
+use crate::types::{JsonStr, RowKind, TriageRow};
+
+/// One row for each condition that nodes have unexpectedly, worst first.
+pub(super) fn impaired_nodes(view: &ApiView<'_>) -> Vec<TriageRow> {
+    let mut rows = Vec::new();
+    for cause in [NoResponse, DiskFull, NoLauncher, DiskLow] {
+        let nodes = members(view, |it| {
+            view.impairment(it.id) == Some(cause) && !view.is_absence_expected(it.id)
+        });
+        if nodes.is_empty() {
+            continue;
+        }
+        let mut text = cause.said_of(nodes.len());
+        let row = of_nodes(view, cause.as_str(), &nodes);
+        let mut advice = cause.remedy(row.name.raw());
+        if let [only] = nodes[..] {
+            if let Some(outlook) = cause.outlook(view.runs_left(only.id)) {
+                text += &format!("; {outlook}");
+            }
+            if advice.is_none() && view.can_judge_nodes() {
+                advice = Some(advice_if_lost(view.state, only.id, None));
+            }
+        }
+        rows.push(TriageRow {
+            cause: text.into(),
+            advice: advice.unwrap_or_default().into(),
+            ..row
+        });
+    }
+    rows
+}
+
+/// The row of the nodes that are away as expected.
+pub(super) fn absent_nodes(view: &ApiView<'_>) -> Option<TriageRow> {
+    let nodes = members(view, |member| view.is_absence_expected(member.id));
+    if nodes.is_empty() {
+        return None;
+    }
+    Some(TriageRow { cause: "away, as expected".into(), ..of_nodes(view, "away", &nodes) })
+}
+
+fn members<'a>(view: &ApiView<'a>, is_wanted: impl Fn(&&Member) -> bool) -> Vec<&'a Member> {
+    let registered = view.state.members().filter(|it| it.state == MemberState::Registered);
+    let mut found = Vec::from_iter(registered.filter(is_wanted));
+    found.sort_unstable_by_key(|member| &member.name);
+    found
+}
+
+fn of_nodes(view: &ApiView<'_>, state: &'static str, nodes: &[&Member]) -> TriageRow {
+    let names = Vec::from_iter(nodes.iter().map(|member| &*member.name));
+    TriageRow {
+        id: format!("node/{state}").into(),
+        kind: RowKind::Node.into(),
+        state: state.into(),
+        name: listed(&names).into(),
+        nodes: JsonStr::all(names.into_iter().map(str::to_owned)),
+        since: nodes.iter().filter_map(|member| Some(view.condition(member.id)?.since)).min(),
+        ..TriageRow::default()
+    }
+}
+
+pub(super) fn standing_problem(
+    view: &ApiView<'_>,
+    id: ProblemId,
+    problem: &StandingProblem,
+) -> TriageRow {
+    let item = standing::object(view, id, problem);
+    let name = if item.job_name.is_empty() {
+        title(view.state, problem).into()
+    } else {
+        item.job_name.clone()
+    };
+    let message = item.message.raw();
+    let cause = message.strip_prefix(&format!("{}: ", item.job_name.raw())).unwrap_or(message);
+    TriageRow {
+        id: format!("standing/{id}").into(),
+        kind: RowKind::Standing.into(),
+        state: "standing".into(),
+        name,
+        cause: cause.to_owned().into(),
+        nodes: item.nodes,
+        job_name: item.job_name,
+        since: Some(item.since),
+        ..TriageRow::default()
+    }
+}
+
+/// Masked recipients look alike, so the id has the `position` in their list.
+pub(super) fn undelivered(position: usize, notification: &UndeliveredNotification) -> TriageRow {
+    let UndeliveredNotification { job_name, to, since, reason } = notification.clone();
+    let subject = if job_name.is_empty() { "a node" } else { job_name.raw() };
+    let mut cause = format!("not notified about {subject}");
+    if !reason.is_empty() {
+        cause += &format!(": {}", reason.raw());
+    }
+    let advice = if job_name.is_empty() {
+        "See the log of the leader".into()
+    } else {
+        format!("To try it: bellwether job notify-test {subject}")
+    };
+    TriageRow {
+        id: format!("notification/{position}").into(),
+        kind: RowKind::Notification.into(),
+        state: "undelivered".into(),
+        name: to,
+        cause: cause.into(),
+        advice: advice.into(),
+        job_name,
+        since: Some(since),
+        ..TriageRow::default()
+    }
+}

@@ -1,0 +1,150 @@
+//! The rows about jobs, and what each follows from.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use bellwether_core::schedule::{Budget, deadline_source, is_node_of};
+use bellwether_core::store::{Hindrance, Impairment, Job, Member, MemberState, SkipReason};
+use bellwether_job::fields::value::Word;
+
+use crate::ApiView;
+use crate::jobs::state::name_of;
+use crate::jobs::stored::stored_spec;
+use crate::types::JobStateName::{self, Failing, Late, Long, Lost, Missed};
+use crate::types::{GroupPart, JobGroup, JobState, JsonStr, RowKind, TriageRow};
+
+/// The row of one job, or of a part of a group.
+pub(super) struct JobRow {
+    pub(super) row: TriageRow,
+    pub(super) state: JobStateName,
+    pub(super) cause: Option<Cause>,
+}
+
+/// The problem of which another one is a consequence.
+pub(super) enum Cause {
+    Nodes(Impairment),
+    Job(Rc<str>),
+}
+
+impl JobRow {
+    /// `None` if the job is deleted by now.
+    pub(super) fn of(
+        view: &ApiView<'_>,
+        group: &JobGroup,
+        part: &GroupPart,
+        budget: &mut Budget,
+    ) -> Option<Self> {
+        let job = view.job_named(part.first.job_name.raw())?;
+        let worst = part.first.states.first()?;
+        let state = worst.state.known()?;
+        budget.spend(8 + view.state.members().len() / 4);
+        let has = |name| part.first.states.iter().any(|it| it.state.is(name));
+        let parent = awaited_parent(view, job, state);
+        let mut row = TriageRow {
+            id: format!("job/{}", job.name).into(),
+            kind: RowKind::Job.into(),
+            state: state.as_str().into(),
+            name: group.name.clone(),
+            cause: worst.reason.clone(),
+            advice: worst.advice.clone(),
+            job_name: part.first.job_name.clone(),
+            execution_id: worst.execution_id.clone(),
+            states: part.first.states.clone(),
+            since: part.since.or(worst.first_scheduled_for).or(worst.since),
+            count: part.count.max(worst.count.unwrap_or(0)),
+            more: worst.more,
+            can_acknowledge: !job.active_incidents().is_empty() || (has(Late) && parent.is_none()),
+            can_rerun: has(Failing) || has(Missed),
+            until: part.first.silenced_until,
+            ..TriageRow::default()
+        };
+        if group.jobs > 1 {
+            row.kind = RowKind::Group.into();
+            row.file = group.file.clone();
+            row.group_jobs = group.jobs;
+            row.nodes = part.nodes.clone();
+        } else {
+            row.nodes = nodes_of(view, job, worst);
+        }
+        if let Some(silence) = job.silence_at(view.now.wall) {
+            row.author = silence.author.clone().into();
+            row.note = silence.note.clone().into();
+        }
+        let cause = match parent {
+            Some(parent) => Some(Cause::Job(Rc::clone(&parent.name))),
+            None => outage(view, &row.nodes, worst).map(Cause::Nodes),
+        };
+        Some(Self { row, state, cause })
+    }
+
+    pub(super) fn follows_from(&self, other: &TriageRow) -> bool {
+        match (&self.cause, other.kind.known()) {
+            (Some(Cause::Nodes(cause)), Some(RowKind::Node)) => other.state == cause.as_str(),
+            (Some(Cause::Job(name)), Some(RowKind::Job)) => other.job_name == &**name,
+            (Some(Cause::Job(name)), Some(RowKind::Group)) => {
+                let node = name.strip_prefix(other.name.raw()).and_then(|it| it.strip_prefix('.'));
+                node.is_some_and(|node| other.nodes.iter().any(|it| *it == node))
+            }
+            (Some(Cause::Job(name)), Some(RowKind::Jobs)) => {
+                other.job_names.iter().any(|it| *it == &**name)
+            }
+            _ => false,
+        }
+    }
+}
+
+/// The job above `job` for lack of whose success it is in this `state`.
+fn awaited_parent<'a>(view: &ApiView<'a>, job: &'a Job, state: JobStateName) -> Option<&'a Job> {
+    let mut reasons = job.active_incidents().iter().filter_map(|it| it.last.skip_reason());
+    match state {
+        Late => deadline_source(view.state, job),
+        Missed if reasons.any(|it| it == SkipReason::Hindered(Hindrance::PartialParent)) => {
+            view.state.job_named(&job.timing.parent)
+        }
+        _ => None,
+    }
+}
+
+/// The nodes on which `job` has the problem `worst`, in order.
+fn nodes_of(view: &ApiView<'_>, job: &Job, worst: &JobState) -> Vec<JsonStr<'static>> {
+    let state = view.state;
+    let mut names = BTreeSet::new();
+    let mut lacks_node = false;
+    for incident in job.active_incidents().iter().filter(|it| worst.state.is(name_of(it.kind))) {
+        names.extend(incident.node.and_then(|node| state.last_name(node)));
+        let reason = incident.last.skip_reason();
+        lacks_node |= matches!(reason, Some(SkipReason::Unreachable | SkipReason::Unable(_)));
+    }
+    if !worst.node_name.is_empty() {
+        names.insert(worst.node_name.raw());
+    }
+    if names.is_empty()
+        && lacks_node
+        && let Ok(spec) = stored_spec(job)
+    {
+        names.extend(state.members().filter(|it| is_node_of(state, it, &spec)).map(|it| &*it.name));
+    }
+    JsonStr::all(names.into_iter().map(str::to_owned))
+}
+
+/// What keeps all of `nodes`, which are in order, from working, if that explains `worst`.
+fn outage(view: &ApiView<'_>, nodes: &[JsonStr<'_>], worst: &JobState) -> Option<Impairment> {
+    if worst.state.is(Failing) || worst.state.is(Long) {
+        return None;
+    }
+    let is_meant = |member: &&Member| {
+        member.state == MemberState::Registered
+            && nodes.binary_search(&member.name.as_str().into()).is_ok()
+    };
+    let is_event = worst.state.is(Missed) || worst.state.is(Lost) || worst.state.is(Late);
+    let mut has_preceded = !is_event;
+    let mut found = None;
+    for member in view.state.members().filter(is_meant) {
+        let cause = view.impairment(member.id).filter(|cause| cause.stops_runs())?;
+        if view.is_absence_expected(member.id) || *found.get_or_insert(cause) != cause {
+            return None;
+        }
+        has_preceded |= view.condition(member.id).is_some_and(|it| Some(it.since) <= worst.since);
+    }
+    if has_preceded { found } else { None }
+}

@@ -1,0 +1,184 @@
+//! Decides the one list of problems that `status` and the dashboard show: its order, what is
+//! folded into one row, and the verdict.
+//!
+//! `jobs` makes the rows about jobs and finds their causes, `cluster` makes the other open ones,
+//! and `ended` those about the last day.
+
+mod cluster;
+mod ended;
+mod jobs;
+
+use std::cmp::Reverse;
+
+use bellwether_base::sort::StableSort;
+use bellwether_base::text::abridged;
+use bellwether_core::schedule::Budget;
+use bellwether_job::UndeliveredNotification;
+
+use super::problems::Problems;
+use super::standing;
+use crate::ApiView;
+use crate::index::Pending;
+use crate::response::incremental::next_within;
+use crate::types::{JobStateName, RowKind, Triage, TriageRow};
+use ended::EndedList;
+use jobs::{Cause, JobRow};
+
+/// Most open rows about nodes and jobs.
+const OPEN_MAX: usize = 100;
+/// Most rows about standing problems, and about silenced jobs.
+const OTHERS_MAX: usize = 20;
+/// How many jobs and groups the name of a folded row has.
+const NAMED_MAX: usize = 2;
+
+/// Collects the rows, in steps.
+#[derive(Default)]
+pub(super) struct TriageList {
+    /// How many groups were read.
+    read: usize,
+    jobs: Vec<JobRow>,
+    ended: EndedList,
+}
+
+impl TriageList {
+    pub(super) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        problems: &Problems,
+        budget: &mut Budget,
+    ) -> Result<(), Pending> {
+        while let Some(group) = next_within(budget, &mut problems.groups[self.read..].iter())? {
+            self.read += 1;
+            for part in group.problems() {
+                self.jobs.extend(JobRow::of(view, group, part, budget));
+            }
+        }
+        self.ended.step(view, budget)
+    }
+
+    pub(super) fn finish(
+        mut self,
+        view: &ApiView<'_>,
+        problems: &Problems,
+        undelivered: &[UndeliveredNotification],
+    ) -> Triage {
+        self.jobs.stable_sort_by_key(|it| {
+            (it.state, Reverse(job_count(&it.row)), Reverse(it.row.since))
+        });
+        let (muted, loud): (Vec<_>, Vec<_>) =
+            self.jobs.into_iter().partition(|it| it.row.until.is_some());
+        let mut silenced = Vec::from_iter(cluster::absent_nodes(view));
+        silenced.extend(muted.into_iter().take(OTHERS_MAX).map(|it| it.row));
+
+        let mut open = arranged(cluster::impaired_nodes(view), loud);
+        let jobs = problems.count - problems.silenced;
+        let standing = standing::visible(view);
+        let omitted = without_row(jobs, &open) + standing.len().saturating_sub(OTHERS_MAX);
+        for (id, problem) in standing.into_iter().take(OTHERS_MAX) {
+            open.push(cluster::standing_problem(view, id, problem));
+        }
+        for (position, notification) in undelivered.iter().enumerate() {
+            open.push(cluster::undelivered(position, notification));
+        }
+        Triage {
+            verdict: verdict(open.len(), omitted).into(),
+            jobs,
+            open,
+            omitted,
+            omitted_silenced: without_row(problems.silenced, &silenced),
+            silenced,
+            omitted_ended: without_row(self.ended.jobs, &self.ended.rows),
+            ended: self.ended.rows,
+        }
+    }
+}
+
+fn verdict(rows: usize, omitted: usize) -> String {
+    match (rows, omitted) {
+        (0, 0) => "No job needs attention".into(),
+        (0, _) => "Some jobs may need attention".into(),
+        (1, 0) => "1 problem needs attention".into(),
+        (_, 0) => format!("{rows} problems need attention"),
+        _ => format!("More than {rows} problems need attention"),
+    }
+}
+
+/// How many of so many `jobs` are in none of `rows`.
+fn without_row(jobs: usize, rows: &[TriageRow]) -> usize {
+    jobs.saturating_sub(rows.iter().map(job_count).sum())
+}
+
+fn job_count(row: &TriageRow) -> usize {
+    match row.kind.known() {
+        Some(RowKind::Job) => 1,
+        Some(RowKind::Group) => row.nodes.len(),
+        Some(_) | None => row.job_names.len(),
+    }
+}
+
+/// The rows of `nodes` and then those of `jobs`, each followed by its consequences.
+fn arranged(nodes: Vec<TriageRow>, jobs: Vec<JobRow>) -> Vec<TriageRow> {
+    // A row that follows from a job is no cause itself, so there is no circle.
+    let causes = jobs.iter().filter(|it| !matches!(it.cause, Some(Cause::Job(_))));
+    let causes = Vec::from_iter(nodes.iter().chain(causes.map(|it| &it.row)));
+    let has_cause = Vec::from_iter(
+        jobs.iter()
+            .map(|job| job.cause.is_some() && causes.iter().any(|row| job.follows_from(row))),
+    );
+    let mut first_level = nodes;
+    let mut consequences = Vec::new();
+    for (job, has_cause) in jobs.into_iter().zip(has_cause) {
+        if has_cause {
+            consequences.push(job);
+        } else {
+            first_level.push(job.row);
+        }
+    }
+    // The consequences of one cause must not push another cause off the list.
+    first_level.truncate(OPEN_MAX);
+    let mut room = OPEN_MAX - first_level.len();
+    let mut rows = Vec::new();
+    let mut unplaced = Vec::from_iter(first_level.into_iter().rev());
+    while let Some(cause) = unplaced.pop() {
+        let mut own = folded(consequences.extract_if(.., |job| job.follows_from(&cause)));
+        own.truncate(room);
+        room -= own.len();
+        for row in own.into_iter().rev() {
+            unplaced.push(TriageRow { caused_by: cause.id.clone(), depth: cause.depth + 1, ..row });
+        }
+        rows.push(cause);
+    }
+    rows
+}
+
+/// The `consequences` of one cause, with one row for the misses and one for the late jobs. The
+/// others each have a run that somebody must look at.
+fn folded(consequences: impl Iterator<Item = JobRow>) -> Vec<TriageRow> {
+    let is_alike = |one: &JobRow, next: &JobRow| {
+        one.state == next.state && matches!(one.state, JobStateName::Missed | JobStateName::Late)
+    };
+    Vec::from_iter(consequences).chunk_by(is_alike).map(joined).collect()
+}
+
+fn joined(alike: &[JobRow]) -> TriageRow {
+    let first = alike[0].row.clone();
+    if alike.len() == 1 {
+        return first;
+    }
+    let mut all = TriageRow { kind: RowKind::Jobs.into(), file: "".into(), group_jobs: 0, ..first };
+    let mut names = Vec::new();
+    for JobRow { row, .. } in alike {
+        names.push(row.name.raw());
+        all.job_names.extend(row.jobs());
+        all.nodes.extend_from_slice(&row.nodes);
+        all.since = all.since.into_iter().chain(row.since).min();
+        all.count = all.count.max(row.count);
+        all.more |= row.more;
+    }
+    names.sort_unstable();
+    names.dedup();
+    all.name = abridged(&names, NAMED_MAX).into();
+    all.nodes.sort_unstable();
+    all.nodes.dedup();
+    all
+}
