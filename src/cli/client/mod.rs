@@ -476,7 +476,7 @@ impl<'a> ApiClient<'a> {
 pub(super) struct FileJob {
     pub(super) name: String,
     #[serde(flatten)]
-    keys: SourceKeys,
+    pub(super) keys: SourceKeys,
 }
 
 pub(super) fn job_path(name: &str) -> String {

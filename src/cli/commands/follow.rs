@@ -148,7 +148,15 @@ pub(super) fn conclude_start(
         Some(group) if !cx.line.is_dry_run() => runs_of(cx, &path, group).unwrap_or_default(),
         _ => Vec::new(),
     };
-    cx.report(&start_message((name, due), &runs), &format!("run {name}{due}")).map(|()| 0)
+    let mut message = start_message((name, due), &runs);
+    if message.chars().count() > cx.columns() {
+        // The command stays on one line, so that it can be copied.
+        message = match message.split_once("; follow it") {
+            Some((head, command)) => format!("{}  follow it{command}", cx.wrap(head.into())),
+            None => cx.wrap(message),
+        };
+    }
+    cx.report(message.trim_end(), &format!("run {name}{due}")).map(|()| 0)
 }
 
 /// Says what has become of a start that has caused `runs`; none if they are not known.
@@ -221,7 +229,7 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
             shown.push(run.id.to_string());
             cx.end_line();
             let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
-            log::info!("{}{next}", outcome(&run));
+            log::info!("{}{next}", outcome(cx, &run));
             continue;
         }
         let last = last_attempts(&runs);
@@ -242,7 +250,7 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
             log::warn!("no run has appeared; see: bellwether why {}", job.name);
             return Ok(NOBODY_KNOWS);
         }
-        return Ok(conclude(&last));
+        return Ok(conclude(cx, &last));
     }
 }
 
@@ -285,14 +293,14 @@ fn last_attempts(runs: &[Execution]) -> Vec<&Execution> {
 
 /// Says how the job ended on each node if there are several. Returns the first exit code that is
 /// not 0. That of a run with nothing to do counts only if no node had more.
-fn conclude(runs: &[&Execution]) -> u8 {
+fn conclude(cx: &Context<'_>, runs: &[&Execution]) -> u8 {
     let busy: Vec<_> = runs.iter().filter(|run| !run.nothing_to_do).collect();
     let failed: Vec<u8> = busy.iter().map(|run| exit_code(run)).filter(|code| *code != 0).collect();
     if runs.len() > 1 {
         let names = runs.iter().map(|run| run.node_name.to_string());
         let width = names.map(|name| name.chars().count()).max().unwrap_or(0);
         for run in runs {
-            log::info!("{:width$}  {}", run.node_name, outcome(run));
+            log::info!("{:width$}  {}", run.node_name, outcome(cx, run));
         }
         match failed.len() {
             0 if busy.len() < runs.len() => {
@@ -417,10 +425,10 @@ fn is_open(run: &Execution) -> bool {
 }
 
 /// What became of a run, as a message.
-fn outcome(run: &Execution) -> String {
+fn outcome(cx: &Context<'_>, run: &Execution) -> String {
     let state = &run.state;
     let reason = &run.reason;
-    let took = if is_unstarted(run) { String::new() } else { took(run) };
+    let took = if is_unstarted(run) { String::new() } else { took(cx, run) };
     let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
     let attempt = match run.attempt {
         number @ 2.. => format!(" at attempt {number}"),

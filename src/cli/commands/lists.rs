@@ -22,7 +22,8 @@ use crate::client::http::ClientResponse;
 use crate::client::{in_path, read_json};
 use crate::commands;
 use crate::context::Context;
-use crate::format::table::{Format, Rows, copy, each, names, took};
+use crate::format::color::CALM;
+use crate::format::table::{Format, Rows, copy, each, length, names, took};
 use bellwether_agent::FileZones;
 
 /// The keys of a job that the list needs, and those that version 0.2 and older don't have.
@@ -192,6 +193,7 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     let mut head = vec!["NAME", "SCHEDULE", "NEXT", "LAST", "RESULT"];
     if cx.is_fitted() {
         head.insert(0, "STATE");
+        head.insert(head.len() - 1, "TOOK");
     }
     head.extend(more.iter().map(|(name, _)| name));
     let empty = if cx.line.args.is_empty() && !has_filter(cx) {
@@ -201,7 +203,7 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     } else {
         "there is no such job"
     };
-    let mut rows = Rows::new(cx, &head, empty).optional(&["LAST", "SCHEDULE"]);
+    let mut rows = Rows::new(cx, &head, empty).optional(&["LAST", "SCHEDULE", "TOOK"]);
     let mut counts = StateCounts::default();
     let mut has_group = false;
     each(response, &mut |job: Job| {
@@ -216,6 +218,7 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
         if cx.is_fitted() {
             let state = worst_state(cx, &job);
             row.insert(0, cx.marked(&state));
+            row.push(last_duration(job.last_outcome.as_ref().and_then(|last| last.duration_ms)));
             row.push(outcome_word(&job).replace('_', " "));
             return rows
                 .push_with_remark(row, if remark == state { String::new() } else { remark });
@@ -257,8 +260,20 @@ fn push_group(
             clauses.push(groups::clause(cx, part, detail));
         }
     }
-    row.extend([String::new(), format!("{fine} of {} hosts fine", group.jobs)]);
+    row.extend([
+        cx.time(group.last_finished_at),
+        last_duration(group.last_duration_ms),
+        format!("{fine} of {} fine", group.jobs),
+    ]);
     rows.push_with_remark(row, clauses.join("; "))
+}
+
+fn last_duration(ms: Option<u64>) -> String {
+    match ms {
+        None => String::new(),
+        Some(..1_000) => "<1s".into(),
+        Some(ms) => length(ms / 1_000),
+    }
 }
 
 /// Counts the jobs of a list by their worst problem, or else as disabled, paused or fine.
@@ -440,10 +455,11 @@ fn outcome_word(job: &Job) -> String {
 /// Shows the runs of a job, or of all jobs.
 pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     user_to_send(cx)?;
-    let quotes_output = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
-    let output_max = if quotes_output { SEARCHED_BYTES } else { 0 };
+    let is_for_person = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
+    let output_max = if is_for_person { SEARCHED_BYTES } else { 0 };
     let mut target = with_times(cx, &format!("/v1/executions?output_size_limit={output_max}"));
     let states = match cx.line.option("state") {
+        _ if cx.line.has("failed") && is_for_person => FAILED.join(",") + ",missed",
         _ if cx.line.has("failed") => FAILED.join(","),
         Some(words) => words.split(',').map(states_of).collect::<Vec<_>>().join(","),
         None => "all".into(),
@@ -458,7 +474,13 @@ pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         // The agent takes the name of a group.
         target += &format!("&job={}", in_path(if let [only] = &jobs[..] { only } else { name }));
     }
-    let response = cx.client.open(&target)?;
+    let mut targets = vec![target.clone()];
+    if is_for_person {
+        // Only a request that names the resolution gets it.
+        let keys = Vec::from_iter(Execution::keys().filter(|key| *key != "usual_ms"));
+        targets.insert(0, format!("{target}&fields={}", keys.join(",")));
+    }
+    let response = cx.client.open_first(targets)?;
     match Format::of(cx) {
         Format::Json => copy(cx, response)?,
         Format::Name => names(cx, response, |run: Execution<'static>| run.id)?,
@@ -517,17 +539,23 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
             run.job_name.to_string(),
             cx.time(run.scheduled_for),
             cx.start(&run),
-            took(&run),
+            took(cx, &run),
             run.node_name.to_string(),
         ];
         let state = word_of_run(cx, &run);
-        let rest = after_state(cx, &run);
+        let mut rest = after_state(cx, &run);
+        if let Some(resolution) = &run.resolution {
+            rest = format!(": {resolution} since; {}", rest.trim_start_matches([':', ' ']));
+        }
+        let marked = |text: &str| {
+            if run.resolution.is_some() { format!("{CALM} {text}") } else { cx.marked(text) }
+        };
         if cx.is_fitted() {
-            row.insert(0, cx.marked(&state.replace('_', " ")));
+            row.insert(0, marked(&state.replace('_', " ")));
             row.push(run.trigger.to_string());
             return rows.push_with_remark(row, rest.trim_start_matches([':', ' ']).into());
         }
-        row.push(cx.marked(&(state + &rest)));
+        row.push(marked(&(state + &rest)));
         if is_wide {
             row.push(run.trigger.to_string());
             row.push(run.exit_code.map_or(String::new(), |code| code.to_string()));

@@ -22,7 +22,7 @@ use super::selection;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, in_path, job_path};
-use crate::context::Context;
+use crate::context::{Context, confirm};
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
 const MISSED: ExecutionState = ExecutionState::Ended(FinalState::Missed);
@@ -70,7 +70,7 @@ pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let words = match selection::selected(cx)? {
         Some(jobs) => selection::names(&jobs),
-        None if cx.line.args.len() == 1 => {
+        None if cx.line.args.len() == 1 && selection::only_group(cx, cx.line.arg(0))?.is_none() => {
             let code = rerun_one(cx, cx.line.arg(0))?;
             return code.map(ExitCode::from).ok_or_else(|| nothing_owed(cx.line.arg(0)));
         }
@@ -96,23 +96,20 @@ pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !fine.is_empty() {
         let names = escape_control(&listed(&fine));
         let nothing = format!("no failure and no missed due time to rerun: {names}");
-        cx.report(&nothing, &format!("find {nothing}"))?;
+        cx.report(cx.wrap(nothing.clone()).trim_end(), &format!("find {nothing}"))?;
     }
     Ok(ExitCode::from(code))
 }
 
-/// The arguments, each once.
+/// The runs and the jobs that the arguments name.
 ///
 /// # Errors
 /// If one is neither a run nor a job.
 fn checked_words(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
-    let mut words = Vec::new();
-    for word in &cx.line.args {
+    let words = selection::with_groups(cx)?;
+    for word in &words {
         if run_with_id(cx, word)?.is_none() {
             cx.client.job(word)?;
-        }
-        if !words.contains(word) {
-            words.push(word.clone());
         }
     }
     Ok(words)
@@ -223,7 +220,7 @@ fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
     // The rerun itself says what is wrong, and an older agent does not know `at`.
     if let Ok(preview) = cx.client.get::<RerunPreview>(&due_path(name, run.scheduled_for)) {
         warn_of_nodes(&preview.left_out_nodes);
-        warn_of_success(run, &preview.plan);
+        confirm_if_mended(cx, run, &preview.plan)?;
     }
     let due = shown(cx, run.scheduled_for);
     let target = run_path(name, run.id.raw());
@@ -430,11 +427,19 @@ fn warn_of_nodes(nodes: &[JsonStr<'_>]) {
     }
 }
 
-fn warn_of_success(run: &Execution<'_>, plan: &RerunPlan) {
+fn confirm_if_mended(
+    cx: &Context<'_>,
+    run: &Execution<'_>,
+    plan: &RerunPlan,
+) -> Result<(), Failure> {
     let has_succeeded = plan.due_times.iter().any(|due| due.state.is(SUCCEEDED));
     if has_succeeded && !run.state.is(SUCCEEDED) {
         log::warn!("the due time of {} has succeeded since, so its work is done again", run.id);
+        if cx.must_confirm() {
+            confirm("repeat it").map_err(Failure::refused)?;
+        }
     }
+    Ok(())
 }
 
 fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {

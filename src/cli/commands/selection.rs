@@ -77,8 +77,11 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     if cx.line.args.is_empty() {
         return Err(missing(cx));
     }
+    // A group is safe to name where only the jobs with a problem are changed.
+    let words =
+        if cx.line.command.is_named("ack") { with_groups(cx)? } else { cx.line.args.clone() };
     let mut seen = BTreeSet::new();
-    let names = cx.line.args.iter().filter(|name| seen.insert(*name));
+    let names = words.iter().filter(|name| seen.insert(*name));
     names.map(|name| cx.client.job(name).map(Selected::of)).collect()
 }
 
@@ -112,6 +115,31 @@ pub(super) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failur
     }
     jobs.retain(|job| names.is_empty() || of_groups.contains(&job.name));
     Ok(Some(jobs))
+}
+
+/// The jobs of the group `name`, unless a job or the group of another file has that name too.
+pub(super) fn only_group(cx: &Context<'_>, name: &str) -> Result<Option<Vec<String>>, Failure> {
+    if cx.client.has_job(name)? {
+        return Ok(None);
+    }
+    let jobs = cx.client.group(name)?;
+    let sources = jobs.iter().filter_map(|job| job.keys.source());
+    let files = BTreeSet::from_iter(sources.map(|source| source.file_name().to_owned()));
+    if files.len() != 1 {
+        return Ok(None);
+    }
+    Ok(Some(jobs.into_iter().map(|job| job.name).collect()))
+}
+
+/// The arguments, each once, with the jobs of an [`only_group`] in the place of its name.
+pub(super) fn with_groups(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
+    let mut words = Vec::new();
+    for word in &cx.line.args {
+        words.extend(only_group(cx, word)?.unwrap_or_else(|| vec![word.clone()]));
+    }
+    let mut seen = BTreeSet::new();
+    words.retain(|word| seen.insert(word.clone()));
+    Ok(words)
 }
 
 fn selectors<'c>(cx: &'c Context<'_>) -> impl Iterator<Item = Selector<'c>> {

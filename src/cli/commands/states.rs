@@ -133,17 +133,31 @@ fn place(cx: &Context<'_>, state: &JobState) -> String {
 /// Why `state` applies, with what the output of its run says. A list is still useful if the request
 /// for that fails.
 pub(super) fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
-    let has_output = state.state.is(JobStateName::Failing) && !state.execution_id.is_empty();
-    if detail == Detail::Known || !has_output {
-        return state.reason.to_string();
+    let run = if detail == Detail::Known { None } else { failed_run(cx, name, state) };
+    match run {
+        Some(run) if cx.is_for_people() => reason_with_line(&run),
+        Some(run) => run.reason.to_string(),
+        None => state.reason.to_string(),
+    }
+}
+
+/// The run that has made the job `name` failing, with the end of its output.
+pub(super) fn failed_run(
+    cx: &Context<'_>,
+    name: &str,
+    state: &JobState,
+) -> Option<Execution<'static>> {
+    if !state.state.is(JobStateName::Failing) || state.execution_id.is_empty() {
+        return None;
     }
     let id = in_path(state.execution_id.raw());
     let path = format!("{}/executions/{id}?output_size_limit={SEARCHED_BYTES}", job_path(name));
-    match cx.client.get::<Execution<'_>>(&path) {
-        Ok(run) if cx.is_for_people() => reason_with_line(&run),
-        Ok(run) => run.reason.to_string(),
-        Err(_) => state.reason.to_string(),
-    }
+    cx.client.get(&path).ok()
+}
+
+/// A run that has printed nothing has its reason in place of an output.
+pub(super) fn output_of<'r>(run: &'r Execution<'_>) -> &'r [u8] {
+    if run.output_bytes > 0 { run.output.raw().as_bytes() } else { &[] }
 }
 
 /// The reason of `run`, and the last line of its output if it has failed.
@@ -151,8 +165,7 @@ pub(super) fn reason_with_line(run: &Execution<'_>) -> String {
     let reason = run.reason.to_string();
     match run.state.known() {
         Some(ExecutionState::Ended(end)) if end.may_have_started() && !run.success => {
-            let output = if run.output_bytes > 0 { run.output.raw() } else { "" };
-            with_last_line(&reason, output.as_bytes())
+            with_last_line(&reason, output_of(run))
         }
         Some(_) | None => reason,
     }

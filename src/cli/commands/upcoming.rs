@@ -20,7 +20,7 @@ use crate::format::table::{Format, Rows, copy, names};
 /// others.
 const OFTEN: u64 = 24;
 /// How many of the frequent jobs the list of due times ends with.
-const FREQUENT_SHOWN: usize = 5;
+const FREQUENT_SHOWN: usize = 10;
 const NOTHING: &str = "no job is due until then";
 
 /// Shows when the jobs are due next.
@@ -64,6 +64,7 @@ fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
     let separator = if target.contains('?') { '&' } else { '?' };
     let with_later = format!("{target}{separator}fields=job_name,next,count,offsets,later");
     let response = cx.client.open_first([
+        format!("{with_later},jobs,last,frequent&grouped"),
         format!("{with_later},jobs,last&grouped"),
         with_later,
         target.into(),
@@ -85,6 +86,7 @@ fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
     }
     due_times.retain(|(at, _)| end.is_none_or(|end| *at <= end));
     due_times.stable_sort_by_key(|(at, _)| *at);
+    frequent.stable_sort_by_key(|job| job.count);
     let mut rows = Rows::new(cx, &["DUE", "JOB"], NOTHING);
     for (at, job) in due_times {
         rows.push_with_remark([cx.time(at), job.job_name.to_string()], remark(cx, at, job))?;

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    ExecutionState, Explanation, IncidentKindName, JobGroup, JsonStr, Offsets,
+    ChangeSinceSuccess, ExecutionState, Explanation, IncidentKindName, JobGroup, JsonStr, Offsets,
 };
+use bellwether_base::text::escape_control;
 use bellwether_core::run::last_line::gist;
 use bellwether_cron::{self as cron, Zones};
 
@@ -17,6 +18,7 @@ use super::{groups, incidents};
 use crate::client::failure::Failure;
 use crate::client::{in_path, job_path};
 use crate::context::Context;
+use crate::format::report::difference;
 use crate::format::table::{Format, copy, is_unstarted};
 use bellwether_agent::FileZones;
 
@@ -118,7 +120,18 @@ fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> St
         lines += &cx.wrap(format!("{indent}Standing problem: {}", problem.message));
     }
     for warning in &why.warnings {
-        lines += &cx.wrap(format!("{indent}Warning: {warning}"));
+        if !why.standing_problems.iter().any(|it| it.message.raw().contains(warning.raw())) {
+            lines += &cx.wrap(format!("{indent}Warning: {warning}"));
+        }
+    }
+    if let Some(ChangeSinceSuccess { time, author, changes, .. }) = &why.since_success {
+        let by = if author.is_empty() { String::new() } else { format!(" by {author}") };
+        let time = cx.time(*time);
+        lines += &cx.wrap(format!("{indent}Changed since its last success, at {time}{by}:"));
+        lines.extend(changes.iter().map(|it| difference(it.key.raw(), &it.old, &it.new)));
+    }
+    for line in why.note.raw().lines() {
+        lines += &cx.wrap(format!("{indent}Note: {}", escape_control(line)));
     }
     if !why.users.is_empty() {
         lines += &cx.wrap(format!("{indent}User: {}", users(why)));

@@ -14,14 +14,30 @@ const YELLOW: &str = "33";
 const BLUE: &str = "34";
 const NONE: &str = "";
 
+/// The mark without a colour.
+pub(crate) const CALM: char = '◔';
+
 /// The mark of each state, its colour, and the states. The last row is for all others, such as
 /// `killed` and `queued`.
 const MARKS: [(char, &str, &[&str]); 5] = [
     ('●', GREEN, &[Succeeded.name(), "fine"]),
-    ('✕', RED, &[Failed.name(), TimedOut.name(), "timed out", Lost.name(), "failing"]),
-    ('◇', YELLOW, &[Missed.name(), Skipped.name(), "late", "blocked", "unknown", MISCONFIGURED]),
+    ('✕', RED, &[Failed.name(), TimedOut.name(), "timed out", Lost.name(), "failing", "node"]),
+    (
+        '◇',
+        YELLOW,
+        &[
+            Missed.name(),
+            Skipped.name(),
+            "late",
+            "blocked",
+            "unknown",
+            "standing",
+            "undelivered",
+            MISCONFIGURED,
+        ],
+    ),
     ('▶', BLUE, &[Starting.name(), Running.name(), Terminating.name(), "long"]),
-    ('◔', NONE, &[]),
+    (CALM, NONE, &[]),
 ];
 
 /// Whether the user allows colours, see <https://no-color.org>.

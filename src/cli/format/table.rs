@@ -312,7 +312,7 @@ impl Context<'_> {
     }
 
     /// Most characters in a line.
-    fn columns(&self) -> usize {
+    pub(crate) fn columns(&self) -> usize {
         if self.is_fitted() {
             return terminal_columns().unwrap_or(WIDTH);
         }
@@ -327,13 +327,8 @@ impl Context<'_> {
     }
 
     /// `line`, on a terminal not longer than a line there.
-    pub(crate) fn cut(&self, mut line: String) -> String {
-        if let Some((end, _)) = line.char_indices().nth(self.columns()) {
-            let start = line[..end].char_indices().next_back().map_or(0, |(at, _)| at);
-            line.truncate(start);
-            line.push('…');
-        }
-        line
+    pub(crate) fn cut(&self, line: String) -> String {
+        shortened(line, self.columns())
     }
 
     /// Since when something is so.
@@ -371,6 +366,16 @@ impl Context<'_> {
     }
 }
 
+/// `text` with at most `max` characters.
+pub(crate) fn shortened(mut text: String, max: usize) -> String {
+    if let Some((end, _)) = text.char_indices().nth(max) {
+        let start = text[..end].char_indices().next_back().map_or(0, |(at, _)| at);
+        text.truncate(start);
+        text.push('…');
+    }
+    text
+}
+
 /// The time of day in `zone`, after the day of the week or the date unless that is today.
 fn clock_time(at: Wall, now: Wall, zone: &Zone) -> String {
     const DAY_MS: i64 = 86_400_000;
@@ -406,12 +411,25 @@ pub(crate) fn length(seconds: u64) -> String {
 }
 
 /// How long a run took, such as `1m30s`; empty while it is open.
-pub(crate) fn took(run: &Execution<'_>) -> String {
+pub(crate) fn took(cx: &Context<'_>, run: &Execution<'_>) -> String {
     let is_reported = run.exit_code.is_some() || run.signal.is_some();
     if run.state.is(ExecutionState::Ended(FinalState::Lost)) && !is_reported {
         return String::new();
     }
-    run.duration_ms.map_or(String::new(), |ms| duration::format(Duration::from_millis(ms)))
+    let Some(ms) = run.duration_ms else { return String::new() };
+    if cx.is_fitted() { rounded(ms) } else { duration::format(Duration::from_millis(ms)) }
+}
+
+/// A duration without the digits that nobody reads, such as `1h15m` or `9.2s`.
+fn rounded(ms: u64) -> String {
+    let unit_ms = match ms {
+        0..1_000 => 1,
+        1_000..10_000 => 100,
+        10_000..3_600_000 => 1_000,
+        _ => 60_000,
+    };
+    let ms = ms.saturating_add(unit_ms / 2) / unit_ms * unit_ms;
+    duration::format(Duration::from_millis(ms)).replace("m0s", "m")
 }
 
 /// Whether the run has ended without a process.
@@ -422,6 +440,13 @@ pub(crate) fn is_unstarted(run: &Execution<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_duration_is_rounded_for_people() {
+        for (ms, text) in [(37, "37ms"), (9_184, "9.2s"), (90_400, "1m30s"), (4_499_184, "1h15m")] {
+            assert_eq!(rounded(ms), text);
+        }
+    }
 
     #[test]
     fn a_clock_time_has_a_date_unless_it_is_today() {

@@ -54,7 +54,7 @@ pub(super) const INSPECT: &[Row] = &[
             Opt::flag("quiet")
                 .short('q')
                 .help("Prints nothing if the exit code is 0. For health checks."),
-            Opt::flag("all").help("Shows all problems, hosts, suspensions and open runs."),
+            Opt::flag("all").help("Shows all problems, hosts, suspensions and open runs in full."),
             Opt::value("since", "TIME")
                 .sent()
                 .excludes("quiet")
@@ -71,6 +71,9 @@ pub(super) const INSPECT: &[Row] = &[
 suspended, the open runs, and what is due next. The text is for people, and may change:
   bellwether status
   watch -n 5 bellwether status
+
+At a terminal, each problem is one row, and a consequence stands below its cause. FOR is its
+age, and N the number of its due times. Silenced jobs do not count.
 
 A worker shows only its own state and the names of the servers.
 
@@ -118,9 +121,10 @@ At a terminal and without a filter, problems come first, and a group is one row.
             Opt::value("state", "STATE")
                 .kind(Kind::TextOf(&[Values::RunStates]))
                 .help("Only these states, such as failed,lost, or open. Default: all"),
-            Opt::flag("failed")
-                .excludes("state")
-                .help("Only runs that failed, timed out, were killed or are lost."),
+            Opt::flag("failed").excludes("state").help(
+                "Only runs that failed, timed out, were killed or are lost. The table at a \
+                     terminal also has the missed ones.",
+            ),
             Opt::value("since", "TIME").sent().help("Only runs after this time."),
             Opt::value("until", "TIME").sent().help("Only runs before this time."),
             Opt::value("node", "NODE")
@@ -191,7 +195,8 @@ All times are in the time zone of the job. See TIMES in bellwether(1).",
         ])
         .for_one_job("job show")
         .help(
-            "Lists the coming due times. Jobs that are due very often come last:
+            "Lists the coming due times. A job that is due five times a day or more has one line,
+at the end:
   bellwether upcoming
   bellwether upcoming --for 2h",
         )

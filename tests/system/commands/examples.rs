@@ -14,7 +14,7 @@ const PAGE: &str = include_str!("../../../man/bellwether.1");
 const ID: &str = "8123-db1-1";
 
 /// What differs from run to run, and what the record has instead.
-const VARIES: [(&str, &str); 17] = [
+const VARIES: [(&str, &str); 19] = [
     // Someone may run the tests with sudo.
     (r"(root\)?) for (uid \d+ \(\S+\)|\S+)|login    uid .*\n", "$1"),
     // The width of its time and duration decides at which word this sentence is wrapped.
@@ -23,6 +23,8 @@ const VARIES: [(&str, &str); 17] = [
     (r"127\.0\.0\.1:\d+", "ADDRESS"),
     (r"(\b[A-Z][a-z]{2} |\d{4}-\d\d-\d\d )?\d\d:\d\d \((in |\d)", "CLOCK ($2"),
     (r"\d{4}-\d\d-\d\d[T ][\d:.]+Z?", "TIME"),
+    (r"(User: |runs as the user )\S+", "${1}USER"),
+    ("<1s", "0s"),
     (r"uid \d+( \(\S+\))?", "USER"),
     (r"(?m)(^|>|version )\d+((<0>)? +TIME|;|$|\r)", "${1}V$2"),
     (r"(TIME\+00:00  )\S+", "${1}USER"),

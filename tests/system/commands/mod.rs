@@ -7,6 +7,7 @@ mod hostile;
 mod incidents;
 mod migrate;
 mod mistakes;
+mod morning;
 mod on_call;
 mod starts;
 mod verbose;

@@ -10,7 +10,7 @@ use super::mistakes::{line, succeed};
 use super::{check_command, status_with};
 use crate::common::{Agent, DEADLINE, at_terminal, pass, typing_at_terminal, wait_until};
 
-fn add(agent: &Agent, name: &str, keys: Value) {
+pub(super) fn add(agent: &Agent, name: &str, keys: Value) {
     let mut job = json!({"name": name, "schedule": "@manually", "command": "true", "shell": true});
     for (key, value) in keys.as_object().expect("an object") {
         job[key] = value.clone();
@@ -18,7 +18,7 @@ fn add(agent: &Agent, name: &str, keys: Value) {
     agent.unix().post("/v1/jobs", job).expect(201);
 }
 
-fn piped(agent: &Agent, words: &str) -> String {
+pub(super) fn piped(agent: &Agent, words: &str) -> String {
     let found = line(agent, words).output().expect("it starts");
     assert!(found.status.success(), "{words}: {found:?}");
     String::from_utf8(found.stdout).expect("UTF-8")
@@ -26,7 +26,7 @@ fn piped(agent: &Agent, words: &str) -> String {
 
 /// Checks that a command fits `columns` and matches each pattern, in which `DAY ` may be a day.
 #[track_caller]
-fn check_seen(agent: &Agent, words: &str, columns: u16, patterns: &[&str]) {
+pub(super) fn check_seen(agent: &Agent, words: &str, columns: u16, patterns: &[&str]) {
     let (_, text) = at_terminal(line(agent, words).env("TZ", "UTC"), columns);
     let fits = |line: &str| line.chars().count() <= columns.into() && !line.contains('…');
     assert!(text.lines().all(fits), "{words}:\n{text}");
@@ -105,8 +105,10 @@ fn status_shows_with_all_what_it_otherwise_counts() {
         add(&agent, &format!("busy{number}"), json!({"command": "exec sleep 600", "lock": "db"}));
         succeed(&agent, &format!("run bad{number} busy{number}"), &[], &[]);
     }
+    status_with(&agent, "23 jobs need attention");
+    check_seen(&agent, "status", 80, &[r"^  and \d+ more: failing$", "^Running: 23 open runs"]);
     succeed(&agent, "silence --all --for 1h", &[], &[]);
-    let short = status_with(&agent, "23 jobs need attention");
+    let short = status_with(&agent, "No job needs attention");
     let all = piped(&agent, "status --all");
     for (part, shown, count) in [
         ("  failing since", 10, 23),

@@ -21,11 +21,12 @@ const NODES_SHOWN: usize = 3;
 const FILES_SHOWN: usize = 3;
 
 /// The servers and workers, which of them do not respond, and what loss the voters survive. It
-/// names the files with an error, unless the list of standing problems does.
+/// names the files with an error and the impaired nodes, unless the list of problems does.
 pub(super) fn cluster(
     cx: &Context<'_>,
     ready: &Readiness<'_>,
     lists_files: bool,
+    lists_nodes: bool,
 ) -> Result<String, Failure> {
     let mut members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
     if members.iter().any(lacks_runs_left) {
@@ -59,7 +60,7 @@ pub(super) fn cluster(
     let (servers, server_text) = count(false);
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
-    let mut notes = impaired(cx, &members);
+    let mut notes = impaired(cx, &members, lists_nodes);
     if !lists_files {
         notes.extend(invalid_files(cx, ready, &members)?);
     }
@@ -85,7 +86,7 @@ fn lacks_runs_left(node: &Member<'_>) -> bool {
 }
 
 /// What is wrong with the nodes. The first ones that respond get a remedy.
-fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
+fn impaired(cx: &Context<'_>, members: &[Member<'_>], only_expected: bool) -> Vec<String> {
     let mut notes = Vec::new();
     let mut failed = Vec::new();
     let mut away = Vec::new();
@@ -93,6 +94,7 @@ fn impaired(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     for node in members {
         match node.impairment() {
             _ if node.expected_absence => away.push(node.name.raw()),
+            _ if only_expected => {}
             Some(Impairment::NoResponse) => failed.push(node.name.raw()),
             _ if node.status.is(MemberStatus::Failed) => failed.push(node.name.raw()),
             Some(cause) => others.extend(node.condition.as_ref().map(|it| (node, cause, it))),

@@ -5,7 +5,9 @@ mod ended;
 mod lines;
 mod problems;
 mod runs;
+mod screen;
 mod suspensions;
+mod table;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -71,7 +73,7 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.print(cx.wrap(format!("This node is not ready: {reasons}")).as_bytes())?;
     }
     if cx.line.has("quiet") {
-        print_warnings(cx, &ready, &[])?;
+        cx.print(warnings(cx, &ready, &[]).as_bytes())?;
         return Ok(code);
     }
     // An error is reported by the part that needs the summary.
@@ -82,21 +84,37 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if standing.is_some() {
         listed.extend([ProblemKind::TimerActive, ProblemKind::Standing]);
     }
+    let is_screen = cx.columns() < usize::MAX && !cx.line.has("all");
+    let triage = if is_screen { summary.as_ref().and_then(|it| it.triage.as_ref()) } else { None };
     // This one decides the exit code, so it must be shown even before it is recorded.
-    if has_files {
+    if has_files && triage.is_none_or(|it| it.open.len() <= screen::ROWS_MIN) {
         listed.push(ProblemKind::JobFileInvalid);
     }
-    print_warnings(cx, &ready, &listed)?;
+    let warnings = warnings(cx, &ready, &listed);
+    cx.print(warnings.as_bytes())?;
+    let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files, triage.is_some());
+    let ended = |_: &Context<'_>| Ok(ended.clone());
+    if let Some((summary, triage)) = summary.as_ref().zip(triage) {
+        let fitted = |cx: &Context<'_>| {
+            let head = paused(cx)? + &cluster(cx)?;
+            let used = warnings.lines().count() + head.lines().count();
+            Ok(head + &screen::screen(cx, summary, triage, used)?)
+        };
+        return print_parts(cx, &ready, &[&fitted, &ended]).map(|()| code);
+    }
     let needs = |cx: &Context<'_>| match summary.clone() {
         Some(summary) => needs(cx, summary),
         None => needs(cx, cx.client.get("/v1/summary")?),
     };
-    let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files);
-    let ended = |_: &Context<'_>| Ok(ended.clone());
     let notified = |cx: &Context<'_>| Ok(notified(cx, summary.as_ref()));
     let parts: [Part<'_>; 8] =
         [&paused, &cluster, &needs, &ended, &suspended, &running, &next, &notified];
-    for (at, part) in parts.into_iter().enumerate() {
+    print_parts(cx, &ready, &parts).map(|()| code)
+}
+
+fn print_parts(cx: &Context<'_>, ready: &Readiness<'_>, parts: &[Part<'_>]) -> Result<(), Failure> {
+    let is_ready = ready.ready;
+    for (at, part) in parts.iter().enumerate() {
         match part(cx) {
             Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
             Err(failure) if at == 0 && is_denied(&failure) => {
@@ -104,7 +122,7 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                 break;
             }
             Err(failure) if failure.is(ErrorCode::NotAServer) => {
-                cx.print(worker(cx, &ready)?.as_bytes())?;
+                cx.print(worker(cx, ready)?.as_bytes())?;
                 break;
             }
             // The rest would fail for the same reason.
@@ -115,7 +133,7 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             Err(failure) => return Err(failure),
         }
     }
-    Ok(code)
+    Ok(())
 }
 
 fn open_json(cx: &Context<'_>) -> Result<ClientResponse, Failure> {
@@ -128,18 +146,11 @@ fn open_json(cx: &Context<'_>) -> Result<ClientResponse, Failure> {
     }
 }
 
-/// Prints the warnings of this node, except those of the kinds in `hidden`.
-fn print_warnings(
-    cx: &Context<'_>,
-    ready: &Readiness<'_>,
-    hidden: &[ProblemKind],
-) -> Result<(), Failure> {
+/// The warnings of this node, except those of the kinds in `hidden`.
+fn warnings(cx: &Context<'_>, ready: &Readiness<'_>, hidden: &[ProblemKind]) -> String {
     let mut codes = ready.warnings.clone();
     codes.retain(|code| hidden.iter().all(|kind| *code != kind.code()));
-    for warning in messages(ready, &codes) {
-        cx.print(cx.wrap(format!("Warning: {warning}")).as_bytes())?;
-    }
-    Ok(())
+    messages(ready, &codes).iter().map(|warning| cx.wrap(format!("Warning: {warning}"))).collect()
 }
 
 fn is_denied(failure: &Failure) -> bool {

@@ -1,4 +1,5 @@
-//! The part of `status` about what needs attention.
+//! The part of `status` about what needs attention, in sentences: for a pipe, for `--all`, and
+//! for an older agent.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +27,9 @@ const CAUSES_SHOWN: usize = 3;
 /// A longer name does not widen the column of names.
 const NAME_COLUMNS_MAX: usize = 24;
 
+pub(super) const NO_RECIPIENT: &str =
+    "Alerts:  nobody is notified unless a job names a recipient; set notify-mail";
+
 /// The jobs that need someone, and why.
 pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String, Failure> {
     let mut groups = problem_groups(&mut summary);
@@ -37,20 +41,25 @@ pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String
     let standing = summary.standing_problems.as_deref().unwrap_or_default();
     let mut lines = standing_lines(cx, standing);
     if standing.is_empty() || !groups.is_empty() {
-        lines += &attention_lines(cx, &groups, summary.problem_jobs);
+        lines += &attention_lines(cx, &groups, &summary);
     }
+    Ok(notification_lines(cx, &summary.undelivered, notify_warnings(&summary)) + &lines)
+}
+
+/// The warnings about recipients, unless a standing problem says the same.
+pub(super) fn notify_warnings<'s, 'a>(summary: &'s Summary<'a>) -> &'s [JsonStr<'a>] {
+    let standing = summary.standing_problems.as_deref().unwrap_or_default();
     if has_kind(standing, ProblemCause::RecipientUnreachable) {
-        summary.notify_warnings.clear();
+        &[]
+    } else {
+        &summary.notify_warnings
     }
-    Ok(notification_lines(cx, &summary.undelivered, &summary.notify_warnings) + &lines)
 }
 
 /// Says that the settings have no recipient, unless a warning about a job does.
 pub(super) fn notified(cx: &Context<'_>, summary: Option<&Summary<'_>>) -> String {
     if summary.is_some_and(|it| it.no_recipient && it.notify_warnings.is_empty()) {
-        return cx.wrap(
-            "Alerts:  nobody is notified unless a job names a recipient; set notify-mail".into(),
-        );
+        return cx.wrap(NO_RECIPIENT.into());
     }
     String::new()
 }
@@ -146,16 +155,20 @@ fn notification_lines(
     lines + &rest_line(warnings.len() + undelivered.len(), shown)
 }
 
-/// The first of `groups` with their problems. At least `count` jobs need attention.
-fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], count: usize) -> String {
+/// The first of `groups` with their problems.
+fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], summary: &Summary<'_>) -> String {
     if groups.is_empty() {
         return "No job needs attention.\n".into();
     }
-    let count = count.max(groups.iter().map(JobGroup::problem_jobs).sum());
+    let count = summary.problem_jobs.max(groups.iter().map(JobGroup::problem_jobs).sum());
     let shown = &groups[..groups.len().min(shown_max(cx, JOBS_SHOWN))];
     let widths = shown.iter().map(|it| it.name.to_string().chars().count());
     let width = widths.filter(|width| *width <= NAME_COLUMNS_MAX).max().unwrap_or(0);
-    let mut lines = match count {
+    let mut lines = match summary.triage.as_ref().map_or(count, |triage| triage.jobs) {
+        0 if summary.standing_problems.iter().flatten().next().is_some() => {
+            "Silenced:\n".to_owned()
+        }
+        0 => "No job needs attention. Silenced:\n".to_owned(),
         1 => "1 job needs attention:\n".to_owned(),
         count => format!("{count} jobs need attention:\n"),
     };
@@ -181,9 +194,6 @@ fn remedy_lines(groups: &[JobGroup]) -> String {
     }
     if has(&[Failing, Missed, Lost, Late]) {
         lines += "  If nothing is left to do: bellwether ack JOB... --reason TEXT\n";
-        if let Some(JobGroup { name, file, .. }) = groups.iter().find(|group| group.jobs > 1) {
-            lines += &format!("  For all hosts of a group, add its file: {name} file={file}\n");
-        }
     }
     lines
 }

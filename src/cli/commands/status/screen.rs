@@ -1,0 +1,208 @@
+//! Fits `status` on one screen. Each part has a short form, and gets its whole one if there is
+//! room.
+
+use bellwether_api::types::{RerunPreview, RowKind, Summary, Triage, TriageRow};
+use bellwether_base::english::counted;
+
+use super::problems::{NO_RECIPIENT, notify_warnings};
+use super::runs::{next, running};
+use super::suspensions::suspended;
+use super::table::Table;
+use crate::client::failure::Failure;
+use crate::client::job_path;
+use crate::commands::jobs::shell_word;
+use crate::commands::selection;
+use crate::context::{Context, count_of_jobs};
+
+/// The lines of a standard terminal, without that of the prompt.
+const LINES: usize = 23;
+/// So many problems are shown even if warnings have taken their room.
+pub(super) const ROWS_MIN: usize = 12;
+/// How many rows are tried to find one that can be rerun now.
+const PREVIEWS_MAX: usize = 3;
+
+/// All that follows the `used` lines about this node and the cluster.
+pub(super) fn screen(
+    cx: &Context<'_>,
+    summary: &Summary<'_>,
+    triage: &Triage,
+    used: usize,
+) -> Result<String, Failure> {
+    let is_calm = triage.open.is_empty();
+    let verdict = format!("{}{}\n", triage.verdict, if is_calm { '.' } else { ':' });
+    let hints = hints(cx, summary, triage);
+    let silenced = silenced(cx, triage);
+    let alerts = alerts(cx, summary);
+    let mut suspensions = counts(summary);
+    let mut runs = format!(
+        "Running: {}; see: bellwether runs --state open\n",
+        counted(summary.open_runs, "open run")
+    );
+    let short = [&verdict, &hints, &silenced, &alerts, &suspensions, &runs];
+    let taken: usize = short.iter().map(|part| part.lines().count()).sum();
+    let mut room = if is_calm { usize::MAX } else { LINES.saturating_sub(used + taken) };
+    let mut problems = String::new();
+    if !is_calm {
+        problems = table(cx, triage, room);
+        room = room.saturating_sub(problems.lines().count());
+    }
+    let mut due = String::new();
+    let mut over = String::new();
+    for (part, whole) in [
+        (&mut due, next(cx)?),
+        (&mut over, ended(cx, triage)),
+        (&mut runs, running(cx)?),
+        (&mut suspensions, suspended(cx)?),
+    ] {
+        let more = whole.lines().count().saturating_sub(part.lines().count());
+        if more <= room {
+            room -= more;
+            *part = whole;
+        }
+    }
+    Ok([verdict, problems, hints, silenced, over, suspensions, runs, due, alerts].concat())
+}
+
+/// The open problems, if possible in `room` lines.
+fn table(cx: &Context<'_>, triage: &Triage, room: usize) -> String {
+    let mut count = triage.open.len();
+    if count >= room {
+        // The head and the line about the rest need room too.
+        count = count.min(room.saturating_sub(2).max(ROWS_MIN));
+    }
+    let (shown, rest) = split(&triage.open, count);
+    let table = Table::of(cx, &shown);
+    let mut text = table.whole(cx);
+    if text.lines().count() >= room {
+        text = table.short(cx);
+    }
+    if let more @ 1.. = rest.len() + triage.omitted {
+        let mut states = Vec::new();
+        for state in rest.iter().map(|row| row.state.to_string()) {
+            if !states.contains(&state) {
+                states.push(state);
+            }
+        }
+        text += format!("  and {more} more: {}", states.join(", ")).trim_end_matches([':', ' ']);
+        text.push('\n');
+    }
+    text
+}
+
+/// So many of `rows`, and the others. Consequences get only the room that the causes leave.
+fn split(rows: &[TriageRow], count: usize) -> (Vec<&TriageRow>, Vec<&TriageRow>) {
+    let mut spare = count.saturating_sub(rows.iter().filter(|row| row.depth == 0).count());
+    let mut shown = Vec::new();
+    let mut rest = Vec::new();
+    for row in rows {
+        if row.depth == 0 && shown.len() < count {
+            shown.push(row);
+        } else if spare > 0 {
+            spare -= 1;
+            shown.push(row);
+        } else {
+            rest.push(row);
+        }
+    }
+    (shown, rest)
+}
+
+/// The next steps, each for the first row to which it applies. They are not wrapped, so that they
+/// can be copied.
+fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
+    let has_name = |row: &&TriageRow| row.kind.is(RowKind::Job) || row.kind.is(RowKind::Group);
+    let rows = || triage.open.iter().filter(has_name);
+    let causes = || rows().filter(|row| row.depth == 0);
+    let mut lines = match rows().next() {
+        Some(row) => format!("  Details: bellwether why {}; bellwether status --all\n", row.name),
+        None if triage.open.is_empty() => String::new(),
+        None => "  Details: bellwether status --all\n".into(),
+    };
+    let mut undone = causes().filter(|row| row.can_rerun).take(PREVIEWS_MAX);
+    if !summary.pause.paused
+        && let Some(row) = undone.find(|row| has_rerun(cx, row))
+    {
+        lines += &format!("  To repeat the work: bellwether rerun {}\n", arguments(cx, row));
+    }
+    if let Some(row) = causes().find(|row| row.can_acknowledge) {
+        let jobs = arguments(cx, row);
+        lines += &format!("  If nothing is left to do: bellwether ack {jobs} --reason TEXT\n");
+    }
+    lines
+}
+
+fn has_rerun(cx: &Context<'_>, row: &TriageRow) -> bool {
+    let preview = cx.client.get::<RerunPreview>(&format!("{}/rerun", job_path(row.job_name.raw())));
+    preview.ok().and_then(|it| it.undone).is_some_and(|undone| !undone.due_times.is_empty())
+}
+
+/// The words that select the jobs of `row`.
+fn arguments(cx: &Context<'_>, row: &TriageRow) -> String {
+    if !row.kind.is(RowKind::Group) || row.nodes.len() == 1 {
+        return row.job_name.to_string();
+    }
+    match selection::only_group(cx, row.name.raw()) {
+        Ok(Some(_)) => row.name.to_string(),
+        Ok(None) | Err(_) => format!("{} file={}", row.name, shell_word(&row.file.to_string())),
+    }
+}
+
+/// The worst of the silenced problems, with the reason and the author of its silence.
+fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
+    let mut rows = triage.silenced.iter().filter(|row| !row.kind.is(RowKind::Node));
+    let Some(TriageRow { name, state, author, note, .. }) = rows.next() else {
+        return String::new();
+    };
+    let mut line = format!("Silenced: {name} ({state})");
+    if let more @ 1.. = rows.count() + triage.omitted_silenced {
+        line += &format!(" and {more} more, the first");
+    }
+    line += &format!(" by {author}");
+    if !note.is_empty() {
+        line += &format!(": {note}");
+    }
+    cx.cut(line) + "\n"
+}
+
+fn ended(cx: &Context<'_>, triage: &Triage) -> String {
+    if triage.ended.is_empty() || cx.line.has("since") {
+        return String::new();
+    }
+    let jobs =
+        triage.ended.iter().map(|row| row.jobs().len()).sum::<usize>() + triage.omitted_ended;
+    format!("Ended:   incidents of {}; see: bellwether status --since 24h\n", count_of_jobs(jobs))
+}
+
+/// What stands for the list of suspensions.
+fn counts(summary: &Summary<'_>) -> String {
+    match summary.disabled_jobs {
+        0 => String::new(),
+        count => {
+            format!("Disabled: {}; see: bellwether jobs --state disabled\n", count_of_jobs(count))
+        }
+    }
+}
+
+/// Who gets no notification, unless a row says so.
+fn alerts(cx: &Context<'_>, summary: &Summary<'_>) -> String {
+    if summary.no_recipient {
+        return cx.wrap(NO_RECIPIENT.into());
+    }
+    let warnings = notify_warnings(summary).iter();
+    warnings.map(|warning| cx.wrap(format!("Warning: {warning}"))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn consequences_push_no_cause_off_the_screen() {
+        let rows = [0, 1, 2, 1, 0].map(|depth| TriageRow { depth, ..TriageRow::default() });
+        for wanted in [&[0][..], &[0, 0], &[0, 1, 0], &[0, 1, 2, 1, 0]] {
+            let (shown, rest) = split(&rows, wanted.len());
+            assert_eq!(Vec::from_iter(shown.iter().map(|row| row.depth)), wanted);
+            assert_eq!(shown.len() + rest.len(), rows.len());
+        }
+    }
+}

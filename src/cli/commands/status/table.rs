@@ -1,0 +1,148 @@
+//! The open problems as a table with one row each.
+
+use bellwether_api::types::ExecutionState::Ended;
+use bellwether_api::types::{RowKind, TriageRow};
+use bellwether_core::run::last_line::last_line;
+use bellwether_core::store::FinalState;
+
+use crate::commands::states::{failed_run, output_of, reason_with_line};
+use crate::context::{Context, count_of_jobs};
+use crate::format::table::{length, shortened};
+use crate::format::wrap::wrap;
+
+const HEAD: [&str; 5] = ["STATE", "NAME", "HOSTS", "FOR", "N"];
+
+pub(super) struct Table {
+    /// The first one is the head.
+    lines: Vec<Line>,
+}
+
+struct Line {
+    cells: [String; HEAD.len()],
+    /// What tells most about the cause.
+    gist: String,
+    whole_cause: String,
+    advice: String,
+}
+
+impl Table {
+    pub(super) fn of(cx: &Context<'_>, rows: &[&TriageRow]) -> Self {
+        let cells = HEAD.map(str::to_owned);
+        let mut lines = vec![Line {
+            cells,
+            gist: "CAUSE".into(),
+            whole_cause: "CAUSE".into(),
+            advice: String::new(),
+        }];
+        lines.extend(rows.iter().map(|row| Line::of(cx, row)));
+        Self { lines }
+    }
+
+    /// One line for each problem.
+    pub(super) fn short(&self, cx: &Context<'_>) -> String {
+        let limits = [usize::MAX, name_max(cx), cx.columns() / 8, usize::MAX, usize::MAX];
+        let mut text = String::new();
+        for line in &self.lines {
+            text += &cx.painted(cx.cut(self.cells(line, limits) + &line.gist), 0);
+            text.push('\n');
+        }
+        text
+    }
+
+    /// Nothing is cut. A cause with a word that is too long for its column stands below.
+    pub(super) fn whole(&self, cx: &Context<'_>) -> String {
+        let mut text = String::new();
+        for line in &self.lines {
+            let cells = self.cells(line, [usize::MAX; HEAD.len()]);
+            let indent = cells.chars().count();
+            let cause = wrap(&line.whole_cause, cx.columns().saturating_sub(indent));
+            let cause = Vec::from_iter(cause.lines().map(str::trim_start));
+            let lines = if cause.iter().all(|it| indent + it.chars().count() <= cx.columns()) {
+                cells + &cause.join(&format!("\n{:indent$}", "")) + "\n"
+            } else {
+                cx.wrap(cells.trim_end().into()) + &cx.wrap(format!("    {}", line.whole_cause))
+            };
+            text += &cx.painted(lines, 0);
+            if !line.advice.is_empty() {
+                text += &cx.wrap(format!("    {}", line.advice));
+            }
+        }
+        text
+    }
+
+    /// The cells of `line`, without the columns that are empty in all rows.
+    fn cells(&self, line: &Line, limits: [usize; HEAD.len()]) -> String {
+        let mut text = String::new();
+        for (column, cell) in line.cells.iter().enumerate() {
+            let lengths = self.lines[1..].iter().map(|line| line.cells[column].chars().count());
+            if let Some(longest @ 1..) = lengths.max() {
+                let width = longest.min(limits[column]).max(HEAD[column].len());
+                text += &format!("{:width$}  ", shortened(cell.clone(), width));
+            }
+        }
+        text
+    }
+}
+
+impl Line {
+    fn of(cx: &Context<'_>, row: &TriageRow) -> Self {
+        let mut gist = row.cause.to_string();
+        let mut whole_cause = gist.clone();
+        if let Some(worst) = row.states.first() {
+            if let Some(run) = failed_run(cx, row.job_name.raw(), worst) {
+                let line = last_line(output_of(&run));
+                // An exit status says less than the output, unlike a timeout or a signal.
+                let has_exited = run.exit_code.is_some() && run.state.is(Ended(FinalState::Failed));
+                gist = if has_exited && !line.is_empty() {
+                    format!("\"{line}\"")
+                } else {
+                    run.reason.to_string()
+                };
+                whole_cause = reason_with_line(&run);
+            }
+            if !worst.params.is_empty() {
+                whole_cause = format!("with {}: {whole_cause}", worst.params);
+            }
+        }
+        for other in row.states.iter().skip(1) {
+            gist += &format!("; also {}", other.state);
+            whole_cause += &format!("; also {}", other.state);
+        }
+        let age = row.since.map(|at| length(cx.now.ms_since(at).max(0).unsigned_abs() / 1_000));
+        let count = match row.count {
+            count if row.more => format!(">{count}"),
+            count @ 2.. => format!("{count}×"),
+            _ => String::new(),
+        };
+        let state = if row.kind.is(RowKind::Node) { "node".into() } else { row.state.to_string() };
+        let cells = [cx.marked(&state), name(cx, row), hosts(row), age.unwrap_or_default(), count];
+        Self { cells, gist, whole_cause, advice: row.advice.to_string() }
+    }
+}
+
+fn name_max(cx: &Context<'_>) -> usize {
+    cx.columns() / 4
+}
+
+fn name(cx: &Context<'_>, row: &TriageRow) -> String {
+    let branch = match row.depth {
+        0 => "",
+        1 => "└ ",
+        _ => "  └ ",
+    };
+    let name = format!("{branch}{}", row.name);
+    if row.kind.is(RowKind::Jobs) && name.chars().count() > name_max(cx) {
+        return format!("{branch}{}", count_of_jobs(row.job_names.len()));
+    }
+    name
+}
+
+fn hosts(row: &TriageRow) -> String {
+    match &row.nodes[..] {
+        [] => String::new(),
+        [_] if row.kind.is(RowKind::Node) => String::new(),
+        [only] => only.to_string(),
+        several if row.group_jobs > 0 => format!("{}/{}", several.len(), row.group_jobs),
+        several => several.len().to_string(),
+    }
+}

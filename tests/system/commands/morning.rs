@@ -1,0 +1,200 @@
+//! The morning after a bad night, at a terminal of 24 lines and 80 columns.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+use regex_lite::Regex;
+use serde_json::json;
+
+use super::check_command;
+use super::mistakes::{line, succeed};
+use super::on_call::{add, check_seen, piped};
+use crate::common::commands::wait_for_text;
+use crate::common::{Agent, Net, at_terminal, make_key, program, typing_at_terminal, wait_until};
+
+const FILE: &str = "[cert-renew]\nschedule = @manually\nshell = true\n\
+                    command = echo acme: 429 too many requests; false\n";
+
+/// The server `n1`, and the workers `n2` to `n4` with this job file.
+fn cluster(net: &Net, home: &Path, text: &str) -> Vec<Agent> {
+    let dir = home.join("jobs.d");
+    fs::create_dir(&dir).expect("room");
+    fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).expect("it is ours");
+    let name = "certs.conf";
+    fs::write(dir.join(name), text).expect("room");
+    fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o644)).expect("it is ours");
+    let key = home.join("key");
+    make_key(&program(), &key);
+    let server = Agent::builder().flag("--node-name", "n1").flag("--bind-addr", &net.address(1));
+    let mut agents = vec![server.flag("--encrypt-file", &key.display().to_string()).start()];
+    for number in 2..=4 {
+        let worker = Agent::builder().args(["--server=false"]);
+        let worker = worker.flag("--jobs-dir", &dir.display().to_string());
+        agents.push(net.node(worker, number, &key).start());
+        wait_for_text(&agents[0], "jobs", &format!("cert-renew.n{number}"));
+    }
+    agents
+}
+
+fn run(agent: &Agent, name: &str) {
+    agent.unix().post(&format!("/v1/jobs/{name}/run?wait=20s"), "").expect(200);
+}
+
+fn bad_night(agents: &mut [Agent]) {
+    let [server, .., last] = agents else { panic!("several nodes") };
+    for (name, mut keys) in [
+        ("payroll", json!({"command": "false"})),
+        ("flaky", json!({"command": "false"})),
+        ("invoices", json!({"command": "echo the bank refuses the login; false", "expect": "1m"})),
+        ("disk-check", json!({"command": "echo /var is 97% full; exit 2"})),
+        ("export", json!({"command": "sleep 60", "timeout": "100ms"})),
+        ("report-for-the-board-of-directors", json!({"command": "reprot", "shell": false})),
+        ("heartbeat", json!({"expect": "1m"})),
+    ] {
+        keys["tags"] = json!({"node": "n1"});
+        add(server, name, keys);
+        run(server, name);
+    }
+    for name in ["cert-renew.n2", "cert-renew.n4", "disk-check"] {
+        run(server, name);
+    }
+    let hangs =
+        |node| json!({"command": "exec sleep 600", "tags": {"node": node}, "warn_after": "1s"});
+    add(server, "search-index", hangs("n1"));
+    add(server, "sync", hangs("n4"));
+    add(server, "invoices-mail", json!({"parent_job": "invoices"}));
+    add(server, "gpu-train", json!({"tags": {"role": "gpu"}, "schedule": "@every 1000h"}));
+    add(server, "old", json!({"disabled": true}));
+    for words in [
+        "run search-index sync",
+        "silence payroll --for 1w --reason uploaded",
+        "ack flaky --reason known",
+    ] {
+        succeed(server, words, &[], &[]);
+    }
+    wait_for_text(server, "status", "Running: sync");
+    last.signal(libc::SIGKILL);
+    last.wait();
+    wait_for_text(server, "api /v1/members", "no_response");
+    for name in ["backup", "logs"] {
+        add(
+            server,
+            name,
+            json!({"schedule": "@every 2s", "start_deadline": "1s", "tags": {"node": "n4"}}),
+        );
+    }
+    wait_for_text(server, "api /v1/summary", "backup, logs");
+    // No job is late in less than a minute.
+    let is_late = || piped(server, "jobs --state late -o name").contains("heartbeat");
+    wait_until(Duration::from_secs(120), "it is late", || is_late().then_some(()));
+    wait_for_text(server, "status", "standing problem");
+}
+
+#[test]
+fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let net = Net::draw();
+    let mut agents = cluster(&net, home.path(), FILE);
+    bad_night(&mut agents);
+    let server = &agents[0];
+    let (code, text) = at_terminal(&mut line(server, "status"), 80);
+    println!("{text}");
+    assert_eq!(code, Some(0));
+    assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80));
+    for pattern in [
+        r"12 problems need attention:\n.*\n✕ node +n4 .*does not respond",
+        r"n4 .*\n◇ unknown +└ sync .*\n◇ missed +└ backup, logs +n4",
+        r"failing +cert-renew +2/3 .*acme: 429",
+        r"failing +invoices .*the bank refuses.*\n◇ late +└ invoices-mail",
+        r"failing +disk-check +n1 +\d+s +2× .*97% full",
+        r"failing +export ",
+        r"failing +report-for-the",
+        r"late +heartbeat .*\n▶ long +search-index .*\n◇ standing +gpu-train",
+        r"Silenced: payroll \(failing\) by .*: uploaded",
+    ] {
+        assert!(Regex::new(pattern).expect("a pattern").is_match(&text), "{pattern}");
+    }
+    let commands = Regex::new(r"bellwether ([^;\n]+)").expect("a pattern");
+    let commands = Vec::from_iter(commands.captures_iter(&text).map(|found| found[1].to_owned()));
+    assert!(commands.contains(&"rerun cert-renew".into()), "{commands:?}");
+    assert!(commands.contains(&"ack cert-renew --reason TEXT".into()), "{commands:?}");
+    for words in commands {
+        let (code, text) = at_terminal(&mut line(server, &words), 80);
+        println!("$ {words}\n{text}");
+        assert_eq!(code, Some(0));
+        assert!(text.lines().all(|line| line.chars().count() <= 80));
+    }
+    assert_eq!(piped(server, "runs cert-renew.n2 -o wide").matches("rerun").count(), 1);
+    assert_eq!(piped(server, "runs cert-renew.n3"), "");
+    // The name of the group becomes ambiguous.
+    add(server, "cert-renew", json!({}));
+    run(server, "cert-renew.n2");
+    run(server, "cert-renew.n3");
+    let words = "ack cert-renew file=certs.conf --reason TEXT";
+    assert!(at_terminal(&mut line(server, "status"), 80).1.contains(words));
+    succeed(server, words, &["of cert-renew.n2", "of cert-renew.n3"], &[]);
+}
+
+#[test]
+fn a_job_or_a_group_with_a_standing_problem_is_not_fine() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let net = Net::draw();
+    let file = "[cert-renew]\nschedule = @every 1000h\ncommand = echo > log\n";
+    let agents = cluster(&net, home.path(), file);
+    wait_for_text(&agents[0], "status", "n2, n3, n4");
+    check_seen(&agents[0], "jobs", 80, &["^◇ misconfigured +cert-renew ", "3 misconfigured"]);
+    check_seen(&agents[0], "jobs n2", 80, &["^◇ misconfigured +cert-renew.n2 ", "shell"]);
+}
+
+#[test]
+fn a_new_user_learns_who_runs_a_job_and_that_nobody_is_notified() {
+    let agent = Agent::start();
+    succeed(&agent, "status", &["No job needs attention", "nobody is notified"], &[]);
+    succeed(&agent, "add a @manually -- id -un", &[], &["a runs as the user "]);
+    check_seen(&agent, "runs a", 80, &["has not run yet"]);
+    let user = piped(&agent, "run a -f");
+    add(&agent, "a", json!({"command": "false *.tmp", "shell": false, "note": "call Ann"}));
+    check_command(&mut line(&agent, "run a -f"), 1, &[], &[&format!("as the user {user}")]);
+    let user = format!("User: {user}");
+    succeed(
+        &agent,
+        "why a",
+        &[&user, "no shell reads it", "Note: call Ann", "+ command = false"],
+        &[],
+    );
+    let heard = Agent::builder().flag("--notify-command", "true").start();
+    assert!(!piped(&heard, "status").contains("notified"));
+}
+
+#[test]
+fn the_failed_runs_include_misses_and_mark_what_is_mended() {
+    let agent = Agent::start();
+    add(&agent, "a", json!({"command": "false"}));
+    add(&agent, "b", json!({"schedule": "@every 1s", "tags": {"role": "none"}}));
+    run(&agent, "a");
+    add(&agent, "a", json!({}));
+    succeed(&agent, "rerun a -f", &[], &[]);
+    wait_for_text(&agent, "runs b", "missed");
+    check_seen(&agent, "runs --failed", 80, &["^◇ missed ", r"^◔ failed .*\s+mended since"]);
+    check_seen(&agent, "jobs a", 80, &[r" TOOK .*\n.* <?\d+s +succeeded"]);
+    let for_programs = piped(&agent, "runs --failed");
+    assert!(!for_programs.contains("missed") && !for_programs.contains("mended"));
+    let again = format!("rerun {}", piped(&agent, "runs --failed -o name").trim());
+    let (code, text) = typing_at_terminal(&mut line(&agent, &again), 200, Some("\n"));
+    assert!(code == Some(1) && text.contains("has succeeded since"), "{text}");
+}
+
+#[test]
+fn why_names_the_run_that_keeps_a_job_from_starting() {
+    let agent = Agent::start();
+    add(
+        &agent,
+        "a",
+        json!({"schedule": "@every 1s", "command": "exec sleep 600", "concurrency": "forbid"}),
+    );
+    let why = wait_for_text(&agent, "why a", "another run");
+    let id = piped(&agent, "runs a --state open -o name");
+    assert!(why.contains("running on") && why.contains(&format!("bellwether kill {id}")), "{why}");
+}
