@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_base::ident::NodeId;
 use bellwether_base::sort::StableSort;
-use bellwether_core::problems::{problems_of, subjects_of, warning};
-use bellwether_core::schedule::is_node_of;
-use bellwether_core::store::{Feature, Finding, Job, ProblemSubject, State};
+use bellwether_core::problems::{HostFacts, problems_of, subjects_of, warning};
+use bellwether_core::schedule::{Budget, is_node_of};
+use bellwether_core::store::{
+    Feature, Finding, Job, ProblemId, ProblemSubject, StandingProblem, State,
+};
 use bellwether_job::Spec;
 use bellwether_job::fields::value::Word;
 use bellwether_report::{listed, problem_object};
@@ -20,6 +23,10 @@ pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
     if !view.state.supports(Feature::Problems) {
         return None;
     }
+    Some(visible(view).into_iter().map(|(id, problem)| object(view, id, problem)).collect())
+}
+
+pub(super) fn visible<'a>(view: &ApiView<'a>) -> Vec<(ProblemId, &'a StandingProblem)> {
     let mut problems = Vec::new();
     for (id, problem) in view.state.standing_problems() {
         let job = view.state.job_named(&problem.finding.job);
@@ -28,13 +35,17 @@ pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
         }
     }
     problems.stable_sort_by_key(|(_, problem)| &problem.finding);
-    let mut items = Vec::new();
-    for (id, problem) in problems {
-        // Whether other jobs have it is outside of a scope.
-        let job = view.scope.is_limited().then_some(&*problem.finding.job);
-        items.push(problem_object(view.state, id, problem, job));
-    }
-    Some(items)
+    problems
+}
+
+pub(super) fn object(
+    view: &ApiView<'_>,
+    id: ProblemId,
+    problem: &StandingProblem,
+) -> StandingProblemItem {
+    // Whether other jobs have it is outside of a scope.
+    let job = view.scope.is_limited().then_some(&*problem.finding.job);
+    problem_object(view.state, id, problem, job)
 }
 
 /// The problems that concern `job`.
@@ -46,6 +57,17 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<StandingProblemItem> 
     let Ok(spec) = stored_spec(job) else { return Vec::new() };
     let own = problems_of(state, &spec).into_iter();
     own.map(|(id, problem)| problem_object(state, id, problem, Some(&job.name))).collect()
+}
+
+/// Whether any problem concerns `job`.
+pub(super) fn concerns(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> bool {
+    let count = view.state.standing_problems().count();
+    if count == 0 {
+        return false;
+    }
+    budget.spend(8);
+    budget.scan_entries(count + view.state.members().len());
+    stored_spec(job).is_ok_and(|spec| !problems_of(view.state, &spec).is_empty())
 }
 
 /// How many standing problems there are of each kind that has any.
@@ -68,8 +90,7 @@ pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     let mut first: Option<Finding> = None;
     let mut nodes = Vec::new();
     for member in view.state.members().filter(|member| is_node_of(view.state, member, spec)) {
-        let reported = view.leads.and_then(|leads| leads.problems.facts(member.id));
-        let facts = if member.id == view.me { Some(view.host.facts()) } else { reported };
+        let facts = host_facts(view, member.id);
         let Some(finding) = subjects.iter().find_map(|it| facts?.check(it)) else { continue };
         if first.as_ref().is_none_or(|first| *first == finding) {
             first = Some(finding);
@@ -78,4 +99,9 @@ pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     }
     nodes.sort_unstable();
     Some(warning(&first?, "the job", &listed(&nodes)))
+}
+
+/// What `node` has reported about its host. Only the leader knows that of other nodes.
+pub(crate) fn host_facts<'a>(view: &ApiView<'a>, node: NodeId) -> Option<&'a HostFacts> {
+    if node == view.me { Some(view.host.facts()) } else { view.leads?.problems.facts(node) }
 }

@@ -1,9 +1,12 @@
 //! What holds for a job as a whole, beside the account of one time; and which remedy comes first.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::ident::RunId;
+use bellwether_base::time::Wall;
 use bellwether_core::run::blocked::{Blockage, advice_if_lost};
-use bellwether_core::run::launch::node_name;
-use bellwether_core::schedule::replaced_in_a_row;
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::schedule::{is_node_of, replaced_in_a_row};
 use bellwether_core::store::{DueTime, FinalState, Impairment, Silence};
 use bellwether_job::Feature;
 
@@ -13,7 +16,9 @@ use super::explanation::{
 };
 use super::history::rerun_of;
 use crate::cluster::health::{NO_COMMIT, why_no_commit};
+use crate::jobs::stored::stored_spec;
 use crate::runs::holders::awaited;
+use crate::status::standing::host_facts;
 
 impl WhyQuestion<'_> {
     /// Completes `account`. `is_latest` says that the question is about the present.
@@ -58,7 +63,37 @@ impl WhyQuestion<'_> {
             Some(clause) => account.sequel = Some(Sequel::AwaitedLock(clause)),
             None => remedy = remedy.or(account.remedy.take()),
         }
+        if account.sequel.is_none()
+            && let Some((run, since)) = self.overlapping_run(&account.event)
+        {
+            let id = execution_id(self.view.state, run);
+            let node = node_name(self.view.state, run).into_owned();
+            remedy.get_or_insert(Remedy::Kill(id.clone()));
+            account.sequel = Some(Sequel::StillRunning { id, node, since: since.second() });
+        }
         Explained { circumstances, account, last_problem, remedy }
+    }
+
+    /// The users who run the job, as far as its nodes have reported them. A unit has its own.
+    pub(super) fn users(&self) -> BTreeSet<String> {
+        let state = self.view.state;
+        let mut users = BTreeSet::new();
+        let Ok(spec) = stored_spec(self.job) else { return users };
+        if !spec.unit.is_empty() || self.is_deleted() {
+            return users;
+        }
+        if !spec.run_as_user.is_empty() {
+            return [spec.run_as_user].into();
+        }
+        for member in state.members().filter(|member| is_node_of(state, member, &spec)) {
+            let facts = host_facts(self.view, member.id);
+            let Some(policy) = facts.and_then(|facts| facts.policy.as_ref()) else { continue };
+            match policy.path {
+                Some(_) => users.extend(policy.default_user.clone()),
+                None => users.extend(policy.users.first().map(|(own, _)| own.clone())),
+            }
+        }
+        users
     }
 
     /// The silence that holds now or at the time of the question, and the next one.
@@ -144,6 +179,16 @@ impl WhyQuestion<'_> {
             runs.take_while(|run| run.run.outcome().is_none_or(|end| end.is_replaced()));
         !account.executions.is_empty()
             && latest.any(|run| run.scheduled_for().second() < self.until)
+    }
+
+    /// The run that has caused an overlap, and its start, if it still has a process.
+    fn overlapping_run(&self, event: &Event) -> Option<(RunId, Wall)> {
+        if !event.is_overlap() {
+            return None;
+        }
+        let earlier = self.job.open_fires().filter(|fire| fire.claimed.second() < self.from);
+        let mut runs = earlier.flat_map(|fire| fire.executions());
+        runs.find_map(|run| Some((run.id(), self.view.running_since(&run)?)))
     }
 
     /// The clause about the holders of the lock, if the run that has caused an overlap still waits

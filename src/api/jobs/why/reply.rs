@@ -1,13 +1,17 @@
 //! The response that says why a job did or did not run. It owns its data, because it may have to
 //! wait until the output of a run is read.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::time::Wall;
 use bellwether_core::run::last_line::last_line;
 use bellwether_json::object::ToJson;
 
 use super::explanation::Explained;
 use super::words::{self, Wording};
-use crate::types::{Explanation, IncidentItem, JsonStr, Offsets, StandingProblemItem};
+use crate::types::{
+    ChangeSinceSuccess, Explanation, IncidentItem, JsonStr, Offsets, StandingProblemItem,
+};
 
 /// The response to a question.
 #[derive(Debug)]
@@ -23,6 +27,10 @@ pub(crate) struct WhyReply {
     pub(super) standing_problems: Vec<StandingProblemItem>,
     pub(super) incidents: Vec<IncidentItem>,
     pub(super) further_incidents: usize,
+    pub(super) users: BTreeSet<String>,
+    pub(super) warnings: Vec<String>,
+    pub(super) note: String,
+    pub(super) since_success: Option<ChangeSinceSuccess>,
 }
 
 impl WhyReply {
@@ -48,6 +56,10 @@ impl WhyReply {
             standing_problems: self.standing_problems,
             incidents: self.incidents,
             further_incidents: self.further_incidents,
+            users: JsonStr::all(self.users),
+            warnings: JsonStr::all(self.warnings),
+            note: self.note.into(),
+            since_success: self.since_success,
         };
         object.write_json(out);
     }
