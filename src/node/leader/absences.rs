@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
-use bellwether_base::time::Second;
+use bellwether_base::time::{Mono, Second};
 use bellwether_core::run::session::SessionBody;
 use bellwether_core::store::{Feature, Member, MemberState, Operation, Record};
 
@@ -30,6 +30,12 @@ impl Leader {
         } else if self.stopping.insert(node) {
             cx.append(Record::Stop { node }, BY_NODE);
         }
+    }
+
+    /// Whether the scheduler may choose `node`. One that is stopping may never return, and the next
+    /// leader could then not tell that its run has not started.
+    pub(super) fn takes_new_runs(&self, node: NodeId, now: Mono) -> bool {
+        self.sessions.is_responsive(node, now) && !self.dispatch.is_retired(node)
     }
 
     /// Lets the nodes go whose stops are recorded by now.

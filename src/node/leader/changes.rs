@@ -204,7 +204,7 @@ impl Leader {
         if cx.scheduler.is_behind() {
             cx.scheduler.job_put(cx.replica.state(), job, &*cx.local.zones);
         }
-        let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
+        let is_reachable = |node| self.takes_new_runs(node, cx.now.mono);
         let decision = if withdraws {
             cx.scheduler.withdraw(cx.replica.state(), job, cx.now)
         } else {

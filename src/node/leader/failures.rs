@@ -26,7 +26,7 @@ impl Leader {
                 cx.effects.push(Effect::Log(run_line(state, run)));
             }
         }
-        let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
+        let is_reachable = |node| self.takes_new_runs(node, cx.now.mono);
         for skipped in state.skipped() {
             if let Some(line) = skip_line(state, skipped, &is_reachable) {
                 cx.effects.push(Effect::Log(line));

@@ -258,7 +258,7 @@ impl Leader {
         if !cx.view().may_claim() {
             return;
         }
-        let is_reachable = |node| self.sessions.is_responsive(node, cx.now.mono);
+        let is_reachable = |node| self.takes_new_runs(node, cx.now.mono);
         let room = self.room(cx.view());
         for record in cx.scheduler.poll(
             cx.replica.state(),

@@ -165,6 +165,12 @@ impl Dispatch {
         if load.excess() > 0 { Some(load.limit) } else { None }
     }
 
+    /// Whether `node` has said in its session that it is stopping.
+    #[doc(hidden)]
+    pub fn is_retired(&self, node: NodeId) -> bool {
+        self.retired.contains(&node)
+    }
+
     /// Whether `node` would start a run now, if it had room.
     pub fn can_start(&self, node: NodeId) -> bool {
         self.sessions.contains(&node)

@@ -397,6 +397,27 @@ fn transient_workers_are_replaced_without_a_message_and_hold_up_no_child() {
 }
 
 #[test]
+fn what_is_due_while_the_last_worker_finishes_its_runs_outlasts_a_restart_of_the_server() {
+    let mut world = with_transient_workers(2, 1);
+    let worker = world.machines[1].node.as_mut().expect("it runs");
+    worker.local.settings.stops_jobs = Some(Duration::from_secs(60));
+    let env =
+        json!({ EDITION: "1", FAILS_PERCENT: "0", LASTS_MIN_MS: "8000", LASTS_MAX_MS: "8000" });
+    add(&mut world, "open", json!({ "schedule": once(20), "run_on": "any", "env": env }));
+    add_job(&mut world, "next", json!({ "schedule": once(24), "run_on": "any" }));
+    pass_until(&mut world, 22);
+    world.fault(Fault::Stop(1, FOR_GOOD));
+    pass_until(&mut world, 25);
+    assert!(world.machines[1].node.is_some(), "the worker waits for its run");
+    pass_until(&mut world, 32);
+    world.fault(Fault::Stop(0, 5 * SECOND));
+    world.machines[2].agent_at = 40 * SECOND;
+    pass_until(&mut world, 400);
+    assert_eq!([nodes_of(&world, "open"), nodes_of(&world, "next")], [["n2"], ["n3"]]);
+    assert_eq!(decided(&world), [], "{IS_QUIET}");
+}
+
+#[test]
 fn work_that_has_run_nowhere_is_caught_up_on_a_new_worker() {
     for depart in DEPARTURES {
         for (old, joins) in [(1, 50), (1, 110), (1, 200), (2, 50), (2, 200)] {
