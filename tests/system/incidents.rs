@@ -57,7 +57,13 @@ fn failures_that_the_history_has_dropped_are_shown_and_repeated_with_their_value
 fn an_acknowledgement_survives_a_restart_with_its_author_and_reason() {
     let mut agent = agent_after_runs(&[1]);
     check(&agent, &["silence", "pay", "--for", "1h", "--reason", "on it"], 0, &[], &[]);
-    check(&agent, &["status"], 0, &["1 job needs attention", " by ", ": on it\n"], &[]);
+    check(
+        &agent,
+        &["status"],
+        0,
+        &["No job needs attention", "pay  failing", " by ", ": on it\n"],
+        &[],
+    );
     check(&agent, &["ack", "pay"], 2, &[], &["--reason"]);
     check(&agent, &["ack", "pay", "other", "--reason", "x"], 1, &[], &["there is no job"]);
     check(&agent, &["ack", "pay", "--reason", "x", "--dry-run"], 0, &["would acknowledge 1"], &[]);
@@ -73,5 +79,5 @@ fn an_acknowledgement_survives_a_restart_with_its_author_and_reason() {
     check(&agent, &["why", "pay"], 0, &["It was acknowledged at ", "\"paid by hand\""], &[]);
     wait_for_text(&agent, "audit", "acknowledge  pay: paid by hand");
     check(&agent, &["run", "pay", "-f", "-p", "N=1"], 1, &[], &[]);
-    check(&agent, &["status"], 0, &["1 job needs attention"], &[]);
+    check(&agent, &["status"], 0, &["pay  failing"], &[]);
 }

@@ -21,6 +21,8 @@ const BY_SEVERITY: &str = "skmltf";
 
 /// Collects a page of that list, in steps.
 pub(super) struct GroupedPage {
+    /// Whether the groups get the last results of their hosts.
+    has_history: bool,
     blocked: BlockedJobs,
     candidates: Candidates,
     /// The jobs that probably need attention.
@@ -47,8 +49,9 @@ struct Items {
 }
 
 impl GroupedPage {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(has_history: bool) -> Self {
         Self {
+            has_history,
             blocked: BlockedJobs::new(),
             candidates: Candidates::default(),
             troubled: BTreeSet::new(),
@@ -91,7 +94,9 @@ impl GroupedPage {
             let mut group = tally.step(view, budget)?;
             let id = &mut entries[*position].id;
             *id = due_first(view, *id, budget).unwrap_or(*id);
-            add_history(view, *id, &mut group, budget);
+            if self.has_history {
+                add_history(view, *id, &mut group, budget);
+            }
             self.groups.insert(*id, group);
             self.tallies.pop_front();
         }

@@ -81,7 +81,7 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
     let mut by_name = PageByName::default();
     let mut by_state = PageByState::default();
     let mut ungrouped = None;
-    let mut grouped = GroupedPage::new();
+    let mut grouped = GroupedPage::new(fields.names("group"));
     let mut found = None;
     Ok(incremental::start(call.view, move |view, budget| {
         let (jobs, total, print) = once(&mut found, || {

@@ -238,8 +238,8 @@ impl GroupTally {
             first: part.first,
             state: part.key.condition.word().into(),
             nodes: part.nodes.into_iter().map(Into::into).collect(),
-            since: part.since,
-            count: part.count.into(),
+            began_at: part.since,
+            due_times: part.count.into(),
         };
         JobGroup {
             name: self.name.section.clone().into(),

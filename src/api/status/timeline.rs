@@ -133,8 +133,9 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     let now = call.view.now.wall.second();
     let until =
         call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
-    let days = (until - now).max(1).unsigned_abs().div_ceil(86_400);
-    let frequent_from = (FREQUENT_FROM * days).min(LISTED_TIMES_MAX + 1);
+    let reach = (until - now).max(0).unsigned_abs();
+    // Two due times show no rhythm.
+    let frequent_from = (FREQUENT_FROM * reach).div_ceil(86_400).clamp(3, LISTED_TIMES_MAX + 1);
     let is_grouped = call.has(&GROUPED);
     let responder = Responder::of(call);
     let mut counter = DueCounter::new(now, vec![until]);

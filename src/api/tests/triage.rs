@@ -179,6 +179,7 @@ fn a_job_is_frequent_from_five_times_a_day() {
         ("1-4", ",frequent", "~ later | ! frequent"),
         ("1-5", ",frequent", "! later | ~ frequent"),
         ("1-5", "", "~ later | ! frequent"),
+        ("*", ",frequent&until=4h", "! later | ~ frequent"),
         ("1", ",frequent&until=7d", "~ later | ! frequent"),
     ] {
         let mut world = world();

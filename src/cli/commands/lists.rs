@@ -407,7 +407,7 @@ fn is_failing(job: &Job) -> bool {
 /// Empty if an older agent does not tell.
 fn worst_state(cx: &Context<'_>, job: &Job) -> String {
     match job.states.as_deref() {
-        Some([worst, ..]) => word(cx, worst),
+        Some(all @ [first, ..]) => word(cx, all.iter().find(|it| !it.secondary).unwrap_or(first)),
         Some([]) if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
         Some([]) => FINE.into(),
         None if is_failing(job) => JobStateName::Failing.as_str().into(),

@@ -77,9 +77,9 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     if cx.line.args.is_empty() {
         return Err(missing(cx));
     }
-    // A group is safe to name where only the jobs with a problem are changed.
-    let words =
-        if cx.line.command.is_named("ack") { with_groups(cx)? } else { cx.line.args.clone() };
+    // A name alone must not delete, disable or start the jobs of all hosts.
+    let takes_groups = ["ack", "silence", "unsilence"].contains(&cx.line.command.name);
+    let words = if takes_groups { with_groups(cx)? } else { cx.line.args.clone() };
     let mut seen = BTreeSet::new();
     let names = words.iter().filter(|name| seen.insert(*name));
     names.map(|name| cx.client.job(name).map(Selected::of)).collect()

@@ -28,7 +28,7 @@ pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.client.require_feature(Feature::Outcomes, "silence --from")?;
         keys.insert("from".into(), start.into());
     }
-    let ending = Ending::of(cx, keys, selection::is_for_many(cx))?;
+    let ending = Ending::of(cx, keys, names.len() > 1 || selection::is_for_many(cx))?;
     let request = |name: &str| ending.request(&format!("{}/silence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {

@@ -9,14 +9,16 @@ use bellwether_api::types::{
 };
 use bellwether_base::text::escape_control;
 use bellwether_core::run::last_line::gist;
+use bellwether_core::store::ProblemCause;
 use bellwether_cron::{self as cron, Zones};
+use bellwether_job::fields::value::Word;
 
 use super::follow::{run_with_id, runs_of};
 use super::lists::is_foreign;
 use super::states::{users, word_of_run};
 use super::{groups, incidents};
 use crate::client::failure::Failure;
-use crate::client::{in_path, job_path};
+use crate::client::{FileJob, in_path, job_path};
 use crate::context::Context;
 use crate::format::report::difference;
 use crate::format::table::{Format, copy, is_unstarted};
@@ -119,16 +121,21 @@ fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> St
     for problem in &why.standing_problems {
         lines += &cx.wrap(format!("{indent}Standing problem: {}", problem.message));
     }
-    for warning in &why.warnings {
-        if !why.standing_problems.iter().any(|it| it.message.raw().contains(warning.raw())) {
+    if why.standing_problems.iter().all(|it| it.kind != ProblemCause::ShellMissing.as_str()) {
+        for warning in &why.warnings {
             lines += &cx.wrap(format!("{indent}Warning: {warning}"));
         }
     }
-    if let Some(ChangeSinceSuccess { time, author, changes, .. }) = &why.since_success {
+    if let Some(ChangeSinceSuccess { time, author, changes, version }) = &why.since_success {
         let by = if author.is_empty() { String::new() } else { format!(" by {author}") };
         let time = cx.time(*time);
-        lines += &cx.wrap(format!("{indent}Changed since its last success, at {time}{by}:"));
+        lines += &cx.wrap(format!("{indent}Changed at {time}{by}, after its last success:"));
         lines.extend(changes.iter().map(|it| difference(it.key.raw(), &it.old, &it.new)));
+        let name = &why.job_name;
+        if cx.client.get(&job_path(name.raw())).is_ok_and(|it: FileJob| it.keys.source().is_none())
+        {
+            lines += &format!("{indent}To undo that: bellwether job rollback {name} {version}\n");
+        }
     }
     for line in why.note.raw().lines() {
         lines += &cx.wrap(format!("{indent}Note: {}", escape_control(line)));

@@ -24,13 +24,13 @@ json_struct! {
         pub schedules_differ: bool,
         /// The jobs by their state and its cause, worst first.
         pub parts: Vec<GroupPart>,
-        /// In a list of jobs: like recent of a job, with the worst result of any host.
+        /// If fields names group: like recent of a job, with the worst result of any host.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub recent: JsonStr<'static>,
-        /// In a list of jobs: the longest last run of any host, in milliseconds.
+        /// If fields names group: the longest last run of any host, in milliseconds.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub last_duration_ms: Option<u64>,
-        /// In a list of jobs: when the last run of any host ended.
+        /// If fields names group: when the last run of any host ended.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub last_finished_at: Option<Wall>,
@@ -49,10 +49,10 @@ json_struct! {
         /// When the first of their incidents of that kind began.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
-        pub since: Option<Wall>,
+        pub began_at: Option<Wall>,
         /// The most due times in one of these incidents.
         #[serde(skip_serializing_if = "is_default")]
-        pub count: u64,
+        pub due_times: u64,
     }
 
     /// The key of a job object that stands for its group.

@@ -128,6 +128,9 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
     }
     assert_eq!(piped(server, "runs cert-renew.n2 -o wide").matches("rerun").count(), 1);
     assert_eq!(piped(server, "runs cert-renew.n3"), "");
+    succeed(server, "silence cert-renew --for 1h", &["cert-renew.n2", "cert-renew.n4"], &[]);
+    succeed(server, "unsilence cert-renew", &[], &[]);
+    check_command(&mut line(server, "job delete cert-renew"), 1, &[], &["but a group"]);
     // The name of the group becomes ambiguous.
     add(server, "cert-renew", json!({}));
     run(server, "cert-renew.n2");
@@ -161,7 +164,7 @@ fn a_new_user_learns_who_runs_a_job_and_that_nobody_is_notified() {
     succeed(
         &agent,
         "why a",
-        &[&user, "no shell reads it", "Note: call Ann", "+ command = false"],
+        &[&user, "no shell reads it", "Note: call Ann", "+ command = false", "job rollback a "],
         &[],
     );
     let heard = Agent::builder().flag("--notify-command", "true").start();

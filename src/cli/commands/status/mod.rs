@@ -84,8 +84,8 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if standing.is_some() {
         listed.extend([ProblemKind::TimerActive, ProblemKind::Standing]);
     }
-    let is_screen = cx.columns() < usize::MAX && !cx.line.has("all");
-    let triage = if is_screen { summary.as_ref().and_then(|it| it.triage.as_ref()) } else { None };
+    let triage =
+        summary.as_ref().and_then(|it| it.triage.as_ref()).filter(|it| screen::suits(cx, it));
     // This one decides the exit code, so it must be shown even before it is recorded.
     if has_files && triage.is_none_or(|it| it.open.len() <= screen::ROWS_MIN) {
         listed.push(ProblemKind::JobFileInvalid);

@@ -1,5 +1,5 @@
-//! The part of `status` about what needs attention, in sentences: for a pipe, for `--all`, and
-//! for an older agent.
+//! The part of `status` about what needs attention, in sentences: for a pipe, for an older
+//! agent, and for `--all` with more problems than the summary has.
 
 use std::collections::BTreeMap;
 

@@ -21,6 +21,12 @@ pub(super) const ROWS_MIN: usize = 12;
 /// How many rows are tried to find one that can be rerun now.
 const PREVIEWS_MAX: usize = 3;
 
+/// Whether the output has a width, and `triage` has all that is wanted.
+pub(super) fn suits(cx: &Context<'_>, triage: &Triage) -> bool {
+    let is_complete = triage.omitted + triage.omitted_silenced == 0;
+    cx.columns() < usize::MAX && (is_complete || !cx.line.has("all"))
+}
+
 /// All that follows the `used` lines about this node and the cluster.
 pub(super) fn screen(
     cx: &Context<'_>,
@@ -40,7 +46,8 @@ pub(super) fn screen(
     );
     let short = [&verdict, &hints, &silenced, &alerts, &suspensions, &runs];
     let taken: usize = short.iter().map(|part| part.lines().count()).sum();
-    let mut room = if is_calm { usize::MAX } else { LINES.saturating_sub(used + taken) };
+    let mut room =
+        if is_calm || cx.line.has("all") { usize::MAX } else { LINES.saturating_sub(used + taken) };
     let mut problems = String::new();
     if !is_calm {
         problems = table(cx, triage, room);
@@ -66,7 +73,7 @@ pub(super) fn screen(
 /// The open problems, if possible in `room` lines.
 fn table(cx: &Context<'_>, triage: &Triage, room: usize) -> String {
     let mut count = triage.open.len();
-    if count >= room {
+    if count >= room && count > ROWS_MIN + 1 {
         // The head and the line about the rest need room too.
         count = count.min(room.saturating_sub(2).max(ROWS_MIN));
     }
@@ -114,6 +121,7 @@ fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
     let rows = || triage.open.iter().filter(has_name);
     let causes = || rows().filter(|row| row.depth == 0);
     let mut lines = match rows().next() {
+        _ if cx.line.has("all") => String::new(),
         Some(row) => format!("  Details: bellwether why {}; bellwether status --all\n", row.name),
         None if triage.open.is_empty() => String::new(),
         None => "  Details: bellwether status --all\n".into(),
@@ -150,6 +158,9 @@ fn arguments(cx: &Context<'_>, row: &TriageRow) -> String {
 /// The worst of the silenced problems, with the reason and the author of its silence.
 fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
     let mut rows = triage.silenced.iter().filter(|row| !row.kind.is(RowKind::Node));
+    if cx.line.has("all") && rows.clone().next().is_some() {
+        return format!("Silenced:\n{}", Table::of(cx, &Vec::from_iter(rows)).whole(cx));
+    }
     let Some(TriageRow { name, state, author, note, .. }) = rows.next() else {
         return String::new();
     };

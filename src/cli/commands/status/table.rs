@@ -5,8 +5,9 @@ use bellwether_api::types::{RowKind, TriageRow};
 use bellwether_core::run::last_line::last_line;
 use bellwether_core::store::FinalState;
 
+use crate::commands::groups;
 use crate::commands::states::{failed_run, output_of, reason_with_line};
-use crate::context::{Context, count_of_jobs};
+use crate::context::Context;
 use crate::format::table::{length, shortened};
 use crate::format::wrap::wrap;
 
@@ -40,10 +41,9 @@ impl Table {
 
     /// One line for each problem.
     pub(super) fn short(&self, cx: &Context<'_>) -> String {
-        let limits = [usize::MAX, name_max(cx), cx.columns() / 8, usize::MAX, usize::MAX];
         let mut text = String::new();
         for line in &self.lines {
-            text += &cx.painted(cx.cut(self.cells(line, limits) + &line.gist), 0);
+            text += &cx.painted(cx.cut(self.cells(cx, line, true) + &line.gist), 0);
             text.push('\n');
         }
         text
@@ -53,7 +53,7 @@ impl Table {
     pub(super) fn whole(&self, cx: &Context<'_>) -> String {
         let mut text = String::new();
         for line in &self.lines {
-            let cells = self.cells(line, [usize::MAX; HEAD.len()]);
+            let cells = self.cells(cx, line, false);
             let indent = cells.chars().count();
             let cause = wrap(&line.whole_cause, cx.columns().saturating_sub(indent));
             let cause = Vec::from_iter(cause.lines().map(str::trim_start));
@@ -71,13 +71,15 @@ impl Table {
     }
 
     /// The cells of `line`, without the columns that are empty in all rows.
-    fn cells(&self, line: &Line, limits: [usize; HEAD.len()]) -> String {
+    fn cells(&self, cx: &Context<'_>, line: &Line, cuts: bool) -> String {
+        let limits = [usize::MAX, cx.columns() / 4, cx.columns() / 8, usize::MAX, usize::MAX];
         let mut text = String::new();
         for (column, cell) in line.cells.iter().enumerate() {
             let lengths = self.lines[1..].iter().map(|line| line.cells[column].chars().count());
             if let Some(longest @ 1..) = lengths.max() {
                 let width = longest.min(limits[column]).max(HEAD[column].len());
-                text += &format!("{:width$}  ", shortened(cell.clone(), width));
+                let cell = if cuts { shortened(cell.clone(), width) } else { cell.clone() };
+                text += &format!("{cell:width$}  ");
             }
         }
         text
@@ -108,6 +110,12 @@ impl Line {
             gist += &format!("; also {}", other.state);
             whole_cause += &format!("; also {}", other.state);
         }
+        if cx.line.has("all") && row.nodes.len() > 1 {
+            whole_cause += &format!("; on {}", groups::hosts(cx, &row.nodes));
+        }
+        if cx.line.has("all") && !row.job_names.is_empty() {
+            whole_cause += &format!("; jobs: {}", groups::hosts(cx, &row.job_names));
+        }
         let age = row.since.map(|at| length(cx.now.ms_since(at).max(0).unsigned_abs() / 1_000));
         let count = match row.count {
             count if row.more => format!(">{count}"),
@@ -115,29 +123,26 @@ impl Line {
             _ => String::new(),
         };
         let state = if row.kind.is(RowKind::Node) { "node".into() } else { row.state.to_string() };
-        let cells = [cx.marked(&state), name(cx, row), hosts(row), age.unwrap_or_default(), count];
+        let cells = [cx.marked(&state), name(row), hosts(row), age.unwrap_or_default(), count];
         Self { cells, gist, whole_cause, advice: row.advice.to_string() }
     }
 }
 
-fn name_max(cx: &Context<'_>) -> usize {
-    cx.columns() / 4
-}
-
-fn name(cx: &Context<'_>, row: &TriageRow) -> String {
+fn name(row: &TriageRow) -> String {
     let branch = match row.depth {
         0 => "",
         1 => "└ ",
         _ => "  └ ",
     };
-    let name = format!("{branch}{}", row.name);
-    if row.kind.is(RowKind::Jobs) && name.chars().count() > name_max(cx) {
-        return format!("{branch}{}", count_of_jobs(row.job_names.len()));
-    }
-    name
+    format!("{branch}{}", row.name)
 }
 
 fn hosts(row: &TriageRow) -> String {
+    if let Some(worst) = row.states.first()
+        && worst.nodes_in_all > row.nodes.len()
+    {
+        return worst.nodes_in_all.to_string();
+    }
     match &row.nodes[..] {
         [] => String::new(),
         [_] if row.kind.is(RowKind::Node) => String::new(),
