@@ -11,6 +11,7 @@
 # Needs root, and the packages mmdebstrap, user-mode-linux and e2fsprogs. The image with Debian is
 # kept in MACHINE_CACHE. MACHINE_PACKAGES may add packages to it, separated by commas.
 # MACHINE_MEMORY is 768M by default. MACHINE_DISK may give the size of an empty disk, /dev/ubdb.
+# MACHINE_SHARE may name a directory with large files, which appears as /run/host/share.
 #
 # With MACHINE_NUMBER, the machine has the host name nNUMBER and an eth0 that leads to the other
 # machines in the network namespace of this script. The user admin can log in to each with ssh(1).
@@ -83,6 +84,7 @@ exec 9>&-
 
 mkdir "$work/host"
 cp -r "$1" "$work/host/files"
+[ -z "${MACHINE_SHARE:-}" ] || cp -rL "$MACHINE_SHARE" "$work/host/share"
 echo "$2" >"$work/host/script"
 touch "$work/host/output"
 tail -f "$work/host/output" & tail=$!

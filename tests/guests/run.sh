@@ -4,11 +4,13 @@
 #   run.sh [GUEST...]
 #
 # The guest `units` runs units.sh. Guests that are named run on each suite. Without arguments, all
-# run but the benchmarks, `bench*`, and on bookworm only cron, inside, units and upgrade. A failure
-# does not stop the others, and a table at the end has the time and the result of each.
+# run but `bench*`, compose and kubernetes, and on bookworm only cron, inside, units and upgrade. A
+# failure does not stop the others, and a table at the end has the time and the result of each.
 #
 # SUITES    the versions of Debian; default: bookworm trixie
 # PROGRAM   a program that is built already, with its launcher beside it
+# KUBE_BIN  for the guest kubernetes: a directory with etcd, coredns, kubectl, kubelet, kube-proxy,
+#           kube-apiserver, kube-controller-manager and kube-scheduler
 #
 # A line `# needs: NAME=VALUE...` in a script sets variables of machine.sh, and these:
 #
@@ -16,6 +18,7 @@
 # RELEASED  commits, with commas between them. Their packages are built once. The guest runs once
 #           for each, and gets it as released.PACKAGE.
 # MACHINES  the number of machines, which then have a network
+# ENGINE    docker or kubernetes. The guest gets the files that container-common.sh lists.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -47,9 +50,45 @@ build_released() {
     mv "$work"/released/target/packages/*."$2" "$cache/released-$1.$2"
 }
 
+# build_base FILE: a stand-in for Debian's image. A guest has no network, so the packages that the
+# Dockerfile installs are in a repository inside it.
+build_base() {
+    # shellcheck disable=SC2016 # mmdebstrap expands it
+    mmdebstrap --quiet --variant=apt --include=passwd --customize-hook='set -e
+        chroot "$1" apt-get clean
+        chroot "$1" apt-get install -qqy --download-only --no-install-recommends \
+            ca-certificates curl tzdata tzdata-legacy
+        cd "$1/srv"
+        mv ../var/cache/apt/archives/*.deb .
+        dpkg-scanpackages . >Packages
+        echo "deb [trusted=yes] file:/srv ./" >../etc/apt/sources.list' trixie "$work/base.tar"
+    mv "$work/base.tar" "$1"
+}
+
+share_container_files() {
+    if [ "$suites" != trixie ]; then
+        echo "vm-test: a guest with containers needs SUITES=trixie" >&2
+        exit 2
+    fi
+    mkdir -p "$work/share/bin" "$cache"
+    if [ "$ENGINE" = kubernetes ]; then
+        for name in etcd coredns kubectl kubelet kube-proxy kube-apiserver \
+            kube-controller-manager kube-scheduler; do
+            path=$(realpath -e "${KUBE_BIN:?must name the directory with $name}/$name")
+            ln -sf "$path" "$work/share/bin/$name"
+        done
+    fi
+    base=$cache/base-$(md5sum <packaging/container/Dockerfile.full | cut -c 1-8).tar
+    [ -e "$base" ] || build_base "$base"
+    ln -sf "$(realpath "$base")" "$work/share/base.tar"
+    ln -sf /usr/lib/uml/modules "$work/share"
+    cp -r --parents packaging/container "$work/test"
+    cp tests/packages/image.sh tests/guests/application.py "$work/test"
+}
+
 # Exports the variables that the script of the guest $1 needs.
 load_needs() {
-    PACKAGE=deb RELEASED='' MACHINES=''
+    PACKAGE=deb RELEASED='' MACHINES='' ENGINE=''
     needs=$(sed -n 's/^# needs: //p' "tests/guests/$1.sh")
     for need in $needs; do
         export "${need?}"
@@ -60,6 +99,7 @@ load_needs() {
 # prepare GUEST: builds its packages.
 prepare() (
     load_needs "$1"
+    [ -z "$ENGINE" ] || share_container_files
     [ -e "$work/test/new.$PACKAGE" ] || build_new "$PACKAGE"
     if [ "$PACKAGE" = deb ] && [ ! -e "$work/test/old.deb" ]; then
         build_old
@@ -99,6 +139,7 @@ run_guest() {
 run() (
     load_needs "$1"
     export MACHINE_SUITE="$2"
+    [ -z "$ENGINE" ] || export MACHINE_SHARE="$work/share"
     if [ -z "$releases" ]; then
         run_guest "$1"
         exit
@@ -118,7 +159,7 @@ guests_of() {
     elif [ "$1" = bookworm ]; then
         echo cron inside units upgrade
     else
-        echo "$all" | grep -v ^bench
+        echo "$all" | grep -Evx 'bench.*|compose|kubernetes'
     fi
 }
 
@@ -134,7 +175,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM HUP
 mkdir "$work/test"
-cp tests/guests/*.sh tests/testdata/witness.sh docs/*.md "$work/test"
+cp tests/guests/*.sh tests/testdata/witness.sh README.md docs/*.md "$work/test"
 for suite in $suites; do
     for guest in $(guests_of "$suite" "$@"); do
         prepare "$guest"

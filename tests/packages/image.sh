@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs the image as its users do: image.sh DOCKER [OPTION]..., where the options are for `DOCKER
-# run`.
+# run`. IMAGE may name another image than bellwether.
 set -eu
 
 docker=$1
@@ -28,7 +28,7 @@ until_true() {
 has() { ask api "$1" | grep -q "$2"; }
 
 trap '$docker rm -f "$name" >/dev/null; $docker volume rm "$name" >/dev/null || :' EXIT
-$docker run -d --name "$name" --read-only -v "$name:/data" "$@" bellwether >/dev/null
+$docker run -d --name "$name" --read-only -v "$name:/data" "$@" "${IMAGE:-bellwether}" >/dev/null
 until_true "the agent is ready, on a read-only file system" ask status --quiet
 $docker exec "$name" bellwether api /v1 | grep -q '"leader"' || failed "the API responds"
 job='{"name": "a", "schedule": "* * * * * *", "timezone": "Asia/Tokyo",
