@@ -35,12 +35,13 @@ export const rerunAction = (names, then) => ({
 });
 
 /**
- * The same for one job. A single failure needs no dialog.
+ * The same for one job.
  * @param {object} job
- * @param {string} [label]
+ * @param {{label?: string, isLight?: boolean}} [settings] `isLight` spares a single failure the
+ *   dialog
  * @returns {Element | false}
  */
-export function rerunUndoneButton(job, label) {
+export function rerunUndoneButton(job, { label, isLight } = {}) {
   const action = rerunAction([job.name]);
   const refine = async () => {
     const undone = await readUndone(job.name);
@@ -49,7 +50,7 @@ export function rerunUndoneButton(job, label) {
     if (!dueTimes.length) return null;
     const all = dueTimes.length + earlier.length;
     if (all === 1 && dueTimes[0].state !== "missed" && !omissions.length) {
-      return { ...rerunOfRun(job, dueTimes[0].execution_id), isLight: !job.silence };
+      return { ...rerunOfRun(job, dueTimes[0].execution_id), isLight };
     }
     const since = earlier[0]?.scheduled_for;
     const offer = () => [checkbox("all",
@@ -60,8 +61,8 @@ export function rerunUndoneButton(job, label) {
       changes: (values) => changesOf(job.name, Boolean(values.all)),
       command: (values) => action.command() + (values.all ? ` --since ${since}` : ""),
       title: since ? action.title : `Rerun ${count(all, "due time")} of ${job.name}`,
-      text: [listed(dueTimes.map(nameOf), NAMED_MAX), ...omissions,
-        "They run one after another, with the definition that the job has now."].join(". "),
+      text: [`This repeats ${listed(dueTimes.map(nameOf), NAMED_MAX)}`, ...omissions,
+        "Reruns start one after another, with the definition that the job has now."].join(". "),
     };
   };
   return may("run", job) && button({ ...action, refine }, {}, label);

@@ -116,8 +116,14 @@ export function short(at, zone = ownZone) {
   else if (format(at, zone, day) === format(now(), zone, day)) style = clock;
   const text = format(at, zone, style);
   const isOwn = format(at, zone, clock) === format(at, ownZone, clock);
-  return isOwn ? text : `${text} ${zone.split("/").at(-1).replaceAll("_", " ")}`;
+  return isOwn ? text : `${text} ${cityOf(zone)}`;
 }
+
+/**
+ * @param {string} zone such as "America/New_York"
+ * @returns {string}
+ */
+export const cityOf = (zone) => words(zone.split("/").at(-1));
 
 /**
  * A clause of the API, with the time in UTC that it may have as a short time.
@@ -177,7 +183,8 @@ export const options = (values) => Object.entries(values)
 export function listed(names, max) {
   const more = names.length - max;
   const shown = more > 0 ? [...names.slice(0, max), `${more} more`] : names;
-  return new Intl.ListFormat("en-GB").format(shown);
+  if (shown.length < 2) return shown.join("");
+  return `${shown.slice(0, -1).join(", ")} and ${shown.at(-1)}`;
 }
 
 /**

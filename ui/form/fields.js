@@ -122,8 +122,8 @@ export const GROUPS = [
     fields: [
       field("run_on", "Run on", controls.nodeCount, { hint: "Among those that have the tags." }),
       field("tags", "Tags", controls.tags, {
-        hint: "A node needs all of them. The tag node is its name. A value such as web:2 chooses"
-          + " two nodes.",
+        hint: "A node needs all of them. The tag “node” chooses one by its name, and a value"
+          + " such as web:2 chooses two.",
       }),
     ],
   },

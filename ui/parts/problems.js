@@ -51,7 +51,8 @@ export const undelivered = ({ undelivered: notifications = [] }) => folded(
  * @returns {Element}
  */
 export const statesUnknown = () => banner("warning", h("b", "The states of jobs are not known."),
-  " The leader may have an older version. ", h("code", "bellwether status"), " lists problems.");
+  " The leader may have an older version. ", h("code", "bellwether status"), " lists problems. ",
+  h("a", { href: "#/jobs?state=attention" }, "Show them in Jobs"));
 
 /**
  * When, how often and where a state of a job applies, such as "since 03:00, on web2 (1 of 3)".

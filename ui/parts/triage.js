@@ -6,6 +6,7 @@ import {
 } from "../actions/jobs.js";
 import { rerunAction, rerunUndoneButton } from "../actions/reruns.js";
 import { path, query } from "../base/api.js";
+import { differences } from "../base/changes.js";
 import { facts, h, unseen } from "../base/dom.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
@@ -33,7 +34,7 @@ export function triageList() {
       key: keyOf(row),
       name: row.name,
       cells: cellsOf(row, job, run),
-      details: () => detailsOf(row, job, run),
+      details: () => detailsOf(row, job, run, read.of(versionsAddress(row))),
     };
   };
   return {
@@ -43,7 +44,10 @@ export function triageList() {
       const quoted = all.filter((row) => hasOutput(row) && !row.author).slice(0, OUTPUTS_MAX);
       // Which of several roles applies depends on the job.
       const jobs = hasSeveralRoles() ? all : detailed;
-      read.poll([...detailed.map(runOf), ...quoted.map(runOf), ...jobs.map(jobAddress)]);
+      read.poll([
+        ...detailed.map(runOf), ...detailed.map(versionsAddress),
+        ...quoted.map(runOf), ...jobs.map(jobAddress),
+      ]);
     },
     table: (rows, cause = "Cause", when = "Since") => evenTable(
       ["State", "Name", cause, "Hosts", when, "Times", unseen("Actions")], rows.map(rowOf), opened),
@@ -52,6 +56,8 @@ export function triageList() {
 
 const keyOf = ({ id, until, ended_at: end }) => `${id} ${end ?? until}`;
 const runOf = (row) => hasOutput(row) && runAddress(row.job_name, row.execution_id);
+const versionsAddress = (row) =>
+  row.state === "failing" && `${path("jobs", row.job_name, "versions")}?masked&_end=1`;
 const jobAddress = (row) =>
   row.states && `${path("jobs", row.job_name)}?fields=${SCOPE_KEYS},note,params,parent_job`;
 
@@ -104,24 +110,25 @@ function hostsOf({ nodes = [], group_jobs: hosts, states }) {
 
 function actionsOf(row, job) {
   const names = jobsOf(row);
-  const rerun = () => (names.length > 1 ? button(rerunAction(names))
-    : rerunUndoneButton({ ...job, silence: row.until }));
+  const rerun = () => (names.length > 1 ? button(rerunAction(names)) : rerunUndoneButton(job));
   return h("div.actions", { role: "group", "aria-label": `Actions for ${row.name}` },
     h("span", row.can_rerun && may("run", job) && rerun()),
     h("span", row.can_acknowledge && may("write", job) && button(acknowledgeAction(names))),
     h("span", may("write", job) && button(actionOn(row.until ? "unsilence" : "silence", names))));
 }
 
-function detailsOf(row, job, run) {
+function detailsOf(row, job, run, versions) {
   const { kind, states, nodes = [], job_name: first } = row;
   const names = jobsOf(row).filter(Boolean);
   const areMany = names.length > 1;
+  const change = versions?.find(({ current }) => current)?.since_success;
   return facts([
     ["Recipient", kind === "notification" && row.name],
     [areMany ? "Jobs" : "Job", names.length > 0 && jobLinks(names)],
-    ["Hosts", kind !== "group" && nodes.join(", ")],
+    ["Hosts", kind !== "group" && (!states || nodes.length > 1) && nodes.join(", ")],
     ["Cause", states?.map((state) => stateLine(state, run, areMany && first))
       ?? (run ? briefCause(row.cause, run) : withCommands(row.cause ?? ""))],
+    ["Changed", change && [time(change.time), differences(change.changes)]],
     ["Since", !states && time(row.since)],
     [row.until ? "Silenced" : "Reason", row.author && h("p", remarkOf(row))],
     ["Note", job.note && h("p.note", withLinks(job.note))],

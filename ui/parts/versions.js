@@ -59,7 +59,7 @@ export function versionList(name) {
 function changeSinceSuccess(job, all) {
   const since = all.find(({ current }) => current)?.since_success;
   return Boolean(since) && banner("warning",
-    h("b", "The job was changed since its last success,"), " last ", time(since.time),
+    h("b", "The job was changed since its last success."), " Last change: ", time(since.time),
     since.author && ` by ${since.author}`, ".", differences(since.changes),
     h("div.tools", rollbackButton(job, since.version, "Roll back")));
 }

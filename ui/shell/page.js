@@ -24,6 +24,7 @@ import { countProblems, setTitle } from "./title.js";
 const TICK_MS = 1_000;
 const LIVE_MS = 2_000;
 const QUIET_MS = 4_000;
+const GATHER_MS = 30;
 
 // The wanted view, and what is on the screen: a view, its data, and when they were read.
 let view = null;
@@ -33,6 +34,7 @@ let timer = 0;
 let lastRefresh = 0;
 // Counts the changes that this page has made.
 let changes = 0;
+let drawTimer = 0;
 let pauseBanner = null;
 
 /**
@@ -130,9 +132,18 @@ export function background(load) {
     if (last !== attempt) return;
     if (reason && reason.status === undefined) throw reason;
     Object.assign(part, { value, error: reason });
-    draw(true);
+    drawSoon();
   };
   return part;
+}
+
+// A list asks for many parts at once, and must not be drawn for each.
+function drawSoon() {
+  if (drawTimer) return;
+  drawTimer = setTimeout(() => {
+    drawTimer = 0;
+    draw(true);
+  }, GATHER_MS);
 }
 
 const isLive = () => shown.view === view && view.isLive?.(shown.data);

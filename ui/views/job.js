@@ -156,7 +156,8 @@ function remedies(one, job, isWorst) {
   if (ofNode) return h("div.tools", ofNode);
   const label = state === "missed" ? `Rerun ${count(number, "due time")}` : "Rerun";
   return ["failing", "lost", "missed"].includes(state)
-    && h("div.tools", state !== "lost" && rerunUndoneButton(job, label), acknowledgeButton(job));
+    && h("div.tools", state !== "lost" && rerunUndoneButton(job, { label, isLight: !job.silence }),
+      acknowledgeButton(job));
 }
 
 const acknowledgeButton = (job) => may("write", job) && button(acknowledgeAction([job.name]));

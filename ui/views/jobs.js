@@ -8,7 +8,9 @@ import { choices, facts, h, table, unseen } from "../base/dom.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
 import { icon, isProblem, mark, outcomeOf, shownStates, strip } from "../base/states.js";
-import { brief, count, jobLink, options, ownZone, quote, span, time } from "../base/text.js";
+import {
+  brief, cityOf, count, jobLink, options, ownZone, quote, span, time, zoneOf,
+} from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
@@ -171,7 +173,7 @@ const failureOf = ({ name, job_name: first = name, states: [worst] }) =>
   worst?.state === "failing" && runAddress(first, worst.execution_id);
 
 function shownFailures(jobs, opened) {
-  const inRows = jobs.filter(({ group }) => !group).map(failureOf).filter(Boolean);
+  const inRows = jobs.map((job) => failureOf(job.group?.parts[0] ?? job)).filter(Boolean);
   const open = jobs.filter((job) => opened.has(keyOf(job)));
   const inDetails = open.flatMap((job) => job.group?.parts ?? job).map(failureOf);
   return [...inDetails, ...inRows.slice(0, OUTPUTS_MAX)];
@@ -183,7 +185,8 @@ function jobRow(job, outputs) {
   const standing = (job.standing_problems ?? [])
     .map(({ message, since }) => ({ state: "misconfigured", reason: message, since }));
   const states = [...shownStates(job), ...standing];
-  const [worst = { state: "fine" }, ...others] = states;
+  const [worst = { state: "fine" }, ...rest] = states;
+  const others = rest.filter(({ state }) => worst.state !== "long" || state !== "running");
   const { name, displayname, last_outcome: last } = job;
   const run = outputs.of(failureOf(job));
   const cells = [
@@ -193,7 +196,7 @@ function jobRow(job, outputs) {
     brief(job.next_run),
     clipped(isProblem(worst) ? briefCause(worst.reason, run)
       : standing[0]?.reason ?? lastOutcome(job)),
-    last?.outcome !== "missed" && brief(last?.finished_at),
+    !["missed", "skipped"].includes(last?.outcome) && brief(last?.finished_at),
     last?.duration_ms > 0 && span(last.duration_ms),
     strip(job.recent),
   ];
@@ -214,7 +217,7 @@ function groupRow(job, outputs) {
     clipped(groupLink(group.name), " ", h("small", group.file)),
     clipped(scheduleOfGroup(group, job)),
     brief(job.next_run),
-    clipped(worst.states.length ? group.text : h("span.off", group.text)),
+    clipped(outcomeOfGroup(group, outputs)),
     brief(group.last_finished_at),
     group.last_duration_ms > 0 && span(group.last_duration_ms),
     strip(group.recent ?? ""),
@@ -229,15 +232,26 @@ function groupRow(job, outputs) {
     ["Name", `${group.name} in ${group.file}`],
     ["Schedule", scheduleOfGroup(group, job)],
     ["Next run", time(job.next_run, job)],
-    ["Hosts", group.parts.map(partLines)],
+    ["Hosts", [h("p", group.text), group.parts.map(partLines)]],
   ]);
   return { key: keyOf(job), name: group.name, cells, details };
 }
 
+function outcomeOfGroup({ jobs, text, parts: [worst] }, outputs) {
+  if (worst.state !== "failing") return worst.states.length ? text : h("span.off", text);
+  const cause = briefCause(worst.states[0].reason, outputs.of(failureOf(worst)));
+  return [`${worst.nodes.length} of ${jobs}: `, cause];
+}
+
 const stateIcon = (state) => [unseen(`, ${state}`), icon(state)];
 
-const briefSchedule = (job) =>
-  scheduleOf({ ...job, schedule_text: job.schedule_text?.replace(`, ${ownZone}`, "") });
+// The end may be cut off, so a zone other than that of the browser comes first.
+function briefSchedule(job) {
+  const zone = zoneOf(job);
+  const schedule = scheduleOf(job);
+  if (job.parent_job || !schedule?.endsWith(`, ${zone}`)) return schedule;
+  return [zone !== ownZone && `${cityOf(zone)}: `, schedule.replace(`, ${zone}`, "")];
+}
 
 function scheduleOfGroup(group, job) {
   if (group.schedules_differ) return "differs by host";

@@ -9,12 +9,14 @@ import { runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
 import { triageList } from "../parts/triage.js";
 import { noJobs } from "../parts/welcome.js";
-import { background } from "../shell/page.js";
+import { background, draw } from "../shell/page.js";
 import { readSummary } from "../shell/title.js";
 import { upcomingCard } from "./upcoming.js";
 
 const HEALTH_MAX_AGE_MS = 10_000;
 const OPEN_RUNS_SHOWN = 5;
+/** The first frame has only the rows that fill a screen. */
+const FIRST_ROWS = 20;
 
 /**
  * @param {Promise<object>} firstSummary
@@ -36,6 +38,13 @@ export function nowView(firstSummary) {
       lanes.poll(summary.jobs);
     }
   };
+  let rowsMax = FIRST_ROWS;
+  const complete = (summary) => {
+    pollParts(summary);
+    if (rowsMax === Infinity) return;
+    rowsMax = Infinity;
+    if (summary.triage?.open.length > FIRST_ROWS) draw();
+  };
   return {
     title: "Now",
     command: "bellwether status",
@@ -43,24 +52,27 @@ export function nowView(firstSummary) {
     async load() {
       const first = unread.pop();
       const summary = await (first ?? readSummary());
-      // Many requests would delay the first frame.
-      if (first) requestAnimationFrame(() => setTimeout(pollParts, 0, summary));
-      else pollParts(summary);
+      if (!first) complete(summary);
       return summary;
     },
     verdict: ({ triage, jobs }) => triage && (jobs > 0 || triage.open.length > 0)
       && [icon(triage.open.length ? "failed" : "fine"), triage.verdict],
     tools: (summary, agent) =>
       healthLine(agent, nodeCounts(summary), health.error ? null : health.value, summary),
-    render: (summary, agent) => [
-      nodeProblems(agent, health.value, Boolean(agent.leader && summary.triage)),
-      summary.triage ? lists(summary.triage, problems) : statesUnknown(),
-      !summary.standing_problems?.some(({ kind }) => kind === "recipient_unreachable")
-        && summary.notify_warnings?.map((text) => banner("warning", withCommands(sentence(text)))),
-      !summary.jobs && noJobs(),
-      summary.open_runs > 0 && openRuns(summary),
-      summary.jobs > 0 && [lanes.render(), upcoming.render()],
-    ],
+    render(summary, agent) {
+      // Many requests would delay the first frame.
+      if (rowsMax === FIRST_ROWS) requestAnimationFrame(() => setTimeout(complete, 0, summary));
+      return [
+        nodeProblems(agent, health.value, Boolean(agent.leader && summary.triage)),
+        summary.triage ? lists(summary.triage, problems, rowsMax) : statesUnknown(),
+        !summary.standing_problems?.some(({ kind }) => kind === "recipient_unreachable")
+          && summary.notify_warnings?.map((text) =>
+            banner("warning", withCommands(sentence(text)))),
+        !summary.jobs && noJobs(),
+        summary.open_runs > 0 && openRuns(summary),
+        summary.jobs > 0 && [lanes.render(), upcoming.render()],
+      ];
+    },
   };
 }
 
@@ -72,7 +84,7 @@ function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader }
   return { alive, away, failed: away ? number(triage.open, "no_response") : failed };
 }
 
-function lists(triage, { table }) {
+function lists(triage, { table }, rowsMax) {
   const { open, silenced, ended } = triage;
   const more = (number, href) => number > 0
     && h("div.card-foot", h("a", { href }, `${number.toLocaleString("en")} more`));
@@ -80,7 +92,7 @@ function lists(triage, { table }) {
     h("section.calm", { key: title }, h("h2", title), h("div.card.triage", content));
   return [
     open.length > 0 && h("div.card.triage.problems", { key: "open" },
-      table(open), more(triage.omitted, "#/jobs?state=attention")),
+      table(open.slice(0, rowsMax)), more(triage.omitted, "#/jobs?state=attention")),
     silenced.length > 0 && calm("Silenced or expected",
       table(silenced, "Reason", "Until"), more(triage.omitted_silenced, "#/jobs?state=silenced")),
     ended.length > 0 && calm("Ended in the last 24 hours", table(ended, "Cause", "Ended"),

@@ -104,6 +104,7 @@ fn with_50_failing_jobs_on_200_hosts_the_problems_come_at_once() {
     let (status, during_status) = with_longest_health_ms(leader, || status_ms(follower));
     let now = address(follower);
     let (rows, during_rows) = with_longest_health_ms(leader, || first_rows_ms(&tab, &now));
+    tab.sees("No such file");
     assert_eq!(tab.texts(".problems td[data-label=Hosts]"), ["200 of 200"; JOBS_OF_HOST]);
     say(&format!("longest /health: {idle:.0} ms idle, {during_status:.0} ms during status"));
     say(&format!("longest /health: {during_rows:.0} ms while the page loads"));

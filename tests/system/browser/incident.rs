@@ -25,7 +25,7 @@ fn a_failure_is_understood_in_one_click_and_run_again_in_two() {
     let tab = open(&browser, follower, "");
     tab.sees("disk full status 3");
     tab.open_row("backup");
-    tab.sees("Note: Ask Ann");
+    tab.sees("Ask Ann");
     tab.sees("Cluster healthy");
     tab.click(".problems", "disk full");
     tab.sees("dumping\ndisk full");
@@ -146,8 +146,10 @@ fn several_edits_since_a_success_are_one_difference_until_they_are_undone() {
     agent.patch("/v1/jobs/report", json!({"timeout": "30m"})).expect(201);
     agent.patch("/v1/jobs/report", json!({"command": "false"})).expect(201);
     run_to_end(&agent, "report");
-    let tab = open(&browser, &agent, "#/jobs/report");
-    tab.sees("since its last success");
+    let tab = open(&browser, &agent, "");
+    tab.open_row("report");
+    tab.sees("+ command = false");
+    tab.go("#/jobs/report", "since its last success");
     assert_eq!(tab.texts(".banner ins"), ["+ command = false", "+ timeout = 30m0s"]);
     tab.click(".banner", "Roll back");
     tab.confirm("Roll back");

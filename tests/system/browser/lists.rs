@@ -67,7 +67,7 @@ fn many_problems_are_all_listed_and_counted() {
     }
     let tab = open(&browser, &agent, "");
     tab.sees("23 problems need attention");
-    assert_eq!(tab.texts(".problems .cause").len(), 23);
+    tab.wait("document.querySelectorAll('.problems .cause').length === 23");
 }
 
 /// Lets the page see that the job `report` is late. A real one takes longer than a test may.

@@ -63,6 +63,13 @@ fn twelve_problems_are_visible_at_1280_by_800() {
         tab.open_row(name);
     }
     inspect(&tab, "twelve-problems");
+    tab.click("[aria-label='Actions for renew']", "Acknowledge");
+    tab.sees("Acknowledge 2 jobs");
+    tab.focus("dialog [name=reason]");
+    tab.write("renewed");
+    inspect(&tab, "acknowledge");
+    tab.confirm("Acknowledge");
+    tab.sees("11 problems need attention");
     assert_eq!(tab.complaints(), Vec::<Value>::new());
 }
 
@@ -94,7 +101,7 @@ fn jobs_shows_14_rows_whatever_their_states() {
     assert!(tab.texts(".details")[0].contains("until"), "{}", tab.text());
     inspect(&tab, "even-jobs");
 
-    assert!(tab.texts("td[data-label=Schedule]")[0].contains("Auckland"));
+    assert!(tab.texts("td[data-label=Schedule]")[0].starts_with("Auckland"));
     tab.call("Emulation.setTimezoneOverride", json!({"timezoneId": "Pacific/Auckland"}));
     tab.reload("Schedule");
     assert!(!tab.texts("td[data-label=Schedule]")[0].contains("Auckland"));
@@ -119,6 +126,7 @@ fn a_failure_that_was_mended_or_acknowledged_is_calm() {
     tab.sees("bellwether ack payroll --reason 'by hand'");
     tab.sees("2 problems need attention");
     tab.click("[aria-label='Actions for export']", "Rerun");
+    tab.confirm("Rerun");
     tab.sees("Succeeded.");
     tab.go("#/", "1 problem needs attention");
     assert_eq!(tab.texts(".calm .state"), ["recovered", "acknowledged"]);
