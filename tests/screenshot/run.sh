@@ -58,7 +58,7 @@ for number in 1 2 3; do
     start "$number" launcher
     start "$number" agent --own-launcher=false --node-name "cron$number" --timezone UTC \
         --http-addr "$net.$number:8080" --bind-addr "$net.$number:8946" \
-        --jobs-dir "$home/jobs.d" \
+        --jobs-dir "$home/jobs.d" --notify-command /bin/true \
         --join "$net.1:8946,$net.2:8946" --bootstrap-expect 3 --encrypt-file "$home/key"
 done
 tries=0
@@ -78,10 +78,12 @@ while [ "$time" -lt "$end" ]; do
     ask 1 api /v1/summary >/dev/null
     sleep 0.4
 done
+ask 1 ack report-sales --reason 'sent by hand'
 
-# Root cannot use the sandbox of Chromium.
-TZ=UTC chromium --headless=new --no-sandbox --disable-gpu --user-data-dir="$home/browser" \
+# Root cannot use the sandbox of Chromium. On a busy host, its virtual time may never end.
+TZ=UTC timeout 60 chromium --headless=new --no-sandbox --disable-gpu \
+    --user-data-dir="$home/browser" \
     --host-resolver-rules="MAP * ~NOTFOUND, EXCLUDE $net.2" --hide-scrollbars \
-    --window-size=1280,970 --virtual-time-budget=3000 --screenshot="$picture" \
+    --window-size=1280,940 --virtual-time-budget=3000 --screenshot="$picture" \
     "http://$net.2:8080/ui/" 2>"$home/browser.log"
 test -s "$picture"
