@@ -20,7 +20,10 @@ pub(super) fn of_run(job: &Job, run: &Execution) -> Option<Resolution> {
     {
         let is_done =
             due.is_done() || due.results().any(|(it, end)| it.run.node == node && end.is_done());
-        return Some(if is_done { Resolution::Mended } else { Resolution::Repeated });
+        // A rerun that has not started does not count, but nothing has followed it.
+        if is_done || run.run.retried || due.executions().any(|it| it.group > run.group) {
+            return Some(if is_done { Resolution::Mended } else { Resolution::Repeated });
+        }
     }
     let kind = IncidentKind::of(&ending)?;
     let values = work_values(job, run);

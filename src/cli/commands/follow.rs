@@ -23,7 +23,7 @@ use bellwether_sys::random;
 use bellwether_sys::signal::{Signal, SignalPipe};
 
 use super::incidents::ENDED_STATES;
-use super::states::{name_user, word_of_run};
+use super::states::{user_of, word_of_run};
 use super::{groups, leftovers, selection};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
@@ -211,7 +211,6 @@ pub(super) fn start(
 fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u8, Failure> {
     let detach = Detach::new();
     let mut shown: Vec<String> = Vec::new();
-    let mut has_failed = false;
     let mut tries_left = RETRY_WITHIN;
     loop {
         let runs = runs_of(cx, path, group)?;
@@ -229,12 +228,17 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
             // A run that has moved has another id.
             shown.push(run.id.to_string());
             cx.end_line();
-            if !has_failed && run.state.is(Ended(Failed)) {
-                has_failed = true;
-                name_user(cx, job.name.raw());
+            let mut text = outcome(cx, &run);
+            if run.state.is(Ended(Failed))
+                && let Some(user) = user_of(cx, job.name.raw())
+            {
+                text.insert_str(
+                    text.find(':').unwrap_or(text.len()),
+                    &format!(" as the user {user}"),
+                );
             }
             let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
-            log::info!("{}{next}", outcome(cx, &run));
+            log::info!("{text}{next}");
             continue;
         }
         let last = last_attempts(&runs);

@@ -18,7 +18,7 @@ use super::edit::as_file;
 use super::lists::{STATE_FIELDS, job_row, last_outcome};
 use super::selection::{self, JobsOfUser, Selected};
 use super::silence::{Ending, change, change_job, period, planned, until};
-use super::states::{Detail, clause, name_user};
+use super::states::{Detail, clause, user_of};
 use crate::client::failure::Failure;
 use crate::client::http::REFUSED;
 use crate::client::{Request, job_path};
@@ -42,8 +42,10 @@ pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => return Err(exists()),
         stored => report(cx, &stored?, "was added", "add")?,
     }
-    if !cx.line.is_dry_run() {
-        name_user(cx, cx.line.arg(0));
+    if !cx.line.is_dry_run()
+        && let Some(user) = user_of(cx, cx.line.arg(0))
+    {
+        log::info!("{name} runs as the user {user}");
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -189,13 +189,10 @@ pub(super) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
     }
 }
 
-/// Says who runs the job `name`, if the agent tells.
-pub(super) fn name_user(cx: &Context<'_>, name: &str) {
-    if let Ok(why) = cx.client.get::<Explanation<'_>>(&format!("{}/why", job_path(name)))
-        && !why.users.is_empty()
-    {
-        log::info!("{} runs as the user {}", why.job_name, users(&why));
-    }
+/// Who runs the job `name`; `None` if the agent does not tell.
+pub(super) fn user_of(cx: &Context<'_>, name: &str) -> Option<String> {
+    let why: Explanation<'_> = cx.client.get(&format!("{}/why", job_path(name))).ok()?;
+    if why.users.is_empty() { None } else { Some(users(&why)) }
 }
 
 pub(super) fn users(why: &Explanation<'_>) -> String {

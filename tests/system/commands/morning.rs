@@ -159,7 +159,12 @@ fn a_new_user_learns_who_runs_a_job_and_that_nobody_is_notified() {
     check_seen(&agent, "runs a", 80, &["has not run yet"]);
     let user = piped(&agent, "run a -f");
     add(&agent, "a", json!({"command": "false *.tmp", "shell": false, "note": "call Ann"}));
-    check_command(&mut line(&agent, "run a -f"), 1, &[], &[&format!("as the user {user}")]);
+    check_command(
+        &mut line(&agent, "run a -f"),
+        1,
+        &[],
+        &[&format!("as the user {}:", user.trim())],
+    );
     let user = format!("User: {user}");
     succeed(
         &agent,

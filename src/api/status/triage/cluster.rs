@@ -12,12 +12,15 @@ use crate::ApiView;
 use crate::status::standing;
 use crate::types::{JsonStr, RowKind, TriageRow};
 
-/// One row for each condition that nodes have unexpectedly, worst first.
+/// One row for each condition that nodes have unexpectedly, worst first. Servers have their own.
 pub(super) fn impaired_nodes(view: &ApiView<'_>) -> Vec<TriageRow> {
     let mut rows = Vec::new();
-    for cause in [NoResponse, DiskFull, NoLauncher, DiskLow] {
+    let causes = [NoResponse, DiskFull, NoLauncher, DiskLow];
+    for (cause, is_server) in causes.into_iter().flat_map(|it| [(it, true), (it, false)]) {
         let nodes = members(view, |it| {
-            view.impairment(it.id) == Some(cause) && !view.is_absence_expected(it.id)
+            it.server == is_server
+                && view.impairment(it.id) == Some(cause)
+                && !view.is_absence_expected(it.id)
         });
         if nodes.is_empty() {
             continue;
@@ -61,7 +64,7 @@ fn members<'a>(view: &ApiView<'a>, is_wanted: impl Fn(&&Member) -> bool) -> Vec<
 fn of_nodes(view: &ApiView<'_>, state: &'static str, nodes: &[&Member]) -> TriageRow {
     let names = Vec::from_iter(nodes.iter().map(|member| &*member.name));
     TriageRow {
-        id: format!("node/{state}").into(),
+        id: format!("node/{state}/{}", names[0]).into(),
         kind: RowKind::Node.into(),
         state: state.into(),
         name: listed(&names).into(),

@@ -79,7 +79,10 @@ impl JobRow {
 
     pub(super) fn follows_from(&self, other: &TriageRow) -> bool {
         match (&self.cause, other.kind.known()) {
-            (Some(Cause::Nodes(cause)), Some(RowKind::Node)) => other.state == cause.as_str(),
+            (Some(Cause::Nodes(cause)), Some(RowKind::Node)) => {
+                other.state == cause.as_str()
+                    && self.row.nodes.iter().any(|it| other.nodes.contains(it))
+            }
             (Some(Cause::Job(name)), Some(RowKind::Job)) => other.job_name == &**name,
             (Some(Cause::Job(name)), Some(RowKind::Group)) => {
                 let node = name.strip_prefix(other.name.raw()).and_then(|it| it.strip_prefix('.'));

@@ -47,6 +47,8 @@ const REASONS: [(&str, &str); 11] = [
     ("anonymous", "callers without a token have a role; see the setting anonymous"),
 ];
 
+const STALLED: &str = "Without a leader, nothing is started. For the jobs: bellwether status --all";
+
 /// Gives some lines of the output.
 type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
 
@@ -101,6 +103,11 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             Ok(head + &screen::screen(cx, summary, triage, used)?)
         };
         return print_parts(cx, &ready, &[&fitted, &ended]).map(|()| code);
+    }
+    // The jobs would push the one thing that matters off the screen.
+    if cx.is_terminal && !cx.line.has("all") && ready.reasons.iter().any(|it| *it == "no_leader") {
+        let stalled = |cx: &Context<'_>| Ok(cx.wrap(STALLED.into()));
+        return print_parts(cx, &ready, &[&paused, &cluster, &ended, &stalled]).map(|()| code);
     }
     let needs = |cx: &Context<'_>| match summary.clone() {
         Some(summary) => needs(cx, summary),

@@ -130,10 +130,11 @@ fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
     if !summary.pause.paused
         && let Some(row) = undone.find(|row| has_rerun(cx, row))
     {
-        lines += &format!("  To repeat the work: bellwether rerun {}\n", arguments(cx, row));
+        lines +=
+            &format!("  To repeat the work: bellwether rerun {}\n", arguments(cx, triage, row));
     }
     if let Some(row) = causes().find(|row| row.can_acknowledge) {
-        let jobs = arguments(cx, row);
+        let jobs = arguments(cx, triage, row);
         lines += &format!("  If nothing is left to do: bellwether ack {jobs} --reason TEXT\n");
     }
     lines
@@ -144,9 +145,12 @@ fn has_rerun(cx: &Context<'_>, row: &TriageRow) -> bool {
     preview.ok().and_then(|it| it.undone).is_some_and(|undone| !undone.due_times.is_empty())
 }
 
-/// The words that select the jobs of `row`.
-fn arguments(cx: &Context<'_>, row: &TriageRow) -> String {
-    if !row.kind.is(RowKind::Group) || row.nodes.len() == 1 {
+/// The words that select the jobs of `row`, or one of them if its group has further problems.
+fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> String {
+    let prefix = format!("{}.", row.name.raw());
+    let others = triage.open.iter().chain(&triage.silenced).filter(|it| it.id != row.id);
+    let has_other_row = others.flat_map(TriageRow::jobs).any(|it| it.raw().starts_with(&prefix));
+    if !row.kind.is(RowKind::Group) || row.nodes.len() == 1 || has_other_row {
         return row.job_name.to_string();
     }
     match selection::only_group(cx, row.name.raw()) {
