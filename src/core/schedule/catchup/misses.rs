@@ -10,6 +10,7 @@ use std::time::Duration;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
+use bellwether_cron::one_off_time;
 use bellwether_job::{Catchup, Feature};
 
 use super::policy::CatchupPolicy;
@@ -166,10 +167,15 @@ fn has_current_incident(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
 /// Whether `job` has got another schedule since `due` was decided. A one-off job that was postponed
 /// would otherwise run twice.
 fn has_other_schedule(job: &Job, due: &DueTime<'_>) -> bool {
+    if one_off_time(&job.timing.schedule) == Some(due.at) {
+        return false;
+    }
     let decided = due.skip.map(|entry| entry.index).or(due.first_execution().map(|it| it.group));
     // Later due times may have joined an entry of skips.
     let mut later = job.revisions().iter().filter(|it| it.until >= due.at.wall());
-    let Some(then) = later.find(|it| Some(it.index) > decided) else {
+    // A fire becomes a skip only when it is missed, which may be after the change.
+    let recorded = due.skip.map(|entry| entry.wall);
+    let Some(then) = later.find(|it| Some(it.index) > decided || Some(it.until) <= recorded) else {
         return false;
     };
     job.timing.parent.is_empty()
