@@ -133,7 +133,9 @@ fn check_with(
             }
             // The reader of crontabs has its own words for these.
             if errors.is_empty() && !matches!(kind, FileKind::Cron(_)) {
-                checked.warnings.extend(valid.warnings.iter().map(|it| located_warning(&job, it)));
+                checked.warnings.extend(
+                    valid.warnings.iter().map(|it| located_warning(&job, &in_file_syntax(it))),
+                );
             }
             checked.jobs.push((job, valid.spec().clone()));
         }
@@ -149,6 +151,12 @@ fn check_with(
     checked.warnings.stable_sort();
     checked.traps.stable_sort_by_key(|trap| trap.error.0);
     checked
+}
+
+/// A `warning` of the API, with the advice that a job file can follow.
+#[doc(hidden)]
+pub fn in_file_syntax(warning: &str) -> String {
+    warning.replace("set \"shell\": true", "set shell = true")
 }
 
 /// `error` with the line of its key in `job`.

@@ -242,3 +242,10 @@ fn a_line_gets_the_umask_of_cron_where_that_is_stricter_and_keeps_its_name() {
         assert_eq!(spec.name, checked(text, kind).jobs[0].1.name, "{mask}: {text}");
     }
 }
+
+#[test]
+fn the_warning_of_a_missing_shell_advises_a_line_for_the_file() {
+    let text = "[a]|schedule = @daily|command = rm -f /a/*.tmp|";
+    assert!(checked(text, FileKind::Jobs).warnings[0].1.contains("set shell = true if"));
+    assert_eq!(checked(&format!("{text}shell = true"), FileKind::Jobs).warnings, []);
+}

@@ -228,17 +228,9 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
             // A run that has moved has another id.
             shown.push(run.id.to_string());
             cx.end_line();
-            let mut text = outcome(cx, &run);
-            if run.state.is(Ended(Failed))
-                && let Some(user) = user_of(cx, job.name.raw())
-            {
-                text.insert_str(
-                    text.find(':').unwrap_or(text.len()),
-                    &format!(" as the user {user}"),
-                );
-            }
+            let user = if run.state.is(Ended(Failed)) { user_of(cx, job.name.raw()) } else { None };
             let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
-            log::info!("{text}{next}");
+            log::info!("{}{next}", outcome(cx, &run, user));
             continue;
         }
         let last = last_attempts(&runs);
@@ -304,7 +296,7 @@ fn conclude(cx: &Context<'_>, runs: &[&Execution]) -> u8 {
         let names = runs.iter().map(|run| run.node_name.to_string());
         let width = names.map(|name| name.chars().count()).max().unwrap_or(0);
         for run in runs {
-            log::info!("{:width$}  {}", run.node_name, outcome(cx, run));
+            log::info!("{:width$}  {}", run.node_name, outcome(cx, run, None));
         }
         match failed.len() {
             0 if busy.len() < runs.len() => {
@@ -429,7 +421,7 @@ fn is_open(run: &Execution) -> bool {
 }
 
 /// What became of a run, as a message.
-fn outcome(cx: &Context<'_>, run: &Execution) -> String {
+fn outcome(cx: &Context<'_>, run: &Execution, user: Option<String>) -> String {
     let state = &run.state;
     let reason = &run.reason;
     let took = if is_unstarted(run) { String::new() } else { took(cx, run) };
@@ -439,7 +431,8 @@ fn outcome(cx: &Context<'_>, run: &Execution) -> String {
         _ => String::new(),
     };
     let took = if took.is_empty() { took } else { format!(" after {took}") };
-    format!("{state}{attempt}{took}{reason}")
+    let user = user.map_or_else(String::new, |user| format!(" as the user {user}"));
+    format!("{state}{attempt}{took}{user}{reason}")
 }
 
 /// The exit code that says what became of a run: its own, or that of a shell or timeout(1).

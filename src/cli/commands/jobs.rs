@@ -30,7 +30,9 @@ pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;
     let name = escape_control(cx.line.arg(0));
     let exists = || {
-        Failure::refused(format!("there is a job {name} already; see: bellwether job show {name}"))
+        Failure::refused(format!(
+            "there is a job {name} already; to change it: bellwether job edit {name}"
+        ))
     };
     cx.client.require_keys(job.as_object().unwrap_or(&Map::new()))?;
     // Older agents ignore the precondition.

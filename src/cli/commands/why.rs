@@ -12,6 +12,7 @@ use bellwether_core::run::last_line::gist;
 use bellwether_core::store::ProblemCause;
 use bellwether_cron::{self as cron, Zones};
 use bellwether_job::fields::value::Word;
+use bellwether_job_files::in_file_syntax;
 
 use super::follow::{run_with_id, runs_of};
 use super::lists::is_foreign;
@@ -123,6 +124,7 @@ fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> St
     }
     if why.standing_problems.iter().all(|it| it.kind != ProblemCause::ShellMissing.as_str()) {
         for warning in &why.warnings {
+            let warning = in_file_syntax(&warning.to_string());
             lines += &cx.wrap(format!("{indent}Warning: {warning}"));
         }
     }
