@@ -123,8 +123,12 @@ export function strip(recent) {
  * @param {object} dueTime as the API lists it in /outcomes
  * @returns {string}
  */
-export const outcomeOf = ({ outcome, attempt, reruns }) =>
-  `${words(outcome)}${attempt > 1 ? ` at attempt ${attempt}` : ""}${reruns ? " in a rerun" : ""}`;
+export function outcomeOf({ outcome, attempt, reruns }) {
+  const text = `${words(outcome)}${attempt > 1 ? ` at attempt ${attempt}` : ""}`;
+  if (!reruns) return text;
+  // A rerun that has not started leaves the former outcome.
+  return `${text} ${outcome === "succeeded" ? "in" : "despite"} a rerun`;
+}
 
 /**
  * Explains the bars of a chart.

@@ -170,7 +170,7 @@ fn add_history(view: &ApiView<'_>, id: JobId, group: &mut JobGroup, budget: &mut
         for (age, letter) in outcomes(job).chars().rev().enumerate() {
             match newest_first.get_mut(age) {
                 Some(worst) if BY_SEVERITY.find(letter) > BY_SEVERITY.find(*worst) => {
-                    *worst = letter
+                    *worst = letter;
                 }
                 Some(_) => {}
                 None => newest_first.push(letter),

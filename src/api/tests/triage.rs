@@ -154,6 +154,19 @@ fn a_list_of_runs_says_on_request_what_has_followed_a_failure_or_a_miss() {
 }
 
 #[test]
+fn nothing_has_followed_a_rerun_that_was_missed() {
+    let mut world = world();
+    world.body(&hourly(""), 201);
+    fire(&mut world, 1, &[Failed]);
+    let (group, _) = rerun(&mut world, "rerun?at=13:00");
+    world.end(group, 1, FinalState::Missed, b"");
+    world.talk(&[(
+        "GET /v1/executions?state=failed,missed&fields=state,resolution",
+        "200 | ~ missed | ! resolution",
+    )]);
+}
+
+#[test]
 fn the_changes_since_the_last_success_are_one_diff() {
     let mut world = world();
     let good = world.body(&hourly(""), 201)["version"].take();

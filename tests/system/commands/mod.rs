@@ -484,6 +484,7 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
     let why = "This node is not ready: it reaches no leader; it tries 127.";
     check(&agents[2], &["status", "--quiet"], 1, &[why], &[]);
     check(&agents[2], &["status"], 1, &[why, "need attention:\n", "no leader"], &[]);
+    on_call::check_seen(&agents[2], "status", 80, &[r"nothing is started.*\s*\z"]);
     check(&agents[2], &["run", "ok"], 3, &[], &["leader"]);
 }
 
@@ -556,6 +557,8 @@ fn status_and_voters_count_the_nodes_that_respond() {
     for part in ["a  blocked: run ", " --forget, or bellwether node remove n4\n", "2 of 3 voters"] {
         assert!(text.contains(part), "{part}: {text}");
     }
+    let rows = agents[leader].get("/v1/summary").json()["triage"]["open"].take();
+    assert_eq!([&rows[0]["kind"], &rows[1]["name"]], ["node", "n4"], "a server has its own row");
     check(&agents[leader], &["runs", "--state", "open"], 0, &["unknown since 20"], &[]);
     check(&agents[leader], &["why", "a"], 0, &["The job is blocked", " --forget"], &[]);
     check(&agents[leader], &["voters"], 0, &["failed\n"], &["if another fails, nothing is"]);

@@ -141,6 +141,18 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
 }
 
 #[test]
+fn a_suggested_command_reaches_no_job_of_another_row() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let net = Net::draw();
+    let agents = cluster(&net, home.path(), FILE);
+    for name in ["cert-renew.n2", "cert-renew.n3", "cert-renew.n4"] {
+        run(&agents[0], name);
+    }
+    succeed(&agents[0], "silence cert-renew.n4 --for 1h", &[], &[]);
+    check_seen(&agents[0], "status", 80, &[r"bellwether ack cert-renew\.n[23] --reason"]);
+}
+
+#[test]
 fn a_job_or_a_group_with_a_standing_problem_is_not_fine() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let net = Net::draw();
