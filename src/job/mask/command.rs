@@ -107,6 +107,17 @@ mod tests {
     }
 
     #[test]
+    fn a_value_stays_masked_if_its_place_is_too_long_to_read() {
+        let long = "é".repeat(300);
+        for (command, is_masked) in [
+            (format!("echo {long}; docker run a/auth:1.2"), false),
+            (format!("docker run {long}/auth:1.2"), true),
+        ] {
+            assert_eq!(masked(&command).contains(MASK), is_masked, "{command}");
+        }
+    }
+
+    #[test]
     fn asterisks_are_not_stored_in_the_place_of_a_password() {
         let filter = "mysql -pa | sed s/b/********/";
         for (stored, new, is_lost) in [

@@ -2,8 +2,10 @@
 //!
 //! Each needs both its place and its form, so that a password in the same place stays masked.
 
-/// How many words before a value are looked at.
+/// How many words before a value are looked at, and how many bytes. A command may have thousands of
+/// values.
 const WORDS_MAX: usize = 32;
+const CONTEXT_MAX_BYTES: usize = 512;
 /// The options of find(1) that begin with `-p`, without that.
 const FIND_OPTIONS: [&str; 6] = ["rint", "rint0", "rintf", "rune", "ath", "erm"];
 /// The programs whose first argument is a task such as `auth:clear-resets`.
@@ -14,7 +16,7 @@ const COLUMN_OPTIONS: [&str; 2] = ["--sort-key", "--partition-key"];
 /// Whether `value`, which follows the text `before` in a command, is certainly no password.
 pub(super) fn is_harmless(before: &str, value: &str) -> bool {
     // The last word is first, and is the beginning of the word with the value.
-    let words: Vec<&str> = before.rsplit([' ', '\n']).take(WORDS_MAX).collect();
+    let words: Vec<&str> = context(before).rsplit([' ', '\n']).take(WORDS_MAX).collect();
     match words[..] {
         ["-p", ..] => {
             let mut command = words.iter().take_while(|word| !word.ends_with([';', '|', '&']));
@@ -29,6 +31,15 @@ pub(super) fn is_harmless(before: &str, value: &str) -> bool {
         }
         ["", option, ..] | [option, ..] => COLUMN_OPTIONS.contains(&option.trim_end_matches('=')),
         [] => false,
+    }
+}
+
+/// The whole words at the end of `before` that fit into [`CONTEXT_MAX_BYTES`].
+fn context(before: &str) -> &str {
+    let Some(start) = before.len().checked_sub(CONTEXT_MAX_BYTES) else { return before };
+    match before.as_bytes()[start..].iter().position(|byte| b" \n".contains(byte)) {
+        Some(at) => &before[start + at..],
+        None => "",
     }
 }
 
