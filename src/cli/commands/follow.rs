@@ -1,5 +1,6 @@
 //! The commands that start, follow and end runs: `run`, `output` and `kill`.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::os::fd::AsFd;
@@ -211,6 +212,7 @@ pub(super) fn start(
 fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u8, Failure> {
     let detach = Detach::new();
     let mut shown: Vec<String> = Vec::new();
+    let job_user = LazyCell::new(|| user_of(cx, job.name.raw()));
     let mut tries_left = RETRY_WITHIN;
     loop {
         let runs = runs_of(cx, path, group)?;
@@ -228,7 +230,7 @@ fn follow_group(cx: &Context<'_>, path: &str, job: &Job, group: u64) -> Result<u
             // A run that has moved has another id.
             shown.push(run.id.to_string());
             cx.end_line();
-            let user = if run.state.is(Ended(Failed)) { user_of(cx, job.name.raw()) } else { None };
+            let user = if run.state.is(Ended(Failed)) { job_user.as_deref() } else { None };
             let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
             log::info!("{}{next}", outcome(cx, &run, user));
             continue;
@@ -421,7 +423,7 @@ fn is_open(run: &Execution) -> bool {
 }
 
 /// What became of a run, as a message.
-fn outcome(cx: &Context<'_>, run: &Execution, user: Option<String>) -> String {
+fn outcome(cx: &Context<'_>, run: &Execution, user: Option<&str>) -> String {
     let state = &run.state;
     let reason = &run.reason;
     let took = if is_unstarted(run) { String::new() } else { took(cx, run) };
