@@ -24,6 +24,7 @@ mod locks;
 mod numbers;
 mod output;
 mod posts;
+mod probe;
 mod reads;
 mod returns;
 mod stalls;
@@ -37,6 +38,11 @@ const RUNS: usize = 3;
 
 fn main() {
     let args: Vec<String> = std::env::args().skip(1).collect();
+    if let [option, socket, pid] = &args[..]
+        && option == probe::OPTION
+    {
+        return probe::run(socket, pid);
+    }
     // Cargo names itself when it runs benches, and not when it runs all targets as tests.
     if !args.iter().any(|arg| arg == "--bench") {
         return;

@@ -7,7 +7,8 @@
 use super::cluster::{SERVERS, fleet};
 use super::lateness::unix_time;
 use super::numbers::Spread;
-use super::stalls::{Stall, poll_health};
+use super::probe::watch;
+use super::stalls::Stall;
 use crate::common::{Agent, leader_of, pass, wait_until};
 use bellwether::cron::civil::format_utc;
 use bellwether::time::Second;
@@ -15,7 +16,6 @@ use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
 
 const JOBS_EACH: usize = 50;
@@ -63,7 +63,7 @@ fn outage(jobs: Jobs) -> ([Stall; 3], f64) {
     let (servers, workers) = agents.split_at_mut(SERVERS);
     switch_off(&servers[0], workers);
     for server in servers.iter() {
-        pin(&["--all-tasks", "0", &server.pid().to_string()]);
+        pin_to_first_core(server);
     }
     let leads = leader_of(servers);
     let leader = &servers[leads];
@@ -114,9 +114,9 @@ fn cores() -> usize {
     cores
 }
 
-/// Restricts a process or a thread to some cores.
-fn pin(args: &[&str]) {
-    let done = Command::new("taskset").args(["--pid", "--cpu-list"]).args(args).output();
+fn pin_to_first_core(agent: &Agent) {
+    let args = ["--pid", "--cpu-list", "--all-tasks", "0", &agent.pid().to_string()];
+    let done = Command::new("taskset").args(args).output();
     assert!(done.as_ref().is_ok_and(|done| done.status.success()), "taskset: {done:?}");
 }
 
@@ -167,24 +167,4 @@ fn plan(jobs: Jobs, workers: usize, first: u64, witness: &Path) -> (Vec<Value>, 
         }
     }
     (definitions, lines)
-}
-
-/// The longest wait for `/health` during `work`.
-fn watch(leader: &Agent, work: impl FnOnce()) -> Stall {
-    std::thread::scope(|scope| {
-        // A panic drops the sender too, and so ends the other thread.
-        let (working, receiver) = mpsc::channel::<()>();
-        let is_done = move || receiver.try_recv() == Err(TryRecvError::Disconnected);
-        let (pinned, is_pinned) = mpsc::channel::<()>();
-        let watcher = scope.spawn(move || {
-            let thread = fs::read_link("/proc/thread-self").expect("/proc is mounted");
-            pin(&["0", &thread.file_name().expect("a number").to_string_lossy()]);
-            drop(pinned);
-            poll_health(leader, is_done)
-        });
-        is_pinned.recv().expect_err("nothing is sent");
-        work();
-        drop(working);
-        watcher.join().expect("the leader responds")
-    })
 }

@@ -57,7 +57,7 @@ pub(crate) fn measure(runs: usize) {
         println!("{:38} {:24} {:24} 200/all  seconds  worst", "route", "wait ms", "processor ms");
         let idle = |_| {
             let start = Instant::now();
-            poll_health(&agent, || start.elapsed() > IDLE_TIME)
+            poll_health(&agent.unix(), agent.pid(), || start.elapsed() > IDLE_TIME)
         };
         println!("{}", row("idle", &(0..runs).map(idle).collect::<Vec<_>>()));
         let run = agent.get("/v1/jobs/parent/executions?_order=ASC&_end=1").expect(200).json();
@@ -83,7 +83,10 @@ fn measure_route(agent: &Agent, path: &str, targets: &[String], runs: usize) {
         for target in targets {
             let (stall, status) = std::thread::scope(|scope| {
                 let client = scope.spawn(|| get(&socket, target));
-                (poll_health(agent, || client.is_finished()), client.join().expect("a response"))
+                (
+                    poll_health(&agent.unix(), agent.pid(), || client.is_finished()),
+                    client.join().expect("a response"),
+                )
             });
             assert!(status < 500, "{target}: {status}");
             succeeded += usize::from(status == 200);
@@ -106,17 +109,17 @@ fn row(name: &str, stalls: &[Stall]) -> String {
 }
 
 /// Requests `/health` without a pause, and once more after `is_done`.
-pub(crate) fn poll_health(agent: &Agent, is_done: impl Fn() -> bool) -> Stall {
-    let mut connection = agent.unix().connect().expect("the agent listens");
+pub(crate) fn poll_health(client: &Client, pid: i32, is_done: impl Fn() -> bool) -> Stall {
+    let mut connection = client.connect().expect("the agent listens");
     let mut longest = Stall::default();
     loop {
         let is_last = is_done();
-        let used = processor_ms(agent.pid());
+        let used = processor_ms(pid);
         let start = Instant::now();
         connection.send(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("it is sent");
         connection.reply("GET").expect("/health answers before the timeout").expect(200);
         let wait_ms = start.elapsed().as_secs_f64() * 1_000.0;
-        longest = longest.max(Stall { wait_ms, processor_ms: processor_ms(agent.pid()) - used });
+        longest = longest.max(Stall { wait_ms, processor_ms: processor_ms(pid) - used });
         if is_last {
             return longest;
         }
