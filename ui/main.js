@@ -16,6 +16,7 @@ import { showIdentity } from "./shell/caller.js";
 import { enableShortcuts } from "./shell/keys.js";
 import { notice } from "./shell/notice.js";
 import { open, setPauseBanner } from "./shell/page.js";
+import { takePrefetched } from "./shell/prefetch.js";
 import { readSummary } from "./shell/title.js";
 
 // The first view does not wait for the modules of the others.
@@ -49,7 +50,8 @@ async function viewOf(hash) {
   if (kind !== "jobs") {
     // The request overlaps with the loading of modules. The view shows an error. Without the
     // identity it does not load yet, and this summary would be outdated when it does.
-    const summary = Promise.all([readSummary(), showIdentity()]).then(([first]) => first);
+    const request = takePrefetched() ?? readSummary();
+    const summary = Promise.all([request, showIdentity()]).then(([first]) => first);
     summary.catch(() => {});
     return (await MODULES.now()).nowView(summary);
   }

@@ -62,6 +62,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "shell/keys.js",
     "shell/notice.js",
     "shell/page.js",
+    "shell/prefetch.js",
     "shell/scroll.js",
     "shell/title.js",
     "style.css",

@@ -17,6 +17,8 @@ const HEALTH_MAX_AGE_MS = 10_000;
 const OPEN_RUNS_SHOWN = 5;
 /** The first frame has only the rows that fill a screen. */
 const FIRST_ROWS = 20;
+/** The time that the browser gets to paint them, before the other rows and requests follow. */
+const PAINT_MS = 100;
 
 /**
  * @param {Promise<object>} firstSummary
@@ -60,8 +62,9 @@ export function nowView(firstSummary) {
     tools: (summary, agent) =>
       healthLine(agent, nodeCounts(summary), health.error ? null : health.value, summary),
     render(summary, agent) {
-      // Many requests would delay the first frame.
-      if (rowsMax === FIRST_ROWS) requestAnimationFrame(() => setTimeout(complete, 0, summary));
+      if (rowsMax === FIRST_ROWS) {
+        requestAnimationFrame(() => setTimeout(complete, PAINT_MS, summary));
+      }
       return [
         nodeProblems(agent, health.value, Boolean(agent.leader && summary.triage)),
         summary.triage ? lists(summary.triage, problems, rowsMax) : statesUnknown(),
