@@ -5,7 +5,7 @@
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
 //! [burst] [callbacks] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
-//! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions]]`
+//! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions] [dkron]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -15,6 +15,7 @@ mod cluster;
 #[path = "../system/common/mod.rs"]
 #[allow(dead_code, unused_imports, reason = "the tests use the rest")]
 mod common;
+mod dkron;
 mod files;
 mod idle;
 mod large;
@@ -84,6 +85,7 @@ fn main() {
         ("handshakes", &|| tls::stalled(&tools, runs)),
         ("locks", &|| locks::measure(&tools, runs)),
         ("versions", &|| versions::measure(runs)),
+        ("dkron", &|| dkron::measure(&tools, runs)),
     ];
     let is_named = |name: &str| args.iter().any(|arg| arg == name);
     let any = all.iter().any(|(name, _)| is_named(name));

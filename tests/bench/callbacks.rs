@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::idle::proportional_kib;
@@ -24,7 +24,7 @@ const START_DEADLINE: Duration = Duration::from_secs(600);
 const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 pub(crate) fn measure(runs: usize) {
-    if Command::new("nginx").arg("-v").output().is_err() {
+    if !has_nginx() {
         return println!("\ncallbacks: needs nginx");
     }
     assert!(raise_descriptors() > MANY_CALLS, "the system allows too few open files");
@@ -44,6 +44,10 @@ pub(crate) fn measure(runs: usize) {
     println!("\n{MANY_CALLS} calls over https in one second: the last arrives after {last} s");
 }
 
+pub(crate) fn has_nginx() -> bool {
+    Command::new("nginx").arg("-v").output().is_ok()
+}
+
 fn compare(runs: usize, built_in: impl Fn() -> f64, curl: impl Fn() -> f64) {
     let pairs = Vec::from_iter((0..runs).map(|_| (built_in(), curl())));
     println!("built-in        {}", Spread::of(pairs.iter().map(|pair| pair.0)));
@@ -60,11 +64,9 @@ fn last_arrival(flags: &[&str], scheme: &str, count: usize) -> f64 {
         pass(Duration::from_secs(1));
         (agent.get("/v1/jobs?_end=0").header("x-total-count") == Some("0")).then_some(())
     });
-    let log = fs::read_to_string(receiver.dir.path().join("calls")).expect("nginx has a log");
-    let calls = Vec::from_iter(log.lines().filter_map(|line| line.split_once(' ')));
-    let paths = BTreeSet::from_iter(calls.iter().map(|(_, path)| path));
-    assert_eq!((calls.len(), paths.len()), (count, count));
-    calls[count - 1].0.parse::<f64>().expect("a time") - due as f64
+    let arrivals = receiver.arrivals();
+    assert_eq!(arrivals.len(), count);
+    arrivals[count - 1] - due as f64
 }
 
 fn open_memory(flags: &[&str]) -> f64 {
@@ -85,14 +87,14 @@ fn open_memory(flags: &[&str]) -> f64 {
 }
 
 /// nginx, whose CA follows those of the system in `roots.pem`.
-struct Receiver {
+pub(crate) struct Receiver {
     _nginx: Keeper,
     dir: TempDir,
     url: String,
 }
 
 impl Receiver {
-    fn start(scheme: &str, action: &str) -> Self {
+    pub(crate) fn start(scheme: &str, action: &str) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let ca = Certificate::new(dir.path(), "ca", "");
         Certificate::new(dir.path(), "own", &format!("{LOCAL} {}", ca.issues()));
@@ -118,6 +120,30 @@ impl Receiver {
         Self { _nginx: nginx, dir, url: format!("{scheme}://{address}") }
     }
 
+    /// The `executor_config` of the callback with this number.
+    pub(crate) fn request(&self, number: usize) -> Value {
+        let url = format!("{}/{number}", self.url);
+        let mut request = json!({ "method": "POST", "url": url, "body": "{}" });
+        // Dkron would read the roots for plain HTTP too.
+        if url.starts_with("https:") {
+            request["tlsRootCAsFile"] = json!(self.dir.path().join("roots.pem"));
+        }
+        request
+    }
+
+    /// When the calls so far have arrived, in seconds since 1970. None may arrive twice.
+    pub(crate) fn arrivals(&self) -> Vec<f64> {
+        let log = fs::read_to_string(self.dir.path().join("calls")).expect("nginx has a log");
+        let mut paths = BTreeSet::new();
+        let mut times = Vec::new();
+        // With its line break, a path differs from one that is only half written.
+        for (time, path) in log.split_inclusive('\n').filter_map(|line| line.split_once(' ')) {
+            assert!(paths.insert(path), "a call has arrived twice: {path}");
+            times.push(time.parse().expect("a time"));
+        }
+        times
+    }
+
     /// Stores `count` callbacks, and returns their due time.
     fn schedule(&self, agent: &Agent, count: usize, timeout: &str) -> u64 {
         let due = unix_time().as_secs() + 4;
@@ -127,10 +153,7 @@ impl Receiver {
             jobs.push(json!({
                 "name": format!("job-{number}"), "schedule": format!("@at {at}"),
                 "ephemeral": true, "start_deadline": "10m", "timeout": timeout, "executor": "http",
-                "executor_config": {
-                    "method": "POST", "url": format!("{}/{number}", self.url), "body": "{}",
-                    "tlsRootCAsFile": self.dir.path().join("roots.pem"),
-                },
+                "executor_config": self.request(number),
             }));
         }
         agent.post("/v1/restore", json!(jobs)).expect(200);
