@@ -5,6 +5,8 @@ import { h, table, unseen } from "../base/dom.js";
 import { background, draw, refresh } from "../shell/page.js";
 
 const LOOKUP_MAX_AGE_MS = 45_000;
+/** A name with up to so many characters fits its column. */
+const SHORT_NAME_MAX = 21;
 
 /**
  * @param {import("../base/dom.js").Child[]} headings
@@ -43,6 +45,22 @@ const opener = ({ key, name }, opened) => h("button.plain.opener", {
 export function clipped(...children) {
   const element = h("span", children);
   element.title = element.textContent;
+  return element;
+}
+
+/**
+ * Splits a long name near its middle, after a separator if there is one. The halves take
+ * two lines if need be. What still does not fit is cut between them, so both ends stay visible.
+ * @param {Element} element that has only the name; a list of names stays as it is
+ * @returns {Element}
+ */
+export function halved(element) {
+  const name = element.textContent;
+  if (name.length <= SHORT_NAME_MAX || name.includes(", ")) return element;
+  const start = name.slice(0, name.length / 2 + 2).replace(/(?<=[-_./])[^-_./]{1,7}$/, "");
+  element.replaceChildren(h("span", start), h("span", h("bdi", name.slice(start.length))));
+  element.classList.add("halved");
+  element.title = name;
   return element;
 }
 

@@ -13,7 +13,7 @@ import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
 import { mark } from "../base/states.js";
 import { brief, count, jobLink, runPath, time, withCommands, withLinks } from "../base/text.js";
 import { OUTPUTS_MAX, nodeRemedies, runAddress, stateLine } from "./problems.js";
-import { clipped, evenTable, lookups } from "./rows.js";
+import { clipped, evenTable, halved, lookups } from "./rows.js";
 import { briefCause } from "./run-table.js";
 
 /**
@@ -73,7 +73,7 @@ function cellsOf(row, job, run) {
   return [
     mark(row.state),
     clipped(row.depth && h(`span.follows.depth-${row.depth}`, unseen("Consequence: ")),
-      nameOf(row)),
+      halved(nameOf(row))),
     clipped(href && row.cause ? h("a.cause", { href }, cause) : cause),
     hostsOf(row),
     brief(timeOf(row)),

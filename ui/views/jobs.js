@@ -15,7 +15,7 @@ import { scheduleOf } from "../parts/job-facts.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
 import { OUTPUTS_MAX, runAddress, stateLine } from "../parts/problems.js";
-import { clipped, evenTable, lookups } from "../parts/rows.js";
+import { clipped, evenTable, halved, lookups } from "../parts/rows.js";
 import { briefCause } from "../parts/run-table.js";
 import { noJobs } from "../parts/welcome.js";
 import { background, refresh } from "../shell/page.js";
@@ -191,7 +191,7 @@ function jobRow(job, outputs) {
   const run = outputs.of(failureOf(job));
   const cells = [
     [selectBox(job), clipped(mark(worst.state), others.map(({ state }) => stateIcon(state)))],
-    clipped(jobLink(name), displayname && [" ", h("small", displayname)]),
+    clipped(halved(jobLink(name)), displayname && [" ", h("small", displayname)]),
     clipped(briefSchedule(job)),
     brief(job.next_run),
     clipped(isProblem(worst) ? briefCause(worst.reason, run)
@@ -214,7 +214,7 @@ function groupRow(job, outputs) {
   const [worst] = group.parts;
   const cells = [
     [selectBox(job), clipped(mark(worst.state), worst.silenced_until && stateIcon("silenced"))],
-    clipped(groupLink(group.name), " ", h("small", group.file)),
+    clipped(halved(groupLink(group.name)), " ", h("small", group.file)),
     clipped(scheduleOfGroup(group, job)),
     brief(job.next_run),
     clipped(outcomeOfGroup(group, outputs)),
@@ -250,7 +250,8 @@ function briefSchedule(job) {
   const zone = zoneOf(job);
   const schedule = scheduleOf(job);
   if (job.parent_job || !schedule?.endsWith(`, ${zone}`)) return schedule;
-  return [zone !== ownZone && `${cityOf(zone)}: `, schedule.replace(`, ${zone}`, "")];
+  const city = cityOf(zone);
+  return [city !== cityOf(ownZone) && `${city}: `, schedule.replace(`, ${zone}`, "")];
 }
 
 function scheduleOfGroup(group, job) {

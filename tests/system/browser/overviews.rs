@@ -107,6 +107,42 @@ fn jobs_shows_14_rows_whatever_their_states() {
     assert!(!tab.texts("td[data-label=Schedule]")[0].contains("Auckland"));
 }
 
+/// Whether the first and the last character of each name in a table can be seen.
+const ENDS_IN_SIGHT: &str = "[...document.querySelectorAll('.even .name')].every((name) => {
+    name.scrollIntoView({block: 'center'});
+    const texts = document.createTreeWalker(name, NodeFilter.SHOW_TEXT);
+    const first = texts.nextNode();
+    const last = texts.nextNode() ?? first;
+    return [[first, 0], [last, last.length - 1]].every(([text, at]) => {
+        const range = new Range();
+        range.setStart(text, at);
+        range.setEnd(text, at + 1);
+        const {x, y, width, height} = range.getBoundingClientRect();
+        return name.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+    });
+})";
+
+#[test]
+fn long_names_show_both_ends_and_are_copied_whole() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let names = ["eu", "us"].map(|end| "warehouse-export-".repeat(6) + end);
+    for name in &names {
+        add_job(&agent, name, json!({"command": "false", "displayname": LONG_TEXT}));
+        run_to_end(&agent, name);
+    }
+    for view in ["#/", "#/jobs"] {
+        let tab = open(&browser, &agent, view);
+        tab.wait("document.querySelectorAll('.even .name').length === 2");
+        for width in [390, 1280, 1920] {
+            tab.resize(width, false);
+            tab.wait(ENDS_IN_SIGHT);
+        }
+        tab.eval("getSelection().selectAllChildren(document.querySelector('.name[href$=eu]'))");
+        assert_eq!(tab.eval("getSelection().toString().trim()"), names[0].as_str());
+    }
+}
+
 #[test]
 fn a_failure_that_was_mended_or_acknowledged_is_calm() {
     let Some(browser) = Browser::start() else { return };
