@@ -190,7 +190,7 @@ function jobRow(job, outputs) {
   const { name, displayname, last_outcome: last } = job;
   const run = outputs.of(failureOf(job));
   const cells = [
-    [selectBox(job), clipped(mark(worst.state), others.map(({ state }) => stateIcon(state)))],
+    [selectBox(job), clipped(mark(worst.state), furtherStates(others))],
     clipped(halved(jobLink(name)), displayname && [" ", h("small", displayname)]),
     clipped(briefSchedule(job)),
     brief(job.next_run),
@@ -217,7 +217,7 @@ function groupRow(job, outputs) {
     clipped(halved(groupLink(group.name)), " ", h("small", group.file)),
     clipped(scheduleOfGroup(group, job)),
     brief(job.next_run),
-    clipped(outcomeOfGroup(group, outputs)),
+    clipped(outcomeOfGroup(job, outputs)),
     brief(group.last_finished_at),
     group.last_duration_ms > 0 && span(group.last_duration_ms),
     strip(group.recent ?? ""),
@@ -237,10 +237,26 @@ function groupRow(job, outputs) {
   return { key: keyOf(job), name: group.name, cells, details };
 }
 
-function outcomeOfGroup({ jobs, text, parts: [worst] }, outputs) {
+function outcomeOfGroup({ group: { jobs, text, parts, recent }, status }, outputs) {
+  const [worst] = parts;
+  if (!recent && !status && parts.every(({ state }) => state === "fine")) {
+    return h("span.off", `none yet on ${count(jobs, "host")}`);
+  }
   if (worst.state !== "failing") return worst.states.length ? text : h("span.off", text);
+  const failing = parts.filter(({ state }) => state === "failing");
+  const hosts = failing.flatMap(({ nodes }) => nodes).length;
   const cause = briefCause(worst.states[0].reason, outputs.of(failureOf(worst)));
-  return [`${worst.nodes.length} of ${jobs}: `, cause];
+  return [`${hosts} of ${jobs}`, failing.length > 1 ? ", such as: " : ": ", cause];
+}
+
+// Problems share their icons, so they are counted. The tooltip and the details name them.
+function furtherStates(states) {
+  const problems = states.filter((one) => isProblem(one) || one.state === "misconfigured");
+  return [
+    problems.length > 0 && [" ", h("span.off", `+${problems.length}`),
+      unseen(` (${problems.map(({ state }) => state).join(", ")})`)],
+    states.filter((one) => !problems.includes(one)).map(({ state }) => stateIcon(state)),
+  ];
 }
 
 const stateIcon = (state) => [unseen(`, ${state}`), icon(state)];

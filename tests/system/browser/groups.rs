@@ -11,7 +11,7 @@ use super::access::inspect;
 use super::driver::Browser;
 use super::fleet::{Fleet, SETTLES_WITHIN, nightly};
 use super::overviews::rows_in_sight;
-use super::{add_job, open};
+use super::{add_job, open, run_to_end};
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, at_terminal, program, wait_until};
 use crate::disk_full::small_disk::SmallDisk;
@@ -233,6 +233,22 @@ fn in_the_browser_all_problems_are_on_the_first_screen_and_a_group_has_one_butto
 }
 
 #[test]
+fn the_row_of_a_group_counts_the_failing_hosts_of_all_causes() {
+    let Some(browser) = Browser::start() else { return };
+    let mut fleet = Fleet::new(|server| server);
+    let keys = format!("{}\nshell = true\ncommand = {}", nightly(), fleet.command());
+    fleet.write_file("dump.conf", &format!("[dump]\n{keys}\n"));
+    fleet.add_worker(Agent::builder());
+    fleet.add_worker(Agent::builder());
+    fleet.wait_for_jobs("", 2);
+    for (job, cause) in [("dump.n4", "no space left on device"), ("dump.n5", "wrong password")] {
+        fleet.break_job(job, cause);
+        run_to_end(fleet.leader(), job);
+    }
+    open(&browser, fleet.follower(), "#/jobs").sees("2 of 2, such as: ");
+}
+
+#[test]
 fn a_group_whose_problem_has_no_run_is_shown() {
     if !has(&[Need::Program("chromium")]) {
         return;
@@ -307,7 +323,7 @@ fn the_row_of_a_group_says_only_what_holds_for_all_hosts() {
         fleet.wait_for_jobs("", day * sections.len());
     }
     let tab = open(&browser, fleet.follower(), "#/jobs");
-    tab.sees("2 of 2 hosts fine");
+    tab.sees("none yet on 2 hosts");
     let schedules = tab.texts("td[data-label=Schedule]");
     assert_eq!(schedules[0], "differs by host");
     assert!(schedules[1].starts_with("every "), "{schedules:?}");
