@@ -8,7 +8,7 @@ import { plainLines } from "../base/terminal.js";
 import {
   away, jobLink, moment, runPath, short, span, time, withLocalTime, words,
 } from "../base/text.js";
-import { clipped } from "./rows.js";
+import { clipped, halved } from "./rows.js";
 
 /** How much of the end of an output is read for its last line. */
 export const OUTPUT_END_BYTES = 400;
@@ -31,14 +31,14 @@ export const runTable = (runs, job) => table(
     run.id,
     mark(run.resolution ?? stateOf(run),
       [words(stateOf(run)), run.resolution && `, ${run.resolution}`]),
-    job ? null : jobLink(run.job_name),
+    job ? null : halved(jobLink(run.job_name)),
     [h("a", { href: runPath(run) }, hasStarted(run)
       ? time(run.started_at)
       : h("span.whole", run.unknown_since ? "may be running " : "not started ",
         h("small", `due ${short(run.scheduled_for)}`))),
       parseInt(run.skipped_count, 10) > 1 && h("small.below", `${run.skipped_count} due times`)],
     duration(run),
-    run.node_name && h("span.whole", run.node_name),
+    run.node_name && halved(h("span.whole", run.node_name)),
     h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
     reasonOf(run) && h("div.reason", clipped(briefCause(reasonOf(run), run))),
     run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
@@ -56,6 +56,8 @@ export function briefCause(reason = "", run) {
   const line = lastLine(run, run.reason);
   if (!line) return run.reason;
   if (run.state !== "failed" || !run.exit_code) return [run.reason, ": ", line];
+  // The exit status of an HTTP job adds nothing to the status of the response.
+  if (/^HTTP status [45]\d\d$/.test(line.textContent)) return line;
   return [line, " ", h("small", `status ${run.exit_code}`)];
 }
 
