@@ -47,10 +47,12 @@ export function upcomingView({ start }) {
  */
 export function upcomingCard() {
   const data = background(() => read(CARD_JOBS));
-  const content = ({ dueTimes, frequent, total }) => card(TITLE,
+  const content = ({ dueTimes, frequent, total, cutAt }) => card(TITLE,
     total > 0 && h("a", { href: "#/upcoming" },
       frequent.length > 0 ? "Show all, also frequent jobs" : "Show all"),
-    dueTable(dueTimes.slice(0, CARD_ROWS), total));
+    dueTable(dueTimes.slice(0, CARD_ROWS), total),
+    dueTimes.length > CARD_ROWS && h("div.card-foot", h("a", { href: "#/upcoming" },
+      cutAt && "At least ", count(dueTimes.length - CARD_ROWS, "more due time"))));
   return {
     poll: () => data.poll(CARD_MAX_AGE_MS),
     render: () => data.value && content(data.value),

@@ -144,6 +144,23 @@ fn long_names_show_both_ends_and_are_copied_whole() {
 }
 
 #[test]
+fn now_counts_the_due_times_that_it_leaves_out() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
+    for number in 1..=7 {
+        let job = json!({
+            "name": format!("job-{number}"), "schedule": format!("0 0 {hour} * * *"),
+            "timezone": "UTC", "command": "true",
+        });
+        agent.post("/v1/jobs", job).expect(201);
+    }
+    let tab = open(&browser, &agent, "");
+    tab.click(".card-foot", "2 more due times");
+    tab.wait("document.querySelectorAll('td[data-label=Job]').length === 7");
+}
+
+#[test]
 fn a_failure_that_was_mended_or_acknowledged_is_calm() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
