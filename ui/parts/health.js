@@ -4,6 +4,7 @@ import { getOptional, getReadiness } from "../base/api.js";
 import { h, joined } from "../base/dom.js";
 import { banner, mark } from "../base/states.js";
 import { count, listed, sentence, withCommands, words } from "../base/text.js";
+import { WITHOUT_LEADER } from "../shell/page.js";
 
 /** The problems of /ready about other nodes. Without a token, they have no names. */
 const ABOUT_NODES = ["node_failed", "node_impaired"];
@@ -64,7 +65,20 @@ export function healthLine(agent, { alive, failed, away }, health, summary) {
  * @param {boolean} [hasList] whether the view lists other nodes and standing problems
  * @returns {Element[]}
  */
-export function nodeProblems(agent, health, hasList) {
+export const nodeProblems = (agent, health, hasList) =>
+  problemsOf(agent, health, hasList).map((problem) => banner(...problem));
+
+/**
+ * One banner with what a missing leader means, and with all `nodeProblems` that may explain it.
+ * @param {object} agent
+ * @param {?object} health
+ * @returns {Element}
+ */
+export const leaderProblems = (agent, health) => banner("lost", WITHOUT_LEADER,
+  problemsOf(agent, health).map(([, ...text]) => h("p.cause", text)));
+
+// Each has its state, and then its text.
+function problemsOf(agent, health, hasList) {
   const { reasons = [], problems = [] } = health?.readiness ?? {};
   // The page has a message of its own for a missing leader.
   const unexplained = reasons.filter((reason) =>
@@ -73,11 +87,10 @@ export function nodeProblems(agent, health, hasList) {
   const own = problems.filter(({ code }) => !(others.length && ABOUT_NODES.includes(code))
     && !(hasList && STANDING.includes(code)));
   return [
-    ...unexplained.map((reason) =>
-      banner("failed", `${agent.name} is not ready: ${words(reason)}.`)),
+    ...unexplained.map((reason) => ["failed", `${agent.name} is not ready: ${words(reason)}.`]),
     ...(hasList ? [] : others),
     ...own.map(({ code, message }) =>
-      banner(reasons.includes(code) ? "failed" : "warning", withCommands(sentence(message)))),
+      [reasons.includes(code) ? "failed" : "warning", withCommands(sentence(message))]),
   ];
 }
 
@@ -93,9 +106,9 @@ function conditions(agent, members) {
     if (!names.length) return [];
     const isFatal = cause === "no_response" && !agent.leader;
     const what = `${listed(names, NAMES_SHOWN)} ${names.length === 1 ? one : several}.`;
-    return banner("warning", h("b", what), " ",
+    return [["warning", h("b", what), " ",
       isFatal ? withCommands(RESTORE_MAJORITY) : step, " ",
-      !location.hash.startsWith("#/nodes") && h("a", { href: "#/nodes" }, "Show the nodes"));
+      !location.hash.startsWith("#/nodes") && h("a", { href: "#/nodes" }, "Show the nodes")]];
   });
 }
 

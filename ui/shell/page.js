@@ -16,10 +16,15 @@ import { countProblems, setTitle } from "./title.js";
  * @property {(data: any, agent: object) => any} render builds elements from the result of `load`
  *   and the state of the node that serves the page
  * @property {(data: any, agent: object) => any} [tools] builds the buttons beside the title
- * @property {(data: any) => any} [verdict] replaces the title while the data are current
+ * @property {(data: any, agent: object) => any} [verdict] replaces the title while the agent
+ *   responds; a view that has one reports a missing leader itself
  * @property {(data: any) => boolean} [isLive] whether the view is to be loaded again soon
  * @property {Array<[string, string]>} [parents] the title and the address of the views above it
  */
+
+export const NO_LEADER = "This server reaches no leader";
+export const WITHOUT_LEADER = "Without a leader no jobs start; the key catchup of each job says"
+  + " what runs afterwards. This page may lack recent changes.";
 
 const TICK_MS = 1_000;
 const LIVE_MS = 2_000;
@@ -71,8 +76,9 @@ export async function refresh(isByTimer) {
     const [{ agent }, data] = await Promise.all([get(""), requested.load()]);
     const pause = agent.paused === "true" && await pauseBanner();
     if (number !== lastRefresh) return;
-    update($("trouble"), [!agent.leader && leaderless(), pause]);
+    update($("trouble"), [!agent.leader && !view.verdict && leaderless(), pause]);
     $("main").classList.toggle("stale", !agent.leader);
+    $("main").classList.remove("unread");
     show(data, agent, isByTimer);
     countProblems();
   } catch (failure) {
@@ -86,7 +92,8 @@ export async function refresh(isByTimer) {
   } finally {
     if (number === lastRefresh) {
       $("progress").hidden = true;
-      const waitMs = $("trouble").firstChild || isLive() ? LIVE_MS : QUIET_MS;
+      const hasTrouble = $("trouble").firstChild || $("main").matches(".stale");
+      const waitMs = hasTrouble || isLive() ? LIVE_MS : QUIET_MS;
       // The agent would lock out a browser that keeps sending a wrong token.
       if (!document.hidden && !needsToken) timer = setTimeout(() => refresh(true), waitMs);
     }
@@ -107,7 +114,7 @@ export function refreshAfterChange() {
 export function draw(isByTimer) {
   if (shown.view !== view) return;
   const { data, agent } = shown;
-  const head = heading(view.tools?.(data, agent), view.verdict?.(data));
+  const head = heading(view.tools?.(data, agent), view.verdict?.(data, agent));
   update($("main"), [head, view.render(data, agent)], isByTimer);
   $("command").textContent = view.command;
   restoreScroll();
@@ -181,7 +188,7 @@ function showFailure(failure) {
     clear();
     $("main").append(heading());
   }
-  $("main").classList.add("stale");
+  $("main").classList.add("stale", "unread");
   update($("trouble"), [
     failure.status === 401 ? signInForm(failure, () => refresh()) : complaint(failure),
   ]);
@@ -189,9 +196,8 @@ function showFailure(failure) {
   $("trouble").querySelector("input")?.focus();
 }
 
-const leaderless = () => banner("lost", h("b", "This server reaches no leader."),
-  " Without a leader no jobs start; the key catchup of each job says what runs afterwards.",
-  " This page may lack recent changes. ", h("a", { href: "#/nodes" }, "Show the nodes"));
+const leaderless = () => banner("lost", h("b", `${NO_LEADER}.`), ` ${WITHOUT_LEADER} `,
+  h("a", { href: "#/nodes" }, "Show the nodes"));
 
 const complaint = ({ message, isSignedOff }) => banner("lost", h("b", message),
   shown.view === view && ` Last updated: ${short(shown.at)}.`, " ",

@@ -3,13 +3,13 @@
 import { card, h } from "../base/dom.js";
 import { OPEN_STATES, UNDONE_STATES, banner, icon } from "../base/states.js";
 import { count, sentence, withCommands } from "../base/text.js";
-import { healthLine, nodeProblems, readHealth } from "../parts/health.js";
+import { healthLine, leaderProblems, nodeProblems, readHealth } from "../parts/health.js";
 import { statesUnknown } from "../parts/problems.js";
 import { runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
 import { triageList } from "../parts/triage.js";
 import { noJobs } from "../parts/welcome.js";
-import { background, draw } from "../shell/page.js";
+import { NO_LEADER, background, draw } from "../shell/page.js";
 import { readSummary } from "../shell/title.js";
 import { upcomingCard } from "./upcoming.js";
 
@@ -57,8 +57,7 @@ export function nowView(firstSummary) {
       if (!first) complete(summary);
       return summary;
     },
-    verdict: ({ triage, jobs }) => triage && (jobs > 0 || triage.open.length > 0)
-      && [icon(triage.open.length ? "failed" : "fine"), triage.verdict],
+    verdict,
     tools: (summary, agent) =>
       healthLine(agent, nodeCounts(summary), health.error ? null : health.value, summary),
     render(summary, agent) {
@@ -66,7 +65,8 @@ export function nowView(firstSummary) {
         requestAnimationFrame(() => setTimeout(complete, PAINT_MS, summary));
       }
       return [
-        nodeProblems(agent, health.value, Boolean(agent.leader && summary.triage)),
+        agent.leader ? nodeProblems(agent, health.value, Boolean(summary.triage))
+          : leaderProblems(agent, health.value),
         summary.triage ? lists(summary.triage, problems, rowsMax) : statesUnknown(),
         !summary.standing_problems?.some(({ kind }) => kind === "recipient_unreachable")
           && summary.notify_warnings?.map((text) =>
@@ -77,6 +77,12 @@ export function nowView(firstSummary) {
       ];
     },
   };
+}
+
+function verdict({ triage, jobs }, agent) {
+  if (!agent.leader) return [icon("failed"), h("span", { role: "alert" }, NO_LEADER)];
+  return triage && (jobs > 0 || triage.open.length > 0)
+    && [icon(triage.open.length ? "failed" : "fine"), triage.verdict];
 }
 
 function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader }) {

@@ -66,4 +66,14 @@ fn a_page_goes_on_with_the_next_leader() {
     tab.press("Enter");
     tab.confirm("Unpause");
     tab.wait(&format!("!{TROUBLE}"));
+
+    leader.kill9();
+    third.kill9();
+    tab.wait(&format!("{TROUBLE}.includes('no leader')"));
+    tab.go("#/", "bellwether help cluster recover");
+    assert_eq!(tab.texts("h1"), ["This server reaches no leader"]);
+    let banners = tab.texts("main > .banner.broken");
+    assert_eq!(banners.len(), 1, "{banners:?}");
+    assert!(banners[0].contains("no jobs start") && banners[0].contains("cluster recover"));
+    assert_eq!(tab.eval(&format!("{TROUBLE}.includes('no leader')")), false);
 }
