@@ -130,8 +130,8 @@ export const cityOf = (zone) => words(zone.split("/").at(-1));
  * @param {string} clause
  * @returns {string}
  */
-export const withLocalTime = (clause) =>
-  clause.replace(/(?<=retried at |\(until )\d{4}-\d\d-\d\dT[\d:.]+Z/, (at) => short(at));
+export const withLocalTime = (clause) => clause
+  .replace(/(?<=retried at |starts it at |\(until )\d{4}-\d\d-\d\dT[\d:.]+Z/, (at) => short(at));
 
 /**
  * "in 4 min", with the exact time beside it, in the time zone of the job if there is one.

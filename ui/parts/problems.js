@@ -66,13 +66,14 @@ export function circumstancesOf(state) {
   const times = state.params ? "times" : "times in a row";
   const counted = word === "failing" ? times : before === "at" && "due times in all";
   const share = nodes > 1 ? ` (${state.failed_nodes} of ${nodes})` : "";
+  const which = counted ? before === "at" && "last " : "including one ";
   return [
     since && `${before} ${short(since)}`,
     until && `until ${short(until)}`,
     number > 1 && `${number.toLocaleString("en")}${state.more ? "+" : ""} ${counted || "runs"}`,
     state.nodes_in_all ? `on ${state.nodes_in_all} nodes, last on ${node}`
       : node && !reason.split(/,? /).includes(node)
-        && `${before === "at" && number > 1 ? "last " : ""}on ${node}${share}`,
+        && `${(number > 1 && which) || ""}on ${node}${share}`,
     state.params && `${number > 1 ? "last " : ""}${withValues(state.params)}`,
   ].filter(Boolean).join(", ");
 }
