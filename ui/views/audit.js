@@ -63,7 +63,8 @@ export function auditView({ log: wanted, before, who, job, action, since, until 
       LOGS[log].isOwn
         && h("p.off", `Each node has its own entries. These are those of ${node}.`),
       h("div.card", entries.length ? entryTable(entries) : h("p.empty",
-        next ? "No matching entries in this part of the log." : "No matching entries.")),
+        next ? "No matching entries in this part of the log." : "No matching entries.",
+        job && " The filter takes the full name of one job. For a group, add a host: NAME.HOST.")),
       h("nav.tools", { "aria-label": "Pages" },
         before && h("a.button", { key: "newest", href: address({}) }, "Newest"),
         next && h("a.button", { key: "older", href: address({ before: next }) }, "Older")),
