@@ -8,7 +8,7 @@ use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use bellwether_tls::Stream;
 
 use super::connect::Connection;
-use super::failure::{Code, Failure};
+use super::failure::{Code, Failure, text_of};
 use super::hop::{Hop, HopEnd, Output};
 use super::url;
 use crate::http::body::Body;
@@ -252,9 +252,4 @@ fn failed(code: Code, message: impl Into<String>) -> Stop {
 fn timed_out(hop: &Hop<'_>, detail: &str) -> Stop {
     let elapsed_ms = hop.elapsed_ms();
     failed(Code::TimedOut, format!("Operation timed out after {elapsed_ms} milliseconds{detail}"))
-}
-
-/// The text of `error` without its number.
-fn text_of(error: &io::Error) -> String {
-    error.to_string().split(" (os error").next().unwrap_or_default().to_owned()
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bellwether_agent::certificates::read_public;
 use bellwether_tls::{self as tls, HandshakeError, Identity, Stream, Trusted};
 
-use super::failure::{Code, Failure};
+use super::failure::{Code, Failure, text_of};
 use super::hop::Hop;
 use super::message;
 use super::url::Target;
@@ -60,7 +60,7 @@ fn connect(hop: &Hop<'_>, target: &Target) -> Result<TcpStream, Failure> {
         if is_timeout(&error) {
             return Failure::new(Code::TimedOut, format!("{what}: Timeout was reached"));
         }
-        Failure::new(Code::NoConnection, format!("{what}: Couldn't connect to server"))
+        Failure::new(Code::NoConnection, format!("{what}: {}", text_of(&error)))
     })
 }
 

@@ -122,6 +122,7 @@ mod tests {
             (format!("HTTP/1.1 100 Go on\r\n\r\n{moved}\r\n{end}"), Some(308), ""),
             (format!("HTTP/1.1 308 X\nA: curl: (1) b\n\n{end}"), None, ""),
             (format!("curl: (7) no\n{end}"), None, "curl: (7) no\n"),
+            (format!("curl: (60) a\nMore details here: b\n\nc\n{end}"), None, "curl: (60) a\n"),
             (format!("{moved}curl: (28) slow\n{end}"), None, "curl: (28) slow\n"),
         ] {
             let mut rest = text.as_bytes();

@@ -1,6 +1,6 @@
 //! Why a request has failed, with the exit code that curl has for it.
 
-use std::fmt;
+use std::{fmt, io};
 
 /// An exit code, see EXIT CODES in curl(1).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -51,4 +51,9 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "curl: ({}) {}", self.code as i32, self.message)
     }
+}
+
+/// The text of `error` without its number.
+pub(super) fn text_of(error: &io::Error) -> String {
+    error.to_string().split(" (os error").next().unwrap_or_default().to_owned()
 }

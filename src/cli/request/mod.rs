@@ -92,6 +92,12 @@ fn send_hops(
 }
 
 fn send_hop(hop: &Hop<'_>, output: &mut Output<'_>) -> io::Result<HopEnd> {
+    // A server may ask for the certificate after the handshake, which only curl supports.
+    if hop.request.has("cert")
+        && let Ok(curl) = curl::start(hop)
+    {
+        return curl::finish(hop, curl, output);
+    }
     let failure = match connect::open(hop) {
         Ok(connection) => return built_in::exchange(hop, connection, output),
         Err(failure) => failure,

@@ -212,6 +212,8 @@ impl<'a> CurlReport<'a> {
         let (before, status_line) = text.split_at(text.rfind(STATUS).unwrap_or(text.len()));
         let (messages, location) = before.rsplit_once(LOCATION).unwrap_or((before, ""));
         let error = messages.find("curl: ").map_or("", |at| &messages[at..]);
+        // Otherwise this advice would be quoted as the cause, being the last line.
+        let error = error.split_once("More details here: ").map_or(error, |(cause, _)| cause);
         Self { error, location, status_line }
     }
 }

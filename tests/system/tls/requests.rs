@@ -108,6 +108,8 @@ fn both_clients_find_the_roots_and_their_own_certificate() {
             assert_eq!((found, receiver.take().len()), wanted, "{client:?} {keys:?} {env:?}");
         }
     }
+    HttpClient::Either.send(&job(&front.url, &own), &[("CURL_CA_BUNDLE", root)]);
+    assert!(receiver.take().concat().contains("User-Agent: curl/"));
 }
 
 #[test]
