@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::MaskRules;
 use super::harmless::is_harmless;
-use super::passwords::passwords;
+use super::passwords::{passwords, signatures};
 use crate::dkron::as_sent::CONFIG;
 use crate::fields::value::MASK;
 
@@ -24,6 +24,11 @@ pub(super) fn masked_by(command: &str, rules: MaskRules) -> Cow<'_, str> {
         let before = &command[..password.start];
         if rules != MaskRules::Narrow || !is_harmless(before, &command[password.clone()]) {
             shown.to_mut().replace_range(password, MASK);
+        }
+    }
+    if rules == MaskRules::Narrow {
+        for signature in signatures(&shown).into_iter().rev() {
+            shown.to_mut().replace_range(signature, MASK);
         }
     }
     shown
@@ -44,10 +49,10 @@ pub(super) fn has_lost_password(new: &str, stored: &str) -> bool {
 /// Puts the `stored` command in the place of its masked form in `request`, which may be an export
 /// of a former version.
 pub(super) fn unmask(request: &mut Map<String, Value>, stored: &str) {
-    let Cow::Owned(former) = masked_by(stored, MaskRules::ByType) else { return };
+    let former = masked_by(stored, MaskRules::ByType);
     let shown = masked(stored);
     let restore = |value: Option<&mut Value>| {
-        if let Some(value) = value.filter(|value| **value == *shown || **value == former) {
+        if let Some(value) = value.filter(|value| **value == *shown || **value == *former) {
             *value = stored.into();
         }
     };
@@ -94,6 +99,8 @@ mod tests {
             "find /a -exec mysql -p«Hush» {} +; /opt/backup-mysql.sh -p«Hush»",
             "ssh mongo1 -p 2222 true; ssh db1 mongo -p «2222»; ssh mongo1 -p «Hush»",
             "list --sort-key=id --sort-key id --sort-key-secret=«a» --primary-key=«b»",
+            "curl 'h/a?code=«0123456789abcdef==»&b=1' -u «ann:b» 'h?code=DE&sig=$SIG'",
+            "wget h/a?b=1\\&X-Amz-Signature=«0123456789abcdef»;code=0123456789abcdef",
             "curl https://example.org:8443/a@b https://ann:$PW@h",
         ] {
             let command = row.replace(['«', '»'], "");

@@ -111,7 +111,8 @@ fn unmask_query(spec: &mut Spec, stored: &Spec) -> Result<(), DefinitionError> {
     if !command::has_lost_password(query(text), query(old_text)) {
         return Ok(());
     }
-    if text != get(&stored.masked(), URL) {
+    let former = stored.masked_by(MaskRules::ByType);
+    if text != get(&stored.masked(), URL) && text != get(&former, URL) {
         return Err(invalid(
             "has a masked value, which is kept only if the stored URL is the same",
         ));

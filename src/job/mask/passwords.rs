@@ -5,12 +5,18 @@
 use std::ops::Range;
 
 use crate::fields::url::password_in;
+use crate::fields::value::MASK;
 
 /// How the name of a credential ends, as in `PGPASSWORD`.
 const NAME_ENDS: [&str; 7] =
     ["password", "passwd", "passphrase", "secret", "token", "apikey", "sshpass"];
 /// The last part of such a name, as in `DB_PASS`. Too many words end in these.
 const LAST_PARTS: [&str; 5] = ["pass", "pw", "pwd", "auth", "key"];
+/// The parameters with which URLs of Azure, S3 and others grant access.
+const QUERY_NAMES: [&str; 6] =
+    ["code", "jwt", "sig", "signature", "x-amz-signature", "x-goog-signature"];
+/// A shorter value is something else, as in `?code=DE`.
+const SIGNATURE_MIN_BYTES: usize = 16;
 /// What precedes the credential in a header `Authorization`.
 const SCHEMES: [&str; 5] = ["Bearer ", ": Basic ", ":Basic ", ": token ", ": Token "];
 
@@ -81,6 +87,31 @@ pub(super) fn passwords(command: &str) -> Vec<Range<usize>> {
             _ => {}
         }
         at += 1;
+    }
+    found
+}
+
+/// Where the values of [`QUERY_NAMES`] are in the URLs of `command`, in order.
+pub(super) fn signatures(command: &str) -> Vec<Range<usize>> {
+    let mut found = Vec::new();
+    let mut start = 0;
+    for part in command.split(['?', '&']) {
+        if start > 0
+            && let Some((name, rest)) = part.split_once('=')
+            && QUERY_NAMES.iter().any(|known| known.eq_ignore_ascii_case(name))
+        {
+            let is_in_value =
+                |byte: &u8| byte.is_ascii_alphanumeric() || b"%+-./=_~".contains(byte);
+            let length = rest.bytes().take_while(is_in_value).count();
+            let at = start + name.len() + 1;
+            if length >= SIGNATURE_MIN_BYTES {
+                found.push(at..at + length);
+            } else if rest.starts_with(MASK) {
+                // So a masked export is recognised, and not stored.
+                found.push(at..at + MASK.len());
+            }
+        }
+        start += part.len() + 1;
     }
     found
 }
