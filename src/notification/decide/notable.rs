@@ -38,8 +38,10 @@ pub(super) struct NotableRun {
 
 /// The runs of `job` that one of the `records` has made notable.
 pub(super) fn runs_of(job: &Job, records: &RangeInclusive<Index>) -> Vec<NotableRun> {
-    let changed = job.incidents().all().filter(|it| it.last.record >= *records.start());
-    let mut runs = of_incidents(job, changed);
+    // An older failure may stand for the whole fire.
+    let matters =
+        |it: &&Incident| it.kind == IncidentKind::Failed || it.last.record >= *records.start();
+    let mut runs = of_incidents(job, job.incidents().all().filter(matters));
     if job.deletion().is_some() {
         runs.extend(of_deleted_job(job));
     }
@@ -76,28 +78,25 @@ fn of_incidents<'a>(job: &Job, incidents: impl Iterator<Item = &'a Incident>) ->
     let has_other_values =
         job.incidents().open().iter().any(|it| it.holds_alert && it.values != WorkValues::Defaults);
     let mut runs = Vec::new();
-    // The nodes of one fire are one failure.
-    let mut fires = BTreeSet::<(Index, Index)>::new();
+    // The nodes of one fire are one failure, at the time of the first.
+    let mut fires = BTreeMap::<Index, NotableRun>::new();
     for incident in incidents {
-        let Some(execution) = incident.last.execution() else { continue };
         let last = &incident.last;
-        let mut run =
-            NotableRun { execution, why: Notability::Values, record: last.record, at: last.at };
-        match (incident.kind, &incident.values) {
+        let (first, record, at) = match (incident.kind, &incident.values) {
             (IncidentKind::Missed, _) => continue,
-            (IncidentKind::Lost, _) => run.why = Notability::Lost,
             (IncidentKind::Failed, WorkValues::Defaults) if !has_other_values => continue,
-            (IncidentKind::Failed, WorkValues::Various) => {}
-            (IncidentKind::Failed, _) => {
-                run.record = incident.opened;
-                run.at = incident.since;
-            }
-        }
-        if run.why == Notability::Lost || fires.insert((run.record, execution.group)) {
-            runs.push(run);
+            (IncidentKind::Lost, _) | (_, WorkValues::Various) => (None, last.record, last.at),
+            (IncidentKind::Failed, _) => (incident.first_run, incident.opened, incident.since),
+        };
+        let Some(execution) = last.execution() else { continue };
+        let fire = first.map_or(execution.group, |run| run.group);
+        if incident.kind == IncidentKind::Lost {
+            runs.push(NotableRun { execution, why: Notability::Lost, record, at });
+        } else if fires.get(&fire).is_none_or(|other| record < other.record) {
+            fires.insert(fire, NotableRun { execution, why: Notability::Values, record, at });
         }
     }
-    runs
+    fires.into_values().chain(runs).collect()
 }
 
 /// One run for the deletion of `job`, and one for each fire that has failed after it.
@@ -115,7 +114,8 @@ fn of_deleted_job(job: &Job) -> impl Iterator<Item = NotableRun> {
             runs.insert(end.record, NotableRun { execution, why, record: end.record, at: end.at });
         }
     }
-    runs.into_values()
+    let mut fires = BTreeSet::new();
+    runs.into_values().filter(move |run| fires.insert(run.execution.group))
 }
 
 /// Whether `rule` may need one of these notifications.

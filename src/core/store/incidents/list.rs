@@ -128,10 +128,18 @@ impl Incidents {
         self.streaks.last().filter(|streak| streak.end.is_none())
     }
 
-    /// The incident with the newest failure of that streak.
+    /// The incident with the newest failure of that streak. In one fire, a failed run says more than
+    /// a lost one.
     pub fn last_failure(&self) -> Option<&Incident> {
         let holding = self.open.iter().filter(|incident| incident.holds_alert);
-        holding.max_by_key(|it| (it.last.record, it.kind == IncidentKind::Failed))
+        let fire_of = |incident: &Incident| incident.last.run().map(|run| run.group);
+        let is_failed = |incident: &Incident| incident.kind == IncidentKind::Failed;
+        let newest = holding.clone().max_by_key(|it| (it.last.record, is_failed(it)))?;
+        if is_failed(newest) {
+            return Some(newest);
+        }
+        let failed = holding.filter(|it| is_failed(it) && fire_of(it) == fire_of(newest));
+        failed.max_by_key(|it| it.last.record).or(Some(newest))
     }
 
     /// How often the job has changed between failures and successes from `from` on, as far as its
@@ -190,7 +198,14 @@ impl Incidents {
     fn extend_streak(&mut self, new: &Undone, is_counted: bool, last_success: Option<Wall>) {
         let at = new.occurrence.at;
         if let Some(streak) = self.streaks.last_mut().filter(|streak| streak.end.is_none()) {
-            if is_counted && streak.last_claim != new.claim {
+            // The runs of overlapping fires may fail in turns.
+            let has_fire = |other: &Incident| {
+                other.holds_alert
+                    && other.node != new.node
+                    && other.newest_claim >= new.claim
+                    && other.lacking.iter().any(|range| range.contains(new.due.last))
+            };
+            if is_counted && streak.last_claim != new.claim && !self.open.iter().any(has_fire) {
                 streak.count = streak.count.saturating_add(1);
             }
             streak.last_claim = new.claim;

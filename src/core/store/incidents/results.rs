@@ -80,19 +80,18 @@ impl Context<'_> {
             && rules::each_miss_is_owed()
     }
 
-    /// Whether whoever has deleted the job no longer wants the work of `execution`: they have
+    /// Whether whoever has deleted the job no longer wants the retry of `execution`: they have
     /// cancelled a callback, or killed the retry before its start.
     fn is_cancelled(&self, due: &DueTime<'_>, execution: &Execution) -> bool {
-        let Some(deletion) = self.job.deletion() else { return false };
-        if deletion.index == self.record && self.job.facts.ends.is_ephemeral() {
-            return true;
+        if self.job.deletion().is_none() {
+            return false;
         }
         let is_killed_retry = |other: &Execution| {
             other.group == execution.group
                 && other.run.is_unstarted_retry()
                 && other.run.outcome().is_some_and(|it| it.reason == Some(Reason::Killed))
         };
-        execution.run.retried && due.executions().any(is_killed_retry)
+        self.job.facts.ends.is_ephemeral() || due.executions().any(is_killed_retry)
     }
 
     fn is_overtaken(&self, execution: &Execution) -> bool {
@@ -152,8 +151,9 @@ impl Incidents {
         self.add(undone, cx.has_room, cx.last_success);
     }
 
-    /// Notes the successes and failures of the fire `group` of `due`, which is over. They count
-    /// together, so that an alert does not end while the failure moves to another node.
+    /// Notes the successes of the fire `group` of `due`, which is over, and the failures whose
+    /// retry has not started. A success waits for this, so that an alert does not end while the
+    /// failure moves to another node.
     pub(super) fn note_fire(&mut self, due: &DueTime<'_>, group: Index, cx: &Context<'_>) {
         let mut failures: Vec<(&Execution, Ending)> = Vec::new();
         for (execution, ending) in due.results() {
@@ -195,10 +195,12 @@ impl Incidents {
     }
 }
 
-/// A miss or a loss does not wait for the other nodes of its fire, which may take hours.
+/// Undone work does not wait for the other nodes of its fire, which may take hours.
 pub(super) fn is_noted_at_once(execution: &Execution) -> bool {
     let Some(ending) = execution.run.outcome() else { return false };
-    !execution.run.retried && matches!(ending.end, FinalState::Missed | FinalState::Lost)
+    !execution.run.retried
+        && !execution.run.is_unstarted_retry()
+        && IncidentKind::of(&ending).is_some()
 }
 
 fn range_of(skip: &Skip) -> DueRange {

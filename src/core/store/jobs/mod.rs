@@ -639,6 +639,10 @@ impl State {
             self.locks.release(run);
         }
         // The failures whose retries end here are final.
+        let mut last_attempts = Vec::new();
+        if !job.facts.ends.is_ephemeral() {
+            last_attempts.extend(job.owed_retries().filter_map(|run| job.execution(run)));
+        }
         let failed = job.open_fires().filter(|fire| fire.runs.iter().any(|run| !run.is_open()));
         let cut_fires: Vec<Index> = failed.map(|fire| fire.group).collect();
         if let Some(past) = &mut job.past {
@@ -649,6 +653,9 @@ impl State {
         }
         self.keep_deleted(&mut job, wall);
         self.deleted.insert(id, job);
+        for execution in &last_attempts {
+            self.note_attempt(id, execution, wall);
+        }
         for group in cut_fires {
             self.note_closed(id, group, wall);
         }

@@ -154,13 +154,20 @@ fn a_failure_stands_until_a_newer_due_time_succeeds_after_it_on_its_node() {
         (format!("put a; {TWO_FAILED}; claim 3 rerun due=400; end 8.1 succeeded"), "Success", 0),
         (format!("put a; {TWO_FAILED}; claim 3 rerun due=250; end 8.1 succeeded"), "Failed", 1),
         (format!("{older}; claim 3 rerun due=200; end 10.1 failed"), "Failed", 1),
-        // The due time ends with its last run.
+        // A failure counts at once, so the newer success follows it.
         (
             "put a each; claim 3 due=200 on=1,2; end 4.1 failed; claim 3 due=300 on=1,2; \
              end 6.1 succeeded; end 6.2 succeeded; end 4.2 succeeded"
                 .into(),
-            "PartiallyFailed",
-            1,
+            "Success",
+            0,
+        ),
+        (
+            "put a each; claim 3 due=200 on=1,2; claim 3 due=300 on=1,2; end 4.1 failed; \
+             end 5.1 failed; end 4.2 failed; end 5.2 failed"
+                .into(),
+            "Failed",
+            2,
         ),
         (
             format!("{on_two}; claim 3 due=300 on=1,2; end 7.1 succeeded; end 7.2 missed"),

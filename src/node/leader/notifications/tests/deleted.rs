@@ -107,14 +107,16 @@ fn a_new_leader_notifies_the_failure_whether_it_precedes_or_follows_the_deletion
 }
 
 #[test]
-fn a_failure_whose_retry_the_deletion_cancels_is_notified() {
-    let mut office = Office::new(&[Spec { retries: 1, ..job("a") }]);
-    let run = office.begin("a");
-    office.finish(run, Failed);
-    office.append(Record::Retry(Retry { run, node: run.node, not_before: at(600).wall }));
-    assert_eq!(office.events(), [""; 0]);
-    office.delete("a");
-    assert_eq!(office.final_events(), "failure");
+fn a_failure_whose_retry_the_deletion_cancels_is_notified_unless_the_job_is_ephemeral() {
+    for (ephemeral, wanted) in [(false, "failure"), (true, "")] {
+        let mut office = Office::new(&[Spec { retries: 1, ephemeral, ..job("a") }]);
+        let run = office.begin("a");
+        office.finish(run, Failed);
+        office.append(Record::Retry(Retry { run, node: run.node, not_before: at(600).wall }));
+        assert_eq!(office.events(), [""; 0]);
+        office.delete("a");
+        assert_eq!(office.final_events(), wanted);
+    }
 }
 
 #[test]
@@ -140,11 +142,29 @@ fn the_runs_of_one_due_time_on_several_nodes_are_one_failure() {
         let nodes = [97, 98, 99].map(|id| NodeId::new(id).expect("not 0"));
         let group = office.claim_on("a", nodes.into());
         let runs = nodes.map(|node| RunId { group, node, attempt: 1 });
-        office.end(runs[0], ends[0]);
         office.delete("a");
+        office.end(runs[0], ends[0]);
         office.end(runs[1], ends[1]);
         office.end(runs[2], ends[2]);
         assert_eq!(office.final_events(), "failure", "{ends:?}");
+    }
+}
+
+#[test]
+fn a_failure_on_one_node_is_notified_while_the_others_run_and_not_again_after_a_deletion() {
+    for (is_deleted, wanted) in [(false, ""), (true, "resolved")] {
+        let mut office = Office::new(&[job("a")]);
+        let nodes = [98, 99].map(|id| NodeId::new(id).expect("not 0"));
+        let group = office.claim_on("a", nodes.into());
+        let runs = nodes.map(|node| RunId { group, node, attempt: 1 });
+        office.end(runs[0], Failed);
+        assert_eq!(office.events(), ["failure"]);
+        if is_deleted {
+            office.delete("a");
+        }
+        office.end(runs[1], Failed);
+        office.wait(100);
+        assert_eq!(office.events().join(" "), wanted);
     }
 }
 

@@ -91,7 +91,8 @@ impl Office {
             let timing = bellwether_core::schedule::timing(spec);
             let keep = spec.keep as u16;
             let retries = spec.retries as u8;
-            let facts = Facts { keep, retries, ..put.facts };
+            let ends = bellwether_core::store::EndRules::new(false, spec.ephemeral);
+            let facts = Facts { keep, retries, ends, ..put.facts };
             let name = spec.name.clone();
             let spec = spec.to_bytes();
             Record::JobPut(JobPut { name, spec, timing, facts, ..put.clone() })

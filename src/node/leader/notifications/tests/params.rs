@@ -146,3 +146,19 @@ fn a_failure_with_other_values_is_sent_while_the_job_is_unstable() {
     office.wait(100);
     assert_eq!(office.events_with_values(), "failure 1");
 }
+
+#[test]
+fn the_failures_of_one_fire_with_other_values_are_sent_once() {
+    let mut office = Office::new(&[job("a")]);
+    let nodes = [97, 98, 99].map(|id| NodeId::new(id).expect("not 0"));
+    for day in ["1", "2"] {
+        let inputs = Inputs::new([("DAY".into(), day.into())].into(), None);
+        let group = office.claim_with("a", nodes.into(), inputs);
+        for node in nodes {
+            office.finish(RunId { group, node, attempt: 1 }, Failed);
+            office.wait(5);
+        }
+        office.wait(100);
+        assert_eq!(office.events_with_values(), format!("failure {day}"));
+    }
+}

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Second;
-use bellwether_core::store::{EndedRun, Entry, FinalState, FireTrigger, Skip, State};
+use bellwether_core::store::{EndedRun, Entry, FinalState, FireTrigger, Job, Skip, State};
 
 use super::generator::DEFAULT_VALUE;
 use super::story::{End, Outcome, Place, RunOn, Stamp};
@@ -55,6 +55,7 @@ impl Diary<'_> {
         for (position, ended) in state.ended().iter().enumerate().filter(|it| it.1.job == job.id) {
             let group = ended.execution.group;
             self.add(self.of_run(state, ended, at), ended.execution.run.attempt);
+            self.take_last_failures(job, at);
             let mut later = state.ended()[position + 1..].iter();
             if is_over(group.0) && later.all(|it| it.execution.group != group) {
                 self.close(group.0, at);
@@ -65,6 +66,7 @@ impl Diary<'_> {
                 self.outcomes.push(self.of_range(&skipped.skip, at));
             }
         }
+        self.take_last_failures(job, at);
         // A fire also ends when its retries are cancelled.
         for group in Vec::from_iter(self.open.keys().copied()) {
             if is_over(group) {
@@ -82,6 +84,22 @@ impl Diary<'_> {
             self.outcomes.push(outcome.clone());
         }
         self.open.entry(outcome.group).or_default().insert(outcome.node, outcome);
+    }
+
+    /// A failure that gets no retry does not wait for the other nodes.
+    fn take_last_failures(&mut self, job: &Job, at: Stamp) {
+        let is_last = |run: RunId| {
+            job.owed_retries().all(|owed| owed != run)
+                && job.execution(run).is_none_or(|it| !it.run.retried)
+        };
+        for parts in self.open.values_mut() {
+            for (place, part) in parts.clone() {
+                if part.end == End::Failed && part.run.is_some_and(is_last) {
+                    parts.remove(&place);
+                    self.outcomes.push(Outcome { at, ..part });
+                }
+            }
+        }
     }
 
     fn close(&mut self, group: u64, at: Stamp) {

@@ -67,12 +67,12 @@ impl Trial {
         let Case { history, new, .. } = *case;
         match new.event {
             "failure" => {
-                let mut parts = case.ended_fires().flat_map(|fire| fire.parts.values());
-                // A loss does not wait for the other nodes.
-                let mut all = history.fires.iter().flat_map(|fire| fire.parts.values());
-                let is_true = parts
-                    .any(|it| it.has_failed() && !it.is("killed") && new.is_about(it))
-                    || all.any(|it| it.run.was_lost && new.is_about(it));
+                let mut parts = history.fires.iter().flat_map(|fire| fire.parts.values());
+                let has_failed = |it: &Part| {
+                    it.has_failed() && !it.is("killed") && it.run.finished <= new.at + SKEW_MS
+                };
+                let is_true =
+                    parts.any(|it| new.is_about(it) && (it.run.was_lost || has_failed(it)));
                 let known = case.alert().filter(|alert| alert.event == "failure");
                 let is_news = known.is_none_or(|known| self.was_suspended_since(case, known));
                 vec![(FAILURE_IS_TRUE, is_true), (ONE_FAILURE, is_news)]
