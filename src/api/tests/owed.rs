@@ -95,6 +95,7 @@ fn a_removal_names_the_children_that_have_waited_for_the_node() {
         ([Succeeded, Succeeded], [Succeeded, Missed], true),
         ([Succeeded, Missed], [Failed, Succeeded], true),
         ([Succeeded, Succeeded], [Failed, Missed], false),
+        ([Succeeded, Missed], [Succeeded, Succeeded], false),
     ] {
         let mut world = family("");
         fire(&mut world, 1, &older);
@@ -103,6 +104,18 @@ fn a_removal_names_the_children_that_have_waited_for_the_node() {
         let effect = world.body("DELETE /v1/members/n2?dry-run=effect", 200).to_string();
         assert_eq!(effect.contains("child will no longer wait for it"), is_named, "{effect}");
     }
+}
+
+#[test]
+fn a_removal_starts_no_child_for_a_miss_that_a_success_has_followed() {
+    let mut world = family("");
+    fire(&mut world, 1, &[Succeeded, Missed]);
+    fire(&mut world, 2, &[Succeeded, Missed]);
+    fire(&mut world, 3, &[Succeeded, Succeeded]);
+    assert_eq!(settle(&mut world), [1, 2]);
+    world.apply(Record::Operation(Operation::Remove(node(2))));
+    assert_eq!(settle(&mut world), [0; 0]);
+    assert_eq!(world.state.job_named("child").unwrap().incidents().open(), []);
 }
 
 #[test]

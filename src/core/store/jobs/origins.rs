@@ -239,7 +239,7 @@ impl State {
     }
 
     /// The due times of `parent` that wait only for `node`, newest first, whether or not its
-    /// removal is applied.
+    /// removal is applied. Nothing waits for those before a due time that has succeeded everywhere.
     pub fn settled_by_removal(&self, parent: &Job, node: NodeId) -> Vec<SettledDueTime> {
         let mut settled = Vec::new();
         if !parent.facts.per_node || !self.supports(Feature::OwedWork) {
@@ -249,6 +249,13 @@ impl State {
             *on == node && !ending.is_done() && !is_waived(ending)
         };
         for due in parent.ended_due_times() {
+            if due.was_done_on(node)
+                && self.supports(Feature::Absences)
+                && !parent.is_other_work(&due)
+                && self.follow_up_of(parent, &due).is_some_and(|it| it.is_success)
+            {
+                break;
+            }
             if !due.results_by_node().any(|result| is_owed_by_node(&result)) {
                 continue;
             }

@@ -156,6 +156,12 @@ pub(super) fn following(story: &Story, job: usize, earlier: &[Work]) -> Vec<Work
         if success.is_settled && successes.iter().any(is_older) {
             common.endings.insert(Ending::Missed(Cause::Settled));
         }
+        let overtakes = |other: &Success| {
+            !other.is_settled && other.due > success.due && other.at.from <= success.at.until
+        };
+        if success.is_settled && successes.iter().any(overtakes) {
+            common.endings.insert(Ending::Waived(Waiver::NotDue));
+        }
         if success.is_partly_waived {
             common.endings.insert(Ending::Missed(Cause::ParentWaived));
         }
