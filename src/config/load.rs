@@ -188,9 +188,7 @@ impl Sum {
                 if !sum.add_file(Path::new(settings::CONFIG_FILE), world, false) {
                     sum.found.warnings.extend(dkron::file_warning(world));
                 }
-                if sum.found.errors.is_empty() {
-                    sum.add_defaults(world);
-                }
+                sum.add_defaults(world);
             }
         }
         credentials::follow(&mut sum.given, world);
@@ -205,7 +203,10 @@ impl Sum {
             .given
             .retain(|new| self.given.iter().all(|it| it.setting.name != new.setting.name));
         self.given.extend(defaults.given);
-        self.found.errors.extend(defaults.found.errors);
+        // A directory that cannot be read is reported once.
+        if self.found.errors.is_empty() {
+            self.found.errors = defaults.found.errors;
+        }
     }
 
     /// Adds variables of the environment. Empty ones are ignored.

@@ -103,4 +103,9 @@ check "the empty archive is not used" test -e /srv/dumps/shop.new -a ! -e /srv/d
 until_true 90 "Ann has the mail" grep 'pg_dump: command not found' /var/mail/ann
 check "root has no further one" has_mails admin 2
 check "the agent is the same" test "$(property bellwether MainPID)" = "$agent"
+
+step "without a named recipient, root hears that a typo keeps the agent from starting"
+sed -i 's/^notify-mail = .*/max-runing = 10/' $etc/bellwether.conf
+check "the restart fails" fails systemctl restart bellwether
+until_true 60 "root has the mail" has_mail admin 'cannot start'
 step "passed"
