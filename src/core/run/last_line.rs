@@ -36,9 +36,15 @@ pub fn with_last_line(reason: &str, output: &[u8]) -> String {
 }
 
 /// What remains of a `message` about `node` that is equal if another node has the same trouble. It
-/// may have the name of the node, and times or sizes.
+/// may have the name of the node, and times or sizes. Three digits as the last word are kept, as
+/// in `HTTP status 503`.
 pub fn gist(message: &str, node: &str) -> String {
-    message.replace(node, "").replace(|c: char| c.is_ascii_digit(), "")
+    let message = message.replace(node, "");
+    let (text, status) = match message.rsplit_once(' ') {
+        Some((text, last)) if last.len() == 3 && last.parse::<u16>().is_ok() => (text, last),
+        Some(_) | None => (message.as_str(), ""),
+    };
+    text.replace(|c: char| c.is_ascii_digit(), "") + status
 }
 
 #[cfg(test)]
@@ -57,6 +63,18 @@ mod tests {
             ("", ""),
         ] {
             assert_eq!(last_line(output.as_bytes()), wanted);
+        }
+    }
+
+    #[test]
+    fn nodes_have_the_same_trouble_unless_the_words_or_a_status_differ() {
+        for (of_a, of_b, is_same) in [
+            ("03:00:01 web-a: 97% of 120 GB", "03:00:12 web-b: 100% of 80 GB", true),
+            ("locked by process 4711", "locked by process 30412", true),
+            ("returned error: 503", "returned error: 401", false),
+            ("no space", "no route", false),
+        ] {
+            assert_eq!(gist(of_a, "web-a") == gist(of_b, "web-b"), is_same, "{of_a}");
         }
     }
 
