@@ -20,8 +20,7 @@ const FAMILIES = [
     name: "absent",
     shape: `${DIAMOND}M8 5v3.3m0 2.4v.1`,
     states: [
-      "missed", "blocked", "unknown", "late", "warning", "disk_low", "standing", "undelivered",
-      "misconfigured",
+      "missed", "blocked", "unknown", "late", "warning", "disk_low", "undelivered", "misconfigured",
     ],
   },
   {

@@ -152,11 +152,13 @@ fn about(view: &ApiView<'_>, job: &Job, name: JobStateName, shown: &HistoryEntry
     }
 }
 
-/// One state for each kind of open run, with the oldest such run.
+/// One state for each kind of open run, with the earliest such run.
 fn of_open_runs(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     let mut states: Vec<JobState> = Vec::new();
     let lost = view.still_running(job).filter_map(|run| job.execution(run));
     let open = job.open_fires().flat_map(Fire::executions).filter(|it| it.run.is_open());
+    let mut open = Vec::from_iter(open);
+    open.stable_sort_by_key(|it| (it.group, it.recorded_start()));
     for execution in lost.chain(open) {
         let Some(open) = OpenRun::of(view, &execution) else { continue };
         let (name, since) = match open.activity {

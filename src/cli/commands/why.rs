@@ -101,6 +101,7 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     }
     for (label, value) in [
         ("Time", if cx.line.args.len() > 1 { understood(cx, why) } else { String::new() }),
+        ("Late", why.late.clone().unwrap_or_default().to_string()),
         ("Hint", why.advice.to_string()),
         ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),
         ("Next run", next),

@@ -31,7 +31,6 @@ const MARKS: [(char, &str, &[&str]); 5] = [
             "late",
             "blocked",
             "unknown",
-            "standing",
             "undelivered",
             MISCONFIGURED,
         ],

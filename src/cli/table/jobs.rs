@@ -383,7 +383,7 @@ any text.",
 ends is reported:
   bellwether silence backup --for 2h --reason 'the disk is being replaced'
 
-Every command that takes several jobs also accepts the selectors of the command jobs, such as
+Every command that changes several jobs also accepts the selectors of the command jobs, such as
 file=backup.conf or tags.node=web1. A name beside a selector is a group: \"dump tags.node=web1\"
 is the job of the group dump on web1.",
         )

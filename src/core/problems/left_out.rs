@@ -100,8 +100,8 @@ impl LeftOut {
         for (&node, jobs) in &self.0 {
             let Some(Member { name, .. }) = state.member(node) else { continue };
             let message = format!(
-                "it was drained or did not respond, and that run is not caught up; the next one \
-                 includes it, if need be after \"bellwether node undrain {name}\""
+                "it was drained or did not respond, and that run is not caught up; if it is still \
+                 drained, run \"bellwether node undrain {name}\""
             );
             let about = |subject| Finding::new(ProblemCause::NodeLeftOut, subject, &message);
             let mut on_each_node = Vec::new();

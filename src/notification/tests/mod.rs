@@ -493,7 +493,7 @@ fn missed_due_times_have_a_reason() {
     let mail = world.mail(&[Notification { at: at("03:01"), ..first }], 0);
     assert!(mail.contains("invoices missed 1 run at 03:00"), "{mail}");
     let mail = world.mail(&[missed], 0);
-    assert!(mail.contains("invoices missed 2 runs at 05:00"), "{mail}");
+    assert!(mail.contains("invoices missed 2 runs up to 05:00"), "{mail}");
     assert!(
         mail.contains("Subject: [missed] invoices: 2 runs, no registered node may run it\n"),
         "{mail}"

@@ -303,7 +303,7 @@ impl<'a> NotificationFacts<'a> {
                  until it is stable."
             ),
             NotificationKind::Test => {
-                format!("This is a test: you will be notified of problems with {name}.")
+                format!("This is a test of the notifications about {name}.")
             }
         }
     }
@@ -345,10 +345,11 @@ impl<'a> NotificationFacts<'a> {
     /// The last due time that the notification counts, or the first if more have followed.
     fn missed_when(&self) -> String {
         let Notification { at, count, .. } = *self.notification;
+        let last = if count > 1 { "up to" } else { "at" };
         let (preposition, time) = match (self.execution, self.incident) {
-            (Some(execution), _) => ("at", execution.scheduled_for()),
-            (None, None) => ("at", at),
-            (None, Some(incident)) if incident.last.at <= at => ("at", incident.last.due.wall()),
+            (Some(execution), _) => (last, execution.scheduled_for()),
+            (None, None) => (last, at),
+            (None, Some(incident)) if incident.last.at <= at => (last, incident.last.due.wall()),
             (None, Some(incident)) if count == 1 => ("at", incident.due.first.wall()),
             (None, Some(incident)) => ("since", incident.due.first.wall()),
         };

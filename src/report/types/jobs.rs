@@ -152,6 +152,9 @@ json_struct! {
         /// no time.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub since_success: Option<ChangeSinceSuccess>,
+        /// Why the job is late, if it is and the query names no time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub late: Option<JsonStr<'a>>,
     }
 
     /// How long after a due time the nodes of a job with spread start their runs.

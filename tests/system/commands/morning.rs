@@ -111,11 +111,12 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
         r"failing +disk-check +n1 +\d+s +2× .*97% full",
         r"failing +export ",
         r"failing +report-for-the",
-        r"late +heartbeat .*\n▶ long +search-index .*\n◇ standing +gpu-train",
-        r"Silenced: payroll \(failing\) by .*: uploaded",
+        r"late +heartbeat .*\n▶ long +search-index .*\n◇ misconfigured +gpu-train",
+        r"Silenced: payroll \(failing\) by .*, ends at .*: uploaded",
     ] {
         assert!(Regex::new(pattern).expect("a pattern").is_match(&text), "{pattern}");
     }
+    succeed(server, "why invoices-mail", &["Late: it runs after invoices, which is failing"], &[]);
     let commands = Regex::new(r"bellwether ([^;\n]+)").expect("a pattern");
     let commands = Vec::from_iter(commands.captures_iter(&text).map(|found| found[1].to_owned()));
     assert!(commands.contains(&"rerun cert-renew".into()), "{commands:?}");

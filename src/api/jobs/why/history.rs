@@ -352,7 +352,7 @@ impl<'a> WhyQuestion<'a> {
             node: node_name(state, run.id()).into_owned(),
             attempt: run.run.attempt,
             nodes: all.len(),
-            alike: ended_as(ending.end).count(),
+            alike: ended_as(ending.end).filter(|other| other.group == run.group).count(),
             succeeded: ended_as(FinalState::Succeeded).count(),
             lost_on: lost.map(|lost| node_name(state, lost.id()).into_owned()),
             is_still_running,

@@ -14,10 +14,12 @@ mod moment;
 pub(crate) mod reply;
 mod words;
 
+use crate::jobs::state::problems_of;
 use crate::jobs::{offsets, versions};
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::status::{incidents, standing};
+use crate::types::JobStateName;
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Now, Second, Wall};
 use bellwether_core::store::{Job, JobTiming, Paused, Revision};
@@ -87,6 +89,10 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
         reply.further_incidents = open.len() - reply.incidents.len();
         if !open.is_empty() {
             reply.since_success = versions::since_success(view, job);
+        }
+        if !question.is_deleted() {
+            let mut states = problems_of(view, job).states.into_iter();
+            reply.late = states.find(|it| it.state.is(JobStateName::Late)).map(|it| it.reason);
         }
     }
     let Some(record) = reply.explained.awaited_output() else {
@@ -179,6 +185,7 @@ impl WhyQuestion<'_> {
             standing_problems: standing::of_job(self.view, self.job),
             note: SpecReader::new(&self.job.spec).note().get(),
             since_success: None,
+            late: None,
             users: self.users(),
             // Tags without a node are a standing problem.
             warnings: warnings::lasting(&self.job.spec, &|_| true),

@@ -31,6 +31,7 @@ pub(crate) struct WhyReply {
     pub(super) warnings: Vec<String>,
     pub(super) note: String,
     pub(super) since_success: Option<ChangeSinceSuccess>,
+    pub(super) late: Option<JsonStr<'static>>,
 }
 
 impl WhyReply {
@@ -60,6 +61,7 @@ impl WhyReply {
             warnings: JsonStr::all(self.warnings),
             note: self.note.into(),
             since_success: self.since_success,
+            late: self.late,
         };
         object.write_json(out);
     }

@@ -144,7 +144,7 @@ impl Wording {
             ),
             Event::Future => "That time has not come yet. It is due then.".into(),
             Event::Undecided(codes) if codes.is_empty() => {
-                "It is due, and the leader has not decided it yet.".into()
+                "It is due, and waits for the leader or for a node that can run it.".into()
             }
             Event::Undecided(codes) => {
                 format!("It is due, and the cluster is not ready: {}.", codes.join(", "))
@@ -373,7 +373,9 @@ pub(super) fn remedy(remedy: &Remedy) -> String {
         Remedy::Unpause => "End the pause.".into(),
         Remedy::RunLessOften => "Run it less often, or set concurrency to forbid or queue.".into(),
         Remedy::Undrain(node) => format!("To end the drain: bellwether node undrain {node}"),
-        Remedy::EditTags(job) => format!("No node has its tags: bellwether job edit {job}"),
+        Remedy::EditTags(job) => {
+            format!("No node can run it. Add one, or change its tags: bellwether job edit {job}")
+        }
         Remedy::Kill(run) => format!("To end it: bellwether kill {run}"),
         Remedy::Rerun(what, None) => format!("To repeat it: {}", rerun(what)),
         Remedy::Rerun(what, Some(node)) => {

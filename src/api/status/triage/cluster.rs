@@ -10,7 +10,7 @@ use bellwether_report::listed;
 
 use crate::ApiView;
 use crate::status::standing;
-use crate::types::{JsonStr, RowKind, TriageRow};
+use crate::types::{JsonStr, MISCONFIGURED, RowKind, TriageRow};
 
 /// One row for each condition that nodes have unexpectedly, worst first. Servers have their own.
 pub(super) fn impaired_nodes(view: &ApiView<'_>) -> Vec<TriageRow> {
@@ -90,7 +90,7 @@ pub(super) fn standing_problem(
     TriageRow {
         id: format!("standing/{id}").into(),
         kind: RowKind::Standing.into(),
-        state: "standing".into(),
+        state: MISCONFIGURED.into(),
         name,
         cause: cause.to_owned().into(),
         nodes: item.nodes,

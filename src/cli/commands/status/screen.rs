@@ -6,7 +6,7 @@ use bellwether_base::english::counted;
 
 use super::problems::{NO_RECIPIENT, notify_warnings};
 use super::runs::{next, running};
-use super::suspensions::suspended;
+use super::suspensions::{details, suspended};
 use super::table::Table;
 use crate::client::failure::Failure;
 use crate::client::job_path;
@@ -165,17 +165,14 @@ fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
     if cx.line.has("all") && rows.clone().next().is_some() {
         return format!("Silenced:\n{}", Table::of(cx, &Vec::from_iter(rows)).whole(cx));
     }
-    let Some(TriageRow { name, state, author, note, .. }) = rows.next() else {
+    let Some(TriageRow { name, state, until, author, note, .. }) = rows.next() else {
         return String::new();
     };
     let mut line = format!("Silenced: {name} ({state})");
     if let more @ 1.. = rows.count() + triage.omitted_silenced {
         line += &format!(" and {more} more, the first");
     }
-    line += &format!(" by {author}");
-    if !note.is_empty() {
-        line += &format!(": {note}");
-    }
+    line += &details(cx, *until, author, note);
     cx.cut(line) + "\n"
 }
 

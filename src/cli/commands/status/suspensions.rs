@@ -128,7 +128,7 @@ fn job_names(suspensions: &[&Suspension<'_>]) -> String {
 }
 
 /// Who has suspended something, when that ends, and why.
-fn details(
+pub(super) fn details(
     cx: &Context<'_>,
     end: Option<Wall>,
     author: &JsonStr<'_>,

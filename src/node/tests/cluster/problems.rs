@@ -148,8 +148,7 @@ fn a_job_that_leaves_out_a_drained_node_is_a_problem_until_it_has_run_there() {
     world.fault(Fault::Leader(Box::new(Fault::Agent(0, 20 * SECOND))));
     world.pass(100 * SECOND);
     let wanted = "all did not run on n4: it was drained or did not respond, and that run is not \
-                  caught up; the next one includes it, if need be after \"bellwether node undrain \
-                  n4\"";
+                  caught up; if it is still drained, run \"bellwether node undrain n4\"";
     assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
     add(&mut world, "fresh", json!({ "run_on": "all" }));
     // About a time without a run, the response waits for no output.
