@@ -112,7 +112,7 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
         r"failing +export ",
         r"failing +report-for-the",
         r"late +heartbeat .*\n▶ long +search-index .*\n◇ misconfigured +gpu-train",
-        r"Silenced: payroll \(failing\) by .*, ends at .*: uploaded",
+        r"Silenced: payroll \(failing\) until .*: uploaded.*; by ",
     ] {
         assert!(Regex::new(pattern).expect("a pattern").is_match(&text), "{pattern}");
     }

@@ -6,7 +6,7 @@ use bellwether_base::english::counted;
 
 use super::problems::{NO_RECIPIENT, notify_warnings};
 use super::runs::{next, running};
-use super::suspensions::{details, suspended};
+use super::suspensions::suspended;
 use super::table::Table;
 use crate::client::failure::Failure;
 use crate::client::job_path;
@@ -159,7 +159,7 @@ fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> String {
     }
 }
 
-/// The worst of the silenced problems, with the reason and the author of its silence.
+/// The worst of the silenced problems, with the end, the reason and the author of its silence.
 fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
     let mut rows = triage.silenced.iter().filter(|row| !row.kind.is(RowKind::Node));
     if cx.line.has("all") && rows.clone().next().is_some() {
@@ -172,7 +172,11 @@ fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
     if let more @ 1.. = rows.count() + triage.omitted_silenced {
         line += &format!(" and {more} more, the first");
     }
-    line += &details(cx, *until, author, note);
+    line += &format!(" until {}", cx.time(*until));
+    if !note.is_empty() {
+        line += &format!(": {note}");
+    }
+    line += &format!("; by {author}");
     cx.cut(line) + "\n"
 }
 

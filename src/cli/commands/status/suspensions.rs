@@ -128,7 +128,7 @@ fn job_names(suspensions: &[&Suspension<'_>]) -> String {
 }
 
 /// Who has suspended something, when that ends, and why.
-pub(super) fn details(
+fn details(
     cx: &Context<'_>,
     end: Option<Wall>,
     author: &JsonStr<'_>,
