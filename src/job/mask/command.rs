@@ -43,7 +43,8 @@ pub(super) fn has_lost_password(new: &str, stored: &str) -> bool {
     }
     let is_edited_mask =
         masked(stored) != stored && new.matches(MASK).count() > stored.matches(MASK).count();
-    is_edited_mask || matches!(masked(new), Cow::Owned(shown) if shown == new)
+    let is_masked_by = |rules| matches!(masked_by(new, rules), Cow::Owned(shown) if shown == new);
+    is_edited_mask || is_masked_by(MaskRules::Narrow) || is_masked_by(MaskRules::ByType)
 }
 
 /// Puts the `stored` command in the place of its masked form in `request`, which may be an export
@@ -134,6 +135,7 @@ mod tests {
             ("", filter, false),
             (filter, "mysql -pnew | sed s/b/********/", false),
             ("mysql -pa", "mysql -pnew", false),
+            ("", "curl 'h?key=********&sig=0123456789abcdef'", true),
         ] {
             assert_eq!(has_lost_password(new, stored), is_lost, "{stored} -> {new}");
         }
