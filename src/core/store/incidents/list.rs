@@ -128,8 +128,8 @@ impl Incidents {
         self.streaks.last().filter(|streak| streak.end.is_none())
     }
 
-    /// The incident with the newest failure of that streak. In one fire, a failed run says more than
-    /// a lost one.
+    /// The incident with the newest failure of that streak. In one fire, a failed run says more
+    /// than a lost one.
     pub fn last_failure(&self) -> Option<&Incident> {
         let holding = self.open.iter().filter(|incident| incident.holds_alert);
         let fire_of = |incident: &Incident| incident.last.run().map(|run| run.group);

@@ -247,12 +247,17 @@ impl Attention<'_> {
             return false;
         }
         self.incidents.iter().any(|incident| {
+            // A run of an older fire may join the incident only after `new`.
+            let is_known_from = |old: &Message| {
+                let mut known = incident.outcomes.iter().filter(|it| it.at.index < new.index);
+                old.run.is_some_and(|run| known.any(|it| it.group == run.group.0))
+            };
             incident.kind() == End::Failed
                 && incident.may_be_open().meets(now)
                 && new.is_about(incident)
-                && !before.iter().any(|it| {
-                    it.event == "failure" && it.is_about(incident) && !self.is_stale(it, new)
-                })
+                && !before
+                    .iter()
+                    .any(|it| it.event == "failure" && is_known_from(it) && !self.is_stale(it, new))
         })
     }
 
