@@ -9,8 +9,16 @@ program=$1 picture=$2
 here=$(dirname "$0")
 home=$(mktemp -d)
 processes=
-# shellcheck disable=SC2086 # several processes are several words
-trap 'kill -KILL $processes; rm -rf "$home"' EXIT
+
+clean_up() {
+    for process in $processes; do
+        kill -KILL "$process" || :
+        # With these left behind, a later faketime that gets the same process ID fails.
+        rm -f "/dev/shm/faketime_shm_$process" "/dev/shm/sem.faketime_sem_$process"
+    done
+    rm -rf "$home"
+}
+trap clean_up EXIT
 trap 'exit 1' INT TERM HUP
 
 STEP_SECONDS=300
