@@ -110,6 +110,8 @@ impl Disk {
             snapshot: None,
             parts: SnapshotParts::default(),
         };
+        // Cutting a torn write frees the reserve of its log, and other programs may take that.
+        thread.check_space();
         let builder = thread::Builder::new().name("disk".into()).stack_size(256 * 1024);
         let thread = builder.spawn(move || thread.run(&tasks_in))?;
         Ok(Self {
@@ -219,7 +221,6 @@ impl Thread {
         // Best effort: on older kernels commits take longer while the machine is busy.
         let _ = process::ask_for_short_slices();
         let mut pulled = VecDeque::new();
-        self.check_space();
         loop {
             let next = self.wait(&pulled).next(tasks);
             let is_open = !matches!(next, Err(TryRecvError::Disconnected));

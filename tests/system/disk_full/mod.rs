@@ -348,8 +348,6 @@ fn a_start_on_a_full_disk_needs_the_ballast_only_after_a_torn_write() {
     agent.relaunch();
     agent.wait_for_log("the ballast was deleted");
     agent.wait_until_listening();
-    // Cutting the torn write has freed the reserve of that log. The first write allocates it again.
-    tick.wait_for_fires(&agent, 1);
     take_all_space(&agent, &disk);
     check_full(&agent);
     tick.wait_for_fires(&agent, 2);
