@@ -107,15 +107,18 @@ fn a_removal_names_the_children_that_have_waited_for_the_node() {
 }
 
 #[test]
-fn a_removal_starts_no_child_for_a_miss_that_a_success_has_followed() {
-    let mut world = family("");
-    fire(&mut world, 1, &[Succeeded, Missed]);
-    fire(&mut world, 2, &[Succeeded, Missed]);
-    fire(&mut world, 3, &[Succeeded, Succeeded]);
-    assert_eq!(settle(&mut world), [1, 2]);
-    world.apply(Record::Operation(Operation::Remove(node(2))));
-    assert_eq!(settle(&mut world), [0; 0]);
-    assert_eq!(world.state.job_named("child").unwrap().incidents().open(), []);
+fn a_removal_starts_a_child_for_a_miss_before_a_success_only_if_each_is_owed() {
+    for (keys, nodes, has_incident) in [("", &[][..], false), (r#","catchup":"all""#, &[1], true)] {
+        let mut world = family(keys);
+        fire(&mut world, 1, &[Succeeded, Missed]);
+        fire(&mut world, 2, &[Succeeded, Missed]);
+        fire(&mut world, 3, &[Succeeded, Succeeded]);
+        assert_eq!(settle(&mut world), [1, 2]);
+        world.apply(Record::Operation(Operation::Remove(node(2))));
+        assert_eq!(settle(&mut world), nodes, "{keys}");
+        let mut incidents = world.state.job_named("child").unwrap().incidents().all();
+        assert_eq!(incidents.next().is_some(), has_incident, "{keys}");
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::{Feature, RunOn, SpecReader};
+use bellwether_job::{Catchup, Feature, RunOn, SpecReader};
 
 use super::{Job, RecordedSkip};
 use crate::store::State;
@@ -239,7 +239,8 @@ impl State {
     }
 
     /// The due times of `parent` that wait only for `node`, newest first, whether or not its
-    /// removal is applied. Nothing waits for those before a due time that has succeeded everywhere.
+    /// removal is applied. Nothing waits for those before a due time that has succeeded everywhere,
+    /// except under `catchup = all`.
     pub fn settled_by_removal(&self, parent: &Job, node: NodeId) -> Vec<SettledDueTime> {
         let mut settled = Vec::new();
         if !parent.facts.per_node || !self.supports(Feature::OwedWork) {
@@ -248,9 +249,11 @@ impl State {
         let is_owed_by_node = |(on, ending): &(NodeId, Ending)| {
             *on == node && !ending.is_done() && !is_waived(ending)
         };
+        let owes_each = SpecReader::new(&parent.spec).catchup().try_get() == Some(Catchup::All);
+        let ends_at_success = !owes_each && self.supports(Feature::Absences);
         for due in parent.ended_due_times() {
-            if due.was_done_on(node)
-                && self.supports(Feature::Absences)
+            if ends_at_success
+                && due.was_done_on(node)
                 && !parent.is_other_work(&due)
                 && self.follow_up_of(parent, &due).is_some_and(|it| it.is_success)
             {
