@@ -35,6 +35,8 @@ pub(crate) enum Outcome {
 pub(crate) struct Tries {
     pub(crate) failures: usize,
     pub(crate) successes: usize,
+    /// Whether the first process was a rerun, as when a node catches up.
+    was_missed: bool,
 }
 
 /// The tries of each part, by due time.
@@ -59,7 +61,7 @@ pub(crate) fn jobs(home: &Path, repaired: &Path, nodes: usize) -> Vec<Job> {
             "code=0; run=$BELLWETHER_SCHEDULED_FOR-$BELLWETHER_NODE_NAME-$BELLWETHER_ATTEMPT; \
              case $run in *{fails}) test -e '{}' || code=1;; esac; \
              case $run in *{needs_retry}) code=1;; esac; \
-             echo $BELLWETHER_SCHEDULED_FOR {part} $code >> '{}'; exit $code",
+             echo $BELLWETHER_SCHEDULED_FOR {part} $code $BELLWETHER_TRIGGER >> '{}'; exit $code",
             repaired.display(),
             witness.display()
         );
@@ -91,9 +93,12 @@ fn read_work(witness: &str, parts: &[String], seconds: RangeInclusive<i64>) -> W
     let mut work: Work = due_times.map(|due| (due, untried())).collect();
     for line in witness.lines() {
         let words: Vec<&str> = line.split(' ').collect();
-        let [due, part, code] = words[..] else { panic!("a witness has the line {line}") };
+        let [due, part, code, trigger] = words[..] else { panic!("a witness has the line {line}") };
         let tries = work.get_mut(&second_of(due)).and_then(|parts| parts.get_mut(part));
         let tries = tries.unwrap_or_else(|| panic!("this was not due: {line}"));
+        if *tries == Tries::default() {
+            tries.was_missed = trigger == "rerun";
+        }
         if code == "0" {
             tries.successes += 1;
         } else {
@@ -114,7 +119,8 @@ pub(crate) fn outcome(parts: &BTreeMap<String, Tries>) -> Outcome {
 }
 
 /// The problems that `status` must name: `failing` if the newest due time with a process has
-/// failed, and `missed` if a part has had no process for a due time after its newest success.
+/// failed, and `missed` if a part has missed a due time after its newest success. A catch-up that
+/// fails does not make up for that.
 pub(crate) fn problems(work: &Work) -> BTreeSet<&'static str> {
     let is_untried = |tries: &Tries| *tries == Tries::default();
     let newest = work.values().rfind(|parts| !parts.values().all(is_untried));
@@ -124,10 +130,10 @@ pub(crate) fn problems(work: &Work) -> BTreeSet<&'static str> {
     }
     let mut missing = BTreeSet::new();
     for (part, tries) in work.values().flatten() {
-        if is_untried(tries) {
-            missing.insert(part);
-        } else if tries.successes > 0 {
+        if tries.successes > 0 {
             missing.remove(part);
+        } else if is_untried(tries) || tries.was_missed {
+            missing.insert(part);
         }
     }
     if !missing.is_empty() {
@@ -157,11 +163,14 @@ pub(crate) fn time_of(second: i64) -> String {
 #[test]
 fn the_witness_gives_the_outcome_of_the_worst_node() {
     for (lines, wanted, wanted_problems) in [
-        (&["a 0", "b 0"][..], Outcome::Succeeded, &[][..]),
-        (&["a 1", "a 0", "b 0"], Outcome::Succeeded, &[]),
-        (&["a 1", "a 1", "b 0"], Outcome::Failed, &["failing"]),
-        (&["a 0"], Outcome::Missed, &["missed"]),
-        (&["a 1"], Outcome::Failed, &["failing", "missed"]),
+        (&["a 0 schedule", "b 0 schedule"][..], Outcome::Succeeded, &[][..]),
+        (&["a 1 schedule", "a 0 schedule", "b 0 schedule"], Outcome::Succeeded, &[]),
+        (&["a 1 schedule", "a 1 schedule", "b 0 schedule"], Outcome::Failed, &["failing"]),
+        (&["a 0 schedule"], Outcome::Missed, &["missed"]),
+        (&["a 1 schedule"], Outcome::Failed, &["failing", "missed"]),
+        (&["a 1 rerun", "b 0 schedule"], Outcome::Failed, &["failing", "missed"]),
+        (&["a 0 rerun", "b 0 schedule"], Outcome::Succeeded, &[]),
+        (&["a 1 schedule", "a 1 rerun", "b 0 schedule"], Outcome::Failed, &["failing"]),
         (&[], Outcome::Missed, &["missed"]),
     ] {
         let witness: String = lines.iter().map(|line| format!("{} {line}\n", time_of(2))).collect();
