@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_job::fields::mailbox::{ASSIGNMENT, has_assignment};
+use bellwether_job::fields::mailbox::{ASSIGNMENT, has_assignment, is_html, sender};
 use bellwether_job::fields::notify::addresses;
 use bellwether_job::spec::SPEC_MAX_BYTES;
 
@@ -60,10 +60,14 @@ impl<'a> Variables<'a> {
 
     fn remark(&self, name: &str, value: &str) -> Option<String> {
         let is_debian = self.rules.dialect == Dialect::Debian;
-        let has_no_effect = ["MLS_LEVEL", "XDG_SESSION_CLASS"].contains(&name)
-            || ["CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING"].contains(&name);
+        let has_no_effect =
+            ["MLS_LEVEL", "XDG_SESSION_CLASS", "CONTENT_TRANSFER_ENCODING"].contains(&name);
+        let mails_output = self.rules.mails_output;
         Some(match name {
             "MAILTO" => return self.remark_on_mail(value),
+            "CONTENT_TYPE" if mails_output && is_html(value) => return None,
+            "CONTENT_TYPE" => "CONTENT_TYPE has no effect; mails are plain text in UTF-8".into(),
+            "MAILFROM" if mails_output && sender(value).is_some() => return None,
             "MAILFROM" => "MAILFROM has no effect; the setting mail-from names the sender".into(),
             _ if has_no_effect => format!("{name} has no effect, except as a variable of the job"),
             "CRON_TZ" if is_debian => {

@@ -450,6 +450,15 @@ impl Effects {
         self.push(Effect::Send(to, message));
     }
 
+    /// Asks the node of a run for a part of its output. This node is `me`.
+    pub(crate) fn read_output(&mut self, me: NodeId, question: OutputQuestion) {
+        if question.run.node == me {
+            self.push(Effect::ReadSpool(me, question));
+        } else {
+            self.send(question.run.node, PeerMessage::ReadOutput(question));
+        }
+    }
+
     /// Sends a message of a session; does nothing with `None`: there is no session.
     pub(crate) fn send_session(
         &mut self,

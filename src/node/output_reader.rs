@@ -6,7 +6,7 @@
 
 use bellwether_base::ident::StreamId;
 
-/// The streams of responses are counted from 1, and never reach this bit.
+/// The streams of responses, and their questions to nodes, never reach this bit.
 const OF_NOTIFICATION: u64 = 1 << 63;
 
 /// Who waits for outputs from the journal.

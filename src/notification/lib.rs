@@ -26,6 +26,7 @@ pub use settings::{Heartbeat, MailServer, NotificationSettings, WebhookFormat};
 pub use wording::context::MessageContext;
 pub use wording::escaping::{BodyType, TemplateFlaw, TemplateValue};
 pub use wording::message::{OUTPUTS_MAX, grouped_jobs, output_records};
+pub use wording::output::{MAILED_OUTPUT_MAX_BYTES, mailed_run};
 pub use wording::template::{TEMPLATE_MAX_BYTES, TEMPLATE_NAMES_MAX, Template};
 
 #[cfg(test)]

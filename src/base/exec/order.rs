@@ -18,8 +18,11 @@ use crate::time::{Mono, Wall};
 pub const WORDS_MAX: usize = 4_096;
 /// Most variables in the environment of an order.
 pub const VARIABLES_MAX: usize = 4_096;
-/// Most bytes of [`SpawnExtras::input`].
+/// Most bytes of [`SpawnExtras::input`] that every launcher accepts.
 pub const INPUT_MAX_BYTES: usize = 64 * 1024;
+/// The same for a delivery, and the launchers from version 0.5.0 on.
+#[doc(hidden)]
+pub const DELIVERY_INPUT_MAX_BYTES: usize = 900 * 1024;
 /// How many bytes of the output of a run stay on its node, unless the order says another number.
 pub const OUTPUT_KEPT_BYTES: u64 = 16 * 1024 * 1024;
 /// Most bytes of output that an [`Exit`] carries.
@@ -90,7 +93,7 @@ impl SpawnOrder {
 /// Properties of a process that version 0.1.0 does not know: see [`SpawnExtras::schema`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SpawnExtras {
-    /// The standard input, at most [`INPUT_MAX_BYTES`].
+    /// The standard input, at most [`INPUT_MAX_BYTES`] for a job.
     pub input: String,
     /// How many bytes of its output stay on the node, if not [`OUTPUT_KEPT_BYTES`]. Leave this out
     /// for nodes and launchers that don't know it.

@@ -1,5 +1,8 @@
 //! Lists of mail addresses, as people write them in a header (RFC 5322, section 3.4).
 
+/// Longest value of `MAILFROM`, in bytes. It fits one line of a header, even encoded.
+const SENDER_MAX_BYTES: usize = 400;
+
 /// A mail address or the name of a local user, perhaps with the name of a person.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Mailbox<'a> {
@@ -39,6 +42,21 @@ pub const ASSIGNMENT: &str = "has \"=\" in the name of a user or a host; is a li
 pub fn has_assignment(addresses: &str) -> bool {
     let mut ends = addresses.split(',').filter_map(|address| address.rsplit('@').next());
     ends.any(|end| end.contains('='))
+}
+
+/// The sender in cron's variable `MAILFROM`, if that is an address without a variable.
+#[doc(hidden)]
+pub fn sender(value: &str) -> Option<Mailbox<'_>> {
+    if value.len() > SENDER_MAX_BYTES || value.contains('$') || has_assignment(value) {
+        return None;
+    }
+    Mailbox::read(value.trim())
+}
+
+/// Whether cron's variable `CONTENT_TYPE` asks for HTML.
+#[doc(hidden)]
+pub fn is_html(value: &str) -> bool {
+    value.split(';').next().is_some_and(|kind| kind.trim().eq_ignore_ascii_case("text/html"))
 }
 
 impl<'a> Mailbox<'a> {

@@ -1,12 +1,13 @@
 //! Checks the limits and the form of an order. The agent talks to the network, so the launcher does
 //! not rely on its checks.
 
-use bellwether_base::exec::NICE_MAX;
 use bellwether_base::exec::order::{
-    INPUT_MAX_BYTES, Program, SpawnOrder, TAIL_MAX_BYTES, VARIABLES_MAX, WORDS_MAX,
+    DELIVERY_INPUT_MAX_BYTES, INPUT_MAX_BYTES, Program, SpawnOrder, TAIL_MAX_BYTES, VARIABLES_MAX,
+    WORDS_MAX,
 };
 use bellwether_base::exec::secret::{SECRETS_MAX, SecretRequest};
 use bellwether_base::exec::unit::check_name;
+use bellwether_base::exec::{NICE_MAX, is_delivery};
 
 /// Longest working directory, in bytes, with its final NUL: PATH_MAX of Linux.
 const PATH_MAX_BYTES: usize = 4_096;
@@ -15,12 +16,13 @@ const STRING_MAX_BYTES: usize = 128 * 1024;
 
 /// Whether `order` is well-formed and within all limits. The policy is checked later.
 pub(super) fn is_valid(order: &SpawnOrder) -> bool {
+    let input_max = if is_delivery(order.run) { DELIVERY_INPUT_MAX_BYTES } else { INPUT_MAX_BYTES };
     has_valid_program(order)
         && order.env.len() <= VARIABLES_MAX
         && order.env.iter().all(|(name, value)| is_valid_variable(name, value))
         && order.cwd.as_deref().is_none_or(is_valid_directory)
         && order.tail_max_bytes as usize <= TAIL_MAX_BYTES
-        && order.extras.input.len() <= INPUT_MAX_BYTES
+        && order.extras.input.len() <= input_max
         && order.extras.secrets.len() <= SECRETS_MAX
         && order.extras.secrets.iter().all(SecretRequest::is_valid)
         && order.extras.limits.nice.is_none_or(|nice| nice <= NICE_MAX)
@@ -113,6 +115,13 @@ mod tests {
         }
         for (length, wanted) in [(INPUT_MAX_BYTES, true), (INPUT_MAX_BYTES + 1, false)] {
             assert_eq!(fine(&|order| order.extras.input = "x".repeat(length)), wanted);
+        }
+        for (excess, wanted) in [(0, true), (1, false)] {
+            let delivery = |order: &mut SpawnOrder| {
+                order.run.group.0 |= bellwether_base::exec::DELIVERY;
+                order.extras.input = "x".repeat(DELIVERY_INPUT_MAX_BYTES + excess);
+            };
+            assert_eq!(fine(&delivery), wanted);
         }
         for (nice, wanted) in [(NICE_MAX, true), (NICE_MAX + 1, false)] {
             assert_eq!(fine(&|order| order.extras.limits.nice = Some(nice)), wanted);

@@ -86,9 +86,7 @@ impl Node {
             PeerMessage::ReadOutput(question) => {
                 self.effects.push(Effect::ReadSpool(from, question));
             }
-            PeerMessage::OutputPart(number, part) => {
-                self.responder().output_received(from, number, part);
-            }
+            PeerMessage::OutputPart(number, part) => self.output_received(from, number, part),
             PeerMessage::LeftoversWanted(question) => {
                 self.responder().leftovers_wanted(from, question);
             }

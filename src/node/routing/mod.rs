@@ -61,7 +61,7 @@ impl Node {
             Input::Snapshot(index, progress) => self.snapshot_progressed(index, progress),
             Input::Outputs(id, outputs) => self.outputs_read(id.into(), outputs),
             Input::Measured(id, measures) => self.responder().begin_scrape(id, &measures),
-            Input::Spool(to, number, part) => self.responder().spool_read(to, number, part),
+            Input::Spool(to, number, part) => self.spool_read(to, number, part),
             Input::Launcher(event) => self.launcher_event(event, now),
             Input::Tracking(method) => self.set_tracking(method),
             Input::Space(space) => self.space_changed(space),

@@ -1,12 +1,13 @@
 //! Passes requests to the API, and then to the part that responds or lets them wait.
 
 use bellwether_api::{self as api, ApiAction};
-use bellwether_base::ident::{Index, RequestId, StreamId};
+use bellwether_base::exec::output::OutputPart;
+use bellwether_base::ident::{Index, NodeId, RequestId, StreamId};
 use bellwether_core::store::{Operation, Record, State};
 use bellwether_http::{BodyPiece, Response};
 
 use crate::Node;
-use crate::effect::{DiskSpace, Effect, Produced};
+use crate::effect::{DiskSpace, Effect, PeerMessage, Produced};
 use crate::output_reader::OutputsFor;
 use crate::requests::ClientRequest;
 use crate::unavailable::{disk_full, handing_over, stopping, voters_full};
@@ -184,6 +185,27 @@ impl Node {
             OutputsFor::Notification(read) => {
                 if let Some((leader, mut cx)) = self.leading() {
                     leader.notification_outputs(&mut cx, read, &outputs);
+                }
+            }
+        }
+    }
+
+    /// Passes a part of an output that this node has kept to the node that has requested it.
+    pub(super) fn spool_read(&mut self, to: NodeId, number: u64, part: OutputPart) {
+        if to == self.local.me() {
+            self.output_received(to, number, part);
+        } else {
+            self.effects.send(to, PeerMessage::OutputPart(number, part));
+        }
+    }
+
+    /// Passes a part of an output to the response or the mail that waits for it.
+    pub(super) fn output_received(&mut self, from: NodeId, number: u64, part: OutputPart) {
+        match OutputsFor::from(StreamId(number)) {
+            OutputsFor::Response(_) => self.responder().output_received(from, number, part),
+            OutputsFor::Notification(_) => {
+                if let Some((leader, mut cx)) = self.leading() {
+                    leader.mailed_part_received(&mut cx, from, number, &part);
                 }
             }
         }

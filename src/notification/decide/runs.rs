@@ -17,6 +17,7 @@ use bellwether_core::store::{
 };
 use bellwether_job::fields::recipient::{own_rules, recipients, rules};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_report::reason::is_failed_start;
 
 use super::notable::{self, Notability, NotableRun};
 
@@ -311,6 +312,18 @@ impl RunEvent {
         }
     }
 
+    /// Whether the run could not start, for the same reason as the one before it on its node. Its
+    /// output is then only that reason again.
+    fn repeats_failed_start(&self, state: &State) -> bool {
+        let Some(ending) = self.execution.run.outcome().filter(is_failed_start) else {
+            return false;
+        };
+        let Some(job) = state.job_or_deleted(self.job) else { return false };
+        let run = self.execution.id();
+        let before = job.newest_executions().find(|it| it.run.node == run.node && it.id() < run);
+        before.and_then(|it| it.run.outcome()).is_some_and(|it| it.reason == ending.reason)
+    }
+
     /// The notifications that `rules` request, at most one of each kind for each recipient.
     fn notifications(&self, state: &State, rules: &[NotificationRule]) -> Vec<Notification> {
         let Self { job, execution, at, .. } = *self;
@@ -322,7 +335,9 @@ impl RunEvent {
             let kind = self.kind.filter(|kind| {
                 rule.on.contains(kind) && (is_report || *kind != NotificationKind::Failure)
             });
-            let has_output = self.has_output && rule.on.contains(&NotificationKind::Output);
+            let has_output = self.has_output
+                && rule.on.contains(&NotificationKind::Output)
+                && !self.repeats_failed_start(state);
             // A report has the output anyway.
             let needs_output = has_output && has_reports && !(is_report && kind.is_some());
             for to in recipients(rule).map(|recipient| recipient.id()) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bellwether_base::exec::REQUEST;
 use bellwether_base::exec::order::{
-    INPUT_MAX_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
+    DELIVERY_INPUT_MAX_BYTES, INPUT_MAX_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
 use bellwether_base::ident::{Index, Instance, JobId, NotificationId, RunId};
 use bellwether_base::rng::stable_hash;
@@ -50,7 +50,7 @@ pub struct Delivery {
     pub program: Program,
     /// Its environment.
     pub env: Vec<(String, String)>,
-    /// Its standard input, at most [`INPUT_MAX_BYTES`].
+    /// Its standard input. Only a mail with a long output has more than [`INPUT_MAX_BYTES`].
     pub input: String,
 }
 
@@ -156,6 +156,9 @@ pub fn compose(
     let message = NotificationMessage { context, id, facts: &facts, dropped, has_output: true };
     let is_report = message.single().is_some_and(|facts| facts.notification.report.is_some());
     let [usual, .., shortest] = LIMITS;
+    if let Some(delivery) = deliver_long_output(&message, recipient) {
+        return delivery;
+    }
     // A report has all of the output that is kept, if that fits.
     let whole_output = MessageLimits { output: TAIL_MAX_BYTES, ..usual };
     if is_report && let Some(delivery) = deliver_if_fits(&message, recipient, whole_output) {
@@ -167,6 +170,27 @@ pub fn compose(
         }
     }
     deliver(&message, recipient, shortest)
+}
+
+/// The process that mails more of an output than its tail, if `message` has more, and that fits.
+fn deliver_long_output(
+    message: &NotificationMessage<'_, '_>,
+    recipient: &Recipient,
+) -> Option<Delivery> {
+    let max_bytes = match message.context.settings.mail_server {
+        Some(_) => smtp::OPTIONS_MAX_BYTES,
+        None => DELIVERY_INPUT_MAX_BYTES,
+    };
+    let mut output = message.about_output()?.output?.len().min(max_bytes);
+    while output > TAIL_MAX_BYTES {
+        let delivery = deliver(message, recipient, MessageLimits { output, ..LIMITS[0] });
+        if delivery.input.len() <= max_bytes {
+            return Some(delivery);
+        }
+        // The headers and the encoding have made it too long.
+        output -= output / 4;
+    }
+    None
 }
 
 /// The process that delivers `message`; `None` if its input is too long.

@@ -11,6 +11,8 @@ use bellwether_job::fields::http::CurlOption;
 use crate::settings::MailServer;
 use crate::wording::mail::NotificationMail;
 
+/// Most bytes of the options. The text is one line of them, and curl 7 reads none above 100 KiB.
+pub(super) const OPTIONS_MAX_BYTES: usize = 100_000;
 /// The port on which a connection begins with TLS.
 const TLS_PORT: u16 = 465;
 /// The methods that need only a password. Of all methods, curl would choose GSSAPI if the server
@@ -47,7 +49,7 @@ pub(super) fn options(
     let headers = mail.headers().map(|header| header.replace('\n', "\r\n"));
     options.extend(headers.map(|header| ("header", Some(header))));
     let text = mail.text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\r\n");
-    let kind = "type=text/plain; charset=utf-8;encoder=quoted-printable";
+    let kind = format!("type={};encoder=quoted-printable", mail.content_type);
     options.push(("form", Some(format!("=\"{text}\";{kind}"))));
     options
 }

@@ -2,7 +2,8 @@
 
 use bellwether_base::ident::NotificationId;
 use bellwether_base::text::{escape_control, shortened, to_base64};
-use bellwether_job::fields::mailbox::{Mailbox, mailboxes};
+use bellwether_job::Spec;
+use bellwether_job::fields::mailbox::{Mailbox, is_html, mailboxes, sender};
 
 use super::cluster::ClusterFacts;
 use super::facts::NotificationFacts;
@@ -23,12 +24,15 @@ const LINE_MAX_BYTES: usize = 900;
 const ENCODED_LINE_MAX_BYTES: usize = 76;
 /// How many bytes of UTF-8 an encoded word has at most; in base64 it must not exceed 75 characters.
 const WORD_MAX_BYTES: usize = 45;
+const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
+const HTML: &str = "text/html; charset=utf-8";
 
 /// A mail. Its headers are in one line each.
 pub(crate) struct NotificationMail {
     headers: Vec<(&'static str, String)>,
     /// The address of the sender; empty if the mail program chooses it.
     pub(crate) sender: String,
+    pub(crate) content_type: &'static str,
     /// The text, with a line end after each line.
     pub(crate) text: String,
 }
@@ -55,7 +59,15 @@ impl NotificationMail {
             ("Message-ID", id(message.id)),
             ("Auto-Submitted", "auto-generated".into()),
         ];
-        let senders: Vec<Mailbox<'_>> = mailboxes(&settings.mail_from).flatten().collect();
+        // As in cron, two variables of the job apply to the mail with its output.
+        let job = message.about_output().and_then(|facts| facts.job);
+        let spec = job.and_then(|job| Spec::from_bytes(&job.spec).ok()).unwrap_or_default();
+        let variable = |name: &str| spec.env.get(name).map_or("", String::as_str);
+        let content_type = if is_html(variable("CONTENT_TYPE")) { HTML } else { PLAIN_TEXT };
+        let mut senders: Vec<Mailbox<'_>> = mailboxes(&settings.mail_from).flatten().collect();
+        if senders.is_empty() {
+            senders.extend(sender(variable("MAILFROM")));
+        }
         if !senders.is_empty() {
             let all: Vec<String> = senders.iter().map(with_name).collect();
             headers.insert(0, ("From", all.join(", ")));
@@ -64,7 +76,7 @@ impl NotificationMail {
             headers.push(("References", id(first)));
         }
         let sender = senders.first().map_or("", |sender| sender.address).to_owned();
-        Self { headers, sender, text }
+        Self { headers, sender, content_type, text }
     }
 
     /// The headers, some of which have several lines.
@@ -82,7 +94,7 @@ impl NotificationMail {
         } else {
             ("quoted-printable", quoted_printable(&self.text))
         };
-        message.push_str("MIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n");
+        message.push_str(&format!("MIME-Version: 1.0\nContent-Type: {}\n", self.content_type));
         message.push_str(&format!("Content-Transfer-Encoding: {encoding}\n\n{text}"));
         message
     }
@@ -222,7 +234,10 @@ fn quoted_printable(text: &str) -> String {
             if is_plain {
                 out.push(char::from(byte));
             } else {
-                out.push_str(&format!("={byte:02X}"));
+                out.push('=');
+                for digit in [byte >> 4, byte & 0xf] {
+                    out.push(char::from(b"0123456789ABCDEF"[usize::from(digit)]));
+                }
             }
             length += width;
         }

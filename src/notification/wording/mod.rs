@@ -7,7 +7,7 @@ pub(crate) mod facts;
 mod incidents;
 pub(crate) mod mail;
 pub(crate) mod message;
-mod output;
+pub(crate) mod output;
 pub(crate) mod payload;
 pub(crate) mod readable;
 pub(crate) mod template;

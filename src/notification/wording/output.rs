@@ -1,7 +1,32 @@
 //! The text of a mail with the output of a run. As with cron, the output is all that it has.
 
+use bellwether_base::ident::NotificationId;
+use bellwether_core::store::{Execution, Notification, State};
+use bellwether_job::NotificationKind;
+use bellwether_job::fields::recipient::Recipient;
+
 use super::facts::NotificationFacts;
+use super::incidents::execution_of;
 use super::readable::visible;
+
+/// Most bytes of an output in a mail.
+#[doc(hidden)]
+pub const MAILED_OUTPUT_MAX_BYTES: usize = 512 * 1024;
+
+/// The run whose output is the text of the message to `recipient`, if it is such a mail.
+#[doc(hidden)]
+pub fn mailed_run(
+    state: &State,
+    recipient: &Recipient,
+    notifications: &[(NotificationId, &Notification)],
+) -> Option<Execution> {
+    match (recipient, notifications) {
+        (Recipient::Mail(_), [(_, only)]) if only.kind == NotificationKind::Output => {
+            execution_of(state, only)
+        }
+        _ => None,
+    }
+}
 
 /// The last `max` bytes of the output. If that is not all, a first line says where the rest is.
 pub(crate) fn output_text(facts: &NotificationFacts<'_>, max: usize) -> String {

@@ -9,6 +9,7 @@ mod stops;
 
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, Builder, DEADLINE, Net, Seed, make_key, pass, wait_until};
+use crate::notify::outputs::{Sendmail, numbers};
 use crate::survival::audit;
 use crate::survival::jobs::{by_hand, every_second, is_busy, testify};
 use crate::survival::observer::Observer;
@@ -565,6 +566,21 @@ fn with_a_worker() -> Cluster {
     let worker = cluster.builder(&cluster.key()).args(["--server=false"]).start();
     cluster.agents.push(worker);
     cluster
+}
+
+#[test]
+fn a_mail_has_the_whole_output_of_a_worker() {
+    let sendmail = Sendmail::new();
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let cluster = Cluster::of_one(home, Agent::builder().env("PATH", &sendmail.path()));
+    let _worker = cluster.builder(&cluster.key()).args(["--server=false"]).start();
+    let job = json!({
+        "name": "a", "schedule": "@manually", "command": "seq 50000", "tags": {"node": "n2"},
+        "notify": {"mail": "root", "on": ["output"]},
+    });
+    cluster.agents[0].post("/v1/jobs?runoncreate", job).expect(201);
+    let (head, text) = sendmail.mail();
+    assert!(head.contains(" on n2") && text == numbers(50_000), "{head}: {} bytes", text.len());
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod alertmanager;
 pub(crate) mod incidents;
 mod outages;
+pub(crate) mod outputs;
 mod settings;
 
 use crate::common::server::read_request;
@@ -655,7 +656,7 @@ fn the_output_of_each_run_is_mailed_and_a_missing_program_is_a_warning() {
         fs::read_to_string(&mails).ok().filter(|mails| mails.matches("\n9999\n").count() == 2)
     });
     assert!(mails.starts_with("To: root\nSubject: [output] a on "), "{mails}");
-    assert!(mails.contains("\n\n[This is the last 16384 of 48888 bytes. All output: "), "{mails}");
+    assert_eq!(mails.matches("\n\n1\n2\n").count(), 2, "{mails}");
     let typo = json!({ "notify": { "command": "/usr/bin/no-such" } });
     let job = agent.patch("/v1/jobs/a", &typo).expect(201).json();
     assert!(job["warnings"].to_string().contains("nothing reaches"), "{job}");

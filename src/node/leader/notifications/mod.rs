@@ -1,6 +1,8 @@
 //! Tells people what has happened to jobs and nodes: appends what the notifications decide, and has
 //! the launcher start the processes that deliver messages.
 
+mod long_outputs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -26,6 +28,7 @@ use crate::BY_NODE;
 use crate::effect::{Effect, Level};
 use crate::output_reader::OutputsFor;
 use crate::view::View;
+use long_outputs::LongOutput;
 
 /// An attempt has failed if the launcher has not reported its end after this time.
 const UNHEARD: Duration = Duration::from_secs(60);
@@ -61,6 +64,8 @@ pub(super) struct Notifier {
     /// The record about notifications that is not applied yet, and the messages that it settles.
     /// The next one is decided after it, because it says what recipients know.
     pending: Option<(Index, Vec<SettledNotifications>)>,
+    /// The outputs for which mails wait, by the number of their read.
+    long_outputs: BTreeMap<u64, LongOutput>,
     /// When the nodes are examined next.
     nodes_at: Mono,
     next_beat: Mono,
@@ -76,6 +81,7 @@ impl Notifier {
             outbox: Outbox::default(),
             failures: BTreeMap::new(),
             pending: None,
+            long_outputs: BTreeMap::new(),
             nodes_at: view.now.mono,
             next_beat: view.now.mono,
             beats: 0,
@@ -132,6 +138,7 @@ impl Leader {
         self.log_heartbeat(cx);
         self.forget_old_deliveries(cx);
         if cx.view().may_notify() {
+            self.give_up_long_outputs(cx);
             self.begin_deliveries(cx);
         }
         if cx.view().may_decide() {
@@ -161,6 +168,7 @@ impl Leader {
         }
         let can_append = pending.is_none() && view.state().supports(Feature::Notifications);
         let mut timeouts = vec![self.nodes_timeout(view), self.tests_timeout()];
+        timeouts.push(self.notifier.long_outputs.values().map(|output| output.late_at).min());
         if can_append {
             timeouts.push(outbox.next_opening(view.state()));
             if watch.is_busy() && view.may_decide() {
@@ -398,8 +406,26 @@ impl Leader {
         self.notifier.outbox = outbox;
     }
 
-    /// Starts the process for the message that has waited for these outputs, if there still is one.
+    /// Handles the outputs that the journal has for a message.
     pub(crate) fn notification_outputs(
+        &mut self,
+        cx: &mut Context<'_>,
+        read: u64,
+        outputs: &[(Index, Option<Vec<u8>>)],
+    ) {
+        for (_, message) in self.notifier.outbox.messages() {
+            if message.step() == DeliveryStep::Reads(read)
+                && let Some(output) = LongOutput::begin(cx, message, outputs, &self.dispatch)
+            {
+                self.notifier.long_outputs.insert(read, output);
+                return;
+            }
+        }
+        self.deliver_with(cx, read, outputs);
+    }
+
+    /// Starts the process for the message that has waited for these outputs, if there still is one.
+    fn deliver_with(
         &mut self,
         cx: &mut Context<'_>,
         read: u64,

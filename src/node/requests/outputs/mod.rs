@@ -18,7 +18,7 @@ use bellwether_core::store::{Execution, Feature, FinalState, RunState};
 use bellwether_http::{Body, Response};
 
 use super::{Requests, Responder, Stream};
-use crate::effect::{Effect, PeerMessage, Produced};
+use crate::effect::{Effect, Produced};
 use crate::output_reader::OutputsFor;
 use crate::unavailable::{not_upgraded, overloaded_by};
 use text::OutputText;
@@ -134,15 +134,6 @@ impl Responder<'_> {
         }
     }
 
-    /// Passes a part of an output that this node has kept to the node that has requested it.
-    pub(crate) fn spool_read(&mut self, to: NodeId, number: u64, part: OutputPart) {
-        if to == self.view.local.me() {
-            self.output_received(to, number, part);
-        } else {
-            self.effects.send(to, PeerMessage::OutputPart(number, part));
-        }
-    }
-
     /// Handles the response of the node `from` to a question.
     pub(crate) fn output_received(&mut self, from: NodeId, number: u64, part: OutputPart) {
         let is_waiting = |reader: &OutputReader| {
@@ -171,7 +162,7 @@ impl Responder<'_> {
                 ReaderStep::SentRequest { question, again_at, .. } if *again_at <= now => {
                     *again_at = now + ASK_AGAIN;
                     let question = *question;
-                    self.send_question(question);
+                    self.effects.read_output(self.view.local.me(), question);
                 }
                 ReaderStep::Rests(at) if *at <= now => self.read_on(id),
                 _ => {}
@@ -245,16 +236,7 @@ impl Responder<'_> {
         let again_at = self.view.now.mono + ASK_AGAIN;
         let late_at = self.view.now.mono + RESPONSE_TIMEOUT;
         reader.step = ReaderStep::SentRequest { question, again_at, late_at };
-        self.send_question(question);
-    }
-
-    fn send_question(&mut self, question: OutputQuestion) {
-        match question.run.node {
-            own if own == self.view.local.me() => {
-                self.effects.push(Effect::ReadSpool(own, question));
-            }
-            other => self.effects.send(other, PeerMessage::ReadOutput(question)),
-        }
+        self.effects.read_output(self.view.local.me(), question);
     }
 
     fn give_up_output(&mut self, id: StreamId) {

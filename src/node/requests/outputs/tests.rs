@@ -8,6 +8,7 @@ use bellwether_http::{Headers, Method, Request};
 use bellwether_job::Spec;
 
 use super::*;
+use crate::PeerMessage;
 use crate::testing::{at, every_second, node_after, node_id, records_of, sync, wired};
 use crate::{Input, Node};
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bellwether_base::exec::is_delivery;
 use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, LauncherEvent, ListedRun, Program};
+use bellwether_base::exec::output::OutputQuestion;
 use bellwether_base::ident::{Instance, NodeId};
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::PAYLOAD_MAX_BYTES;
@@ -23,6 +24,7 @@ use crate::{DiskSpace, Durable, Input, Node};
 mod addresses;
 mod deleted;
 mod misses;
+mod outputs;
 mod params;
 mod reports;
 mod silences;
@@ -58,6 +60,8 @@ struct Office {
     hangs: fn(&Sent) -> bool,
     /// The warnings in the log.
     warnings: Vec<String>,
+    /// The last question for a part of an output.
+    question: Option<OutputQuestion>,
 }
 
 /// A job whose failures a program is told.
@@ -107,8 +111,19 @@ impl Office {
         let second = 0;
         let dialogue = |_: &Sent| None;
         let hangs = |_: &Sent| false;
-        let mut office =
-            Self { node, journal, second, sent, accepts, table, status, dialogue, hangs, warnings };
+        let mut office = Self {
+            node,
+            journal,
+            second,
+            sent,
+            accepts,
+            table,
+            status,
+            dialogue,
+            hangs,
+            warnings,
+            question: None,
+        };
         office.connect();
         office
     }
@@ -139,8 +154,15 @@ impl Office {
                     let output = |record| (record, Some(b"disk full\\n".to_vec()));
                     Input::Outputs(id, records.into_iter().map(output).collect())
                 }
+                Effect::ReadSpool(_, question) => {
+                    self.question = Some(question);
+                    continue;
+                }
                 Effect::Launcher(LauncherCommand::Spawn(order)) => {
-                    assert!(is_delivery(order.run), "no run is ordered here");
+                    if !is_delivery(order.run) {
+                        assert_eq!(self.node.state().open_run(order.run), None, "no run starts");
+                        continue;
+                    }
                     let Program::Words(words) = order.program else { panic!("no shell is needed") };
                     let second = self.second;
                     let run = order.run;
