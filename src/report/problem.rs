@@ -21,5 +21,6 @@ pub fn problem_object(
         nodes: nodes.into_iter().map(|name| name.to_owned().into()).collect(),
         job_name: job.unwrap_or(&problem.finding.job).to_owned().into(),
         since: problem.since,
+        alerts_held: false,
     }
 }

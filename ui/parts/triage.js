@@ -16,6 +16,8 @@ import { OUTPUTS_MAX, nodeRemedies, runAddress, stateLine } from "./problems.js"
 import { clipped, evenTable, halved, lookups } from "./rows.js";
 import { briefCause } from "./run-table.js";
 
+const TIME_KEYS = { Since: "since", Until: "until", Ended: "ended_at" };
+
 /**
  * @typedef {object} TriageList
  * @property {(triage: object) => void} poll
@@ -27,13 +29,13 @@ import { briefCause } from "./run-table.js";
 export function triageList() {
   const opened = new Set();
   const read = lookups();
-  const rowOf = (row) => {
+  const rowOf = (row, when) => {
     const job = read.of(jobAddress(row)) ?? { name: row.job_name };
     const run = read.of(runOf(row));
     return {
       key: keyOf(row),
       name: row.name,
-      cells: cellsOf(row, job, run),
+      cells: cellsOf(row, job, run, row[TIME_KEYS[when]]),
       details: () => detailsOf(row, job, run, read.of(versionsAddress(row))),
     };
   };
@@ -50,7 +52,8 @@ export function triageList() {
       ]);
     },
     table: (rows, cause = "Cause", when = "Since") => evenTable(
-      ["State", "Name", cause, "Hosts", when, "Times", unseen("Actions")], rows.map(rowOf), opened),
+      ["State", "Name", cause, "Hosts", when, "Times", unseen("Actions")],
+      rows.map((row) => rowOf(row, when)), opened),
   };
 }
 
@@ -64,9 +67,7 @@ const jobAddress = (row) =>
 const jobsOf = (row) =>
   (row.kind === "group" ? namesIn(row, row.nodes) : row.job_names ?? [row.job_name]);
 
-const timeOf = (row) => row.ended_at ?? row.until ?? (row.state !== "away" && row.since);
-
-function cellsOf(row, job, run) {
+function cellsOf(row, job, run, moment) {
   const cause = row.author ? remarkOf(row) : briefCause(row.cause, run);
   // The history may have dropped the run of an incident that has ended.
   const href = !row.author && (row.states || run) && evidenceOf(row);
@@ -76,7 +77,7 @@ function cellsOf(row, job, run) {
       halved(nameOf(row))),
     clipped(href && row.cause ? h("a.cause", { href }, cause) : cause),
     hostsOf(row),
-    brief(timeOf(row)),
+    brief(moment),
     row.count && `${row.count.toLocaleString("en")}${row.more ? "+" : ""}`,
     row.states && actionsOf(row, job),
   ];

@@ -95,6 +95,7 @@ function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader }
 
 function lists(triage, { table }, rowsMax) {
   const { open, silenced, ended } = triage;
+  const hasHeld = silenced.some((row) => row.states && !row.until);
   const more = (number, href) => number > 0
     && h("div.card-foot", h("a", { href }, `${number.toLocaleString("en")} more`));
   const calm = (title, ...content) =>
@@ -103,7 +104,8 @@ function lists(triage, { table }, rowsMax) {
     open.length > 0 && h("div.card.triage.problems", { key: "open" },
       table(open.slice(0, rowsMax)), more(triage.omitted, "#/jobs?state=attention")),
     silenced.length > 0 && calm("Silenced or expected",
-      table(silenced, "Reason", "Until"), more(triage.omitted_silenced, "#/jobs?state=silenced")),
+      table(silenced, "Reason", "Until"),
+      more(triage.omitted_silenced, `#/jobs?state=${hasHeld ? "attention" : "silenced"}`)),
     ended.length > 0 && calm("Ended in the last 24 hours", table(ended, "Cause", "Ended"),
       more(triage.omitted_ended, `#/runs?state=${UNDONE_STATES}&since=24h`)),
   ];

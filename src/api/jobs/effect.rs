@@ -221,10 +221,13 @@ impl Consequences {
 
     fn pause(&mut self, view: &ApiView<'_>) {
         let jobs = counted(view.state.jobs().len(), "job");
-        let text = format!(
+        let mut text = format!(
             "this suspends {jobs}; due times within the pause are not caught up, even that of a \
              job that runs only once"
         );
+        if view.state.supports(Feature::OneOffs) {
+            text += ", unless that job is ephemeral";
+        }
         self.add(Kind::Schedules, text);
         let started = view.state.open_runs().filter(|(run, _)| view.state.queue_of(*run).is_none());
         self.count_runs(started.count(), "open run", "will continue");

@@ -30,7 +30,7 @@ pub(super) fn of(view: &ApiView<'_>, stored: Option<&Job>, spec: &Spec) -> Optio
     if at > now || is_after(spec.schedule.as_bytes()) || !spec.parent_job.is_empty() {
         return None;
     }
-    let is_suspended = spec.disabled || view.state.paused().is_some();
+    let is_suspended = spec.disabled || (view.state.paused().is_some() && !spec.ephemeral);
     let is_excluded = spec.starts_at.is_some_and(|starts| at < starts.second())
         || spec.expires_at.is_some_and(|expires| expires.second() < at);
     if is_suspended || is_excluded {

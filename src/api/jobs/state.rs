@@ -11,7 +11,8 @@ use bellwether_base::time::Second;
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
-    JobHealth, RecentRuns, deadline_source, departed_nodes, is_node_of, replaced_in_a_row,
+    JobHealth, RecentRuns, deadline_source, departed_nodes, is_job_held, is_node_of,
+    replaced_in_a_row,
 };
 use bellwether_core::store::{
     DueTime, Execution, Fire, Incident, IncidentKind, Job, SkipReason, WorkValues,
@@ -91,11 +92,20 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
 
 /// The problems of `job`.
 pub(crate) fn problems_of(view: &ApiView<'_>, job: &Job) -> JobProblems {
+    let states = problems(states(view, job));
+    let is_long = states.iter().any(|it| it.state.is(JobStateName::Long));
     JobProblems {
         job_name: job.name.to_string().into(),
-        states: problems(states(view, job)),
         silenced_until: job.silence_at(view.now.wall).map(|silence| silence.until),
+        alerts_held: !states.is_empty() && !is_long && is_held(view, job),
+        states,
     }
+}
+
+/// Whether `job` has no failed or lost run, and an expected absence holds back its other alerts.
+pub(crate) fn is_held(view: &ApiView<'_>, job: &Job) -> bool {
+    job.active_incidents().iter().all(Incident::is_unstarted)
+        && is_job_held(view.state, job, view.now.wall)
 }
 
 /// The problems among the `states` of a job, without those that only follow from another one.
@@ -329,6 +339,7 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
 }
 
 fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
+    let owed = view.state.owed_after_pause(job, view.now.wall.second());
     let (since, until, what, note) = if job.facts.disabled {
         let disabling = job.revisions().iter().rfind(|revision| !revision.disabled);
         let since = disabling.map(|revision| revision.until);
@@ -339,10 +350,15 @@ fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
         (since, until, "it is disabled", disabled_reason(&job.spec))
     } else {
         let paused = view.state.paused()?;
-        (Some(paused.since.wall()), paused.until, "the cluster is paused", paused.note.clone())
+        let what = match owed {
+            Some(_) => "it is due, and waits for the end of the pause",
+            None => "the cluster is paused",
+        };
+        (Some(paused.since.wall()), paused.until, what, paused.note.clone())
     };
     Some(JobState {
         state: JobStateName::Suspended.into(),
+        scheduled_for: owed.map(Second::wall),
         since,
         until: until.map(Second::wall),
         reason: if note.is_empty() { what.into() } else { format!("{what}: {note}").into() },

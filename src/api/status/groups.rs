@@ -66,6 +66,7 @@ impl Part {
 struct PartKey {
     condition: Condition,
     is_silenced: bool,
+    is_held: bool,
     cause: String,
     last_line: Option<u64>,
 }
@@ -177,13 +178,19 @@ impl GroupTally {
     fn part_for(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> usize {
         let mut first = problems_of(view, job);
         let cause = String::new();
-        let mut key =
-            PartKey { condition: Condition::Fine, is_silenced: false, cause, last_line: None };
+        let mut key = PartKey {
+            condition: Condition::Fine,
+            is_silenced: false,
+            is_held: false,
+            cause,
+            last_line: None,
+        };
         if let Some(worst) = first.states.first()
             && let Some(state) = worst.state.known()
         {
             key.condition = Condition::Problem(state);
             key.is_silenced = first.silenced_until.is_some();
+            key.is_held = first.alerts_held;
             if state == JobStateName::Failing
                 && let Some(run) = last_failure(job)
             {

@@ -14,7 +14,7 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::{RankedJob, Snapshot};
-use crate::jobs::state::{health, problems_of};
+use crate::jobs::state::{health, is_held, problems_of};
 use crate::response::incremental::{next_within, once};
 use crate::types::{JobGroup, JobProblems, JobStateName};
 
@@ -62,7 +62,7 @@ pub(super) struct Problems {
     pub(super) groups: Vec<JobGroup>,
     /// The number of all jobs with a problem.
     pub(super) count: usize,
-    /// How many of them are silenced.
+    /// How many of them are silenced, or held by an expected absence.
     pub(super) silenced: usize,
 }
 
@@ -77,8 +77,10 @@ pub(super) struct ProblemList {
     unexamined: BTreeMap<Option<Rc<GroupName>>, Vec<JobId>>,
     /// The jobs without a group that were examined.
     single_jobs: BTreeSet<JobId>,
-    /// The candidates that are silenced.
+    /// The candidates that are silenced or held.
     silenced: BTreeSet<JobId>,
+    /// Whether any job may be held. Looking at each of very many is slow.
+    has_grace: bool,
     tallies: VecDeque<GroupTally>,
     found: Problems,
 }
@@ -89,7 +91,7 @@ enum Source {
     FailedNode,
     Health,
     Incidents,
-    /// Any of these, for a job that is silenced.
+    /// Any of these, for a job that is silenced or held.
     Silenced,
 }
 
@@ -109,6 +111,7 @@ impl ProblemList {
         at_failed_nodes: &mut Vec<JobId>,
         budget: &mut Budget,
     ) -> Result<Problems, Pending> {
+        self.has_grace = view.state.has_any_grace(view.now.wall);
         while let Some(id) = next_within(budget, &mut std::iter::from_fn(|| at_failed_nodes.pop()))?
         {
             self.examine(view, Source::FailedNode, id, budget);
@@ -138,7 +141,7 @@ impl ProblemList {
         let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined.len();
         let mut silenced = unexamined.iter().filter(|id| self.silenced.contains(id)).count();
         for part in groups.iter().flat_map(JobGroup::problems) {
-            if part.first.silenced_until.is_some() {
+            if part.first.is_muted() {
                 silenced += part.nodes.len().max(1);
             }
         }
@@ -162,7 +165,7 @@ impl ProblemList {
 
     fn examine(&mut self, view: &ApiView<'_>, mut source: Source, id: JobId, budget: &mut Budget) {
         budget.scan_entries(2);
-        if is_silenced(view, id, budget) {
+        if is_silenced(view, id, budget) || (self.has_grace && is_expected(view, id, budget)) {
             source = Source::Silenced;
             self.silenced.insert(id);
         }
@@ -215,6 +218,13 @@ fn is_silenced(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
     view.state.job(id).is_some_and(|job| job.silence_at(now).is_some())
 }
 
+fn is_expected(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
+    let Some(job) = view.state.job(id) else { return false };
+    budget.read_job(view.scheduler, job);
+    budget.scan_entries(view.state.members().len());
+    is_held(view, job)
+}
+
 /// The index does not know which runs have a process, and so which jobs are late or long.
 fn is_unhealthy(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
     if view.state.open_runs().len() == 0 {
@@ -230,7 +240,7 @@ fn is_unhealthy(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
 
 /// The worst problem has the lowest rank, and a silenced one the highest.
 fn rank(job: &JobProblems) -> (bool, Option<JobStateName>) {
-    (job.silenced_until.is_some(), job.states.first().and_then(|worst| worst.state.known()))
+    (job.is_muted(), job.states.first().and_then(|worst| worst.state.known()))
 }
 
 /// The worst come first, and among them those on the most hosts. But many of one kind must not hide

@@ -45,7 +45,8 @@ pub(super) fn object(
 ) -> StandingProblemItem {
     // Whether other jobs have it is outside of a scope.
     let job = view.scope.is_limited().then_some(&*problem.finding.job);
-    problem_object(view.state, id, problem, job)
+    let alerts_held = view.state.is_problem_held(problem, view.now.wall);
+    StandingProblemItem { alerts_held, ..problem_object(view.state, id, problem, job) }
 }
 
 /// The problems that concern `job`.

@@ -119,7 +119,7 @@ fn a_change_says_what_becomes_of_open_runs() {
         ("POST /v1/jobs/b", "200 | X-Execution-Group: 7"),
     ]);
     let pause = "this suspends 2 jobs; due times within the pause are not caught up, even that \
-                 of a job that runs only once";
+                 of a job that runs only once, unless that job is ephemeral";
     check(
         &mut world,
         &[

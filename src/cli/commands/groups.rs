@@ -5,7 +5,7 @@ use bellwether_api::ErrorCode;
 use bellwether_api::types::{GroupPart, Job, JobGroup, JobStateName, JsonStr};
 use bellwether_base::text::abridged;
 
-use super::states::{Detail, advice, cause, values};
+use super::states::{Detail, EXPECTED, advice, cause, values};
 use crate::client::failure::Failure;
 use crate::client::in_path;
 use crate::context::Context;
@@ -52,6 +52,8 @@ pub(super) fn clause(cx: &Context<'_>, part: &GroupPart, detail: Detail) -> Stri
     }
     if part.first.silenced_until.is_some() {
         text += "; silenced";
+    } else if part.first.alerts_held {
+        text += &format!("; {EXPECTED}");
     }
     text
 }

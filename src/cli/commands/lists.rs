@@ -386,10 +386,13 @@ pub(super) fn job_row(cx: &Context<'_>, job: &Job) -> [String; 4] {
         (Some(_), None) => (job.next_run, counts.last_success.max(counts.last_error)),
         (Some(_), Some(outcome)) => (job.next_run, outcome.finished_at),
     };
+    let mut states = job.states.iter().flatten();
+    let awaits_unpause =
+        states.any(|it| it.state.is(JobStateName::Suspended) && it.scheduled_for.is_some());
     let next = match cx.time(next) {
         next if !next.is_empty() => next,
         _ if job.disabled => "disabled".into(),
-        _ if job.totals.next.is_some() => "paused".into(),
+        _ if job.totals.next.is_some() || awaits_unpause => "paused".into(),
         _ if !parent.is_empty() => schedule.clone(),
         _ if job.schedule == "@manually" => "manual".into(),
         _ => "never".into(),

@@ -9,6 +9,8 @@ use crate::context::Context;
 
 /// For how many failing jobs of a list the output is read, which takes a request each.
 pub(super) const CAUSES_MAX: usize = 50;
+/// What is said of the problems that an expected absence holds back.
+pub(super) const EXPECTED: &str = "due to an expected absence";
 
 /// How much a clause says about a failure. The output takes a request for each job.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -346,7 +346,7 @@ For an ended run, or a job without an open run, it ends the leftover processes."
         .guesses(&["stop", "suspend"])
         .help(
             "Pauses the cluster: no job is due until the pause ends. Open runs continue. Due
-times during the pause are not caught up:
+times during the pause are not caught up, except those of ephemeral one-off jobs:
   bellwether pause 'until the migration is done'
   bellwether pause --for 30m 'kernel update'
 

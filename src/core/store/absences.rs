@@ -11,7 +11,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Second, Wall};
 
 use super::record::condition::{Condition, Impairment};
-use super::{State, StateChange, rules};
+use super::{ProblemCause, StandingProblem, State, StateChange, rules};
 
 /// How long a node may be away after its stop, or after the end of its drain. As much presence
 /// renews that.
@@ -105,6 +105,29 @@ impl State {
             return true;
         }
         self.grace_of_drain(node).is_some_and(|grace| grace.contains(&now))
+    }
+
+    /// Whether `now` is in a grace period of any node.
+    #[doc(hidden)]
+    pub fn has_any_grace(&self, now: Wall) -> bool {
+        self.absences.keys().any(|node| self.has_grace(*node, now))
+    }
+
+    /// Whether nobody is told of `problem` at `now`, because a job has only run without nodes that
+    /// were away as announced. Its next run may include them.
+    #[doc(hidden)]
+    pub fn is_problem_held(&self, problem: &StandingProblem, now: Wall) -> bool {
+        let is_expected = |node: &NodeId| {
+            self.has_grace(*node, problem.since)
+                && self.has_grace(*node, now)
+                && !self.is_left_out(*node)
+        };
+        problem.finding.cause == ProblemCause::NodeLeftOut && problem.nodes.iter().all(is_expected)
+    }
+
+    fn has_grace(&self, node: NodeId, at: Wall) -> bool {
+        let graces = [self.grace_of_stop(node), self.grace_of_drain(node)];
+        graces.iter().flatten().any(|grace| grace.contains(&at))
     }
 
     fn last_stop(&self, node: NodeId) -> Option<Stop> {

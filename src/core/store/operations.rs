@@ -7,12 +7,13 @@
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_cron::one_off_time;
 use bellwether_job::Feature;
 
 use super::interruptions::Paused;
 use super::record::{Ending, FinalState, Operation, Reason};
 use super::runs::fires::{Fire, Killed, Run, RunState};
-use super::{State, StateChange, rules};
+use super::{Job, State, StateChange, rules};
 
 impl State {
     /// The current pause, if the cluster is paused.
@@ -23,6 +24,15 @@ impl State {
     /// The last second whose due times are run: `now`, or the start of the pause.
     pub fn owed_until(&self, now: Second) -> Second {
         self.paused().map_or(now, |paused| paused.since.min(now))
+    }
+
+    /// The due time of `job` that has come in the current pause, and is owed after it.
+    #[doc(hidden)]
+    pub fn owed_after_pause(&self, job: &Job, now: Second) -> Option<Second> {
+        let at = callback_time(job)?;
+        let is_waiting = self.owed_until(at).max(job.decided_until) < at && at <= now;
+        let is_owed = is_waiting && job.is_enabled_at(at) && self.supports(Feature::OneOffs);
+        if is_owed { Some(at) } else { None }
     }
 
     /// Whether the node gets no new runs.
@@ -153,10 +163,15 @@ impl State {
         StateChange::Paused
     }
 
-    /// Marks all due times up to `floor` as decided, so that they are never run.
+    /// Marks all due times up to `floor` as decided, so that they are never run. That of a
+    /// callback stays owed: its application knows of no pause, and it has no next time.
     fn raise_marks(&mut self, floor: Second) {
         self.void_walks();
+        let keeps_callbacks = self.supports(Feature::OneOffs);
         for job in self.jobs.values_mut() {
+            if keeps_callbacks && callback_time(job).is_some() {
+                continue;
+            }
             job.decided_until = job.decided_until.max(floor);
         }
     }
@@ -196,6 +211,11 @@ impl State {
         let Ok(at) = fire.position(run) else { unreachable!("a run is in its fire") };
         (fire, at)
     }
+}
+
+/// The only due time of `job`, if it is ephemeral.
+fn callback_time(job: &Job) -> Option<Second> {
+    if job.facts.ends.is_ephemeral() { one_off_time(&job.timing.schedule) } else { None }
 }
 
 impl Fire {

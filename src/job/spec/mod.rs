@@ -327,7 +327,7 @@ job_fields! {
         OptionalDuration { range: MINUTE..=YEAR, zero_is_none: true }, EMPTY, schema = |_| 5,
         example = r#""26h""#;
     /// How long a run may take before a notification is sent; by default three times as long as
-    /// the longest of the last successful runs.
+    /// the longest of the last successful runs, and six hours for the first runs.
     warn_after: Option<Duration> = None,
         OptionalDuration { range: SECOND..=YEAR, zero_is_none: true }, EMPTY, schema = |_| 5,
         example = r#""45m""#;

@@ -129,7 +129,10 @@ fn a_time_that_has_just_passed_runs_once_for_each_name() {
         ("runoncreate 100; time 102; post 100; succeed; post 100", "manual"),
         ("restore 100; post 100; time 102", ""),
         (r#"post 100 "disabled":true; enable"#, ""),
-        ("pause; post 99; unpause", ""),
+        (r#"pause; post 99 "ephemeral":false; unpause"#, ""),
+        ("pause; time 105; post 104; time 200", ""),
+        ("pause; time 105; post 104; time 200; unpause; time 201", "104"),
+        ("post 300; pause; time 105; post 105; post 105; unpause; time 106", "105"),
     ] {
         assert_eq!(Story::of(script).runs.join(" "), wanted, "{script}");
     }

@@ -28,7 +28,10 @@ pub fn examine_problems(
         };
         alerts.follow((problem_subject(id), to), notified, course, 0);
     }
-    for (id, problem) in state.standing_problems().filter(|(_, it)| has_lasted(it.since, now)) {
+    for (id, problem) in state.standing_problems() {
+        if !has_lasted(problem.since, now) || state.is_problem_held(problem, now) {
+            continue;
+        }
         for to in alerts.unaware_of(problem_subject(id)) {
             alerts.begin((problem_subject(id), to), problem.since, 0);
         }

@@ -176,6 +176,7 @@ pub(super) fn outage_facts(outage: &Outage, clock: &LocalClock) -> ClusterFacts 
     };
     let key = format!("{} {}", outage.kind.name(), outage.node);
     let item = StandingProblemItem {
+        alerts_held: false,
         id: format!("{:015x}", stable_hash(key.as_bytes()) >> 4).into(),
         kind: outage.kind.name().into(),
         message: message.into(),

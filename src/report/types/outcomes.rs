@@ -211,6 +211,9 @@ json_struct! {
         /// When it was found.
         #[serde(with = "rfc3339")]
         pub since: Wall,
+        /// Whether an expected absence holds back its alert; only in the summary.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub alerts_held: bool,
     }
 
     /// A job that needs attention.
@@ -223,5 +226,16 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub silenced_until: Option<Wall>,
+        /// Whether an expected absence explains all of them, and holds back their alerts.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub alerts_held: bool,
+    }
+}
+
+impl JobProblems {
+    /// Whether nobody has to act on them now.
+    #[doc(hidden)]
+    pub fn is_muted(&self) -> bool {
+        self.silenced_until.is_some() || self.alerts_held
     }
 }

@@ -30,14 +30,14 @@ json_struct! {
     pub struct Triage {
         /// The headline. It counts the rows in open.
         pub verdict: JsonStr<'static>,
-        /// The number of jobs that have a problem and are not silenced.
+        /// The number of jobs that have a problem that is neither silenced nor expected.
         pub jobs: usize,
         /// What needs attention: nodes, jobs with the worst first, standing problems, and
         /// notifications. A consequence follows its cause.
         pub open: Vec<TriageRow>,
         /// The number of jobs and standing problems for which open has no room.
         pub omitted: usize,
-        /// The nodes that are away as expected, and the problems of silenced jobs.
+        /// The nodes that are away as expected, what that causes, and the silenced problems.
         pub silenced: Vec<TriageRow>,
         /// The number of jobs for which silenced has no room.
         pub omitted_silenced: usize,

@@ -1,7 +1,6 @@
 //! The same job files on twelve hosts, at a terminal of 80 columns and in the browser.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::sync::mpsc::Receiver;
 
 use bellwether_needs::{Need, has};
@@ -12,15 +11,14 @@ use super::driver::Browser;
 use super::fleet::{Fleet, SETTLES_WITHIN, nightly};
 use super::overviews::rows_in_sight;
 use super::{add_job, open, run_to_end};
-use crate::common::commands::{command, wait_for_text};
-use crate::common::{Agent, at_terminal, program, wait_until};
+use crate::common::commands::{COLUMNS, command, screen, wait_for_text};
+use crate::common::{Agent, wait_until};
 use crate::disk_full::small_disk::SmallDisk;
 
 const WORKERS: usize = 12;
 const SECTIONS: [&str; 4] = ["backup", "cert-renew", "logrotate", "updates"];
 const ON_THREE: [&str; 3] = ["logrotate.n5", "logrotate.n6", "logrotate.n7"];
 const DISK_KIB: u64 = 24 * 1024;
-const COLUMNS: u16 = 80;
 const LINES: usize = 24;
 
 /// One job fails everywhere, one on three hosts, and one more. One backup is disabled.
@@ -59,14 +57,6 @@ fn fill(fleet: &Fleet, disk: &SmallDisk) {
         fleet.leader().post("/v1/jobs/updates.n15/run?wait=1s", "");
         command(fleet.follower(), "status").1.contains("full disk").then_some(())
     });
-}
-
-/// What a command shows at a terminal, without colours.
-fn screen(agent: &Agent, words: &str) -> String {
-    let mut command = Command::new(program());
-    command.args(words.split(' ')).env("NO_COLOR", "1").env("PAGER", "");
-    command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
-    at_terminal(&mut command, COLUMNS).1
 }
 
 /// Checks that the first screen of a command has these texts, in this order. Those after `!` must

@@ -12,6 +12,7 @@ use bellwether_needs::{Need, has};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, program, wait_until};
 use receiver::{OK, Receiver, Response, redirect};
 
@@ -176,4 +177,18 @@ fn the_recipes_of_the_manual_work() {
     });
     let requests = receiver.take();
     assert!(requests.len() == 2 && requests[1].ends_with(r#"{"order": 1042}"#), "{requests:?}");
+}
+
+#[test]
+fn a_callback_says_that_it_waits_for_the_end_of_a_pause() {
+    let agent = Agent::builder().start();
+    agent.post("/v1/pause", "").expect(200);
+    let due = Timestamp::now() + SignedDuration::from_secs(1);
+    let schedule = format!("@at {due:.0}");
+    let job = json!({"name": "a", "schedule": schedule, "command": "true", "ephemeral": true});
+    agent.post("/v1/jobs", job).expect(201);
+    let list = wait_for_text(&agent, "jobs", "it is due, and waits for the end of the pause");
+    assert!(!list.contains("never"), "{list}");
+    agent.post("/v1/unpause", "").expect(200);
+    wait_for_text(&agent, "api /v1/executions", "succeeded");
 }

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{Cluster, with_a_worker};
-use crate::common::commands::{command, wait_for_text};
+use crate::common::commands::{command, screen, wait_for_text};
 use crate::common::{Agent, DEADLINE, wait_until};
 use crate::notify::serve;
 
@@ -51,6 +51,13 @@ fn a_worker_that_reboots_as_the_manual_says_catches_up_without_a_message() {
     wait_for_text(server, "api /metrics", "bellwether_expected_absences{voter=\"false\"} 1");
     wait_for_text(server, "api /metrics", "bellwether_job_alerts_held{job_name=\"export\"} 1");
     wait_for_text(server, "runs export", "succeeded");
+    wait_for_text(server, "status", "No job needs attention. Silenced or expected:");
+    wait_for_text(server, "status", "due to an expected absence");
+    let shown = screen(server, "status");
+    assert!(
+        shown.contains("attention.\nHeld:    merge (blocked) and 1 more, due to an"),
+        "{shown}"
+    );
     wait_for_text(server, "nodes", "drained, as expected");
     let (_, why) = command(server, "why merge");
     assert!(why.contains("waits for n2") && !why.contains("node remove"), "{why}");
@@ -61,6 +68,21 @@ fn a_worker_that_reboots_as_the_manual_says_catches_up_without_a_message() {
     assert_eq!(fs::read_to_string(witness).expect("the file"), "n1\nn2\n");
     wait_for_text(server, "status", "No job needs attention");
     assert_eq!(requests.try_recv().ok(), None);
+}
+
+#[test]
+fn a_run_on_too_few_nodes_is_no_problem_during_a_timed_drain() {
+    let cluster = with_a_worker();
+    let server = &cluster.agents[0];
+    assert_eq!(command(server, "node drain n2 --for 1h").0, Some(0));
+    let job = json!({"name": "a", "schedule": "@every 2s", "command": "true", "run_on": 2});
+    server.post("/v1/jobs", job).expect(201);
+    let text = wait_for_text(server, "status", "an expected absence:\n  a did not run on n2");
+    assert!(text.contains("No job needs attention.") && !text.contains("standing"), "{text}");
+    let shown = screen(server, "status");
+    assert!(shown.contains("Held:    a (missed), due to"), "{shown}");
+    assert_eq!(command(server, "node drain n2").0, Some(0));
+    wait_for_text(server, "status", "2 standing problems:");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use super::{Agent, program, wait_until};
+use super::{Agent, at_terminal, program, wait_until};
 
 /// A cluster may have to notice a failure first.
 const PRINTS_WITHIN: Duration = Duration::from_secs(30);
@@ -22,4 +22,15 @@ pub(crate) fn command(agent: &Agent, words: &str) -> (Option<i32>, String) {
 pub(crate) fn wait_for_text(agent: &Agent, words: &str, part: &str) -> String {
     let has_part = || Some(command(agent, words).1).filter(|text| text.contains(part));
     wait_until(PRINTS_WITHIN, &format!("{words} says {part}"), has_part)
+}
+
+/// The width of the terminal of [`screen`].
+pub(crate) const COLUMNS: u16 = 80;
+
+/// What a command shows at a terminal, without colours.
+pub(crate) fn screen(agent: &Agent, words: &str) -> String {
+    let mut command = Command::new(program());
+    command.args(words.split(' ')).env("NO_COLOR", "1").env("PAGER", "");
+    command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+    at_terminal(&mut command, COLUMNS).1
 }

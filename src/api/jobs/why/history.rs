@@ -457,7 +457,9 @@ impl<'a> WhyQuestion<'a> {
         let found = all.rfind(|one| {
             covers(one.from, one.until) && !matches!(one.cause, InterruptionCause::Pause(_))
         });
-        let Some(found) = found else { return Event::DecidedLate(decided.second()) };
+        let Some(found) = found else {
+            return self.was_paused(due).unwrap_or(Event::DecidedLate(decided.second()));
+        };
         let cause = match &found.cause {
             InterruptionCause::NoLeader(node) => {
                 let state = self.view.state;

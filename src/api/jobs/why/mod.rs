@@ -337,9 +337,13 @@ impl WhyQuestion<'_> {
             let remedy = paused.until.is_none().then_some(Remedy::Unpause);
             return Some(Account { remedy, ..Event::Paused(paused.clone()).into() });
         }
-        let (pause, note) = self.view.state.former_pause(self.from)?;
+        self.was_paused(self.from).map(Account::from)
+    }
+
+    fn was_paused(&self, due: Second) -> Option<Event> {
+        let (pause, note) = self.view.state.former_pause(due)?;
         let from = pause.from.second();
-        Some(Event::WasPaused { from, until: end_of(pause.until), note: note.into() }.into())
+        Some(Event::WasPaused { from, until: end_of(pause.until), note: note.into() })
     }
 
     /// The job runs after another one, or only manually.

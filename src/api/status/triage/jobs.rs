@@ -18,6 +18,7 @@ pub(super) struct JobRow {
     pub(super) row: TriageRow,
     pub(super) state: JobStateName,
     pub(super) cause: Option<Cause>,
+    pub(super) is_muted: bool,
 }
 
 /// The problem of which another one is a consequence.
@@ -74,7 +75,7 @@ impl JobRow {
             Some(parent) => Some(Cause::Job(Rc::clone(&parent.name))),
             None => outage(view, &row.nodes, worst).map(Cause::Nodes),
         };
-        Some(Self { row, state, cause })
+        Some(Self { row, state, cause, is_muted: part.first.is_muted() })
     }
 
     pub(super) fn follows_from(&self, other: &TriageRow) -> bool {

@@ -14,6 +14,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
 use bellwether_core::schedule::Budget;
 use bellwether_job::UndeliveredNotification;
+use bellwether_job::fields::value::Word;
 
 use super::problems::Problems;
 use super::standing;
@@ -65,14 +66,20 @@ impl TriageList {
         self.jobs.stable_sort_by_key(|it| {
             (it.state, Reverse(job_count(&it.row)), Reverse(it.row.since))
         });
-        let (muted, loud): (Vec<_>, Vec<_>) =
-            self.jobs.into_iter().partition(|it| it.row.until.is_some());
+        let (muted, loud): (Vec<_>, Vec<_>) = self.jobs.into_iter().partition(|it| it.is_muted);
         let mut silenced = Vec::from_iter(cluster::absent_nodes(view));
         silenced.extend(muted.into_iter().take(OTHERS_MAX).map(|it| it.row));
 
         let mut open = arranged(cluster::impaired_nodes(view), loud);
         let jobs = problems.count - problems.silenced;
-        let standing = standing::visible(view);
+        let (held, standing): (Vec<_>, Vec<_>) = standing::visible(view)
+            .into_iter()
+            .partition(|(_, problem)| view.state.is_problem_held(problem, view.now.wall));
+        for (id, problem) in held.into_iter().take(OTHERS_MAX) {
+            // Nothing is misconfigured: a job has run without an absent node.
+            let state = JobStateName::Missed.as_str().into();
+            silenced.push(TriageRow { state, ..cluster::standing_problem(view, id, problem) });
+        }
         let omitted = without_row(jobs, &open) + standing.len().saturating_sub(OTHERS_MAX);
         for (id, problem) in standing.into_iter().take(OTHERS_MAX) {
             open.push(cluster::standing_problem(view, id, problem));

@@ -15,7 +15,7 @@ use bellwether_job::fields::value::Word;
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::commands::groups;
-use crate::commands::states::{CAUSES_MAX, Detail, clauses};
+use crate::commands::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
 use crate::context::Context;
 use crate::format::table::each;
 
@@ -38,11 +38,16 @@ pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String
         groups.extend(further_problems(cx, &groups)?);
         summary.problem_jobs = 0;
     }
+    let mut held = Vec::new();
+    if let Some(all) = &mut summary.standing_problems {
+        held.extend(all.extract_if(.., |problem| problem.alerts_held));
+    }
     let standing = summary.standing_problems.as_deref().unwrap_or_default();
-    let mut lines = standing_lines(cx, standing);
+    let mut lines = standing_lines(cx, &counted(standing.len(), "standing problem"), standing);
     if standing.is_empty() || !groups.is_empty() {
         lines += &attention_lines(cx, &groups, &summary);
     }
+    lines += &standing_lines(cx, &format!("Held back, {EXPECTED}"), &held);
     Ok(notification_lines(cx, &summary.undelivered, notify_warnings(&summary)) + &lines)
 }
 
@@ -68,11 +73,11 @@ pub(super) fn has_kind(problems: &[StandingProblemItem], cause: ProblemCause) ->
     problems.iter().any(|problem| problem.kind == cause.as_str())
 }
 
-fn standing_lines(cx: &Context<'_>, problems: &[StandingProblemItem]) -> String {
+fn standing_lines(cx: &Context<'_>, heading: &str, problems: &[StandingProblemItem]) -> String {
     if problems.is_empty() {
         return String::new();
     }
-    let mut lines = format!("{}:\n", counted(problems.len(), "standing problem"));
+    let mut lines = format!("{heading}:\n");
     let shown = shown_max(cx, STANDING_SHOWN);
     for problem in problems.iter().take(shown) {
         lines += &cx.wrap(format!("  {}", problem.message));
@@ -106,7 +111,7 @@ fn named_by_older_agent(summary: &Summary<'_>) -> Vec<JobProblems> {
     for (name, (word, reason)) in jobs {
         let state = Keyword::Unknown(word.into());
         let states = vec![JobState { state, reason: reason.into(), ..JobState::default() }];
-        problems.push(JobProblems { job_name: name.into(), states, silenced_until: None });
+        problems.push(JobProblems { job_name: name.into(), states, ..JobProblems::default() });
     }
     problems
 }
@@ -121,7 +126,8 @@ fn further_problems(cx: &Context<'_>, known: &[JobGroup]) -> Result<Vec<JobGroup
             let mut states = job.states.unwrap_or_default();
             states.retain(JobState::needs_attention);
             let silenced_until = job.totals.silence.map(|silence| silence.until);
-            let alone = JobProblems { job_name: job.name, states, silenced_until };
+            let alone =
+                JobProblems { job_name: job.name, states, silenced_until, alerts_held: false };
             let group = job.group.unwrap_or_else(|| alone.into());
             let is_known = known.iter().any(|it| it.name == group.name && it.file == group.file);
             if group.problem_jobs() > 0 && !is_known {
@@ -164,11 +170,11 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], summary: &Summary<'_>)
     let shown = &groups[..groups.len().min(shown_max(cx, JOBS_SHOWN))];
     let widths = shown.iter().map(|it| it.name.to_string().chars().count());
     let width = widths.filter(|width| *width <= NAME_COLUMNS_MAX).max().unwrap_or(0);
+    let has_held = groups.iter().flat_map(JobGroup::problems).any(|part| part.first.alerts_held);
+    let muted = if has_held { "Silenced or expected" } else { "Silenced" };
     let mut lines = match summary.triage.as_ref().map_or(count, |triage| triage.jobs) {
-        0 if summary.standing_problems.iter().flatten().next().is_some() => {
-            "Silenced:\n".to_owned()
-        }
-        0 => "No job needs attention. Silenced:\n".to_owned(),
+        0 if summary.standing_problems.iter().flatten().next().is_some() => format!("{muted}:\n"),
+        0 => format!("No job needs attention. {muted}:\n"),
         1 => "1 job needs attention:\n".to_owned(),
         count => format!("{count} jobs need attention:\n"),
     };
@@ -185,7 +191,8 @@ fn remedy_lines(groups: &[JobGroup]) -> String {
     use JobStateName::{Failing, Late, Lost, Missed};
     let has = |names: &[JobStateName]| {
         let parts = groups.iter().flat_map(JobGroup::problems);
-        let mut states = parts.flat_map(|part| &part.first.states);
+        let mut states =
+            parts.filter(|part| !part.first.alerts_held).flat_map(|part| &part.first.states);
         states.any(|it| names.iter().any(|name| it.state.is(*name)))
     };
     let mut lines = String::new();
@@ -208,6 +215,8 @@ fn problem_lines(cx: &Context<'_>, group: &JobGroup, width: usize, detail: Detai
         let mut clauses = clauses(cx, job.job_name.raw(), &job.states, detail);
         if job.silenced_until.is_some() {
             clauses.push("silenced".into());
+        } else if job.alerts_held {
+            clauses.push(EXPECTED.into());
         }
         let line = cx.wrap(format!("  {name:width$}  {}", cx.marked(&clauses.join("; "))));
         return cx.painted(line, width + 4);

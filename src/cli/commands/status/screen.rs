@@ -12,6 +12,7 @@ use crate::client::failure::Failure;
 use crate::client::job_path;
 use crate::commands::jobs::shell_word;
 use crate::commands::selection;
+use crate::commands::states::EXPECTED;
 use crate::context::{Context, count_of_jobs};
 
 /// The lines of a standard terminal, without that of the prompt.
@@ -37,7 +38,7 @@ pub(super) fn screen(
     let is_calm = triage.open.is_empty();
     let verdict = format!("{}{}\n", triage.verdict, if is_calm { '.' } else { ':' });
     let hints = hints(cx, summary, triage);
-    let silenced = silenced(cx, triage);
+    let silenced = silenced(cx, triage) + &expected(cx, triage);
     let alerts = alerts(cx, summary);
     let mut suspensions = counts(summary);
     let mut runs = format!(
@@ -161,7 +162,7 @@ fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> String {
 
 /// The worst of the silenced problems, with the end, the reason and the author of its silence.
 fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
-    let mut rows = triage.silenced.iter().filter(|row| !row.kind.is(RowKind::Node));
+    let mut rows = triage.silenced.iter().filter(|row| row.until.is_some());
     if cx.line.has("all") && rows.clone().next().is_some() {
         return format!("Silenced:\n{}", Table::of(cx, &Vec::from_iter(rows)).whole(cx));
     }
@@ -178,6 +179,22 @@ fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
     }
     line += &format!("; by {author}");
     cx.cut(line) + "\n"
+}
+
+/// The worst of the problems that an expected absence causes.
+fn expected(cx: &Context<'_>, triage: &Triage) -> String {
+    let mut rows = Vec::from_iter(&triage.silenced);
+    rows.retain(|row| row.until.is_none() && !row.kind.is(RowKind::Node));
+    let [TriageRow { name, state, .. }, others @ ..] = &rows[..] else { return String::new() };
+    if cx.line.has("all") {
+        return format!("Held back, {EXPECTED}:\n{}", Table::of(cx, &rows).whole(cx));
+    }
+    let more = match (others.len(), triage.omitted_silenced) {
+        (0, _) => String::new(),
+        (count, 0) => format!(" and {count} more"),
+        (count, _) => format!(" and at least {count} more"),
+    };
+    cx.cut(format!("Held:    {name} ({state}){more}, {EXPECTED}")) + "\n"
 }
 
 fn ended(cx: &Context<'_>, triage: &Triage) -> String {

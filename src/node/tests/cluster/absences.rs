@@ -231,8 +231,100 @@ fn a_miss_that_nothing_makes_up_for_is_reported_when_the_grace_is_over() {
         world.fault(Fault::Stop(at, away * SECOND));
         pass_until(&mut world, quiet_until);
         assert_eq!(decided(&world), [], "{IS_QUIET}");
+        if world.leader().is_some() {
+            assert_eq!(lists_with(&mut world, "a"), ["silenced"], "{IS_QUIET}");
+        }
         world.pass(40 * SECOND);
         assert_eq!(events(&world, "a"), [Missed], "{IS_REPORTED}: {at} {away}");
+        assert_eq!(lists_with(&mut world, "a"), ["open"], "{IS_REPORTED}");
+    }
+}
+
+/// The problems as `status` shows them.
+fn triage(world: &mut World) -> Value {
+    world.clients.keeps_bodies = true;
+    let who = world.intent(0, (Method::Get, "/v1/summary"), "");
+    world.pass(SECOND);
+    let summary: Value = serde_json::from_str(&world.uploads.complete[&who]).expect("it is JSON");
+    summary["triage"].clone()
+}
+
+/// The lists of `status` that have a row about `job`.
+fn lists_with(world: &mut World, job: &str) -> Vec<&'static str> {
+    let triage = triage(world);
+    let rows = |list: &str| triage[list].as_array().expect("it is a list");
+    let mut lists = vec!["open", "silenced"];
+    lists.retain(|list| rows(list).iter().any(|row| row["job_name"] == job));
+    lists
+}
+
+#[test]
+fn during_an_expected_absence_only_a_failure_needs_attention() {
+    let mut world = with_one_worker();
+    let tags = json!({ "node": "n2" });
+    add_job(&mut world, "bad", json!({ "schedule": "15 * * * * *", "retries": 0, "tags": tags }));
+    for concurrency in ["allow", "forbid", "queue"] {
+        let keys = json!({ "schedule": "*/20 * * * * *", "concurrency": concurrency });
+        add_job(&mut world, concurrency, keys);
+        let child = json!({ "parent_job": concurrency, "run_on": "any" });
+        add_job(&mut world, &format!("after-{concurrency}"), child);
+    }
+    // The summary only counts some of these.
+    for number in 0..110 {
+        add_job(&mut world, &format!("j{number}"), json!({ "schedule": once(100), "tags": tags }));
+    }
+    pass_until(&mut world, 90);
+    world.fault(Fault::Stop(1, 200 * SECOND));
+    for second in (100..400).step_by(15) {
+        pass_until(&mut world, second);
+        let triage = triage(&mut world);
+        assert_eq!(triage["verdict"], "1 problem needs attention", "{second}: {}", triage["open"]);
+        assert_eq!((&triage["jobs"], &triage["open"][0]["name"]), (&json!(1), &json!("bad")));
+    }
+}
+
+#[test]
+fn a_run_on_too_few_nodes_is_reported_only_if_no_later_one_has_enough_within_the_grace() {
+    for (schedule, wanted) in [("30 * * * * *".to_owned(), 0), (daily(30), 1)] {
+        for is_drained in [false, true] {
+            let mut world = with_one_worker();
+            add_job(&mut world, "a", json!({ "schedule": schedule, "run_on": 2 }));
+            if is_drained {
+                drain(&mut world, 1, "200s");
+            } else {
+                world.fault(Fault::Stop(1, 200 * SECOND));
+            }
+            pass_until(&mut world, 150);
+            assert_eq!(lists_with(&mut world, "a"), ["silenced"]);
+            pass_until(&mut world, 600);
+            assert_eq!(decided(&world), [], "{IS_QUIET}");
+            pass_until(&mut world, 830);
+            assert_eq!(decided(&world).len(), wanted, "{IS_REPORTED}: {schedule}");
+        }
+    }
+}
+
+#[test]
+fn a_callback_that_is_due_in_a_pause_is_caught_up_or_reported() {
+    for (mut keys, runs, wanted) in [
+        (json!({ "schedule": once(30), "ephemeral": true }), 1, &[][..]),
+        (json!({ "schedule": once(30), "ephemeral": true, "catchup": "skip" }), 0, &[Missed]),
+        (json!({ "schedule": daily(30), "ephemeral": true }), 0, &[]),
+        (json!({ "schedule": once(30) }), 0, &[]),
+    ] {
+        let mut world = with_one_worker();
+        keys["run_on"] = json!("any");
+        add_job(&mut world, "a", keys.clone());
+        assert_eq!(request(&mut world, Method::Post, "/v1/pause", &json!({ "for": "5m" })), 200);
+        pass_until(&mut world, 300);
+        assert_eq!(processes(&world).len(), 0, "{keys}");
+        pass_until(&mut world, 500);
+        assert_eq!(processes(&world).len(), runs, "{keys}");
+        assert_eq!(Vec::from_iter(decided(&world).iter().map(|it| it.kind)), wanted, "{keys}");
+        if runs == 0 {
+            let (_, why) = read(&mut world, 0, "/v1/jobs/a/why?at=2026-06-01T00:00:30Z");
+            assert!(why.to_string().contains("The cluster was paused"), "{why}");
+        }
     }
 }
 

@@ -279,11 +279,14 @@ impl Oracle {
         }
     }
 
-    /// Checks that the due times up to `last` are decided.
+    /// Checks that the due times up to `last` are decided, except those of callbacks.
     pub(super) fn unpaused(&mut self, last: Second, wall: Wall) {
         self.counts.operations += 1;
         self.counts.expiries += u64::from(last < wall.second());
-        let is_raised = self.state.jobs().all(|job| job.decided_until >= last);
-        assert!(is_raised, "due times in a pause are not caught up");
+        for job in self.state.jobs().filter(|job| job.decided_until < last) {
+            let spec = Spec::from_bytes(&job.spec).unwrap();
+            let is_callback = spec.ephemeral && spec.schedule.starts_with("@at ");
+            assert!(is_callback, "due times in a pause are not caught up");
+        }
     }
 }
