@@ -79,6 +79,8 @@ run_each() {
 # queue for a browser get a process of their own. The rest is all that these filters do not match.
 trials="cluster:: soak:: survival:: processes::faults:: commands::completion::"
 browser=browser::
+# Ten tabs need a processor for 20 seconds, and starve beside the rest.
+tabs=browser::much::ten_pages
 skip() { printf -- '--skip %s ' "$@"; }
 
 # These unit tests start processes and have deadlines, so they must not starve.
@@ -98,7 +100,8 @@ done
 {
     {
         run system-trials 0 system --test-threads $((cores * 2)) $trials
-        run system-browser 0 system --test-threads 3 $browser $(skip $trials) |
+        run system-tabs 0 system $tabs
+        run system-browser 0 system --test-threads 3 $browser $(skip $trials $tabs) |
             run system-rest 0 system --test-threads $((cores * 3)) $(skip $trials $browser)
     } |
         run_each 0 $waiting |
@@ -110,5 +113,5 @@ echo
 sort -rn "$logs/times"
 echo "$((build_ended - build_began)) s to build, $(($(date +%s) - build_ended)) s to run"
 awk -f tests/results/count.awk "$logs"/*.out
-# `system` runs in three parts.
-[ "$(grep -c ' ok ' "$logs/times")" -eq $(($(echo "$programs" | wc -l) + 2)) ]
+# `system` runs in four parts.
+[ "$(grep -c ' ok ' "$logs/times")" -eq $(($(echo "$programs" | wc -l) + 3)) ]
