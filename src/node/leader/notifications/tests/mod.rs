@@ -62,6 +62,8 @@ struct Office {
     warnings: Vec<String>,
     /// The last question for a part of an output.
     question: Option<OutputQuestion>,
+    /// The run that a test has claimed on this node, and ends itself.
+    local_run: Option<RunId>,
 }
 
 /// A job whose failures a program is told.
@@ -123,6 +125,7 @@ impl Office {
             hangs,
             warnings,
             question: None,
+            local_run: None,
         };
         office.connect();
         office
@@ -159,10 +162,10 @@ impl Office {
                     continue;
                 }
                 Effect::Launcher(LauncherCommand::Spawn(order)) => {
-                    if !is_delivery(order.run) {
-                        assert_eq!(self.node.state().open_run(order.run), None, "no run starts");
+                    if self.local_run == Some(order.run) {
                         continue;
                     }
+                    assert!(is_delivery(order.run), "no run is ordered here");
                     let Program::Words(words) = order.program else { panic!("no shell is needed") };
                     let second = self.second;
                     let run = order.run;

@@ -18,6 +18,7 @@ impl Office {
     fn fail_with_output(&mut self, output_bytes: u64, reason: Option<Reason>) {
         let node = node_id();
         let run = RunId { group: self.claim_on("a", vec![node]), node, attempt: 1 };
+        self.local_run = Some(run);
         let decided = Ending::decided(FinalState::Failed, Reason::Overlap, at(self.second).wall);
         let ending = Ending { reason, output_bytes, ..decided };
         self.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));
