@@ -313,7 +313,8 @@ impl RunEvent {
     }
 
     /// Whether the run could not start, for the same reason as the one before it on its node. Its
-    /// output is then only that reason again.
+    /// output is then only that reason again. A run in a silence or before an edit does not count,
+    /// because the recipients may not know of it.
     fn repeats_failed_start(&self, state: &State) -> bool {
         let Some(ending) = self.execution.run.outcome().filter(is_failed_start) else {
             return false;
@@ -321,7 +322,8 @@ impl RunEvent {
         let Some(job) = state.job_or_deleted(self.job) else { return false };
         let run = self.execution.id();
         let before = job.newest_executions().find(|it| it.run.node == run.node && it.id() < run);
-        before.and_then(|it| it.run.outcome()).is_some_and(|it| it.reason == ending.reason)
+        let before = before.filter(|it| it.group.0 > job.version).and_then(|it| it.run.outcome());
+        before.is_some_and(|it| it.reason == ending.reason && job.silence_at(it.finished).is_none())
     }
 
     /// The notifications that `rules` request, at most one of each kind for each recipient.

@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::NotificationId;
 use bellwether_base::text::{escape_control, shortened, to_base64};
-use bellwether_job::Spec;
+use bellwether_job::SpecReader;
 use bellwether_job::fields::mailbox::{Mailbox, is_html, mailboxes, sender};
 
 use super::cluster::ClusterFacts;
@@ -61,8 +61,8 @@ impl NotificationMail {
         ];
         // As in cron, two variables of the job apply to the mail with its output.
         let job = message.about_output().and_then(|facts| facts.job);
-        let spec = job.and_then(|job| Spec::from_bytes(&job.spec).ok()).unwrap_or_default();
-        let variable = |name: &str| spec.env.get(name).map_or("", String::as_str);
+        let env = job.map(|job| SpecReader::new(&job.spec).env().get()).unwrap_or_default();
+        let variable = |name: &str| env.get(name).map_or("", String::as_str);
         let content_type = if is_html(variable("CONTENT_TYPE")) { HTML } else { PLAIN_TEXT };
         let mut senders: Vec<Mailbox<'_>> = mailboxes(&settings.mail_from).flatten().collect();
         if senders.is_empty() {

@@ -8,10 +8,18 @@ use super::*;
 
 const PRINTED: u64 = 100_000;
 
-fn office() -> Office {
+fn mailed_job() -> Spec {
     let on = vec![NotificationKind::Output];
     let rule = NotificationRule { mail: "root".into(), on, ..NotificationRule::default() };
-    Office::new(&[Spec { notify: vec![rule], ..job("a") }])
+    Spec { notify: vec![rule], ..job("a") }
+}
+
+fn office() -> Office {
+    Office::new(&[mailed_job()])
+}
+
+fn failed_at(stage: StartStage) -> Option<Reason> {
+    Some(Reason::Process(ProcessFailure::Start { stage, errno: 0 }))
 }
 
 impl Office {
@@ -83,7 +91,6 @@ fn a_long_mail_that_is_refused_is_retried_as_a_short_one() {
 
 #[test]
 fn why_a_job_cannot_start_is_mailed_once() {
-    let failed_at = |stage| Some(Reason::Process(ProcessFailure::Start { stage, errno: 0 }));
     let mut office = office();
     for (reason, wanted) in [
         (None, 1),
@@ -98,4 +105,30 @@ fn why_a_job_cannot_start_is_mailed_once() {
         office.wait(1);
         assert_eq!(office.sent.drain(..).count(), wanted, "{reason:?}");
     }
+}
+
+/// The number of mails for three more runs that cannot start.
+fn mails_of_failed_starts(office: &mut Office) -> usize {
+    for _ in 0..3 {
+        office.fail_with_output(5, failed_at(StartStage::Refused));
+        office.wait(1);
+    }
+    office.sent.drain(..).count()
+}
+
+#[test]
+fn why_a_job_cannot_start_is_mailed_after_a_silence() {
+    let mut office = office();
+    office.silence(60);
+    assert_eq!(mails_of_failed_starts(&mut office), 0);
+    office.wait(60);
+    assert_eq!(mails_of_failed_starts(&mut office), 1);
+}
+
+#[test]
+fn why_a_job_cannot_start_is_mailed_to_a_new_recipient() {
+    let mut office = Office::new(&[Spec { notify: Vec::new(), ..job("a") }]);
+    assert_eq!(mails_of_failed_starts(&mut office), 0);
+    office.put(&mailed_job());
+    assert_eq!(mails_of_failed_starts(&mut office), 1);
 }
