@@ -72,14 +72,7 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     for incidents in job.active_incidents().chunk_by(|one, next| one.kind == next.kind) {
         states.extend(of_incidents(view, job, incidents));
     }
-    if let Some(since) = health.long_from
-        && let Some((_, run)) = recent.long_run(job, &|run| view.running_since(run))
-        && let Some(execution) = job.execution(run)
-    {
-        let shown = about(view, job, JobStateName::Long, &HistoryEntry::Run(execution));
-        let reason = "it takes much longer than usual".into();
-        states.push(JobState { since: Some(since.wall()), reason, ..shown });
-    }
+    states.extend(long(view, job, &health, &recent));
     states.extend(suspended(view, job));
     states.stable_sort_by_key(|it| it.state.known());
     if let Some(since) = health.late_from {
@@ -93,19 +86,26 @@ pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
 /// The problems of `job`.
 pub(crate) fn problems_of(view: &ApiView<'_>, job: &Job) -> JobProblems {
     let states = problems(states(view, job));
-    let is_long = states.iter().any(|it| it.state.is(JobStateName::Long));
     JobProblems {
         job_name: job.name.to_string().into(),
         silenced_until: job.silence_at(view.now.wall).map(|silence| silence.until),
-        alerts_held: !states.is_empty() && !is_long && is_held(view, job),
+        alerts_held: !states.is_empty() && is_held(view, job),
         states,
     }
 }
 
-/// Whether `job` has no failed or lost run, and an expected absence holds back its other alerts.
+/// Whether `job` has no failed, lost or long run, and an expected absence holds back its other
+/// alerts.
 pub(crate) fn is_held(view: &ApiView<'_>, job: &Job) -> bool {
-    job.active_incidents().iter().all(Incident::is_unstarted)
-        && is_job_held(view.state, job, view.now.wall)
+    let has_only_misses = job.active_incidents().iter().all(Incident::is_unstarted);
+    if !has_only_misses || !is_job_held(view.state, job, view.now.wall) {
+        return false;
+    }
+    if job.open_runs().next().is_none() {
+        return true;
+    }
+    let recent = RecentRuns::of(job);
+    long(view, job, &health(view, job, &recent), &recent).is_none()
 }
 
 /// The problems among the `states` of a job, without those that only follow from another one.
@@ -336,6 +336,19 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
     }
     let secondary = others.iter().any(JobState::needs_attention);
     JobState { since: Some(since.wall()), secondary, ..state }
+}
+
+fn long(
+    view: &ApiView<'_>,
+    job: &Job,
+    health: &JobHealth,
+    recent: &RecentRuns,
+) -> Option<JobState> {
+    let since = health.long_from?;
+    let (_, run) = recent.long_run(job, &|run| view.running_since(run))?;
+    let shown = about(view, job, JobStateName::Long, &HistoryEntry::Run(job.execution(run)?));
+    let reason = "it takes much longer than usual".into();
+    Some(JobState { since: Some(since.wall()), reason, ..shown })
 }
 
 fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {

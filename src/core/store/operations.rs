@@ -29,8 +29,9 @@ impl State {
     /// The due time of `job` that has come in the current pause, and is owed after it.
     #[doc(hidden)]
     pub fn owed_after_pause(&self, job: &Job, now: Second) -> Option<Second> {
+        let paused = self.paused()?;
         let at = callback_time(job)?;
-        let is_waiting = self.owed_until(at).max(job.decided_until) < at && at <= now;
+        let is_waiting = paused.since.max(job.decided_until) < at && at <= now;
         let is_owed = is_waiting && job.is_enabled_at(at) && self.supports(Feature::OneOffs);
         if is_owed { Some(at) } else { None }
     }

@@ -130,6 +130,8 @@ fn a_time_that_has_just_passed_runs_once_for_each_name() {
         ("restore 100; post 100; time 102", ""),
         (r#"post 100 "disabled":true; enable"#, ""),
         (r#"pause; post 99 "ephemeral":false; unpause"#, ""),
+        // As for any job, a pause holds back no due time before it.
+        ("pause; post 99", "99"),
         ("pause; time 105; post 104; time 200", ""),
         ("pause; time 105; post 104; time 200; unpause; time 201", "104"),
         ("post 300; pause; time 105; post 105; post 105; unpause; time 106", "105"),

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::{Catchup, SpecReader, Status};
+use bellwether_job::{SpecReader, Status};
 
 use super::list::{Incidents, Undone};
 use super::{Cause, Closure, Incident, IncidentEnd, IncidentKind, Occurrence, WorkValues};
@@ -76,7 +76,7 @@ impl Context<'_> {
         kind == IncidentKind::Missed
             && *values == WorkValues::Defaults
             && self.is_stored
-            && SpecReader::new(&self.job.spec).catchup().try_get() == Some(Catchup::All)
+            && self.job.catches_up_all()
             && rules::each_miss_is_owed()
     }
 

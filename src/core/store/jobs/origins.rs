@@ -249,8 +249,7 @@ impl State {
         let is_owed_by_node = |(on, ending): &(NodeId, Ending)| {
             *on == node && !ending.is_done() && !is_waived(ending)
         };
-        let owes_each = SpecReader::new(&parent.spec).catchup().try_get() == Some(Catchup::All);
-        let ends_at_success = !owes_each && self.supports(Feature::Absences);
+        let ends_at_success = !parent.catches_up_all() && self.supports(Feature::Absences);
         for due in parent.ended_due_times() {
             if ends_at_success
                 && due.was_done_on(node)
@@ -362,6 +361,11 @@ impl Job {
     /// Whether the job runs on the nodes on which its parent has succeeded.
     pub fn runs_on_parent(&self) -> bool {
         SpecReader::new(&self.spec).run_on().get() == RunOn::Parent
+    }
+
+    /// Whether it has `catchup = all`, so that no success makes up for another due time.
+    pub(in crate::store) fn catches_up_all(&self) -> bool {
+        SpecReader::new(&self.spec).catchup().try_get() == Some(Catchup::All)
     }
 
     /// The time that the original of the rerun `run` has got, if it has had a run.
