@@ -49,7 +49,8 @@ impl Node {
             }
             PeerMessage::SnapshotPart(part) => self.receive_snapshot_part(from, part),
             PeerMessage::SnapshotWanted(index, part) => {
-                if self.leads() {
+                // A new leader may need this follower to commit its first record.
+                if self.replica.elected().is_some() {
                     self.replica.part_requested(from, index, part, now, &mut self.effects);
                 }
             }

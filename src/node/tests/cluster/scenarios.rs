@@ -703,6 +703,30 @@ fn a_snapshot_without_open_runs_is_detected() {
     assert!(std::panic::catch_unwind(a_snapshot_with_an_open_run).is_err());
 }
 
+/// The new leader can commit nothing until its only follower has the whole snapshot.
+#[test]
+fn a_majority_forms_with_a_server_that_needs_a_snapshot() {
+    let mut world = World::of(Crew::of(3), Plan::calm(0), Rng::new(1)).without_clients();
+    world.snapshot_bytes = 1;
+    world.pass(5 * SECOND);
+    let leader = world.leader().expect("there is a leader");
+    let behind = follower(&world);
+    world.fault(Fault::Machine(behind, 600 * SECOND));
+    // The snapshot must have several parts.
+    let command = format!("echo {}", "x".repeat(3_000));
+    for number in 0..100 {
+        let job = format!(r#"{{"name":"j{number}","schedule":"@manually","command":"{command}"}}"#);
+        assert_eq!(ask(&mut world, leader, (Method::Post, "/v1/jobs"), &job), 201);
+    }
+    world.fault(Fault::Machine(leader, 3_600 * SECOND));
+    world.pass(10 * SECOND);
+    assert_eq!(world.leader(), None);
+    world.pass(600 * SECOND);
+    assert!(world.leader().is_some(), "two of three servers have no leader");
+    assert_eq!(ask(&mut world, behind, (Method::Delete, "/v1/jobs/j99"), ""), 200);
+    world.heal();
+}
+
 /// The committed voters.
 fn voters(world: &World) -> Vec<u32> {
     world.watch.oracle.state.servers().voters.iter().map(|node| node.get()).collect()
