@@ -256,8 +256,11 @@ impl<'a> Import<'a> {
     /// Whether `job` is ever due. Adds the remarks on its schedule.
     fn examine_times(&self, job: &mut Job) -> Result<bool, String> {
         let spec = self.validate(job)?;
-        let Expression { schedule, warnings, .. } =
-            cron::parse(&spec.schedule).map_err(|why| why.message)?;
+        let expression = cron::parse(&spec.schedule).map_err(|why| why.message)?;
+        if cron::explain::about_seconds(&expression).is_some() {
+            job.remarks.push("the agent warns that it is due each second; so is the timer".into());
+        }
+        let Expression { schedule, warnings, .. } = expression;
         if !warnings.is_empty() {
             let why = "only with the * must a day match both fields of days";
             job.remarks.push(format!("the agent warns of the step, but it is meant: {why}"));
