@@ -864,6 +864,9 @@ impl World {
         let before = Wall(self.now(0).wall.0 - 5_000);
         for job in state.jobs().filter(|job| !job.facts.disabled) {
             let recent = RecentRuns::of(job);
+            if self.watch.oracle.failures.needs_no_alert(job, recent.last.map(|(run, _)| run)) {
+                continue;
+            }
             // Whoever kills a run knows of it.
             let is_killed = match recent.last {
                 Some((_, ending)) => ending.end == FinalState::Killed,

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{
-    Claim, ClockReturn, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
+    Claim, ClockReturn, Feature, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
 };
 use bellwether_cron::{self as cron, JobTraits, Zone};
 use bellwether_job::node_files::Source;
@@ -117,10 +117,15 @@ impl Oracle {
     }
 
     /// Notes how far the jobs and the journal have come, if `record` sets the clock back.
-    pub(super) fn note_step_back(&mut self, record: &Record) {
+    pub(super) fn note_step_back(&mut self, record: &Record, wall: Wall) {
+        // A step back has no record of its own if no job would wait.
+        let newest = self.state.newest_wall().second();
+        if wall.second() < newest {
+            self.decided_before_step = self.decided_before_step.max(newest);
+        }
         if matches!(record, Record::ClockCorrected { .. } | Record::ClockSetBack(_)) {
             let marks = self.state.jobs().map(|job| job.decided_until);
-            let latest = marks.fold(self.state.newest_wall().second(), Second::max);
+            let latest = marks.fold(newest, Second::max);
             self.decided_before_step = self.decided_before_step.max(latest);
         }
     }
@@ -284,9 +289,13 @@ impl Oracle {
         self.counts.operations += 1;
         self.counts.expiries += u64::from(last < wall.second());
         for job in self.state.jobs().filter(|job| job.decided_until < last) {
-            let spec = Spec::from_bytes(&job.spec).unwrap();
-            let is_callback = spec.ephemeral && spec.schedule.starts_with("@at ");
-            assert!(is_callback, "due times in a pause are not caught up");
+            assert!(self.outlasts_pause(job), "due times in a pause are not caught up");
         }
+    }
+
+    /// Whether `job` is a callback, whose due time stays owed when a pause ends.
+    pub(super) fn outlasts_pause(&self, job: &Job) -> bool {
+        let spec = Spec::from_bytes(&job.spec).unwrap();
+        spec.ephemeral && spec.schedule.starts_with("@at ") && self.state.supports(Feature::OneOffs)
     }
 }

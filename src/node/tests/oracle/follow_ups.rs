@@ -33,6 +33,7 @@ impl Oracle {
 
     /// Notes whether the run that has ended must be retried, according to its definition.
     pub(super) fn owe(&mut self, (job, run): (JobId, RunId), end: FinalState, wall: Wall) {
+        self.failures.ended(job, run, end, self.state.applied());
         let spec = &self.claimed[&run.group];
         let failed = match end {
             FinalState::Failed | FinalState::TimedOut => true,
@@ -258,6 +259,8 @@ impl Oracle {
         assert!(node == run.node || !spec.runs_on_each(), "{run} leaves its node");
         assert!(!self.retried.values().any(|&other| other == next), "{next} is made twice");
         assert_eq!(self.retried.insert(run, next), None, "{run} is tried again twice");
+        // The retry of another target may have had this id before it moved.
+        self.moved.remove(&next);
         let doublings = 1_u64 << (run.attempt - 1);
         let first = spec.retry_backoff.as_millis() as u64;
         let whole = (first * doublings).min(RETRY_WAIT_MAX.as_millis() as u64) as i64;

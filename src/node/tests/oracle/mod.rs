@@ -9,6 +9,7 @@ mod admission;
 mod counts;
 mod due_times;
 mod ends;
+mod failures;
 mod follow_ups;
 mod starts;
 
@@ -25,6 +26,7 @@ use bellwether_core::store::{
 use bellwether_cron::Schedule;
 use bellwether_job::Spec;
 
+use self::failures::Failures;
 use self::starts::Starts;
 use super::launcher::Launchers;
 use super::slots::Slots;
@@ -41,6 +43,7 @@ pub(super) struct Oracle {
     /// The reruns that the leader has claimed by itself.
     catch_ups: BTreeSet<Index>,
     ended: BTreeMap<RunId, Ending>,
+    pub(super) failures: Failures,
     /// Runs that were given up as lost, and whose node has reported the end later.
     told_late: BTreeSet<RunId>,
     /// The definition that each fire was claimed with, and how many attempts each target had left.
@@ -88,6 +91,7 @@ impl Oracle {
             one_offs: BTreeSet::new(),
             catch_ups: BTreeSet::new(),
             ended: BTreeMap::new(),
+            failures: Failures::default(),
             told_late: BTreeSet::new(),
             claimed: BTreeMap::new(),
             retried: BTreeMap::new(),
@@ -144,7 +148,8 @@ impl Oracle {
         };
         let meant = self.meant(&record);
         if let Record::Operation(Operation::Unpause) = &record {
-            let all: Vec<Job> = self.state.jobs().cloned().collect();
+            let all: Vec<Job> =
+                self.state.jobs().filter(|job| !self.outlasts_pause(job)).cloned().collect();
             let owed = all.iter().find_map(|job| self.owes(job).filter(|&due| due <= paused_until));
             assert_eq!(owed, None, "what was due before a pause is decided before it ends");
         }
@@ -163,7 +168,7 @@ impl Oracle {
             Record::Finished(finished) => self.is_ephemeral(finished.run),
             _ => false,
         };
-        self.note_step_back(&record);
+        self.note_step_back(&record, wall);
         let change = self.state.apply(entry);
         if let StateChange::Completed(job, ..) = change {
             marks_before.retain(|(id, _)| *id != job);
@@ -257,6 +262,7 @@ impl Oracle {
             (Record::ClockReturned(returned), Some(job)) => self.returned(*returned, &job, wall),
             (Record::ClockCorrected { .. }, _) => self.counts.corrections += 1,
             (Record::ClockSetBack(set_back), _) => self.set_back(set_back),
+            (Record::Notifications(changes), _) => self.failures.notified(&changes.decided),
             (Record::HistoryCleared(job), _) => self.cleared(*job),
             (Record::JobDelete { .. }, _) => self.killed.extend(meant.iter().map(|(run, _)| run)),
             (Record::Operation(Operation::Unpause), _) => self.unpaused(paused_until, wall),
@@ -328,6 +334,7 @@ impl Oracle {
     /// Checks that the job is like one that has never run, apart from what may be alive.
     fn cleared(&mut self, id: JobId) {
         self.counts.cleared += 1;
+        self.failures.cleared(id, self.state.applied());
         let job = self.state.job(id).expect("it is there");
         let counts = job.counts();
         assert_eq!((counts.success_count, counts.error_count, counts.missed_count), (0, 0, 0));
