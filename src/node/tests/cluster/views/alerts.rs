@@ -100,13 +100,14 @@ impl Trial {
         }
     }
 
-    /// An alert may end without a success if a user has suspended the job, or the long run is over.
-    /// A job is no longer late when its schedule has changed.
+    /// An alert may end without a success if a user has suspended the job or just removed a node,
+    /// or the long run is over. A job is no longer late when its schedule has changed.
     fn may_resolve(&self, case: &Case<'_>) -> bool {
         let Some(alert) = case.alert() else { return false };
         let run = case.history.runs.iter().find(|run| Some(&run.id) == alert.run.as_ref());
         let is_over = run.is_some_and(|run| run.finished <= case.new.at + SKEW_MS || run.was_lost);
         self.was_suspended_since(case, alert)
+            || case.history.removals.iter().any(|it| (it.at..it.at + 1_000).contains(&case.new.at))
             || alert.event == "long" && is_over
             || alert.event == "late"
     }
@@ -174,18 +175,31 @@ impl Case<'_> {
         self.history.fires.iter().filter(move |fire| fire.parts.values().all(has_ended))
     }
 
-    /// The most changes between failure and success that any of these fires can show.
+    /// The most changes between failure and success. A success counts when its fire is over, and so
+    /// does a failure whose retry never started. The place of a loss is not known, so each may be
+    /// two changes.
     fn changes(&self) -> usize {
-        let started = |fire: &&Fire| fire.parts.values().any(Part::may_have_started);
-        let mut fires: Vec<&Fire> = self.ended_fires().filter(started).collect();
-        let count = |fires: &[&Fire]| {
-            fires.windows(2).filter(|two| two[0].has_succeeded() != two[1].has_succeeded()).count()
-        };
-        let by_claim = count(&fires);
-        fires.sort_by_key(|fire| fire.due);
-        let by_due_time = count(&fires);
-        fires.sort_by_key(|fire| fire.parts.values().map(|part| part.run.ended).max());
-        by_claim.max(by_due_time).max(count(&fires))
+        let mut results = Vec::new();
+        let mut losses = 0;
+        let by = self.new.at + SKEW_MS;
+        for fire in self.history.fires.iter().filter(|fire| fire.due * 1_000 <= by) {
+            for part in fire.parts.values() {
+                if part.run.was_lost {
+                    losses += 1;
+                } else if part.has_failed_by_itself() && part.run.finished <= by {
+                    let at = if part.has_unstarted_retry { fire.ended() } else { part.run.ended };
+                    results.push((at, false));
+                }
+            }
+        }
+        for fire in self.ended_fires().filter(|fire| fire.has_succeeded()) {
+            results.push((fire.ended(), true));
+        }
+        // The first failure is a change if any run has succeeded before it.
+        let successes = self.history.runs.iter().filter(|run| run.state == "succeeded");
+        results.extend(successes.map(|run| (run.ended, true)).min());
+        results.sort_unstable();
+        results.windows(2).filter(|two| two[0].1 != two[1].1).count() + 2 * losses
     }
 
     /// Whether, since the last notification of a miss, a node has missed a due time and then done

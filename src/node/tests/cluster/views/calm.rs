@@ -87,8 +87,15 @@ impl Trial {
         let wanted = ["missed", "skipped"].map(|state| (state, history.in_ranges(state)));
         let case = || format!("{name}: {} for {:?}", json!(rest), history.ranges);
         self.check(OUTCOME_IS_TRUE, counts == BTreeMap::from(wanted), case);
-        // A range may lie around other due times, so it has no exact place.
-        let with_runs = items(&list).iter().filter(|item| item["skipped_from"].is_null());
+        // A range may lie around other due times, so it has no exact place. Its reruns stand with
+        // it, and so all on one side of a manual run in between.
+        let is_in_between = |item: &Value| {
+            let second = second_of(text(item, "scheduled_for"));
+            item["trigger"] == "manual" && history.ranges.iter().any(|it| it.covers(second))
+        };
+        let with_runs = items(&list)
+            .iter()
+            .filter(|item| item["skipped_from"].is_null() && !is_in_between(item));
         let seconds: Vec<i64> = with_runs.map(|it| second_of(text(it, "scheduled_for"))).collect();
         let case = || format!("{name} has the order {seconds:?}");
         self.check(NEWEST_IS_FIRST, seconds.iter().rev().is_sorted(), case);
@@ -145,10 +152,10 @@ impl Trial {
     fn compare_job(&mut self, history: &History, object: &Value) {
         let states = states_of(object);
         let failures = history.failures_in_a_row();
-        let case = || format!("{object} after {failures} failures");
-        self.count("failing jobs", failures > 0);
-        self.count("failures after a newer success", history.failures()[1] > 0);
-        self.check(FAILING_IS_TRUE, object["failures_in_a_row"] == failures, case);
+        let case = || format!("{object} after {failures:?} failures");
+        self.count("failing jobs", *failures.start() > 0);
+        self.count("failures after a newer success", history.has_failure_after_newer_success());
+        self.check(FAILING_IS_TRUE, failures.contains(&number(object, "failures_in_a_row")), case);
         let parts = || history.fires.iter().flat_map(|fire| fire.parts.values());
         let successes = parts().filter(|part| part.is("succeeded")).count();
         let errors = parts().filter(|part| part.has_failed() || part.run.was_lost).count();

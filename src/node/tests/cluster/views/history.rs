@@ -4,9 +4,10 @@
 //! there were. Each of its other claims must agree with a witness before anything is concluded.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use bellwether_base::ident::RunId;
-use bellwether_core::store::{Finished, Record};
+use bellwether_core::store::{Finished, Operation, Record};
 use serde_json::Value;
 
 use super::jobs::{Job, SHORT};
@@ -42,6 +43,7 @@ pub(super) struct Run {
 pub(super) struct Part {
     /// The last attempt. A retry that never started only adds the time of its end.
     pub(super) run: Run,
+    pub(super) has_unstarted_retry: bool,
 }
 
 /// One claim: the first one of a due time, or a rerun.
@@ -71,6 +73,13 @@ pub(super) struct Range {
     pub(super) state: String,
 }
 
+/// The removal of a node, which ends its incidents if a job runs on each.
+pub(super) struct Removal {
+    node: String,
+    record: u64,
+    pub(super) at: i64,
+}
+
 pub(super) struct History {
     pub(super) job: Job,
     pub(super) runs: Vec<Run>,
@@ -78,6 +87,7 @@ pub(super) struct History {
     /// Oldest first.
     pub(super) due_times: Vec<DueTime>,
     pub(super) ranges: Vec<Range>,
+    pub(super) removals: Vec<Removal>,
 }
 
 impl Trial {
@@ -93,14 +103,36 @@ impl Trial {
         self.note_ends(&mut runs);
         runs.sort_by_key(|run| (run.group, run.attempt));
         let ranges = skips.into_iter().map(Range::of).collect();
-        let mut history =
-            History { job, runs: runs.clone(), fires: Vec::new(), due_times: Vec::new(), ranges };
+        let removals = if job.is_per_node() { self.removals() } else { Vec::new() };
+        let mut history = History {
+            job,
+            runs: runs.clone(),
+            fires: Vec::new(),
+            due_times: Vec::new(),
+            ranges,
+            removals,
+        };
         for runs in runs.chunk_by(|one, next| one.group == next.group) {
             let has_cause = history.add(runs) || job.name == SHORT;
             self.check(RERUN_HAS_CAUSE, has_cause, || format!("{}: {runs:?}", job.name));
         }
         history.due_times.sort_by_key(|due| (due.second, due.groups[0]));
         history
+    }
+
+    fn removals(&self) -> Vec<Removal> {
+        let mut removals = Vec::new();
+        for entry in self.world.watch.committed.iter().map(decode) {
+            let record = match entry.record {
+                Record::Keyed(keyed) => keyed.record,
+                record => record,
+            };
+            if let Record::Operation(Operation::Remove(node)) = record {
+                let node = format!("n{}", node.get());
+                removals.push(Removal { node, record: entry.index.0, at: entry.wall.0 });
+            }
+        }
+        removals
     }
 
     /// A run without a record of its own was ended by the one at its time.
@@ -180,13 +212,14 @@ impl History {
         let mut parts = BTreeMap::<String, Part>::new();
         for run in runs {
             let key = if is_per_node { run.node.clone() } else { String::new() };
+            let has_unstarted_retry = run.attempt > 1 && !run.may_have_started();
             let run = match parts.get(&key) {
                 Some(before) if !run.may_have_started() => {
                     Run { finished: run.finished, ended: run.ended, ..before.run.clone() }
                 }
                 Some(_) | None => run.clone(),
             };
-            parts.insert(key, Part { run });
+            parts.insert(key, Part { run, has_unstarted_retry });
         }
         self.fires.push(Fire { due: first.due, parts: parts.clone() });
         let is_manual = first.trigger == "manual";
@@ -225,35 +258,45 @@ impl History {
         true
     }
 
-    /// How many due times have failed since the newest one that has not. Those on which nothing
-    /// has started say nothing about that, nor does a success without a node on which it fails.
-    pub(super) fn failures_in_a_row(&self) -> u64 {
-        self.failures().iter().sum()
+    /// How many due times have failed since the newest one that has not. For a job on several
+    /// nodes, that depends on which of their failures still stand.
+    pub(super) fn failures_in_a_row(&self) -> RangeInclusive<u64> {
+        let mut possible = Vec::new();
+        let mut certain = Vec::new();
+        for state in ["failing", "lost"] {
+            for (key, part) in self.undone(state) {
+                if !self.job.is_per_node() || self.may_stand(state, key, part) {
+                    possible.push(part);
+                }
+                if !self.job.is_per_node() || state == "failing" && self.must_stand(key, part) {
+                    certain.push(part);
+                }
+            }
+        }
+        self.failures(&certain).iter().sum()..=self.failures(&possible).iter().sum()
     }
 
-    /// The failures of due times after that success, and those of older ones that ended later.
-    pub(super) fn failures(&self) -> [u64; 2] {
-        let started: Vec<&DueTime> =
-            self.due_times.iter().rev().filter(|due| due.has_started()).collect();
-        let has_failed = |due: &DueTime| due.parts.values().any(Part::has_failed);
-        let lacks =
-            |due: &DueTime, node| due.parts.get(node).is_some_and(|it| !it.may_have_started());
-        let failed_nodes = |at: usize| started[at].parts.iter().filter(|(_, it)| it.has_failed());
-        let is_current = |at: &usize| {
-            failed_nodes(*at).any(|(node, _)| started[..*at].iter().all(|due| lacks(due, node)))
-        };
-        let last = (0..started.len()).find(is_current);
-        let ended = |due: &DueTime| due.parts.values().map(|part| part.run.ended).max();
+    pub(super) fn has_failure_after_newer_success(&self) -> bool {
+        let all: Vec<&Part> = self.undone("failing").map(|(_, part)| part).collect();
+        self.failures(&all)[1] > 0
+    }
+
+    /// The failures of due times after the last success, and those of older ones that ended later.
+    /// A success does not count without a node that has one of the `standing` failures.
+    fn failures(&self, standing: &[&Part]) -> [u64; 2] {
         let mut succeeded = None;
         let mut failures = [0, 0];
-        for due in &started {
-            let is_own = due.parts.values().any(|part| part.is("failed") || part.is("timed_out"));
-            let mut failing = last.into_iter().flat_map(failed_nodes);
-            if has_failed(due) {
-                failures[0] += u64::from(succeeded.is_none());
-                failures[1] += u64::from(succeeded.is_some() && is_own && ended(due) > succeeded);
-            } else if succeeded.is_some() || !failing.any(|(node, _)| lacks(due, node)) {
-                succeeded = succeeded.max(ended(due));
+        for due in self.due_times.iter().rev().filter(|due| due.has_started()) {
+            let ended = due.parts.values().map(|part| part.run.ended).max();
+            let mut older = standing.iter().filter(|part| part.run.due <= due.second);
+            if !due.parts.values().any(Part::has_failed) {
+                if !older.any(|part| due.leaves_out(&part.run.node)) {
+                    succeeded = succeeded.max(ended);
+                }
+            } else if succeeded.is_none() {
+                failures[0] += 1;
+            } else if ended > succeeded && older.next().is_some() {
+                failures[1] += u64::from(due.parts.values().any(Part::has_failed_by_itself));
             }
         }
         failures
@@ -268,33 +311,47 @@ impl History {
     /// Whether the job must have `state`, because the same work has not succeeded since. The cases
     /// between this and [`History::may_be`] depend on the order of records, which `ledger` follows.
     pub(super) fn must_be(&self, state: &str) -> bool {
-        let is_open = |(key, part): (&String, &Part)| {
-            self.successes(key).all(|it| it.due < part.run.due && it.group < part.run.group)
-        };
         let is_last = |range: &Range| self.successes("").all(|it| it.due < range.first);
-        self.undone(state).any(is_open)
+        self.undone(state).any(|(key, part)| self.must_stand(key, part))
             || self.ranges.iter().any(|it| it.state == state && it.count > 0 && is_last(it))
     }
 
     /// Whether the job may have `state`, because no success has certainly ended it.
     pub(super) fn may_be(&self, state: &str) -> bool {
-        let owes_each = state == "missed" && self.job.catches_all_up();
-        let is_open = |(key, part): (&String, &Part)| {
-            let fire = self.runs.iter().filter(|it| it.group == part.run.group);
-            let ended = fire.map(|it| it.ended.max(it.group)).max().unwrap_or(0);
-            let is_known = part.run.ended > 0;
-            !self.successes(key).filter(|it| it.group > ended).any(|it| {
-                let is_rerun = it.trigger == "rerun" && it.due == part.run.due;
-                is_rerun || is_known && !owes_each && it.due > part.run.due
-            })
+        // A rerun that fails does not make up for a miss.
+        let made_up = self.due_times.iter().filter(|due| due.is_made_up && state == "missed");
+        let in_vain = made_up.flat_map(|due| &due.parts).filter(|(_, part)| part.has_failed());
+        self.undone(state).chain(in_vain).any(|(key, part)| self.may_stand(state, key, part))
+            || self.in_ranges(state) > 0
+    }
+
+    fn must_stand(&self, key: &str, part: &Part) -> bool {
+        let is_removed =
+            self.removals.iter().any(|it| it.node == key && it.record > part.run.group);
+        let is_older = |it: &Run| it.due < part.run.due && it.group < part.run.group;
+        let was_over = |it: &Run| {
+            let mut fire = self.runs.iter().filter(|run| run.group == it.group);
+            fire.all(|run| (1..part.run.group).contains(&run.ended))
         };
-        self.undone(state).any(is_open) || self.in_ranges(state) > 0
+        let is_before = |it: &Run| is_older(it) || part.has_failed_by_itself() && was_over(it);
+        !is_removed && self.successes(key).all(is_before)
+    }
+
+    fn may_stand(&self, state: &str, key: &str, part: &Part) -> bool {
+        let owes_each = state == "missed" && self.job.catches_all_up();
+        let fire = self.runs.iter().filter(|it| it.group == part.run.group);
+        let ended = fire.map(|it| it.ended.max(it.group)).max().unwrap_or(0);
+        let is_known = part.run.ended > 0;
+        !self.successes(key).filter(|it| it.group > ended).any(|it| {
+            let is_rerun = it.trigger == "rerun" && it.due == part.run.due;
+            is_rerun || is_known && !owes_each && it.due > part.run.due
+        })
     }
 
     /// The last attempts that have given the job `state`.
     fn undone(&self, state: &str) -> impl Iterator<Item = (&String, &Part)> {
         self.fires.iter().flat_map(|fire| &fire.parts).filter(move |(_, part)| match state {
-            "failing" => part.is("failed") || part.is("timed_out"),
+            "failing" => part.has_failed_by_itself(),
             _ => part.is(state),
         })
     }
@@ -347,17 +404,31 @@ impl Part {
     pub(super) fn has_failed(&self) -> bool {
         self.may_have_started() && !self.is("succeeded")
     }
+
+    pub(super) fn has_failed_by_itself(&self) -> bool {
+        self.is("failed") || self.is("timed_out")
+    }
 }
 
 impl Fire {
-    /// Whether it has started somewhere, and succeeded wherever it has.
+    /// The place of its end in the journal.
+    pub(super) fn ended(&self) -> u64 {
+        self.parts.values().map(|part| part.run.ended).max().unwrap_or(0)
+    }
+
+    /// Whether it has succeeded somewhere, and failed nowhere. A kill opens no incident.
     pub(super) fn has_succeeded(&self) -> bool {
         let parts = || self.parts.values();
-        parts().any(|part| part.is("succeeded")) && !parts().any(Part::has_failed)
+        parts().any(|part| part.is("succeeded"))
+            && !parts().any(|part| part.has_failed() && !part.is("killed"))
     }
 }
 
 impl DueTime {
+    fn leaves_out(&self, node: &str) -> bool {
+        self.parts.get(node).is_some_and(|part| !part.may_have_started())
+    }
+
     fn has_started(&self) -> bool {
         self.parts.values().any(Part::may_have_started)
     }

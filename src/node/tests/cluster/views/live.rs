@@ -19,7 +19,8 @@ const SILENT_IS_UNKNOWN: &str = "a run on a node that does not respond has no ki
 const REPORTED_WITHIN_MS: i64 = 1_000;
 
 /// The keys of a lost run that the late report of its node may fill in.
-const REPORTED_LATE: [&str; 11] = [
+const REPORTED_LATE: [&str; 12] = [
+    "still_running",
     "started_at",
     "finished_at",
     "duration_ms",
