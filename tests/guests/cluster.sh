@@ -8,8 +8,11 @@ set -euo pipefail
 . ./common.sh
 all='n1 n2 n3 n4'
 
-# on NODE COMMAND: as an administrator who has sudo(8).
-on() { runuser -u admin -- ssh -n "$1" "$2"; }
+# on NODE COMMAND: as an administrator who has sudo(8). The connection is kept, because a login
+# takes seconds here.
+on() {
+    runuser -u admin -- ssh -n -o ControlMaster=auto -o ControlPersist=yes -S /tmp/ssh-%h "$1" "$2"
+}
 
 # follow HEADING: executes the lines that begin with a prompt, such as `n1$`, in that section.
 follow() {
@@ -31,6 +34,7 @@ boot() {
     for number in 1 2 3 4; do echo "192.0.2.$number n$number"; done >>/etc/hosts
     install -m 644 new.deb /home/admin/bellwether.deb
     install -m 644 released.deb /home/admin
+    install -m 666 /dev/null /srv/messages
     touch /run/booted
 }
 
@@ -45,7 +49,8 @@ install_on() {
 
 # witness NAME KEYS: a job that notes its due time in a file of its node.
 witness() { job "$1" "\"command\": \"echo \$BELLWETHER_SCHEDULED_FOR >>/var/tmp/$1\", $2"; }
-noted() { for node in $all; do on "$node" "cat /var/tmp/$1 2>/dev/null || :"; done; }
+cat_all() { for node in $all; do on "$node" "cat $1 2>/dev/null || :"; done; }
+noted() { cat_all "/var/tmp/$1"; }
 has_more() { test "$(noted "$1" | wc -l)" -gt "$2"; }
 
 # goes_on JOB: it runs again, and no due time has run twice.
@@ -98,6 +103,7 @@ is_sleeping() { grep -qsazx 1005 /proc/[0-9]*/cmdline; }
 
 upgrade() {
     local node
+    step "a cluster of the released version"
     on n4 'sudo dpkg -P bellwether' >/dev/null
     install_on released.deb n1 n2 n3
     bellwether keygen >/tmp/key
@@ -106,7 +112,8 @@ upgrade() {
             install -m 640 -g bellwether /dev/stdin /etc/bellwether/cluster.key
             printf \"%s\n\" \"bind-addr = 192.0.2.${node#n}\" \"join = n1, n2, n3\" \
                 \"bootstrap-expect = 3\" \"encrypt-file = /etc/bellwether/cluster.key\" \
-                \"tag = name=$node\" >>/etc/bellwether/bellwether.conf
+                \"tag = name=$node\" \"notify-command = tee -a /srv/messages\" \
+                >>/etc/bellwether/bellwether.conf
             systemctl stop bellwether
             runuser -u bellwether -- bellwether reset /var/lib/bellwether --yes
             systemctl start bellwether'" </tmp/key >/tmp/out 2>&1 || { cat /tmp/out; fail "$node"; }
@@ -124,6 +131,7 @@ upgrade() {
     done
     goes_on tick
     check "the run goes on" has long '"state":"running"'
+    sent_nothing cat_all /srv/messages
     check "kill" bellwether kill long
     until_true 30 "it is killed" has long '"state":"killed"'
     check "with all its processes" fails is_sleeping

@@ -43,6 +43,16 @@ prints() { { "${@:2}" 2>&1 || :; } | tee /dev/stderr | grep -F -- "$1"; }
 # succeeds_with LINE JOB: a new run succeeds, and prints that line.
 succeeds_with() { timeout 60 bellwether run -f "$2" >/run/job-output && grep -Fx -- "$1" /run/job-output; }
 
+# sent_nothing COMMAND...: the command prints what `notify-command` has received. A job fails on
+# purpose, so that a broken recipient does not pass for silence.
+sent_nothing() {
+    job control '"schedule": "@manually", "command": "false", "run_on": "any"'
+    check "run" bellwether api POST /v1/jobs/control/run
+    until_true 60 "a failure is sent" prints '"control"' "$@"
+    "$@" >/run/messages
+    [ "$(grep -o '"event":' /run/messages | wc -l)" = 1 ] || fail "other messages: $(cat /run/messages)"
+}
+
 # block FILE HEADING [NUMBER]: that block of code after that heading of the manual, or the first.
 block() {
     sed -n "/^#* $2\$/,\$p" "$1" |

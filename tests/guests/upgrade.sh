@@ -24,6 +24,8 @@ check "install" dpkg -i released.deb
 # As on a host that began with version 0.1.0. The file would change where its jobs run.
 rm /etc/bellwether/defaults.conf
 echo 'http-addr = 127.0.0.1:4445' >>$conf
+install -m 666 /dev/null /srv/messages
+echo 'notify-command = tee -a /srv/messages' >>$conf
 settings >/root/settings
 check "restart" systemctl restart bellwether
 until_true 10 "the agent is ready" bellwether status --quiet
@@ -49,6 +51,7 @@ check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 200000
 touch /tmp/go
 until_true 30 "the job ends" has long '"state":"succeeded"'
 check "its output" has long 'bellwether-job.nend'
+sent_nothing cat /srv/messages
 check "kill" bellwether kill endless
 until_true 30 "it is killed" has endless '"state":"killed"'
 check "with all its processes" fails grep -qsazx 1005 /proc/[0-9]*/cmdline
