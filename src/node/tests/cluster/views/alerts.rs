@@ -175,9 +175,8 @@ impl Case<'_> {
         self.history.fires.iter().filter(move |fire| fire.parts.values().all(has_ended))
     }
 
-    /// The most changes between failure and success. A success counts when its fire is over, and so
-    /// does a failure whose retry never started. The place of a loss is not known, so each may be
-    /// two changes.
+    /// The most changes between failure and success. A success counts when its fire is over. The
+    /// place of a loss is not known, so each may be two changes.
     fn changes(&self) -> usize {
         let mut results = Vec::new();
         let mut losses = 0;
@@ -187,8 +186,7 @@ impl Case<'_> {
                 if part.run.was_lost {
                     losses += 1;
                 } else if part.has_failed_by_itself() && part.run.finished <= by {
-                    let at = if part.has_unstarted_retry { fire.ended() } else { part.run.ended };
-                    results.push((at, false));
+                    results.push((part.run.ended, false));
                 }
             }
         }

@@ -87,15 +87,8 @@ impl Trial {
         let wanted = ["missed", "skipped"].map(|state| (state, history.in_ranges(state)));
         let case = || format!("{name}: {} for {:?}", json!(rest), history.ranges);
         self.check(OUTCOME_IS_TRUE, counts == BTreeMap::from(wanted), case);
-        // A range may lie around other due times, so it has no exact place. Its reruns stand with
-        // it, and so all on one side of a manual run in between.
-        let is_in_between = |item: &Value| {
-            let second = second_of(text(item, "scheduled_for"));
-            item["trigger"] == "manual" && history.ranges.iter().any(|it| it.covers(second))
-        };
-        let with_runs = items(&list)
-            .iter()
-            .filter(|item| item["skipped_from"].is_null() && !is_in_between(item));
+        // A range may lie around other due times, so it has no exact place.
+        let with_runs = items(&list).iter().filter(|item| item["skipped_from"].is_null());
         let seconds: Vec<i64> = with_runs.map(|it| second_of(text(it, "scheduled_for"))).collect();
         let case = || format!("{name} has the order {seconds:?}");
         self.check(NEWEST_IS_FIRST, seconds.iter().rev().is_sorted(), case);

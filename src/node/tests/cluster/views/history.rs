@@ -43,7 +43,6 @@ pub(super) struct Run {
 pub(super) struct Part {
     /// The last attempt. A retry that never started only adds the time of its end.
     pub(super) run: Run,
-    pub(super) has_unstarted_retry: bool,
 }
 
 /// One claim: the first one of a due time, or a rerun.
@@ -212,14 +211,13 @@ impl History {
         let mut parts = BTreeMap::<String, Part>::new();
         for run in runs {
             let key = if is_per_node { run.node.clone() } else { String::new() };
-            let has_unstarted_retry = run.attempt > 1 && !run.may_have_started();
             let run = match parts.get(&key) {
                 Some(before) if !run.may_have_started() => {
                     Run { finished: run.finished, ended: run.ended, ..before.run.clone() }
                 }
                 Some(_) | None => run.clone(),
             };
-            parts.insert(key, Part { run, has_unstarted_retry });
+            parts.insert(key, Part { run });
         }
         self.fires.push(Fire { due: first.due, parts: parts.clone() });
         let is_manual = first.trigger == "manual";
@@ -445,8 +443,7 @@ impl DueTime {
     /// end of a killed one.
     pub(super) fn missing(&self, job: Job) -> Vec<&str> {
         let is_missing = |part: &Part| {
-            part.is("failed")
-                || part.is("timed_out")
+            part.has_failed_by_itself()
                 || part.is("missed")
                 || part.is("lost") && job.is_idempotent() && part.run.exit_code != Some(0)
         };
