@@ -12,7 +12,7 @@ use bellwether_cron::one_off_time;
 use bellwether_job::{Feature, SpecReader};
 
 use super::list::{Incidents, JobIncidents};
-use super::results::{Context, is_noted_at_once};
+use super::results::{Context, undone_run};
 use super::{
     Closure, ENDED_INCIDENTS_MAX, Incident, IncidentKind, OPEN_INCIDENTS_MAX, Removed, WorkValues,
     inherited,
@@ -121,8 +121,10 @@ impl State {
 
     /// Notes the end of a last attempt.
     pub(in crate::store) fn note_attempt(&mut self, id: JobId, execution: &Execution, wall: Wall) {
-        if is_noted_at_once(execution) {
-            self.change_incidents(id, wall, |list, cx| list.note_run(execution, cx));
+        if let Some(job) = self.job_or_deleted(id)
+            && let Some(undone) = undone_run(job, execution)
+        {
+            self.change_incidents(id, wall, |list, cx| list.note_run(&undone, cx));
             self.end_postponed_misses(id, wall);
         }
     }
@@ -133,20 +135,11 @@ impl State {
         }
     }
 
-    /// Notes that the fire `group` is over. The history must not have been trimmed since.
-    pub(in crate::store) fn note_closed(&mut self, id: JobId, group: Index, wall: Wall) {
+    /// Notes the successes of the fire `group`, if it is over and the history still has it.
+    pub(in crate::store) fn note_successes(&mut self, id: JobId, group: Index, wall: Wall) {
         self.change_incidents(id, wall, |list, cx| {
             if let Some(due) = cx.job.ended_due_time_of(group) {
-                list.note_fire(&due, group, cx);
-            }
-        });
-    }
-
-    /// Notes that the lost `run` has succeeded after all.
-    pub(in crate::store) fn note_late_success(&mut self, id: JobId, run: RunId, wall: Wall) {
-        self.change_incidents(id, wall, |list, cx| {
-            if let Some(due) = cx.job.ended_due_time_of(run.group) {
-                list.note_successes(&due, run.group, cx);
+                list.note_successes(&due, group, cx);
             }
         });
     }

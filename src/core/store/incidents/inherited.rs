@@ -11,7 +11,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::Status;
 
 use super::list::{Incidents, Undone};
-use super::results::{Context, is_noted_at_once};
+use super::results::{Context, undone_run};
 use super::{Cause, Closure, Incident, IncidentKind, Occurrence, Removed, WorkValues};
 use crate::store::jobs::Job;
 use crate::store::record::{DueRange, FireTrigger, Skip};
@@ -40,10 +40,13 @@ pub(super) fn of(cx: &Context<'_>, has_miss_alert: bool) -> Incidents {
         list.add(dropped_failure(cx), cx.has_room, cx.last_success);
     }
     for execution in job.open_fires().flat_map(|fire| fire.executions()) {
-        if is_noted_at_once(&execution) && job.owed_retries().all(|run| run != execution.id()) {
+        if !execution.run.retried
+            && let Some(undone) = undone_run(job, &execution)
+            && job.owed_retries().all(|run| run != execution.id())
+        {
             past.record = execution.end_record();
             past.wall = execution.run.outcome().map_or(cx.wall, |ending| ending.finished);
-            list.note_run(&execution, &past);
+            list.note_run(&undone, &past);
         }
     }
     let yesterday = Wall(cx.wall.0.saturating_sub(DAY_MS));
@@ -78,12 +81,10 @@ fn note(list: &mut Incidents, due: &DueTime<'_>, cx: &Context<'_>) {
     let mut fires = BTreeSet::<Index>::new();
     for (execution, _) in due.results() {
         fires.insert(execution.group);
-        if is_noted_at_once(execution) {
-            list.note_run(execution, cx);
-        }
+        list.note_run(execution, cx);
     }
     for group in fires {
-        list.note_fire(due, group, cx);
+        list.note_successes(due, group, cx);
     }
 }
 

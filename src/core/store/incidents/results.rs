@@ -80,20 +80,6 @@ impl Context<'_> {
             && rules::each_miss_is_owed()
     }
 
-    /// Whether whoever has deleted the job no longer wants the retry of `execution`: they have
-    /// cancelled a callback, or killed the retry before its start.
-    fn is_cancelled(&self, due: &DueTime<'_>, execution: &Execution) -> bool {
-        if self.job.deletion().is_none() {
-            return false;
-        }
-        let is_killed_retry = |other: &Execution| {
-            other.group == execution.group
-                && other.run.is_unstarted_retry()
-                && other.run.outcome().is_some_and(|it| it.reason == Some(Reason::Killed))
-        };
-        self.job.facts.ends.is_ephemeral() || due.executions().any(is_killed_retry)
-    }
-
     fn is_overtaken(&self, execution: &Execution) -> bool {
         let Some(past) = &self.job.past else { return false };
         let is_older = if execution.trigger == FireTrigger::Rerun {
@@ -151,27 +137,8 @@ impl Incidents {
         self.add(undone, cx.has_room, cx.last_success);
     }
 
-    /// Notes the successes of the fire `group` of `due`, which is over, and the failures whose
-    /// retry has not started. A success waits for this, so that an alert does not end while the
-    /// failure moves to another node.
-    pub(super) fn note_fire(&mut self, due: &DueTime<'_>, group: Index, cx: &Context<'_>) {
-        let mut failures: Vec<(&Execution, Ending)> = Vec::new();
-        for (execution, ending) in due.results() {
-            if execution.group == group
-                && !is_noted_at_once(execution)
-                && !cx.is_cancelled(due, execution)
-            {
-                failures.push((execution, ending));
-            }
-        }
-        failures.sort_unstable_by_key(|(execution, ending)| (ending.finished, execution.id()));
-        for (execution, _) in failures {
-            self.note_run(execution, cx);
-        }
-        self.note_successes(due, group, cx);
-    }
-
-    /// Ends the incidents whose work the fire `group` of `due` has done.
+    /// Ends the incidents whose work the fire `group` of `due` has done. The fire must be over, so
+    /// that an alert does not end while the failure moves to another node.
     pub(super) fn note_successes(&mut self, due: &DueTime<'_>, group: Index, cx: &Context<'_>) {
         let Some(done) = DoneWork::of(cx.job, due, group) else { return };
         for incident in &mut self.open {
@@ -195,12 +162,20 @@ impl Incidents {
     }
 }
 
-/// Undone work does not wait for the other nodes of its fire, which may take hours.
-pub(super) fn is_noted_at_once(execution: &Execution) -> bool {
-    let Some(ending) = execution.run.outcome() else { return false };
-    !execution.run.retried
-        && !execution.run.is_unstarted_retry()
-        && IncidentKind::of(&ending).is_some()
+/// The run that stands for the work which `last_attempt` has left undone, if any. That work does
+/// not wait for the other nodes of its fire, which may take hours.
+pub(super) fn undone_run(job: &Job, last_attempt: &Execution) -> Option<Execution> {
+    let ending = last_attempt.run.outcome()?;
+    if !last_attempt.run.is_unstarted_retry() {
+        return IncidentKind::of(&ending).map(|_| *last_attempt);
+    }
+    // Whoever has deleted the job has cancelled a callback, or killed the retry before its start.
+    if job.deletion().is_some()
+        && (job.facts.ends.is_ephemeral() || ending.reason == Some(Reason::Killed))
+    {
+        return None;
+    }
+    Some(job.attempt_before(last_attempt.id()).unwrap_or(*last_attempt))
 }
 
 fn range_of(skip: &Skip) -> DueRange {

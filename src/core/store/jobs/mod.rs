@@ -642,9 +642,11 @@ impl State {
         let mut last_attempts = Vec::new();
         if !job.facts.ends.is_ephemeral() {
             last_attempts.extend(job.owed_retries().filter_map(|run| job.execution(run)));
+            let queued_retries = job.queued_runs().filter(|run| run.attempt > 1);
+            last_attempts.extend(queued_retries.filter_map(|run| job.attempt_before(run)));
         }
-        let failed = job.open_fires().filter(|fire| fire.runs.iter().any(|run| !run.is_open()));
-        let cut_fires: Vec<Index> = failed.map(|fire| fire.group).collect();
+        let begun = job.open_fires().filter(|fire| fire.runs.iter().any(|run| !run.is_open()));
+        let cut_fires: Vec<Index> = begun.map(|fire| fire.group).collect();
         if let Some(past) = &mut job.past {
             let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
             for execution in past.history.end_waiting(skipped) {
@@ -657,7 +659,7 @@ impl State {
             self.note_attempt(id, execution, wall);
         }
         for group in cut_fires {
-            self.note_closed(id, group, wall);
+            self.note_successes(id, group, wall);
         }
         self.end_incidents(id, Removed::Job, wall, |_| true);
         let has_outcomes = self.supports(Feature::Outcomes);

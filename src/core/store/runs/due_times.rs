@@ -434,6 +434,15 @@ fn is_retried_on_own_node(runs: &FireRuns, at: usize) -> bool {
 }
 
 impl Job {
+    /// The attempt that `retry`, a run of an open fire, follows. `None` for a first attempt.
+    pub(in crate::store) fn attempt_before(&self, retry: RunId) -> Option<Execution> {
+        let executions = self.fire(retry.group)?.executions();
+        let runs = executions.map(|execution| DueRun { execution, role: Role::Pending });
+        let runs = with_roles(self, runs.collect());
+        let at = runs.iter().position(|run| run.execution.id() == retry)?;
+        Some(runs[attempt_before(&runs, at)?].execution)
+    }
+
     /// Whether the work of a result should be done again. That of a run that was skipped, or killed
     /// on purpose, should not. A lost run may have succeeded, so its job must be idempotent.
     pub fn needs_rerun(&self, ending: &Ending) -> bool {

@@ -140,7 +140,7 @@ impl State {
         let past = job.past_mut();
         past.count(run.group, report, Some(wall));
         past.counts.status = status;
-        self.note_late_success(id, run, wall);
+        self.note_successes(id, run.group, wall);
         if let Some(follow_up) = follow_up {
             self.follow(&name, &follow_up, index, index, wall);
         }

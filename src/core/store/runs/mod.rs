@@ -271,9 +271,7 @@ impl State {
         let joins_earlier_runs = has_outcomes && fire.is_rerun();
         let mut follow_up =
             if joins_earlier_runs { None } else { self.follow_up_of_fire(job, fire) };
-        let changes_incidents = skip.is_none()
-            && (fire.verdict().is_some_and(Status::is_failure)
-                || !job.incidents().open().is_empty());
+        let may_end_incidents = skip.is_none() && !job.incidents().open().is_empty();
         let past = self.job_mut(id)?.past_mut();
         // The history tells whether other work has failed, unless the job keeps none.
         if !past.is_other_work(fire.group)
@@ -282,8 +280,8 @@ impl State {
             past.judge(fire, has_outcomes);
         }
         past.keep(fire, index, wall, skip, has_outcomes);
-        if changes_incidents {
-            self.note_closed(id, fire.group, wall);
+        if may_end_incidents {
+            self.note_successes(id, fire.group, wall);
         }
         if joins_earlier_runs {
             follow_up = self.follow_up_of_rerun(self.job_or_deleted(id)?, fire);

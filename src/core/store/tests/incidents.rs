@@ -140,12 +140,45 @@ fn an_incident_lasts_until_its_work_is_done_acknowledged_or_gone() {
 }
 
 #[test]
+fn a_failure_counts_as_soon_as_its_retry_cannot_start() {
+    for (options, steps, wanted) in [
+        ("", "end 4.1.2 missed", "1 failed on 1, alert 1"),
+        ("", "end 4.1.2 missed, end 4.2 succeeded", "1 failed on 1, alert 1"),
+        ("", "end 4.1.2 missed, 2:SS, end 4.2 succeeded", "1 failed on 1 recovered"),
+        ("", "end 4.1.2 missed, ack, end 4.2 succeeded", "1 failed on 1 acknowledged"),
+        ("", "end 4.1.2 missed, delete 3, end 4.2 succeeded", "1 failed on 1 ended"),
+        ("", "delete 3, end 4.1.2 missed", "1 failed on 1 ended"),
+        ("", "delete 3, end 4.1.2 skipped why=asked, end 4.2 succeeded", ""),
+        ("ephemeral", "delete 3, end 4.1.2 missed, end 4.2 succeeded", ""),
+    ] {
+        let options = format!("each retries=1 {options}");
+        let world = after(SCHEMA, &options, &format!("1:F?, retry 4.1 on=1, {steps}"));
+        assert_eq!(shown(&world.state), wanted, "{options}: {steps}");
+        for incident in world.state.job_or_deleted(JOB).unwrap().incidents().all() {
+            assert_eq!(incident.last.run().unwrap().attempt, 1, "{options}: {steps}");
+        }
+    }
+}
+
+#[test]
+fn a_deletion_makes_the_failure_before_a_queued_retry_final() {
+    let steps = "claim 3 hand; claim 3 hand; end 4.1 failed; retry 4.1 on=2; delete 3";
+    for (options, wanted) in [("", "1 failed ended"), ("ephemeral", "")] {
+        let world = world(SCHEMA, &format!("put a lock=db retries=1 {options}; {steps}"));
+        assert_eq!(shown(&world.state), wanted, "{options}");
+    }
+}
+
+#[test]
 fn an_upgrade_inherits_what_needed_attention_whichever_snapshot_a_server_has_loaded() {
     for (options, steps, hours, wanted) in [
         ("", "1:F, 2:S, 3:F, 4:F", 1, "1 failed recovered, 2 failed, alert 2"),
         ("", "1:F, 2:S, 3:F, ack", 25, "1 failed, alert 1"),
         ("keep=0", "1:F, 2:F", 25, "1 failed, alert 1"),
         ("each", "1:SM, 2:?M", 1, "2 missed on 2"),
+        ("each retries=1", "1:F?, retry 4.1 on=1", 1, ""),
+        ("each retries=1", "1:F?, retry 4.1 on=1, end 4.1.2 missed", 1, "1 failed on 1, alert 1"),
+        ("each retries=1", "1:FS, retry 4.1 on=1, end 4.1.2 missed", 1, "1 failed on 1, alert 1"),
         ("", "1:M", 25, ""),
         ("each", "1:?M, clear 3", 1, ""),
         ("all", "1:M, 2:S", 1, "1 missed recovered"),
