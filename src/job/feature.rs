@@ -107,6 +107,8 @@ pub enum Feature {
     NarrowMasks,
     /// The umask that all lines of a crontab get does not make one an edit of another.
     LineUmasks,
+    /// A manual run divides an entry of skips even if it has the second of one of them.
+    DividedSkips,
 }
 
 impl Feature {
@@ -153,7 +155,8 @@ impl Feature {
             | Self::Incidents
             | Self::Absences
             | Self::NarrowMasks
-            | Self::LineUmasks => 11,
+            | Self::LineUmasks
+            | Self::DividedSkips => 11,
         }
     }
 

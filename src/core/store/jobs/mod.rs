@@ -320,13 +320,13 @@ impl JobPast {
 
     /// Adds a skip. Skips in a row for the same reason share one entry, and so do those of one
     /// record. They are in a row if no fire is between them; `newest_fire` is the last one that
-    /// counts. With `is_strict`, no other due time may be between them either. Returns false if the
-    /// skip can neither share the entry of its record nor have its own.
+    /// counts. With [`Feature::Outcomes`], no other due time may be between them either. Returns
+    /// false if the skip can neither share the entry of its record nor have its own.
     pub(super) fn extend_skip(
         &mut self,
         newest_fire: Option<Index>,
         new: RecordedSkip,
-        is_strict: bool,
+        schema: u16,
     ) -> bool {
         let Some(last) = self.skips.back() else {
             self.push_skip(new);
@@ -337,8 +337,8 @@ impl JobPast {
             && last.skip.node == new.skip.node;
         let is_same_record = last.index == new.index;
         let mut shares_entry = is_same_record || (is_alike && Some(last.index) > newest_fire);
-        if shares_entry && is_strict {
-            shares_entry = is_alike && self.is_next(&last.skip, &new.skip);
+        if shares_entry && Feature::Outcomes.is_in(schema) {
+            shares_entry = is_alike && self.is_next(&last.skip, &new.skip, schema);
         }
         match self.skips.back_mut() {
             Some(last) if shares_entry => {
@@ -355,7 +355,7 @@ impl JobPast {
 
     /// Whether `skip` follows `last` directly. An entry has only the ends of its range, so a rerun
     /// takes every due time between them for skipped.
-    fn is_next(&self, last: &Skip, skip: &Skip) -> bool {
+    fn is_next(&self, last: &Skip, skip: &Skip, schema: u16) -> bool {
         if skip.parent.is_some() {
             return true;
         }
@@ -363,7 +363,13 @@ impl JobPast {
             return false;
         }
         let is_between = |at: Second| last.until < at && at < skip.first;
-        if self.history.open_fires().any(|fire| is_between(fire.due_second())) {
+        let divides = |trigger: FireTrigger, at: Second| {
+            if trigger == FireTrigger::Manual && Feature::DividedSkips.is_in(schema) {
+                return (last.until..=skip.first).contains(&at);
+            }
+            is_between(at)
+        };
+        if self.history.open_fires().any(|fire| divides(fire.trigger, fire.due_second())) {
             return false;
         }
         let gap = last.until..skip.first;
@@ -372,8 +378,8 @@ impl JobPast {
         }
         let newest_first = self.history.summaries().rev().map(Summary::execution);
         let originals = newest_first.filter(|run| run.trigger != FireTrigger::Rerun);
-        let due_times = originals.map(|run| run.due_second());
-        if due_times.take_while(|at| *at > last.until).any(is_between) {
+        let mut newer = originals.take_while(|run| run.due_second() > last.until);
+        if newer.any(|run| divides(run.trigger, run.due_second())) {
             return false;
         }
         !self.skips.iter().any(|other| is_between(other.skip.until))
@@ -387,11 +393,11 @@ impl JobPast {
         index: Index,
         wall: Wall,
         missed: Option<Skip>,
-        is_strict: bool,
+        schema: u16,
     ) {
         if let Some(skip) = missed {
             let newest = self.history.newest_ended();
-            let is_added = self.extend_skip(newest, RecordedSkip { index, wall, skip }, is_strict);
+            let is_added = self.extend_skip(newest, RecordedSkip { index, wall, skip }, schema);
             if is_added {
                 self.history.drop_inputs(fire.group);
                 return;

@@ -263,6 +263,7 @@ impl State {
         wall: Wall,
     ) -> Option<FollowUp> {
         let has_outcomes = self.supports(Feature::Outcomes);
+        let schema = self.schema();
         let job = self.job_or_deleted(id)?;
         let keep = usize::from(job.facts.keep);
         let skip = self.skip_for_fire(job, fire, index);
@@ -279,7 +280,7 @@ impl State {
         {
             past.judge(fire, has_outcomes);
         }
-        past.keep(fire, index, wall, skip, has_outcomes);
+        past.keep(fire, index, wall, skip, schema);
         if may_end_incidents {
             self.note_successes(id, fire.group, wall);
         }

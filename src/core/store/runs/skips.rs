@@ -91,7 +91,7 @@ impl State {
         wall: Wall,
     ) {
         self.save_before(skip.job);
-        let is_strict = self.supports(Feature::Outcomes);
+        let schema = self.schema();
         let has_owed_work = self.supports(Feature::OwedWork);
         let Some(job) = self.jobs.get_mut(&skip.job) else { return };
         let past = job.past_mut();
@@ -105,7 +105,7 @@ impl State {
         let record_has_entry = past.skips.back().is_some_and(|last| last.index == index);
         let new = RecordedSkip { index, wall, skip: skip.clone() };
         if may_share || (has_owed_work && record_has_entry) {
-            past.extend_skip(past.history.newest(), new, is_strict);
+            past.extend_skip(past.history.newest(), new, schema);
         } else {
             past.push_skip(new);
         }

@@ -307,3 +307,22 @@ fn a_lost_run_keeps_its_start_and_a_time_from_a_wrong_clock_is_replaced() {
     let last_error = world.state.job(JobId(3)).unwrap().counts().last_error;
     assert_eq!(last_error, Some(world.state.ended()[0].ending.finished));
 }
+
+#[test]
+fn a_range_does_not_enclose_a_manual_run_in_the_second_of_a_due_time() {
+    // The manual run is claimed in the second 106.
+    let ended = "claim 3 due=101; claim 3 due=106; claim 3 hand; end 6.1 missed why=away; \
+                 end 4.1 missed why=away; end 5.1 missed why=away";
+    let open = "claim 3 due=106; end 4.1 missed why=away; claim 3 hand; \
+                claim 3 due=111; end 7.1 missed why=away";
+    for (schema, script, wanted) in [
+        (SCHEMA, ended, "Untriggered, 106 missed, 106 missed, 101 missed"),
+        (SCHEMA, open, "Untriggered, 111 missed, 106 none open, 106 missed"),
+        // An older server would have another state.
+        (10, ended, "Untriggered, 106 missed x2, 106 missed"),
+        (10, open, "Untriggered, 106 none open, 111 missed x2"),
+    ] {
+        let world = world(schema, &format!("put a mark=100; {script}"));
+        assert_eq!(outcomes(&world.state), wanted, "schema {schema}: {script}");
+    }
+}
