@@ -76,8 +76,14 @@ impl Diary<'_> {
     }
 
     fn add(&mut self, outcome: Outcome, attempt: u32) {
-        // A retry that never starts leaves the failure before it.
+        // A retry that never starts makes the failure before it final.
         if matches!(outcome.end, End::Missed | End::Skipped) && attempt > 1 {
+            if let Some(parts) = self.open.get_mut(&outcome.group)
+                && let Some(before) = parts.remove(&outcome.node)
+                && before.end == End::Failed
+            {
+                self.outcomes.push(Outcome { at: outcome.at, ..before });
+            }
             return;
         }
         if matches!(outcome.end, End::Missed | End::Lost) {

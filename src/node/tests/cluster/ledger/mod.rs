@@ -98,6 +98,7 @@ struct Audit {
 fn the_books_balance_in_rare_cases() {
     for (seed, case) in [
         (161, "two fires with the same values fail on one node in reverse order"),
+        (179, "a retry never starts while its fire is open on another node"),
         (788, "a blackout follows a clock that was ahead"),
         (1_260, "a pause begins on a full disk, after the last one has expired"),
         (1_599, "a due time of a clock that was ahead is missed after a success"),
