@@ -135,6 +135,12 @@ fn nothing_owed(job: &str) -> Failure {
     ))
 }
 
+/// Whether the open incidents of the job `name` have a due time that can be rerun now.
+pub(super) fn has_rerun(cx: &Context<'_>, name: &str) -> bool {
+    let preview = cx.client.get::<RerunPreview>(&format!("{}/rerun", job_path(name)));
+    preview.ok().and_then(|it| it.undone).is_some_and(|undone| !undone.due_times.is_empty())
+}
+
 /// Reruns what the agent lists for the open incidents of a job. Returns the exit code; `None` if
 /// there is nothing.
 fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {

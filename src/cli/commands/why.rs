@@ -16,6 +16,7 @@ use bellwether_job_files::in_file_syntax;
 
 use super::follow::{run_with_id, runs_of};
 use super::lists::is_foreign;
+use super::rerun::has_rerun;
 use super::states::{users, word_of_run};
 use super::{groups, incidents};
 use crate::client::failure::Failure;
@@ -153,13 +154,13 @@ fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> St
 fn incident_lines(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     let name = &why.job_name;
     let mut lines = String::new();
-    let mut can_rerun = false;
+    let mut needs_rerun = false;
     for incident in &why.incidents {
         lines += &cx.wrap(format!("  Open incident: {}", incidents::clause(cx, incident)));
         let id = &incident.execution_id;
         if !incident.kind.is(IncidentKindName::Lost) {
             // A single miss may wait for its node, and otherwise has the hint.
-            can_rerun |= incident.kind.is(IncidentKindName::Failed) || incident.count > 1;
+            needs_rerun |= incident.kind.is(IncidentKindName::Failed) || incident.count > 1;
         } else if !incident.first_execution_id.is_empty() && !id.is_empty() {
             lines += &format!("    If it has not done its work: bellwether rerun {id}\n");
         }
@@ -167,7 +168,7 @@ fn incident_lines(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     if why.further_incidents > 0 {
         lines += &format!("  and {} more\n", why.further_incidents);
     }
-    if can_rerun {
+    if needs_rerun && has_rerun(cx, name.raw()) {
         lines += &format!("  To repeat the work: bellwether rerun {name}\n");
     }
     if !why.incidents.is_empty() {

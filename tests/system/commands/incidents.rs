@@ -7,7 +7,7 @@ use std::process::Command;
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
-use super::{check, check_command};
+use super::{check, check_command, run};
 use crate::common::{Agent, DEADLINE, wait_until, write_program};
 
 const INCIDENTS: &str = include_str!("../../../docs/incidents.md");
@@ -98,6 +98,32 @@ fn each_failed_due_time_is_repeated_once_and_in_order() {
     let warnings = ["has succeeded since", "do not start while the cluster is paused"];
     check(&agent, &["rerun", &ids[0], "--force", "--dry-run"], 0, &[], &warnings);
     check(&agent, &["add", "b", "@daily", "--", "true"], 0, &["not run while the cluster is"], &[]);
+}
+
+#[test]
+fn why_offers_no_rerun_while_the_due_time_has_an_open_run() {
+    let agent = Agent::start();
+    let hold = agent.home().join("hold");
+    let command = format!("while test -e {}; do sleep 0.1; done; false", hold.display());
+    let report =
+        json!({"name": "report", "schedule": "@manually", "command": command, "shell": true});
+    agent.unix().post("/v1/jobs", report).expect(201);
+    let check_offer = |is_wanted: bool| {
+        let text = String::from_utf8(run(&agent, &["why", "report"]).stdout).expect("text");
+        assert!(text.contains("Open incident"), "{text}");
+        assert_eq!(text.contains("bellwether rerun"), is_wanted, "{text}");
+        check(&agent, &["rerun", "report"], if is_wanted { 0 } else { 1 }, &[], &[]);
+    };
+    check(&agent, &["run", "report"], 0, &[], &[]);
+    wait_until_idle(&agent);
+    fs::write(&hold, "").expect("it can be written");
+    check_offer(true);
+    // The first rerun is still open.
+    check_offer(false);
+    fs::remove_file(&hold).expect("it exists");
+    wait_until_idle(&agent);
+    check_offer(true);
+    wait_until_idle(&agent);
 }
 
 #[test]

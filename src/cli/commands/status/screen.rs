@@ -1,7 +1,7 @@
 //! Fits `status` on one screen. Each part has a short form, and gets its whole one if there is
 //! room.
 
-use bellwether_api::types::{RerunPreview, RowKind, Summary, Triage, TriageRow};
+use bellwether_api::types::{RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
 
 use super::problems::{NO_RECIPIENT, notify_warnings};
@@ -9,8 +9,8 @@ use super::runs::{next, running};
 use super::suspensions::suspended;
 use super::table::Table;
 use crate::client::failure::Failure;
-use crate::client::job_path;
 use crate::commands::jobs::shell_word;
+use crate::commands::rerun::has_rerun;
 use crate::commands::selection;
 use crate::commands::states::EXPECTED;
 use crate::context::{Context, count_of_jobs};
@@ -129,7 +129,7 @@ fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
     };
     let mut undone = causes().filter(|row| row.can_rerun).take(PREVIEWS_MAX);
     if !summary.pause.paused
-        && let Some(row) = undone.find(|row| has_rerun(cx, row))
+        && let Some(row) = undone.find(|row| has_rerun(cx, row.job_name.raw()))
     {
         lines +=
             &format!("  To repeat the work: bellwether rerun {}\n", arguments(cx, triage, row));
@@ -139,11 +139,6 @@ fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
         lines += &format!("  If nothing is left to do: bellwether ack {jobs} --reason TEXT\n");
     }
     lines
-}
-
-fn has_rerun(cx: &Context<'_>, row: &TriageRow) -> bool {
-    let preview = cx.client.get::<RerunPreview>(&format!("{}/rerun", job_path(row.job_name.raw())));
-    preview.ok().and_then(|it| it.undone).is_some_and(|undone| !undone.due_times.is_empty())
 }
 
 /// The words that select the jobs of `row`, or one of them if its group has further problems.
