@@ -8,12 +8,12 @@ use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use bellwether::api::{CallerName, HostStatus, Principal};
+use bellwether::api::{CallerName, ChangeRequest, DeliveryTools, HostStatus, Principal};
 use bellwether::audit::{self, Actor};
 use bellwether::exec::policy::{PolicyStatus, UnitGrants, UserState};
 use bellwether::ident::{ClusterId, Epoch, Index, JobId, NodeId, NotificationId, RunId};
 use bellwether::job::fields::secrets::{SecretUse, Secrets};
-use bellwether::job::{Lock, Spec};
+use bellwether::job::{Lock, NotificationRule, Spec};
 use bellwether::notification::OpenMessage;
 use bellwether::run::dispatch::Dispatch;
 use bellwether::store::{
@@ -33,6 +33,19 @@ const _: fn(Mono) -> Option<Mono> = logger::tell_left_out;
 const _: fn(&State, &Job) -> Vec<RunId> = |state, job| state.namesake_runs(job).collect();
 const _: for<'s> fn(&'s State, &Lock) -> Vec<(&'s Lock, &'s Job)> =
     |state, lock| state.disagreeing(lock).collect();
+
+// The fields are those of version 0.4.0.
+const _: fn(ChangeRequest) -> ChangeRequest = |request| {
+    let ChangeRequest { lock, settle, record, instead, actor, scope, key, then } = request;
+    ChangeRequest { lock, settle, record, instead, actor, scope, key, then }
+};
+
+#[test]
+fn the_former_warnings_expect_curl_for_a_webhook() {
+    let rules = [NotificationRule { webhook: "http://a/".into(), ..NotificationRule::default() }];
+    let tools = DeliveryTools { has_mail_server: false, is_missing: &|name| name == "curl" };
+    assert_eq!(tools.warnings(&rules, "n1").len(), 1);
+}
 
 #[test]
 fn a_former_name_is_the_same_type() {

@@ -298,9 +298,6 @@ pub struct ChangeRequest {
     pub lock: ChangeKey,
     /// The job whose undecided due times must be decided before this change.
     pub settle: Option<JobId>,
-    /// Whether the record gives its job a due time that has passed, and is known not to have run.
-    #[doc(hidden)]
-    pub lowers_mark: bool,
     /// The record to commit. The claim for [`RunOnce::Wanted`] is a separate record.
     pub record: Record,
     /// The response if nothing is to be committed: this is a dry run, or the job is already as the

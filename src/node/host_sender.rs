@@ -30,7 +30,8 @@ impl HostSender {
             let ids: BTreeSet<RecipientId> =
                 chosen.flat_map(recipients).map(|to| to.id()).collect();
             report.recipients = Some(stable_hash(&ids.to_bytes()));
-            for why in local.delivery_tools().warnings(rules, "this server") {
+            let settings = &local.settings.values;
+            for why in local.delivery_tools().warnings_with(settings, rules, "this server") {
                 let cause = ProblemCause::RecipientUnreachable;
                 report.findings.insert(0, Finding::new(cause, ProblemSubject::Settings, &why));
             }

@@ -199,7 +199,8 @@ impl Node {
         let settings = &self.local.settings;
         let is_sender = settings.server || settings.values.notifies_no_leader;
         let rules: &[_] = if is_sender { &settings.notifications.rules } else { &[] };
-        for reason in self.local.delivery_tools().warnings(rules, &settings.name) {
+        let tools = self.local.delivery_tools();
+        for reason in tools.warnings_with(&settings.values, rules, &settings.name) {
             let fields = vec![("reason", reason)];
             self.effects.log(Level::Warn, "a recipient cannot be notified", fields);
         }

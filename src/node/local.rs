@@ -77,7 +77,6 @@ impl Local {
 
     pub(crate) fn delivery_tools(&self) -> DeliveryTools<'_> {
         let has_mail_server = self.settings.notifications.mail_server.is_some();
-        let prefers_curl = self.settings.values.prefers_curl == Some(true);
-        DeliveryTools { has_mail_server, prefers_curl, is_missing: &*self.is_missing }
+        DeliveryTools { has_mail_server, is_missing: &*self.is_missing }
     }
 }

@@ -164,6 +164,9 @@ pub struct StoredJobResponse {
     pub(crate) fields: Fields,
     /// Whether the job also runs once immediately.
     pub run_once: RunOnce,
+    /// Whether the job gets a due time that has passed, and is known not to have run.
+    #[doc(hidden)]
+    pub is_overdue: bool,
     /// The version that a rollback stores again.
     pub rolled_back_to: Option<u64>,
 }

@@ -160,11 +160,8 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
 /// Stores `job` as if that had been done just before its only due time `at`.
 fn store_overdue(call: &Call<'_>, job: ValidJob, at: Second, then: StoredJobResponse) -> Handled {
     let before = Some(at.plus(-1));
-    let mut action = store(call, job, Times { mark: before, anchor: before }, then)?;
-    if let ApiAction::Change(change) = &mut action {
-        change.lowers_mark = true;
-    }
-    Ok(action)
+    let then = StoredJobResponse { is_overdue: true, ..then };
+    store(call, job, Times { mark: before, anchor: before }, then)
 }
 
 /// Refuses to create a job beyond [`JOBS_MAX`]. `stored` is the job that would be replaced.

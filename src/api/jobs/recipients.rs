@@ -2,6 +2,7 @@
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
+use bellwether_core::settings::Settings;
 use bellwether_core::store::Job;
 use bellwether_job::fields::recipient::{
     OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, program_label,
@@ -46,24 +47,35 @@ impl KnownRecipients {
 pub struct DeliveryTools<'a> {
     /// Whether `mail-host` is set.
     pub has_mail_server: bool,
-    /// Whether `http-client` is `curl`.
-    pub prefers_curl: bool,
     /// Whether the program with this name or path is known to be missing.
     pub is_missing: &'a dyn Fn(&str) -> bool,
 }
 
 impl DeliveryTools<'_> {
     /// A message for each recipient in `rules` that the node `node` cannot reach.
-    pub fn warnings(&self, rules: &[NotificationRule], node: &str) -> Vec<String> {
-        rules.iter().flat_map(recipients).filter_map(|to| self.warning(&to, node)).collect()
+    pub fn warnings_with(
+        &self,
+        settings: &Settings,
+        rules: &[NotificationRule],
+        node: &str,
+    ) -> Vec<String> {
+        let all = rules.iter().flat_map(recipients);
+        all.filter_map(|to| self.warning(settings, &to, node)).collect()
     }
 
-    fn warning(&self, recipient: &Recipient, node: &str) -> Option<String> {
+    /// The same for a node whose `http-client` is `curl`.
+    #[deprecated(since = "0.5.0", note = "use `warnings_with`")]
+    pub fn warnings(&self, rules: &[NotificationRule], node: &str) -> Vec<String> {
+        let settings = Settings { prefers_curl: Some(true), ..Settings::default() };
+        self.warnings_with(&settings, rules, node)
+    }
+
+    fn warning(&self, settings: &Settings, recipient: &Recipient, node: &str) -> Option<String> {
         let (program, remedy) = match recipient {
             Recipient::Mail(_) if !self.has_mail_server => {
                 ("sendmail".to_owned(), "; install a mail server, or set mail-host")
             }
-            Recipient::Webhook(_) if !self.prefers_curl => return None,
+            Recipient::Webhook(_) if settings.prefers_curl != Some(true) => return None,
             Recipient::Mail(_) | Recipient::Webhook(_) => ("curl".to_owned(), "; install it"),
             Recipient::Command(command) => {
                 let program = command_words(command).ok()?.into_argv().into_iter().next()?;
@@ -81,7 +93,7 @@ impl DeliveryTools<'_> {
 
 /// The warnings about the recipients of the job `spec`.
 pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
-    let mut warnings = view.delivery.warnings(&spec.notify, view.node_name);
+    let mut warnings = view.delivery.warnings_with(view.settings, &spec.notify, view.node_name);
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
     }

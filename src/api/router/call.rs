@@ -280,7 +280,6 @@ impl<'a> Call<'a> {
         ApiAction::Change(Box::new(ChangeRequest {
             lock,
             settle: None,
-            lowers_mark: false,
             record: change.into(),
             instead: None,
             actor: self.peer.who.to_string(),

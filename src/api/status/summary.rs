@@ -122,7 +122,7 @@ fn brief<'a>(view: &ApiView<'a>, runs: &[(JobId, ExecutionItem)]) -> BriefExecut
 /// recipient. A scope does not contain the settings.
 fn notify_warnings(view: &ApiView<'_>, problems: &[JobProblems]) -> Vec<JsonStr<'static>> {
     let rules = if view.scope.is_limited() { &[] } else { view.notification_rules };
-    let mut warnings = view.delivery.warnings(rules, view.node_name);
+    let mut warnings = view.delivery.warnings_with(view.settings, rules, view.node_name);
     let jobs = problems.iter().filter_map(|it| view.job_named(it.job_name.raw()));
     warnings.extend(without_recipient(view, jobs));
     JsonStr::all(warnings)

@@ -223,11 +223,8 @@ fn a_rule_that_can_never_deliver_is_a_warning() {
         let mut world = World::new();
         let rule = NotificationRule { mail: "owner_email".into(), ..NotificationRule::default() };
         world.notification_rules = vec![rule];
-        world.delivery = DeliveryTools {
-            has_mail_server,
-            prefers_curl: true,
-            is_missing: &|name| name != "curl",
-        };
+        world.settings.prefers_curl = Some(true);
+        world.delivery = DeliveryTools { has_mail_server, is_missing: &|name| name != "curl" };
         let job = world.body(&put("a", keys), 201);
         let warnings = job["warnings"].as_array().into_iter().flatten();
         let found: Vec<&str> = warnings.filter_map(|warning| warning.as_str()).collect();
@@ -239,9 +236,10 @@ fn a_rule_that_can_never_deliver_is_a_warning() {
 #[test]
 fn a_webhook_lacks_curl_only_if_the_settings_prefer_it() {
     let rules = [NotificationRule { webhook: "http://a/".into(), ..NotificationRule::default() }];
-    for (prefers_curl, wanted) in [(false, 0), (true, 1)] {
-        let tools = DeliveryTools { has_mail_server: false, prefers_curl, is_missing: &|_| true };
-        assert_eq!(tools.warnings(&rules, "n1").len(), wanted);
+    for (prefers_curl, wanted) in [(None, 0), (Some(false), 0), (Some(true), 1)] {
+        let settings = Settings { prefers_curl, ..Settings::default() };
+        let tools = DeliveryTools { has_mail_server: false, is_missing: &|_| true };
+        assert_eq!(tools.warnings_with(&settings, &rules, "n1").len(), wanted);
     }
 }
 

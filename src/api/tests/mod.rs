@@ -117,11 +117,7 @@ impl World {
             },
             host: HostStatus::default(),
             notification_rules: Vec::new(),
-            delivery: DeliveryTools {
-                has_mail_server: false,
-                prefers_curl: false,
-                is_missing: &|_| false,
-            },
+            delivery: DeliveryTools { has_mail_server: false, is_missing: &|_| false },
             is_server: true,
             live: BTreeSet::new(),
             heard_until: BTreeMap::new(),

@@ -115,7 +115,8 @@ impl Leader {
         if change.settle.is_some_and(|job| !self.decide_due_times(cx, job, disables)) {
             return self.let_wait(cx, change.lock, client);
         }
-        if !change.lowers_mark {
+        let is_overdue = matches!(&change.then, OnApplied::Stored(then) if then.is_overdue);
+        if !is_overdue {
             keep_decided_due_times(cx.view(), &mut change.record);
         }
         // The last record of a change contains the key. If a crash happens before it is written,
