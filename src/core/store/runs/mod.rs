@@ -262,8 +262,8 @@ impl State {
         index: Index,
         wall: Wall,
     ) -> Option<FollowUp> {
-        let has_outcomes = self.supports(Feature::Outcomes);
         let schema = self.schema();
+        let has_outcomes = Feature::Outcomes.is_in(schema);
         let job = self.job_or_deleted(id)?;
         let keep = usize::from(job.facts.keep);
         let skip = self.skip_for_fire(job, fire, index);

@@ -92,7 +92,7 @@ impl State {
     ) {
         self.save_before(skip.job);
         let schema = self.schema();
-        let has_owed_work = self.supports(Feature::OwedWork);
+        let has_owed_work = Feature::OwedWork.is_in(schema);
         let Some(job) = self.jobs.get_mut(&skip.job) else { return };
         let past = job.past_mut();
         // These runs may have happened, so they count as errors instead of missed runs.
