@@ -28,3 +28,6 @@ pub mod metrics;
 
 // The table of settings, and their values.
 pub mod settings;
+
+// Released names that the program no longer uses.
+mod compat;

@@ -153,30 +153,6 @@ impl Actor {
             self.principal = Principal::Verbatim(format!("{PROXY}:{name}"));
         }
     }
-
-    /// The name in version 0.3.0.
-    #[deprecated(since = "0.4.0", note = "use `parse`")]
-    pub fn of(text: &str) -> ActorFields<'_> {
-        Self::parse(text)
-    }
-
-    /// The name in version 0.3.0.
-    #[deprecated(since = "0.4.0", note = "use `name`")]
-    pub fn short(&self) -> String {
-        self.name()
-    }
-
-    /// The name in version 0.3.0.
-    #[deprecated(since = "0.4.0", note = "use `downgrade`")]
-    pub fn simplify(&mut self) {
-        self.downgrade();
-    }
-
-    /// Whether `name` is the caller or the user who has logged in.
-    #[deprecated(since = "0.4.0", note = "use `ActorFields::is_named`")]
-    pub fn is(&self, name: &str) -> bool {
-        Self::parse(&self.to_string()).is_named(name)
-    }
 }
 
 /// The actor that is recorded as exactly this text.
@@ -227,12 +203,6 @@ impl<'a> ActorFields<'a> {
             return true;
         }
         self.login_uid.is_some() && (self.login == name || parse_uid(name) == self.login_uid)
-    }
-
-    /// The name in version 0.3.0.
-    #[deprecated(since = "0.4.0", note = "use `is_named`")]
-    pub fn is(&self, name: &str) -> bool {
-        self.is_named(name)
     }
 }
 

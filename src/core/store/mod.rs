@@ -12,8 +12,8 @@
 mod absences;
 mod audit;
 mod clock;
+mod compat;
 mod conditions;
-mod deprecated;
 mod idempotency;
 mod incidents;
 mod interruptions;
@@ -35,7 +35,7 @@ pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overri
 pub use audit::{AUDIT_MAX, AuditCounts};
 pub use clock::RELEASE;
 #[allow(deprecated, reason = "it was released")]
-pub use deprecated::SkipEntry;
+pub use compat::deprecated::SkipEntry;
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use incidents::list::Incidents;
 pub use incidents::{

@@ -203,12 +203,6 @@ impl Dispatch {
         open.any(|run| !matches!(self.contact(run), RunContact::Unsent | RunContact::Concluding))
     }
 
-    /// Whether `node` has an open run that is not queued.
-    #[deprecated(since = "0.4.0", note = "use `may_have_process`")]
-    pub fn has_open_runs(&self, state: &State, node: NodeId) -> bool {
-        self.runs_of(node).into_iter().any(|run| state.open_run(run).is_some())
-    }
-
     /// Whether the node of `run` may have an order for it, and has reported no process.
     pub fn may_start_later(&self, run: RunId) -> bool {
         self.runs.get(&(run.node, run)).is_some_and(Tracked::may_start_later)

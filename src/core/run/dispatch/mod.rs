@@ -526,7 +526,7 @@ impl Dispatch {
         self.tasks.pop_front()
     }
 
-    fn runs_of(&self, node: NodeId) -> Vec<RunId> {
+    pub(crate) fn runs_of(&self, node: NodeId) -> Vec<RunId> {
         let first = (node, RunId { group: Index(0), node, attempt: 0 });
         self.runs.range(first..).map(|(key, _)| key.1).take_while(|run| run.node == node).collect()
     }

@@ -15,7 +15,6 @@ use super::list::{Incidents, JobIncidents};
 use super::results::{Context, undone_run};
 use super::{
     Closure, ENDED_INCIDENTS_MAX, Incident, IncidentKind, OPEN_INCIDENTS_MAX, Removed, WorkValues,
-    inherited,
 };
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::{Ending, FinalState, Reason, Skip};
@@ -54,11 +53,6 @@ impl IncidentTotals {
 
 fn oldest_end(list: &Incidents) -> Option<Index> {
     Some(list.ended.first()?.end.as_ref()?.record)
-}
-
-fn has_had_trouble(job: &Job) -> bool {
-    let counts = job.counts();
-    counts.error_count > 0 || counts.missed_count > 0 || counts.status.is_failure()
 }
 
 impl Job {
@@ -248,29 +242,7 @@ impl State {
         }
     }
 
-    /// Replaces the incidents of all jobs by those that their histories show.
-    pub(in crate::store) fn inherit_all_incidents(&mut self, wall: Wall) {
-        let mut affected: Vec<JobId> = Vec::new();
-        for job in self.jobs().chain(self.deleted_jobs()) {
-            if has_had_trouble(job) || job.incidents() != Incidents::NONE {
-                affected.push(job.id);
-            }
-        }
-        for id in affected {
-            self.inherit_incidents(id, wall);
-        }
-    }
-
-    pub(in crate::store) fn inherit_incidents(&mut self, id: JobId, wall: Wall) {
-        // This must not depend on the unstored incidents, in which servers differ.
-        let has_any = self.job(id).is_some_and(has_had_trouble);
-        let has_alert = self.notifications.notified_misses(id).next().is_some();
-        self.change_incidents(id, wall, |list, cx| {
-            *list = if has_any { inherited::of(cx, has_alert) } else { Incidents::default() };
-        });
-    }
-
-    fn change_incidents(
+    pub(in crate::store) fn change_incidents(
         &mut self,
         id: JobId,
         wall: Wall,

@@ -22,11 +22,11 @@ pub(super) const STREAKS_MAX: usize = 8;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Incidents {
     /// In order of kind, values and node.
-    pub(super) open: Vec<Incident>,
+    pub(in crate::store) open: Vec<Incident>,
     /// In the order of their ends.
-    pub(super) ended: Vec<Incident>,
+    pub(in crate::store) ended: Vec<Incident>,
     /// Oldest first. Only the last one may go on.
-    pub(super) streaks: Vec<FailureStreak>,
+    pub(in crate::store) streaks: Vec<FailureStreak>,
     /// The acknowledged due times, each with the record of that; oldest first.
     pub(super) acknowledged: Vec<(Index, DueRange)>,
     pub(super) acknowledged_at: Option<Wall>,
@@ -74,23 +74,23 @@ impl PartialEq for JobIncidents {
 impl Eq for JobIncidents {}
 
 /// Work that opens an incident, or adds to one.
-pub(super) struct Undone {
-    pub(super) kind: IncidentKind,
-    pub(super) values: WorkValues,
-    pub(super) node: Option<NodeId>,
-    pub(super) occurrence: Occurrence,
-    pub(super) due: DueRange,
+pub(in crate::store) struct Undone {
+    pub(in crate::store) kind: IncidentKind,
+    pub(in crate::store) values: WorkValues,
+    pub(in crate::store) node: Option<NodeId>,
+    pub(in crate::store) occurrence: Occurrence,
+    pub(in crate::store) due: DueRange,
     /// The record that has claimed or skipped it.
-    pub(super) claim: Index,
-    pub(super) is_rerun: bool,
+    pub(in crate::store) claim: Index,
+    pub(in crate::store) is_rerun: bool,
     /// Whether each of its due times needs a success of its own.
-    pub(super) is_each_owed: bool,
+    pub(in crate::store) is_each_owed: bool,
     /// Whether a newer due time has succeeded already.
-    pub(super) is_overtaken: bool,
+    pub(in crate::store) is_overtaken: bool,
 }
 
 impl Incidents {
-    pub(super) const NONE: &Self = &Self {
+    pub(in crate::store) const NONE: &Self = &Self {
         open: Vec::new(),
         ended: Vec::new(),
         streaks: Vec::new(),
@@ -168,7 +168,12 @@ impl Incidents {
     }
 
     /// Adds `new`. `has_room` is whether all jobs together may have a further open incident.
-    pub(super) fn add(&mut self, mut new: Undone, has_room: bool, last_success: Option<Wall>) {
+    pub(in crate::store) fn add(
+        &mut self,
+        mut new: Undone,
+        has_room: bool,
+        last_success: Option<Wall>,
+    ) {
         let has_room = has_room && self.open.len() < JOB_OPEN_INCIDENTS_MAX;
         if !has_room && self.position(&new).is_err() {
             new.node = None;
@@ -275,7 +280,7 @@ impl Incidents {
         }
     }
 
-    pub(super) fn end_streak_if_over(&mut self, end: &IncidentEnd) {
+    pub(in crate::store) fn end_streak_if_over(&mut self, end: &IncidentEnd) {
         if self.last_failure().is_none()
             && let Some(streak) = self.streaks.last_mut()
             && streak.end.is_none()
@@ -360,7 +365,7 @@ impl Incident {
 }
 
 impl DueRange {
-    pub(super) fn single(due: Second) -> Self {
+    pub(in crate::store) fn single(due: Second) -> Self {
         Self { first: due, last: due, count: 1, more: false }
     }
 

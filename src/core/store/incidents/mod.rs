@@ -7,9 +7,8 @@
 
 pub(super) mod apply;
 pub(super) mod codec;
-mod inherited;
 pub(super) mod list;
-mod results;
+pub(super) mod results;
 
 use std::rc::Rc;
 
@@ -128,11 +127,11 @@ pub struct Occurrence {
     pub at: Wall,
     /// Its due time, or the last of several.
     pub due: Second,
-    cause: Cause,
+    pub(super) cause: Cause,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Cause {
+pub(super) enum Cause {
     Run(Summary),
     Skip(SkipReason),
     /// Only the counts of the job are left.
@@ -224,7 +223,7 @@ pub struct FailureStreak {
     /// `None` while it lasts.
     pub end: Option<IncidentEnd>,
     last_claim: Index,
-    last_failure: Wall,
+    pub(super) last_failure: Wall,
 }
 
 impl FailureStreak {

@@ -55,19 +55,19 @@ impl WorkValues {
 
 /// What a change of the incidents depends on, beside the runs.
 #[derive(Clone, Copy)]
-pub(super) struct Context<'a> {
-    pub(super) job: &'a Job,
-    pub(super) record: Index,
-    pub(super) wall: Wall,
-    pub(super) last_success: Option<Wall>,
+pub(in crate::store) struct Context<'a> {
+    pub(in crate::store) job: &'a Job,
+    pub(in crate::store) record: Index,
+    pub(in crate::store) wall: Wall,
+    pub(in crate::store) last_success: Option<Wall>,
     /// Whether all jobs together may have a further open incident.
-    pub(super) has_room: bool,
+    pub(in crate::store) has_room: bool,
     /// Whether the record is newer than the beginning of the stored incidents.
-    pub(super) is_stored: bool,
+    pub(in crate::store) is_stored: bool,
 }
 
 impl Context<'_> {
-    pub(super) fn end(&self, closure: Closure) -> IncidentEnd {
+    pub(in crate::store) fn end(&self, closure: Closure) -> IncidentEnd {
         IncidentEnd { record: self.record, at: self.wall, closure }
     }
 
@@ -93,7 +93,7 @@ impl Context<'_> {
 
 impl Incidents {
     /// Notes the due times of `skip`.
-    pub(super) fn note_skip(&mut self, skip: &Skip, cx: &Context<'_>) {
+    pub(in crate::store) fn note_skip(&mut self, skip: &Skip, cx: &Context<'_>) {
         let kind = match skip.reason.outcome() {
             FinalState::Lost => IncidentKind::Lost,
             FinalState::Missed => IncidentKind::Missed,
@@ -115,7 +115,7 @@ impl Incidents {
     }
 
     /// Notes a last attempt, if it has left its work undone.
-    pub(super) fn note_run(&mut self, execution: &Execution, cx: &Context<'_>) {
+    pub(in crate::store) fn note_run(&mut self, execution: &Execution, cx: &Context<'_>) {
         let Some(ending) = execution.run.outcome() else { return };
         let Some(kind) = IncidentKind::of(&ending) else { return };
         let last = Execution { run: Run { retried: false, ..execution.run }, ..*execution };
@@ -139,7 +139,12 @@ impl Incidents {
 
     /// Ends the incidents whose work the fire `group` of `due` has done. The fire must be over, so
     /// that an alert does not end while the failure moves to another node.
-    pub(super) fn note_successes(&mut self, due: &DueTime<'_>, group: Index, cx: &Context<'_>) {
+    pub(in crate::store) fn note_successes(
+        &mut self,
+        due: &DueTime<'_>,
+        group: Index,
+        cx: &Context<'_>,
+    ) {
         let Some(done) = DoneWork::of(cx.job, due, group) else { return };
         for incident in &mut self.open {
             if let Some(run) = done.run_for(incident) {
@@ -164,7 +169,7 @@ impl Incidents {
 
 /// The run that stands for the work which `last_attempt` has left undone, if any. That work does
 /// not wait for the other nodes of its fire, which may take hours.
-pub(super) fn undone_run(job: &Job, last_attempt: &Execution) -> Option<Execution> {
+pub(in crate::store) fn undone_run(job: &Job, last_attempt: &Execution) -> Option<Execution> {
     let ending = last_attempt.run.outcome()?;
     if !last_attempt.run.is_unstarted_retry() {
         return IncidentKind::of(&ending).map(|_| *last_attempt);

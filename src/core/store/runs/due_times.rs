@@ -104,7 +104,10 @@ impl<'a> DueTime<'a> {
     }
 
     /// The nodes whose result fulfils `is_wanted`.
-    pub(super) fn nodes_with(&self, is_wanted: impl Fn(&Ending) -> bool) -> BTreeSet<NodeId> {
+    pub(in crate::store) fn nodes_with(
+        &self,
+        is_wanted: impl Fn(&Ending) -> bool,
+    ) -> BTreeSet<NodeId> {
         let results = self.results().filter(|(_, ending)| is_wanted(ending));
         results.map(|(execution, _)| execution.run.node).collect()
     }
@@ -249,7 +252,7 @@ impl<'a> DueTime<'a> {
 
     /// Adds the runs of `fire`. Those for which `counts` is true replace earlier results. A result
     /// on one of the `protected_nodes` is replaced only by a run on the same node.
-    pub(super) fn add_results(
+    pub(in crate::store) fn add_results(
         &mut self,
         mut fire: FireRuns,
         counts: &dyn Fn(&Execution) -> bool,
@@ -391,7 +394,7 @@ fn severity(ending: &Ending) -> Severity {
 }
 
 /// The runs of one fire, in order of node and attempt; at least one.
-pub(super) type FireRuns = Vec<DueRun>;
+pub(in crate::store) type FireRuns = Vec<DueRun>;
 
 /// Gives each run of one fire of `job` its role in that fire.
 pub(super) fn with_roles(job: &Job, mut runs: FireRuns) -> FireRuns {

@@ -8,13 +8,12 @@
 //! 3. `skips` and `history` keep what is over, with a `summary` of 64 bytes for each run.
 //! 4. `reader` joins these into `due_times` with outcomes; `verdicts` finds the last result.
 //!
-//! The rest are special cases: `offsets` delays runs, `moves` gives one another node, `lost` keeps
-//! those whose node could not be reached, and `guessed` reads the reruns of older schemas.
+//! The rest are special cases: `offsets` delays runs, `moves` gives a run another node, and
+//! `lost` keeps the runs whose node could not be reached.
 
 pub(super) mod admission;
 pub(super) mod due_times;
 pub(super) mod fires;
-mod guessed;
 pub(super) mod history;
 pub(super) mod locks;
 pub(super) mod lost;

@@ -14,8 +14,8 @@ use bellwether_base::time::Second;
 
 use super::due_times::{DueRun, DueTime, FireRuns, Role, with_roles};
 use super::fires::Execution;
-use super::guessed::Candidates;
 use super::summary::Summary;
+use crate::store::compat::guessed::Candidates;
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::FireTrigger;
 use crate::store::record::inputs::Original;

@@ -4,10 +4,10 @@ use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::Lock;
 
-use super::State;
-use super::jobs::Job;
-use super::jobs::origins::Origin;
-use super::record::Skip;
+use crate::store::State;
+use crate::store::jobs::Job;
+use crate::store::jobs::origins::Origin;
+use crate::store::record::Skip;
 
 /// The index and the time of the record of a skip, and its range.
 #[deprecated(since = "0.4.0", note = "use `RecordedSkip`")]

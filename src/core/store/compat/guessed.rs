@@ -9,11 +9,11 @@ use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Second;
 use bellwether_job::Feature;
 
-use super::due_times::{DueTime, FireRuns, Role};
-use super::fires::Execution;
 use crate::store::State;
 use crate::store::jobs::Job;
 use crate::store::record::{FinalState, FireTrigger};
+use crate::store::runs::due_times::{DueTime, FireRuns, Role};
+use crate::store::runs::fires::Execution;
 
 /// A fire that is no rerun, and may be the original of one.
 #[derive(Clone, Copy)]
@@ -25,19 +25,19 @@ struct Candidate {
 }
 
 /// The fires of a job that a rerun may repeat.
-pub(super) struct Candidates<'a> {
+pub(in crate::store) struct Candidates<'a> {
     job: &'a Job,
     /// By their due time. They are read when the first rerun needs them.
     fires: Option<BTreeMap<Second, Vec<Candidate>>>,
 }
 
 impl<'a> Candidates<'a> {
-    pub(super) fn new(job: &'a Job) -> Self {
+    pub(in crate::store) fn new(job: &'a Job) -> Self {
         Self { job, fires: None }
     }
 
     /// Whether the history has a fire in the second `at` that is no rerun.
-    pub(super) fn has_any_at(&mut self, at: Second) -> bool {
+    pub(in crate::store) fn has_any_at(&mut self, at: Second) -> bool {
         !self.at(at).is_empty()
     }
 
@@ -47,7 +47,7 @@ impl<'a> Candidates<'a> {
     /// Several fires may have the same second. A rerun then belongs to one whose inputs it has.
     /// Among those it belongs to one that needed it, else to one without a success, and to a manual
     /// one last.
-    pub(super) fn add_to_fire(
+    pub(in crate::store) fn add_to_fire(
         &mut self,
         due: &mut DueTime<'a>,
         reruns: Vec<FireRuns>,
@@ -93,7 +93,7 @@ impl<'a> Candidates<'a> {
 
     /// Like [`Self::add_to_fire`] for a skipped `due`. It gets all reruns, unless a fire was due in
     /// that second.
-    pub(super) fn add_to_skip(
+    pub(in crate::store) fn add_to_skip(
         &mut self,
         due: &mut DueTime<'a>,
         reruns: Vec<FireRuns>,
@@ -137,7 +137,7 @@ fn has_worked(execution: &Execution, follows_error: bool) -> bool {
 impl DueTime<'_> {
     /// Like [`DueTime::add_fire`], by the rules of those schemas: the runs that have worked count.
     /// If there are any, the miss of another node also replaces that node's success.
-    pub(super) fn add_guessed_rerun(&mut self, rerun: FireRuns) {
+    pub(in crate::store) fn add_guessed_rerun(&mut self, rerun: FireRuns) {
         let succeeded_nodes = self.nodes_with(|ending| ending.end == FinalState::Succeeded);
         let follows_error = self.has_error();
         let any_has_worked = rerun
@@ -156,7 +156,7 @@ impl DueTime<'_> {
 
 impl State {
     /// Remembers that the second `due` of the job is rerun, if that seems to have been skipped.
-    pub(super) fn note_guessed_rerun(&mut self, id: JobId, due: Second) {
+    pub(in crate::store) fn note_guessed_rerun(&mut self, id: JobId, due: Second) {
         let has_outcomes = self.supports(Feature::Outcomes);
         let was_paused = self.former_pause(due).is_some();
         let Some(job) = self.jobs.get_mut(&id) else { return };

@@ -5,22 +5,54 @@
 
 use std::collections::BTreeSet;
 
-use bellwether_base::ident::Index;
+use bellwether_base::ident::{Index, JobId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_job::Status;
 
-use super::list::{Incidents, Undone};
-use super::results::{Context, undone_run};
-use super::{Cause, Closure, Incident, IncidentKind, Occurrence, Removed, WorkValues};
+use crate::store::State;
+use crate::store::incidents::list::{Incidents, Undone};
+use crate::store::incidents::results::{Context, undone_run};
+use crate::store::incidents::{
+    Cause, Closure, Incident, IncidentKind, Occurrence, Removed, WorkValues,
+};
 use crate::store::jobs::Job;
 use crate::store::record::{DueRange, FireTrigger, Skip};
 use crate::store::runs::due_times::DueTime;
 
 const DAY_MS: i64 = 24 * 3_600_000;
 
+impl State {
+    /// Replaces the incidents of all jobs by those that their histories show.
+    pub(in crate::store) fn inherit_all_incidents(&mut self, wall: Wall) {
+        let mut affected: Vec<JobId> = Vec::new();
+        for job in self.jobs().chain(self.deleted_jobs()) {
+            if has_had_trouble(job) || job.incidents() != Incidents::NONE {
+                affected.push(job.id);
+            }
+        }
+        for id in affected {
+            self.inherit_incidents(id, wall);
+        }
+    }
+
+    pub(in crate::store) fn inherit_incidents(&mut self, id: JobId, wall: Wall) {
+        // This must not depend on the unstored incidents, in which servers differ.
+        let has_any = self.job(id).is_some_and(has_had_trouble);
+        let has_alert = self.notifications.notified_misses(id).next().is_some();
+        self.change_incidents(id, wall, |list, cx| {
+            *list = if has_any { from_history(cx, has_alert) } else { Incidents::default() };
+        });
+    }
+}
+
+fn has_had_trouble(job: &Job) -> bool {
+    let counts = job.counts();
+    counts.error_count > 0 || counts.missed_count > 0 || counts.status.is_failure()
+}
+
 /// The incidents of the job of `cx`. `has_miss_alert` is whether a recipient knows of its misses.
-pub(super) fn of(cx: &Context<'_>, has_miss_alert: bool) -> Incidents {
+fn from_history(cx: &Context<'_>, has_miss_alert: bool) -> Incidents {
     let job = cx.job;
     let mut due_times: Vec<DueTime<'_>> = job.ended_due_times().collect();
     due_times.reverse();
