@@ -1,7 +1,7 @@
 //! The absences of nodes that somebody has announced: stops, and drains with an end.
 //!
-//! They change nothing about the work that a node owes. They only give it a grace period, in which
-//! the alerts that its absence causes are held back.
+//! An announced absence does not excuse the node from any run. It only gives the node a grace
+//! period, in which the alerts that the absence causes are held back.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use bellwether_base::time::{Second, Wall};
 use super::record::condition::{Condition, Impairment};
 use super::{ProblemCause, StandingProblem, State, StateChange, rules};
 
-/// How long a node may be away after its stop, or after the end of its drain. As much presence
-/// renews that.
+/// How long a node may be away after its stop, or after the end of its drain. A node that has been
+/// back for this long gets a new grace period at its next stop.
 pub const ABSENCE_GRACE: Duration = Duration::from_secs(600);
 
 /// The last announced absences of one node.
@@ -26,7 +26,7 @@ pub(super) struct Absences {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Stop {
-    /// The grace period.
+    /// The start and the end of the grace period.
     since: Wall,
     until: Wall,
     /// When the node last started; `None` while it is stopped.
@@ -48,8 +48,10 @@ impl Stop {
         Self { since: at, until: at + ABSENCE_GRACE, returned: None }
     }
 
-    /// A node that stops again soon has only the rest of its grace, so one that restarts in a loop
-    /// is reported. Its presence uses up none, because an upgrade is often followed by a reboot.
+    /// The grace period after a further stop at `at`. A node that stops again soon gets only the
+    /// rest of its period, so that a restart loop is reported. The time for which the node was up
+    /// extends the period, to at most twice [`ABSENCE_GRACE`], because a reboot often follows an
+    /// upgrade.
     fn repeated(self, at: Wall) -> Self {
         let Some(returned) = self.returned else { return self };
         if !(returned..returned + ABSENCE_GRACE).contains(&at) || !rules::grace_needs_presence() {
@@ -68,7 +70,7 @@ impl State {
         if self.is_drained(node) { Some(drain.end) } else { None }
     }
 
-    /// Whether `node` is drained without an end, so that the jobs for each node leave it out.
+    /// Whether `node` is drained without an end, so that jobs with `run_on = all` do not expect it.
     pub fn is_left_out(&self, node: NodeId) -> bool {
         self.is_drained(node) && self.drain_end(node).is_none()
     }
@@ -89,8 +91,8 @@ impl State {
         Some(drain.since..drain.end.wall() + ABSENCE_GRACE)
     }
 
-    /// Whether `node` is only away as announced, or as a transient worker, if it has this
-    /// `condition` at `now`.
+    /// Whether the `condition` of `node` at `now` needs no alert: the node is in a grace period, or
+    /// is a transient worker that does not respond. A lack of disk space is never expected.
     pub fn is_absence_expected(&self, node: NodeId, condition: Condition, now: Wall) -> bool {
         if condition.cause.is_about_disk() {
             return false;
@@ -113,8 +115,9 @@ impl State {
         self.absences.keys().any(|node| self.has_grace(*node, now))
     }
 
-    /// Whether nobody is told of `problem` at `now`, because a job has only run without nodes that
-    /// were away as announced. Its next run may include them.
+    /// Whether the alert for `problem` is held back at `now`: a job has left out some nodes, but
+    /// all of them were away as announced and are still in a grace period. The next run may include
+    /// them.
     #[doc(hidden)]
     pub fn is_problem_held(&self, problem: &StandingProblem, now: Wall) -> bool {
         let is_expected = |node: &NodeId| {

@@ -1,7 +1,8 @@
 //! Applies the records about steps of the clock.
 //!
-//! After a step back, nobody knows which of the two times is right. So the jobs follow the clock,
-//! and remember how far they were decided. If the clock returns, they continue from there.
+//! After a step back, nobody knows whether the old or the new time is right. So each job follows
+//! the new time, and remembers its former `decided_until`. If the clock jumps forward again, the
+//! job continues from that mark instead of catching up the due times in between.
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::Feature;
@@ -39,8 +40,8 @@ impl State {
         }
     }
 
-    /// Lets the jobs of `set_back` continue at once. The new clock era tells their next due times
-    /// from those that the wrong clock has shown.
+    /// Lets the jobs of `set_back` continue at once. The clock era rises, which tells the next due
+    /// times from those that were decided by the wrong clock.
     pub(super) fn set_back(&mut self, SetBack { to, jobs }: &SetBack) {
         let remembers = self.supports(Feature::OwedWork);
         self.clock_era = self.clock_era.wrapping_add(1);
@@ -68,7 +69,8 @@ impl State {
         StateChange::Skipped(id)
     }
 
-    /// Lets a job that is created by an early clock remember that it did not exist before.
+    /// Gives a job that is created while the clock is set back a former mark at the time before the
+    /// step. If the clock jumps forward again, the job has not missed the due times in between.
     pub(super) fn note_early_creation(&self, job: &mut Job) {
         let known = self.former_wall.second();
         if known > job.decided_until && job.created >= RELEASE {
@@ -76,7 +78,8 @@ impl State {
         }
     }
 
-    /// Whether the clock has last reached its time without passing `at`, which is after 2025.
+    /// Whether `at` is a plausible time that lies in a recorded jump of the clock, or in a period
+    /// without a leader. A correction to `at` then only takes back a wrong jump forward.
     fn has_jumped_over(&self, at: Second) -> bool {
         let mut jumps = self.interruptions().filter(|it| {
             matches!(it.cause, InterruptionCause::ClockJump | InterruptionCause::NoLeader(_))

@@ -1,7 +1,8 @@
 //! What keeps nodes from working, as the leader has recorded it.
 //!
-//! The leader knows a condition before the journal has it, and also while nothing can be committed.
-//! The record lets the other servers show it, and the next leader keep its beginning.
+//! The leader knows a condition before the journal has it, even while nothing can be committed.
+//! With the record, the other servers can show the condition, and the next leader knows when it
+//! began.
 
 use bellwether_base::ident::NodeId;
 
@@ -20,8 +21,8 @@ impl State {
         self.conditions.iter().map(|(&node, &condition)| (node, condition))
     }
 
-    /// Whether `node` neither starts nor ends runs, although it does not count as failed: it
-    /// responds, or it has left the cluster.
+    /// Whether `node` can run nothing although it does not count as failed: it has a full disk or
+    /// no launcher, or it has left the cluster and no longer responds.
     pub fn is_unable(&self, node: NodeId) -> bool {
         match self.condition(node).map(|condition| condition.cause) {
             Some(Impairment::NoResponse) => {
@@ -37,12 +38,12 @@ impl State {
         self.condition(node).is_some_and(|condition| condition.cause.is_about_disk())
     }
 
-    /// Whether `node` is recorded as failed or unable.
+    /// Whether `node` is recorded as not responding, or as having a full disk or no launcher.
     pub fn is_stuck(&self, node: NodeId) -> bool {
         self.condition(node).is_some_and(|condition| condition.cause.stops_runs())
     }
 
-    /// Why `node`, which has failed or is unable, does no work.
+    /// Why the [stuck](State::is_stuck) `node` does no work.
     pub fn impairment_of_stuck(&self, node: NodeId) -> Impairment {
         let cause = self.condition(node).map(|condition| condition.cause);
         cause.filter(|cause| cause.stops_runs()).unwrap_or(Impairment::NoResponse)

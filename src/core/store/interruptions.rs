@@ -1,8 +1,9 @@
 //! The times in which the cluster decided no due times, each with the reason. They explain why a
 //! run was missed.
 //!
-//! A leader that takes over does not know when the last one failed. So an interruption begins with
-//! the last record before it. If a due time after that was decided, the cluster had a leader then.
+//! A leader that takes over does not know when the last one failed. So an interruption begins at
+//! the time of the last record before the takeover, although the cluster may have had a leader for
+//! longer.
 
 use std::collections::VecDeque;
 
@@ -22,9 +23,9 @@ const SHORTEST_MS: i64 = 1_000;
 /// A time in which the cluster decided no due times.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Interruption {
-    /// The last sign that due times were decided.
+    /// The last time at which the cluster is known to have decided due times.
     pub from: Wall,
-    /// When the cluster went on.
+    /// When the cluster continued to decide due times.
     pub until: Wall,
     /// The reason.
     pub cause: InterruptionCause,
@@ -37,9 +38,9 @@ pub enum InterruptionCause {
     NoLeader(NodeId),
     /// The cluster was paused, with this note.
     Pause(String),
-    /// The disk of the leader was full, or that of a voter which the majority needed.
+    /// The leader had a full disk, or a voter that the majority needed had one.
     DiskFull,
-    /// The clock of the leader went forward at once: its machine slept, or the clock was set.
+    /// The clock of the leader jumped forward: its machine slept, or the clock was set.
     ClockJump,
 }
 
@@ -105,7 +106,7 @@ impl State {
         self.interruptions.iter()
     }
 
-    /// The pause that has ended, and has kept the due time `due` from running; with its note.
+    /// The past pause that has kept the due time `due` from running, and its note.
     pub fn former_pause(&self, due: Second) -> Option<(&Interruption, &str)> {
         let covers = |it: &&Interruption| it.from.second() < due && due <= it.until.second();
         self.interruptions().rev().filter(covers).find_map(|it| match &it.cause {

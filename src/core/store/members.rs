@@ -20,7 +20,7 @@ pub const FORMER_NAMES_MAX: usize = 1_000;
 pub(super) type FormerNames = BTreeMap<(NodeId, Index), String>;
 
 impl Member {
-    /// Adds a tag in its order, and returns its position.
+    /// Inserts a tag in order of key, and returns its position.
     pub(crate) fn insert_tag(&mut self, key: &str, value: String) -> usize {
         let at = self.tags.partition_point(|(other, _)| other.as_str() < key);
         self.tags.insert(at, (key.into(), value));
@@ -44,8 +44,8 @@ impl State {
         self.members.get(&id)
     }
 
-    /// The name that `node` had when the record at `at` was applied; its next one if that name is
-    /// forgotten. `None` if the node was never registered.
+    /// The name that `node` had when the record at `at` was applied; the name after that one if it
+    /// is forgotten. `None` if the node was never registered.
     pub fn name_at(&self, node: NodeId, at: Index) -> Option<&str> {
         match self.former.range((node, at)..=(node, Index(u64::MAX))).next() {
             Some((_, name)) => Some(name),
@@ -78,7 +78,7 @@ impl State {
     /// Whether another node has taken over the name of `node`, which therefore will not return.
     pub fn is_replaced(&self, node: NodeId) -> bool {
         let Some(old) = self.member(node) else { return false };
-        // The old node gets the store number of the new one.
+        // A takeover gives the registration of the old node the `store` of the new one.
         let is_new =
             |new: &Member| new.id != node && new.store == old.store && new.name == old.name;
         old.state == MemberState::Left && self.members().any(is_new)

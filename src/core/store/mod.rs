@@ -7,7 +7,8 @@
 //! committed record at a time.
 //!
 //! `record` defines what the journal contains, `jobs` and `runs` apply most of it, and `snapshot`
-//! saves and loads the state. The other files each hold one smaller part of the state.
+//! saves and loads the state. `compat` serves old data and old names. The other files each hold one
+//! smaller part of the state.
 
 mod absences;
 mod audit;
@@ -129,7 +130,8 @@ pub struct State {
     applied: Index,
     epoch: Epoch,
     newest_wall: Wall,
-    /// The latest time before a correction of the clock that may itself be wrong.
+    /// The latest time in the records before the clock was corrected backwards. It is kept because
+    /// the correction may be the wrong one of the two times.
     former_wall: Wall,
     clock_era: u32,
     /// The first record after which all servers of this cluster had `Feature::OwedWork`; 0 before
@@ -140,7 +142,7 @@ pub struct State {
     former: FormerNames,
     /// Registered nodes that get no new runs.
     drained: BTreeSet<NodeId>,
-    /// When they were drained, if all servers had `Feature::Outcomes` then.
+    /// When each node was drained, if all servers had `Feature::Outcomes` at that time.
     drain_times: BTreeMap<NodeId, Second>,
     conditions: BTreeMap<NodeId, Condition>,
     absences: BTreeMap<NodeId, Absences>,
@@ -240,8 +242,8 @@ impl State {
         Some(change)
     }
 
-    /// The last step of each record. Of the invariants, it asserts those that take constant time;
-    /// [`State::check`] has the others.
+    /// The last step of each record. It asserts the invariants that can be checked in constant
+    /// time; [`State::check`] has the others.
     fn complete_record(&mut self, change: &StateChange, index: Index, wall: Wall) {
         assert_eq!(index, self.applying(), "invariant: applied records have consecutive indexes");
         self.grant_locks(wall);
@@ -408,15 +410,15 @@ impl State {
         self.newest_wall
     }
 
-    /// How many times the clock was corrected backwards. Each correction also lowers
-    /// `decided_until`.
+    /// How many times the clock was corrected or set back. A claim or a skip of due times has no
+    /// effect if it was decided in an earlier era.
     pub fn clock_era(&self) -> u32 {
         self.clock_era
     }
 
-    /// Whether the leader may catch up what the record at `index` has claimed or skipped. An
-    /// upgrade must not start what was missed under the former rules, and the records that a
-    /// recovery has lost may have started it already.
+    /// Whether the leader may catch up what the record at `index` has claimed or skipped. That is
+    /// false up to the upgrade to `Feature::OwedWork`, which must not start old misses, and up to a
+    /// cluster recovery, whose lost records may have started the work already.
     pub fn may_catch_up(&self, index: Index) -> bool {
         self.supports(Feature::OwedWork) && index > self.owed_since
     }
@@ -497,8 +499,8 @@ impl State {
         &self.events.skipped
     }
 
-    /// The runs that the newest record has taken from a queue, with their jobs. Those of one fire
-    /// follow one another.
+    /// The runs that the newest record has taken from a queue, with their jobs. The runs of one
+    /// fire are adjacent.
     pub fn dequeued(&self) -> &[(JobId, RunId)] {
         &self.events.dequeued
     }

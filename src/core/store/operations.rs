@@ -26,7 +26,8 @@ impl State {
         self.paused().map_or(now, |paused| paused.since.min(now))
     }
 
-    /// The due time of `job` that has come in the current pause, and is owed after it.
+    /// The due time of the ephemeral one-off `job`, if it has passed during the current pause.
+    /// Unlike other due times, it is caught up when the pause ends.
     #[doc(hidden)]
     pub fn owed_after_pause(&self, job: &Job, now: Second) -> Option<Second> {
         let paused = self.paused()?;
@@ -46,8 +47,8 @@ impl State {
         self.drained.iter().copied()
     }
 
-    /// Whether the node has been drained since the due time `due`, or only for a time. It then
-    /// still owes that work.
+    /// Whether the drain of `node` began at or after the due time `due`, or has an end. In both
+    /// cases the node is still expected to run that due time.
     pub fn is_drained_after(&self, node: NodeId, due: Second) -> bool {
         self.drain_times.get(&node).is_some_and(|&drained| drained >= due)
             || self.drain_end(node).is_some()
@@ -103,7 +104,8 @@ impl State {
         let was_transient = self.is_transient(node);
         let settles = self.members.contains_key(&node) && self.supports(Feature::OwedWork);
         if settles {
-            // While the node is a member, the ends of its runs start no children.
+            // End the runs while the node is still a member, so that their ends start no children.
+            // `follow_removal` then decides for all waiting due times together.
             self.lose_runs(node, Reason::NodeRemoved, index, wall);
         }
         if let Some(member) = self.members.remove(&node) {
@@ -154,7 +156,7 @@ impl State {
 
     fn unpause(&mut self, wall: Wall) -> StateChange {
         if let Some(paused) = self.paused.take() {
-            // The due times after the end of the pause are owed, however late this record is.
+            // The due times after its planned end must run, however late this record is.
             let end = paused.until.map_or(wall, |until| wall.min(until.just_before()));
             self.keep_pause(paused, end);
             if rules::pause_decides() {
@@ -164,8 +166,9 @@ impl State {
         StateChange::Paused
     }
 
-    /// Marks all due times up to `floor` as decided, so that they are never run. That of a
-    /// callback stays owed: its application knows of no pause, and it has no next time.
+    /// Marks all due times up to `floor` as decided, so that they are never run. An ephemeral
+    /// one-off job, such as a callback, stays undecided: the application that has created it does
+    /// not know of the pause, and the job has no later due time.
     fn raise_marks(&mut self, floor: Second) {
         self.void_walks();
         let keeps_callbacks = self.supports(Feature::OneOffs);

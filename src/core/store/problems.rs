@@ -25,7 +25,7 @@ impl State {
         self.kept_problems().filter(|(_, problem)| problem.ended.is_none())
     }
 
-    /// Returns whether there was room for it.
+    /// Adds or replaces `problem`. Returns false if there is no room for it.
     pub(super) fn keep_problem(&mut self, problem: StandingProblem) -> bool {
         let id = problem.finding.id();
         let has_room = self.problems.len() < PROBLEMS_KEPT_MAX || self.problems.contains_key(&id);

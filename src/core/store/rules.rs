@@ -25,7 +25,8 @@ impl State {
         let is_excluded =
             |node| if is_share { self.is_left_out(node) } else { self.is_drained(node) };
         let drained = claim.targets.iter().filter(|&&node| is_excluded(node)).count();
-        // Such a fire is missed there, so that no other node's success passes for the whole.
+        // Such a claim applies, and its runs on the drained nodes are missed. Without these runs, a
+        // success on the other nodes would count for the whole due time.
         let is_partial = (1..claim.targets.len()).contains(&drained)
             && (claim.trigger == FireTrigger::Rerun || job.runs_on_parent())
             && self.supports(Feature::Outcomes);
@@ -35,7 +36,7 @@ impl State {
         is_current && is_due && is_owed && !is_paused && !is_drained
     }
 
-    /// Whether `skip`, which is not because of a parent job, has an effect.
+    /// Whether `skip`, which is about due times of the schedule, has an effect.
     pub(super) fn skip_applies(&self, skip: &Skip) -> bool {
         let Some(job) = self.job(skip.job) else { return false };
         // A range that ends at or before its start would lower `decided_until`.
@@ -45,8 +46,8 @@ impl State {
         is_range && is_next && !is_paused
     }
 
-    /// Whether `finished` has an effect. A leader ends a run that was queued for too long, but if
-    /// its turn has come before that record, it may have started.
+    /// Whether `finished` has an effect. A record that ends a run for waiting too long has none if
+    /// the run has left its queue meanwhile, because the run may then have started.
     pub(super) fn end_applies(&self, Finished { run, ending, .. }: &Finished) -> bool {
         match ending.reason {
             Some(Reason::Overlap | Reason::Hindered(_)) => self.queue_of(*run) == Some(Queue::Job),
@@ -99,12 +100,14 @@ pub(super) fn rerun_settles_skip() -> bool {
     !is_injected(InjectedFault::RerunLeavesMiss)
 }
 
-/// Whether a run that `concurrency` refuses without a waiver is missed.
+/// Whether a run that a [`Hindrance`](super::Hindrance) keeps from starting is missed, and not
+/// skipped.
 pub(super) fn hindered_run_is_missed() -> bool {
     !is_injected(InjectedFault::OverlapHidesMiss)
 }
 
-/// Whether caught-up due times, and the children of these and of reruns, wait for their turn.
+/// Whether catch-ups, and the children of catch-ups and of reruns, wait for their turn instead of
+/// being refused.
 pub(super) fn owed_work_waits() -> bool {
     !is_injected(InjectedFault::OwedWorkIsSkipped)
 }
@@ -154,12 +157,12 @@ pub(super) fn incidents_go_with_node() -> bool {
     !is_injected(InjectedFault::IncidentOutlivesNode)
 }
 
-/// Only a long presence renews the grace period of a node.
+/// Whether a node gets a new grace period only after it has been back for a long time.
 pub(super) fn grace_needs_presence() -> bool {
     !is_injected(InjectedFault::EachStopRenewsGrace)
 }
 
-/// A transient worker that is away does not owe its share of a job.
+/// Whether the run of a transient worker that is away is skipped, and not missed.
 pub(super) fn transient_share_is_waived() -> bool {
     !is_injected(InjectedFault::TransientShareIsOwed)
 }

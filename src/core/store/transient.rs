@@ -1,7 +1,8 @@
 //! Workers that are not expected to return: those with the setting `remove-after`.
 //!
-//! A worker registers the setting as a tag, which servers of every version store. While it is away,
-//! its share of a job for each node is waived, and so are the jobs of its files.
+//! A worker registers the setting as a tag, which servers of every version store. While such a
+//! *transient* worker is away, its runs of jobs with `run_on = all` and of the jobs in its own
+//! files are waived: they end as `skipped`, not as `missed`.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use super::runs::fires::RunState;
 use super::{State, rules};
 
 const TAG: &str = "bellwether.remove-after";
-/// A working node may be silent for less, as while a leader is elected.
+/// The shortest `remove-after`. A healthy node can be silent for a shorter time, as in an election.
 pub const REMOVE_AFTER_MIN: Duration = Duration::from_secs(60);
 
 impl Member {
@@ -40,7 +41,8 @@ impl State {
             && self.supports(Feature::Absences)
     }
 
-    /// How the open `run` of `job` ends, if the leader has decided this `ending`.
+    /// The `ending` that the leader has decided for the open `run` of `job`, with `skipped` in
+    /// place of `missed` if the run is waived.
     pub(super) fn waive_ending(&self, job: &Job, run: RunId, ending: Ending) -> Ending {
         let is_away = ending.end == FinalState::Missed
             && matches!(
@@ -56,8 +58,8 @@ impl State {
         if is_waived && fire.per_node { waived(ending.finished) } else { ending }
     }
 
-    /// Waives those new runs on `targets` that would wait, or be missed, behind another run on a
-    /// worker that is away. `states` has what becomes of each.
+    /// Waives the new runs on transient workers that do not respond, if these runs could not start
+    /// at once. `states` has the state of the new run on each of the `targets`.
     pub(super) fn waive_admissions(
         &self,
         job: &Job,
@@ -87,8 +89,8 @@ impl State {
     }
 }
 
-/// Work that no node does stays missed, so the last run of a fire is waived only if another one has
-/// started.
+/// Whether a run in this `state` has started its work, or still may. Unless a file defines the job,
+/// a run is waived only if its fire has such a run elsewhere: work that no node does stays missed.
 fn may_work(state: RunState) -> bool {
     match state {
         RunState::Open | RunState::Queued(_) => true,

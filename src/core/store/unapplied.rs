@@ -104,7 +104,8 @@ pub struct Unapplied {
     /// The newest record that affects each job, and each node.
     jobs: BTreeMap<JobId, Index>,
     members: BTreeMap<NodeId, Index>,
-    /// The newest success of each job. It deletes the job if that is ephemeral by then.
+    /// The newest success of each job. Applying that record may delete the job, if the job is
+    /// ephemeral by then.
     completed: BTreeMap<JobId, Index>,
     /// The newest record that decides due times, the newest that affects any job, and the newest
     /// that affects all jobs.
@@ -141,7 +142,7 @@ impl Unapplied {
             self.jobs = BTreeMap::new();
             self.completed = BTreeMap::new();
             self.members = BTreeMap::new();
-            // After a start, this has had the whole journal since the snapshot.
+            // At a start of the node, the queue grows to hold all records since the snapshot.
             self.records.shrink_to(KEPT_ROOM);
             return Some(entry);
         }

@@ -37,7 +37,7 @@ impl State {
                 kills = self.kills_by_deletion(*job);
             }
             Record::JobPut(put) if action == AuditAction::Enable => {
-                // The mark of an ordinary request may be in the second before its record.
+                // Even without a requested time, the mark can be one second older than the record.
                 audited.details.since = put.mark.filter(|mark| mark.plus(1) < wall.second());
             }
             Record::Claim(claim) => audited.details.force = self.overridden_by(claim),
@@ -57,15 +57,15 @@ impl State {
             let mut audited = self.about_to(AuditAction::Delete, name.to_owned());
             audited.details.note = "the job is ephemeral, and has succeeded".into();
             if self.supports(Feature::OneOffs) {
-                // Otherwise the log would have each callback twice.
+                // The entry for its creation has the definition already.
                 audited.before = None;
             }
             self.events.audited.push(audited);
         }
     }
 
-    /// What storing the job `name` does, as a part of a restore. `None` if the definition `spec` is
-    /// the stored one, or the restore has only one entry.
+    /// The entry for storing the job `name` in a restore. `None` if `spec` is the stored
+    /// definition, or if the cluster has no audit log, so that the whole restore gets one entry.
     pub(in crate::store) fn audited_put(
         &self,
         name: &str,
@@ -188,8 +188,8 @@ impl State {
         }
     }
 
-    /// `None` unless the node itself leaves. With another data directory in the record, its name is
-    /// taken over, or the cluster is recovered.
+    /// `None` unless the node itself leaves. If the record has another data directory, the cause is
+    /// a different one: a new node has taken over the name, or the cluster was recovered.
     fn departure_action(&self, member: &Member) -> Option<AuditAction> {
         let before = self.member(member.id)?;
         let leaves = before.state == MemberState::Registered && before.store == member.store;

@@ -38,7 +38,7 @@ pub struct AuditEvent {
     pub after: Option<Rc<[u8]>>,
     /// The other values of the request.
     pub details: AuditDetails,
-    /// The newest masks that all servers had.
+    /// The newest rules for masking secrets that all servers supported.
     pub masks: bellwether_job::MaskRules,
 }
 
@@ -49,7 +49,7 @@ pub struct AuditDetails {
     pub until: Option<Second>,
     /// The note of a silence, or more about the change.
     pub note: String,
-    /// The time after which an enabled job owes its due times, if that is in the past.
+    /// For a job that is enabled with a time in the past: the due times after this time are to run.
     pub since: Option<Second>,
     /// What a manual run or a rerun has overridden.
     pub force: Option<Overridden>,
@@ -74,7 +74,7 @@ pub enum Overridden {
 
 variants!(Overridden "obstacle" { Pause = 0 "pause", LostRun = 1 "lost_run" });
 
-/// What a record is going to do, if it has an effect.
+/// The entry that a record will get, unless it turns out to have no effect.
 #[derive(Debug)]
 pub(in crate::store) struct Audited {
     pub(super) action: AuditAction,

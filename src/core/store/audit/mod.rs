@@ -2,8 +2,8 @@
 //!
 //! Each change of a job or of the cluster adds an entry; `describe` says which. Scheduled runs add
 //! none. The state keeps the newest entries without their details. It also numbers all entries, and
-//! hands them to the node for the audit log. A cluster does each of these only if all of its
-//! servers can, because they must all have the same state.
+//! hands them to the node for the audit log. A cluster keeps or numbers entries only if all of its
+//! servers support that, because they must all have the same state.
 
 mod describe;
 pub(super) mod entry;
@@ -20,7 +20,7 @@ use bellwether_job::{Feature, MaskRules};
 use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
-/// Before [`Feature::AuditLog`], this limits their sum.
+/// Before [`Feature::AuditLog`], the limit applies to both kinds together.
 pub const AUDIT_MAX: usize = 10_000;
 
 /// How many entries were numbered.
@@ -92,7 +92,7 @@ impl State {
         })
     }
 
-    /// Whether the entries are numbered. Once that has begun, it continues.
+    /// Whether the entries are numbered. Numbering never stops once it has begun.
     pub fn has_audit_log(&self) -> bool {
         self.audit.counts != AuditCounts::default() || self.supports(Feature::AuditLog)
     }
@@ -102,8 +102,8 @@ impl State {
         self.audit.counts
     }
 
-    /// Since when this cluster has had `job`. A restored job keeps the time of its creation, so
-    /// only the audit trail has that of the restore.
+    /// When `job` was added to this cluster. For a restored job, `created` is the time in the
+    /// backup, and only the audit trail has the time of the restore.
     pub fn stored_since(&self, job: &Job) -> Wall {
         let changes = &self.audit.changes;
         let earlier = changes.partition_point(|entry| entry.index.0 < job.id.0);
@@ -117,7 +117,8 @@ impl State {
         self.audit.counts = counts;
     }
 
-    /// Replaces the changes after the record `kept`, which a recovery has made, by `entries`.
+    /// Drops the changes after the record `kept`, which are the single steps of a cluster recovery,
+    /// and adds `entries` in their place.
     pub fn audit_recovery(&mut self, kept: Index, entries: Vec<(AuditAction, String)>) {
         self.audit.changes.retain(|entry| entry.index <= kept);
         for (action, subject) in entries {
@@ -175,7 +176,8 @@ impl State {
         let after = job.map(|job| Rc::clone(&job.spec));
         let actor = self.events.actor.clone();
         let entry = Rc::new(AuditEntry { index, wall, actor, action, subject });
-        // The log has the jobs of a restore. Its summary would also call `job apply` a restore.
+        // The log has an entry for each job of a restore, so it needs no summary. `job apply` uses
+        // the same records, and a summary would call it a restore.
         if has_log && action != AuditAction::Restore {
             let AuditCounts { changes, runs } = &mut self.audit.counts;
             let count = if action.is_about_run() { runs } else { changes };

@@ -1,7 +1,8 @@
 //! Reads the reruns of schemas 8 and 9, whose claims do not name their original.
 //!
-//! The original is guessed from the second, exactly as those versions did, so that their histories
-//! keep their outcomes. Nothing here applies to a rerun that names its original.
+//! The original is guessed from the second in which the rerun is due. The rules are exactly those
+//! of the versions that wrote these schemas, so that old histories keep their outcomes. Nothing
+//! here applies to a rerun that names its original.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,14 +21,14 @@ use crate::store::runs::fires::Execution;
 struct Candidate {
     group: Index,
     trigger: FireTrigger,
-    /// Whether the work of one of its targets is still wanted.
+    /// Whether [`Job::needs_rerun`] is true for one of its results.
     needs_rerun: bool,
 }
 
 /// The fires of a job that a rerun may repeat.
 pub(in crate::store) struct Candidates<'a> {
     job: &'a Job,
-    /// By their due time. They are read when the first rerun needs them.
+    /// By due time; `None` until the first rerun needs them.
     fires: Option<BTreeMap<Second, Vec<Candidate>>>,
 }
 
@@ -41,11 +42,11 @@ impl<'a> Candidates<'a> {
         !self.at(at).is_empty()
     }
 
-    /// Adds those of `reruns` to `due` that repeat it, and returns the others. `due` is a fire of
-    /// their second. `reruns` are newest first.
+    /// Adds the `reruns` that repeat `due` to it, and returns the others. `due` is a fire, and all
+    /// `reruns` are due in the same second as it; they are newest first.
     ///
-    /// Several fires may have the same second. A rerun then belongs to one whose inputs it has.
-    /// Among those it belongs to one that needed it, else to one without a success, and to a manual
+    /// Several fires may have the same second. A rerun then belongs to a fire with the same inputs.
+    /// Among several, it prefers one that needed a rerun, then one without a success, and a manual
     /// one last.
     pub(in crate::store) fn add_to_fire(
         &mut self,
@@ -91,8 +92,8 @@ impl<'a> Candidates<'a> {
         remaining
     }
 
-    /// Like [`Self::add_to_fire`] for a skipped `due`. It gets all reruns, unless a fire was due in
-    /// that second.
+    /// Like [`Self::add_to_fire`] for a skipped `due`. That gets all reruns, unless the history has
+    /// a fire in the same second that is not manual.
     pub(in crate::store) fn add_to_skip(
         &mut self,
         due: &mut DueTime<'a>,
@@ -128,15 +129,17 @@ fn reserved_reruns(job: &Job, due: &DueTime<'_>, older: &[Candidate]) -> usize {
     older.iter().filter(|fire| was_due(fire) && fire.needs_rerun).count()
 }
 
-/// Whether `execution` has done the work again. After an error, one with nothing to do has not.
+/// Whether `execution` has done the work again. A run with nothing to do has not, if it follows an
+/// error.
 fn has_worked(execution: &Execution, follows_error: bool) -> bool {
     let Some(ending) = execution.run.outcome() else { return false };
     if ending.is_idle() { !follows_error } else { ending.was_tried() }
 }
 
 impl DueTime<'_> {
-    /// Like [`DueTime::add_fire`], by the rules of those schemas: the runs that have worked count.
-    /// If there are any, the miss of another node also replaces that node's success.
+    /// Like [`DueTime::add_fire`], by the rules of schemas 8 and 9: a run counts if it
+    /// [`has_worked`]. If any run of the rerun has, a missed run also counts where it replaces a
+    /// success on its node.
     pub(in crate::store) fn add_guessed_rerun(&mut self, rerun: FireRuns) {
         let succeeded_nodes = self.nodes_with(|ending| ending.end == FinalState::Succeeded);
         let follows_error = self.has_error();
@@ -155,12 +158,12 @@ impl DueTime<'_> {
 }
 
 impl State {
-    /// Remembers that the second `due` of the job is rerun, if that seems to have been skipped.
+    /// Remembers that the due time `due` of the job is rerun, if it seems to be a skipped one.
     pub(in crate::store) fn note_guessed_rerun(&mut self, id: JobId, due: Second) {
         let has_outcomes = self.supports(Feature::Outcomes);
         let was_paused = self.former_pause(due).is_some();
         let Some(job) = self.jobs.get_mut(&id) else { return };
-        // A range of skips may reach across a pause, whose due times are none of its own.
+        // A range of skips may span a pause, but the due times in the pause are not part of it.
         let is_of_pause = was_paused && job.timing.parent.is_empty();
         if has_outcomes && (is_of_pause || job.has_unsuccessful_child_fire(due)) {
             return;
@@ -170,8 +173,8 @@ impl State {
 }
 
 impl Job {
-    /// Whether a fire after the parent job has run at `at` without success. A rerun is then for
-    /// that one, and not for a skipped one of the same second.
+    /// Whether a fire after the parent job has run at `at` without success. A rerun then repeats
+    /// that fire, and not a skip of the same second.
     fn has_unsuccessful_child_fire(&self, at: Second) -> bool {
         self.ended_due_times().any(|due| {
             due.at == at

@@ -1,7 +1,9 @@
-//! Finds the incidents of a job from before they were stored, by feeding its history to the rules.
+//! Finds the incidents of a job that has none stored, by replaying its history through the rules of
+//! [`incidents`](crate::store::incidents). This is needed for the data of schemas before 11, and
+//! for a job from a backup, which has only its counts.
 //!
-//! An upgrade must not raise what version 0.4.0 no longer showed: a miss or a loss that is older
-//! than a day, or a failure that any success has followed.
+//! An upgrade must not open an incident for what version 0.4.0 no longer showed: a miss or a loss
+//! that is older than a day, or a failure that any success has followed.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +39,8 @@ impl State {
     }
 
     pub(in crate::store) fn inherit_incidents(&mut self, id: JobId, wall: Wall) {
-        // This must not depend on the unstored incidents, in which servers differ.
+        // Incidents that are not stored differ between servers, so the result must not depend on
+        // them.
         let has_any = self.job(id).is_some_and(has_had_trouble);
         let has_alert = self.notifications.notified_misses(id).next().is_some();
         self.change_incidents(id, wall, |list, cx| {
@@ -126,7 +129,8 @@ fn was_shown(job: &Job, incident: &Incident, yesterday: Wall) -> bool {
     }
     let Some(run) = incident.last.execution() else { return true };
     if incident.values != WorkValues::Defaults {
-        // All runs of a job without a schedule counted alike.
+        // Version 0.4.0 did not tell the values of a job without a schedule apart, so any later
+        // success has ended this failure.
         let is_other_work = job.inputs(run.group).is_some_and(|inputs| inputs.is_other_work);
         return is_other_work || job.counts().last_success <= Some(incident.last.at);
     }

@@ -1,8 +1,8 @@
 //! Changes the incidents as records are applied, and limits those of all jobs together.
 //!
-//! Servers compare their snapshots, so incidents are stored only from the record on after which
-//! all servers can read them. Before it, each server has its own, on which nothing else in the
-//! state depends.
+//! Servers compare their snapshots, so incidents become part of the replicated state only when all
+//! servers can read them. Until then, each server keeps its own incidents in memory, and nothing
+//! else in the state may depend on them.
 
 use std::collections::BTreeSet;
 
@@ -66,8 +66,8 @@ impl Job {
         if self.facts.disabled { &[] } else { self.incidents().open() }
     }
 
-    /// The entry of the skips that has the last due time of `incident`, if that has no run in the
-    /// history.
+    /// The range of skips that contains the last due time of `incident`, if its work had no
+    /// process.
     pub fn skip_of(&self, incident: &Incident) -> Option<&RecordedSkip> {
         if !incident.is_unstarted() {
             return None;
@@ -113,7 +113,7 @@ impl State {
         self.events.changed_incidents.iter().copied()
     }
 
-    /// Notes the end of a last attempt.
+    /// Opens or extends an incident if `execution`, a last attempt, has left its work undone.
     pub(in crate::store) fn note_attempt(&mut self, id: JobId, execution: &Execution, wall: Wall) {
         if let Some(job) = self.job_or_deleted(id)
             && let Some(undone) = undone_run(job, execution)
@@ -129,7 +129,8 @@ impl State {
         }
     }
 
-    /// Notes the successes of the fire `group`, if it is over and the history still has it.
+    /// Ends the incidents whose work the fire `group` has done, if that fire is over and still in
+    /// the history.
     pub(in crate::store) fn note_successes(&mut self, id: JobId, group: Index, wall: Wall) {
         self.change_incidents(id, wall, |list, cx| {
             if let Some(due) = cx.job.ended_due_time_of(group) {
@@ -138,7 +139,7 @@ impl State {
         });
     }
 
-    /// Ends the incidents of a job whose work `is_gone`.
+    /// Ends the open incidents of the job for which `is_gone` is true.
     pub(in crate::store) fn end_incidents(
         &mut self,
         id: JobId,
@@ -153,9 +154,10 @@ impl State {
         }
     }
 
-    /// Ends the incidents of a node that is being removed, except those of the runs that this
-    /// loses: somebody must check their effects. The work of a job that has had no other node is
-    /// still wanted, too, and so is a miss of a transient worker, which has run nowhere.
+    /// Ends the incidents of a node that is being removed. Three kinds stay open: that of a run
+    /// which the removal makes `lost`, because somebody must check its effects; those of a job that
+    /// has run on no other node; and a miss of a transient worker, because no node has done that
+    /// work.
     pub(in crate::store) fn end_incidents_of_node(
         &mut self,
         node: NodeId,
@@ -182,8 +184,9 @@ impl State {
         }
     }
 
-    /// Ends the misses of a one-off job that has got a new time, which is still to come. A run that
-    /// has waited for its node may be missed only after that change.
+    /// Ends the misses of a one-off job that was rescheduled to a time in the future. This is also
+    /// needed after a run has ended: one that was waiting for its node is missed only after the
+    /// change.
     pub(in crate::store) fn end_postponed_misses(&mut self, id: JobId, wall: Wall) {
         let Some(job) = self.job(id).filter(|job| !job.incidents().open.is_empty()) else { return };
         if one_off_time(&job.timing.schedule).is_none_or(|at| at <= wall.second()) {

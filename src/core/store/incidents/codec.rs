@@ -10,7 +10,8 @@ use super::{
     JOB_OPEN_INCIDENTS_MAX, Occurrence, Removed, WorkValues,
 };
 
-/// Past the limit, each kind may still open one incident for all nodes, and one for all values.
+/// How far a job may exceed [`JOB_OPEN_INCIDENTS_MAX`]: each kind has two shared incidents, one for
+/// the default values and one for all other values.
 const FOLDED_MAX: usize = 2 * IncidentKind::ALL.len();
 
 // Each incident has an entry of its own, so that no entry is large.

@@ -13,9 +13,9 @@ use crate::store::runs::fires::Execution;
 /// Most ranges of due times in one incident, and most acknowledged ones of a job. Beyond it, the
 /// two oldest become one.
 pub(super) const RANGES_MAX: usize = 100;
-/// The same for an incident whose end does not depend on them, but only its count.
+/// Most ranges in an incident that any later success ends. It needs them only to count due times.
 const COUNTED_RANGES_MAX: usize = 8;
-/// How many streaks of failures are kept. A job that has had four in a day is unstable.
+/// How many failure streaks are kept. The notifications count them to find an unstable job.
 pub(super) const STREAKS_MAX: usize = 8;
 
 /// The open incidents of a job, and the last ones that have ended.
@@ -25,9 +25,9 @@ pub struct Incidents {
     pub(in crate::store) open: Vec<Incident>,
     /// In the order of their ends.
     pub(in crate::store) ended: Vec<Incident>,
-    /// Oldest first. Only the last one may go on.
+    /// Oldest first. Only the last one can be open.
     pub(in crate::store) streaks: Vec<FailureStreak>,
-    /// The acknowledged due times, each with the record of that; oldest first.
+    /// The record of each acknowledgement, and the due times that it covers; oldest first.
     pub(super) acknowledged: Vec<(Index, DueRange)>,
     pub(super) acknowledged_at: Option<Wall>,
 }
@@ -58,7 +58,7 @@ impl JobIncidents {
         self.0.take().map(|kept| kept.list).unwrap_or_default()
     }
 
-    /// Those that a snapshot has.
+    /// The incidents, if they are part of the replicated state.
     pub(in crate::store) fn stored(&self) -> Option<&Incidents> {
         let kept = self.0.as_deref()?;
         if kept.is_stored { Some(&kept.list) } else { None }
@@ -123,13 +123,13 @@ impl Incidents {
         &self.streaks
     }
 
-    /// The streak of failures that goes on.
+    /// The failure streak that has not ended.
     pub fn streak(&self) -> Option<&FailureStreak> {
         self.streaks.last().filter(|streak| streak.end.is_none())
     }
 
-    /// The incident with the newest failure of that streak. In one fire, a failed run says more
-    /// than a lost one.
+    /// The incident with the newest failure of the open streak. If one fire has both a failed and a
+    /// lost run, the failed one is chosen, because it says more.
     pub fn last_failure(&self) -> Option<&Incident> {
         let holding = self.open.iter().filter(|incident| incident.holds_alert);
         let fire_of = |incident: &Incident| incident.last.run().map(|run| run.group);
@@ -203,7 +203,8 @@ impl Incidents {
     fn extend_streak(&mut self, new: &Undone, is_counted: bool, last_success: Option<Wall>) {
         let at = new.occurrence.at;
         if let Some(streak) = self.streaks.last_mut().filter(|streak| streak.end.is_none()) {
-            // The runs of overlapping fires may fail in turns.
+            // A fire counts once, however many nodes it fails on. `last_claim` alone does not
+            // ensure that, because the failures of overlapping fires can alternate.
             let has_fire = |other: &Incident| {
                 other.holds_alert
                     && other.node != new.node
@@ -233,7 +234,7 @@ impl Incidents {
         });
     }
 
-    /// Ends the open incidents that are `is_meant`.
+    /// Ends the open incidents for which `is_meant` is true.
     pub(super) fn end(&mut self, end: &IncidentEnd, is_meant: impl Fn(&Incident) -> bool) {
         for incident in &mut self.open {
             if is_meant(incident) {
@@ -244,7 +245,8 @@ impl Incidents {
         self.end_streak_if_over(end);
     }
 
-    /// Ends the incidents that were open after the record `seen`, and remembers their due times.
+    /// Ends the incidents that were opened by the record `seen` or earlier, and remembers their due
+    /// times.
     pub(super) fn acknowledge(&mut self, seen: Index, end: &IncidentEnd) {
         let mut due: Option<DueRange> = None;
         for incident in &self.open {
@@ -261,12 +263,12 @@ impl Incidents {
             *next = next.joined(oldest);
         }
         self.acknowledged_at = Some(end.at);
-        // The next failure is news, however often the job has failed before.
+        // Forget the ended streaks, so that the job does not count as unstable at its next failure.
         self.streaks.retain(|streak| streak.end.is_none());
         self.end(end, |incident| incident.opened <= seen);
     }
 
-    /// Moves the incidents that have got an end to the ended ones.
+    /// Moves the incidents that have an `end` from `open` to `ended`.
     pub(super) fn move_ended(&mut self) {
         for incident in self.open.extract_if(.., |incident| incident.end.is_some()) {
             if self.ended.len() == JOB_ENDED_INCIDENTS_MAX {
@@ -290,7 +292,7 @@ impl Incidents {
     }
 }
 
-/// Most of these lists have one entry, where a vector would begin with room for four.
+/// Grows `list` in small steps. Most lists have one entry, and `Vec` would allocate four.
 pub(super) fn make_room<T>(list: &mut Vec<T>) {
     if list.len() == list.capacity() {
         list.reserve_exact((list.len() / 4).max(1));
@@ -308,7 +310,7 @@ impl Undone {
 }
 
 impl Incident {
-    /// The incident for the work of `new`, before that is counted.
+    /// A new incident for the work of `new`, without any due time counted yet.
     fn empty(new: &Undone) -> Self {
         Self {
             kind: new.kind,
@@ -350,7 +352,7 @@ impl Incident {
         true
     }
 
-    /// Notes that a rerun has made up for the due times `done`.
+    /// Takes the due times `done`, which a rerun has completed, out of `lacking`.
     pub(super) fn make_up(&mut self, done: DueRange) {
         let mut left = done.count;
         for range in &mut self.lacking {

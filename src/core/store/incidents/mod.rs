@@ -1,9 +1,11 @@
 //! The incidents of each job: work that has failed, was lost or was missed, and how that has ended.
 //!
-//! This is the only place that decides whether work is still undone. The states of a job, the
-//! metrics and the notifications read it. `list` keeps the incidents of one job, and `results`
-//! decides what a run means for them. `apply` calls it for each record, and `inherited` for a
-//! history that is older than the stored incidents.
+//! This module has the rules that open and end an incident. The job states `failing` and `missed`,
+//! their metrics and their alerts are read from the incidents. Whether a job is late, and what is
+//! caught up or rerun, is decided elsewhere, mostly in [`schedule`](crate::schedule).
+//!
+//! `list` keeps the incidents of one job, `results` decides what a run means for them, and `apply`
+//! calls these two for each record.
 
 pub(super) mod apply;
 pub(super) mod codec;
@@ -20,13 +22,14 @@ use super::record::{DueRange, SkipReason};
 use super::runs::fires::Execution;
 use super::runs::summary::Summary;
 
-/// Beyond so many open incidents of one job, further nodes share one, and so do further values.
+/// Most open incidents of one job. Beyond it, further nodes share one incident, and so do further
+/// values of the parameters.
 pub const JOB_OPEN_INCIDENTS_MAX: usize = 2_000;
-/// The same for the open incidents of all jobs.
+/// Most open incidents of all jobs together, with the same effect.
 pub const OPEN_INCIDENTS_MAX: usize = 200_000;
 /// Most ended incidents of one job. Beyond it, the oldest is forgotten.
 pub const JOB_ENDED_INCIDENTS_MAX: usize = 100;
-/// The same for the ended incidents of all jobs.
+/// Most ended incidents of all jobs together. Beyond it, the oldest is forgotten.
 pub const ENDED_INCIDENTS_MAX: usize = 100_000;
 
 /// What has become of the work of an incident, worst first.
@@ -48,11 +51,12 @@ impl IncidentKind {
 /// The values of the parameters with which work was to be done.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum WorkValues {
-    /// Those that the due times of the job get.
+    /// The default values, which scheduled runs get.
     Defaults,
-    /// These differ from the defaults.
+    /// Only the values that differ from the defaults.
     Other(Rc<Texts>),
-    /// Any others, for which there was no room. No success ends such an incident.
+    /// Several different values, which share an incident because a limit was reached. No success
+    /// ends such an incident.
     Various,
 }
 
@@ -63,21 +67,22 @@ pub struct Incident {
     pub kind: IncidentKind,
     /// The values of the parameters.
     pub values: WorkValues,
-    /// The node, if the job runs on each.
+    /// The node, if the job runs on all nodes.
     pub node: Option<NodeId>,
     /// The record that has opened it.
     pub opened: Index,
     /// When it began.
     pub since: Wall,
-    /// The run with which it began, if that had one.
+    /// The run with which it began; `None` if that work had no run.
     pub first_run: Option<RunId>,
     /// The earliest and the latest of its due times, and the number of all.
     pub due: DueRange,
-    /// What has happened last.
+    /// Its newest failure, loss or miss.
     pub last: Occurrence,
-    /// Whether a newer due time has succeeded without ending it.
+    /// Whether a newer due time has succeeded without ending it, as with other values of the
+    /// parameters.
     pub is_overtaken: bool,
-    /// Whether it keeps the [`FailureStreak`] of its job going.
+    /// Whether it keeps the [`FailureStreak`] of its job open, and with it the alert.
     pub holds_alert: bool,
     /// Whether it was found in a history, instead of being recorded when it began.
     pub is_inherited: bool,
@@ -85,7 +90,7 @@ pub struct Incident {
     pub end: Option<IncidentEnd>,
     /// The newest record that has claimed or skipped one of its due times.
     newest_claim: Index,
-    /// Its due times that no rerun has made up for.
+    /// Its due times that have not been rerun with success.
     lacking: Vec<DueRange>,
 }
 
@@ -103,12 +108,13 @@ impl Incident {
         count.max(1)
     }
 
-    /// The end of the newest range of due times that reruns have not wholly made up for.
+    /// The last due time of the newest range in which some due time has not been rerun with
+    /// success.
     pub fn last_lacking(&self) -> Second {
         self.lacking.iter().map(|range| range.last).max().unwrap_or(self.due.last)
     }
 
-    /// Whether its work had no process: it was missed, or a recovery has lost its records.
+    /// Whether its work had no process: it was missed, or a cluster recovery has lost its records.
     pub fn is_unstarted(&self) -> bool {
         self.kind == IncidentKind::Missed || self.last.skip_reason().is_some()
     }
@@ -134,7 +140,7 @@ pub struct Occurrence {
 pub(super) enum Cause {
     Run(Summary),
     Skip(SkipReason),
-    /// Only the counts of the job are left.
+    /// The history has no run for it; only the counts of the job show the failure.
     Unknown,
 }
 
@@ -180,11 +186,11 @@ pub struct IncidentEnd {
 pub enum Closure {
     /// This run has done the work.
     Recovered(RunId),
-    /// Somebody has taken care of it.
+    /// An operator has acknowledged it.
     Acknowledged {
-        /// Who: see [`super::Entry::actor`].
+        /// The operator: see [`super::Entry::actor`].
         author: Rc<str>,
-        /// Why.
+        /// The operator's reason.
         reason: Rc<str>,
     },
     /// Its work no longer exists.
@@ -200,14 +206,14 @@ pub enum Removed {
     History,
     /// The node that had the work.
     Node,
-    /// A parameter that had another value than its default.
+    /// A parameter to which the work gave a value other than the default.
     Parameter,
-    /// The missed time of a one-off job, which has got a later one.
+    /// The missed time of a one-off job, which was rescheduled to a later time.
     Time,
 }
 
-/// The time in which a job has had failed or lost runs, over all its nodes and values. It gives one
-/// alert.
+/// A period in which a job keeps failing, on any node and with any values. It begins with a failed
+/// or lost run, ends when no open incident has `holds_alert`, and causes one alert.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FailureStreak {
     /// When the first run failed.
@@ -216,9 +222,9 @@ pub struct FailureStreak {
     pub first_run: Option<RunId>,
     /// How many due times have failed.
     pub count: u32,
-    /// Whether there may have been more.
+    /// Whether more than `count` may have failed.
     pub more: bool,
-    /// When the job had succeeded before.
+    /// The last success of the job before the streak.
     pub success_before: Option<Wall>,
     /// `None` while it lasts.
     pub end: Option<IncidentEnd>,

@@ -17,7 +17,8 @@ use crate::store::runs::fires::{Execution, Run};
 use crate::store::runs::summary::Summary;
 
 impl IncidentKind {
-    /// The incident that a last attempt with this `ending` opens. Whoever kills a run knows of it.
+    /// The incident that a last attempt with this `ending` opens. A run that a user has killed
+    /// opens none, because that user knows of it.
     pub fn of(ending: &Ending) -> Option<Self> {
         match ending.end {
             FinalState::Failed | FinalState::TimedOut => Some(Self::Failed),
@@ -30,13 +31,13 @@ impl IncidentKind {
 }
 
 impl WorkValues {
-    /// Those of `execution`, a run in the history of `job`.
+    /// The values of `execution`, a run in the history of `job`.
     pub fn of(job: &Job, execution: &Execution) -> Self {
         let Some(inputs) = job.inputs(execution.group) else { return Self::Defaults };
         if inputs.params().is_empty() {
             return Self::Defaults;
         }
-        // A due time has had the defaults, even if these have changed before its rerun.
+        // A scheduled due time counts as having the defaults, even if they change before its rerun.
         let mut trigger = execution.trigger;
         if trigger == FireTrigger::Rerun
             && let Some(due) = job.due_time_of(execution.id())
@@ -62,7 +63,7 @@ pub(in crate::store) struct Context<'a> {
     pub(in crate::store) last_success: Option<Wall>,
     /// Whether all jobs together may have a further open incident.
     pub(in crate::store) has_room: bool,
-    /// Whether the record is newer than the beginning of the stored incidents.
+    /// Whether the incidents are part of the replicated state; false while a history is replayed.
     pub(in crate::store) is_stored: bool,
 }
 
@@ -92,7 +93,7 @@ impl Context<'_> {
 }
 
 impl Incidents {
-    /// Notes the due times of `skip`.
+    /// Opens or extends an incident if the due times of `skip` are missed or lost.
     pub(in crate::store) fn note_skip(&mut self, skip: &Skip, cx: &Context<'_>) {
         let kind = match skip.reason.outcome() {
             FinalState::Lost => IncidentKind::Lost,
@@ -114,7 +115,7 @@ impl Incidents {
         self.add(undone, cx.has_room, cx.last_success);
     }
 
-    /// Notes a last attempt, if it has left its work undone.
+    /// Opens or extends an incident if the last attempt `execution` has left its work undone.
     pub(in crate::store) fn note_run(&mut self, execution: &Execution, cx: &Context<'_>) {
         let Some(ending) = execution.run.outcome() else { return };
         let Some(kind) = IncidentKind::of(&ending) else { return };
@@ -158,7 +159,8 @@ impl Incidents {
                 }
             } else if done.overtakes(incident) {
                 incident.is_overtaken = true;
-                // Otherwise one wrong value would keep the alert of the job open for ever.
+                // No scheduled run has these values, so one manual run with a wrong value would
+                // otherwise keep the alert of the job open for ever.
                 incident.holds_alert &= incident.values == WorkValues::Defaults;
             }
         }
@@ -167,14 +169,16 @@ impl Incidents {
     }
 }
 
-/// The run that stands for the work which `last_attempt` has left undone, if any. That work does
-/// not wait for the other nodes of its fire, which may take hours.
+/// The run that an incident names if `last_attempt` has left its work undone. For a retry that
+/// never started, this is the attempt before it. The incident does not wait for the other nodes of
+/// the fire, which may take hours.
 pub(in crate::store) fn undone_run(job: &Job, last_attempt: &Execution) -> Option<Execution> {
     let ending = last_attempt.run.outcome()?;
     if !last_attempt.run.is_unstarted_retry() {
         return IncidentKind::of(&ending).map(|_| *last_attempt);
     }
-    // Whoever has deleted the job has cancelled a callback, or killed the retry before its start.
+    // The retry of a deleted job was called off on purpose if the job was ephemeral, or if the
+    // retry was killed before its start.
     if job.deletion().is_some()
         && (job.facts.ends.is_ephemeral() || ending.reason == Some(Reason::Killed))
     {
@@ -192,12 +196,12 @@ struct DoneWork<'a> {
     due: &'a DueTime<'a>,
     /// The results of its due time, including those of other fires.
     results: BTreeMap<NodeId, (&'a Execution, Ending)>,
-    /// The last such run, and a success if there is one.
+    /// The last of its runs that has succeeded, or else the last one that had nothing to do.
     last: &'a Execution,
     values: WorkValues,
     /// Whether it has succeeded, and its due time has failed nowhere.
     is_success: bool,
-    /// Whether its due time has a miss that no incident of a node stands for.
+    /// Whether its due time has a missed run, unless the job has separate incidents for each node.
     has_miss: bool,
 }
 
@@ -216,7 +220,7 @@ impl<'a> DoneWork<'a> {
         })
     }
 
-    /// Its run that has done the same work as that of `incident`.
+    /// The run of this fire that has done the kind of work that `incident` lacks.
     fn run_for(&self, incident: &Incident) -> Option<RunId> {
         if incident.values != self.values && rules::values_are_apart() {
             return None;
@@ -229,12 +233,12 @@ impl<'a> DoneWork<'a> {
             let is_done = if is_miss { ending.is_done() } else { ends_failure(ending) };
             return (is_done && execution.group == self.last.group).then(|| execution.id());
         }
-        // The incident has no node, or one on which the job is no longer wanted.
+        // The incident has no node, or the due time has no result on that node.
         let is_done = if is_miss { !self.has_miss } else { self.is_success };
         is_done.then(|| self.last.id())
     }
 
-    /// Whether it is newer than all due times of `incident`, or repeats the newest.
+    /// Whether this fire is newer than all due times of `incident`, or is a rerun of the newest.
     fn follows(&self, incident: &Incident, now: Second) -> bool {
         // A due time in the future was decided by a wrong clock.
         let newest = if incident.due.last > now { incident.last.due } else { incident.due.last };
@@ -250,7 +254,7 @@ impl<'a> DoneWork<'a> {
             && self.last.group > incident.newest_claim
     }
 
-    /// The due times that it makes up for on `node`, if it is their first rerun to succeed.
+    /// The due times that this fire completes on `node`, if it is their first successful rerun.
     fn repeated(&self, node: Option<NodeId>) -> Option<DueRange> {
         if self.last.trigger != FireTrigger::Rerun {
             return None;
@@ -268,13 +272,15 @@ impl<'a> DoneWork<'a> {
             return None;
         }
         match self.due.skip {
-            // These have no times of their own, so one rerun stands for all.
+            // Skipped fires of a child have no due times of their own, so one rerun covers the
+            // range.
             Some(entry) if entry.skip.parent.is_some() => Some(range_of(&entry.skip)),
             Some(_) | None => Some(DueRange::single(self.due.at)),
         }
     }
 
-    /// Whether `run` has done the work on `node`. After an error, finding nothing to do has not.
+    /// Whether `run` has done the work on `node`. A run with nothing to do has not, if an earlier
+    /// fire has ended with an error.
     fn has_done(&self, run: &Execution, node: Option<NodeId>) -> bool {
         let Some(ending) = run.run.outcome() else { return false };
         let is_earlier_error = |other: &Execution| {

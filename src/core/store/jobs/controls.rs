@@ -1,5 +1,5 @@
-//! What operators have done about a job beside changing it: silenced it, or rerun due times that
-//! it had skipped. Also finds the jobs whose silence or `disabled_until` ends next.
+//! The silences of a job, and which of its skipped due times were rerun. Also finds the jobs whose
+//! silence or `disabled_until` ends next.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,8 @@ pub(in crate::store) struct Controls {
     /// The skipped due times for which a rerun was claimed. The history may drop these runs before
     /// it drops the skip.
     rerun: BTreeSet<Second>,
-    /// The skips after a parent job for which a rerun was claimed. One second may have several.
+    /// The same for the skipped fires of a child, by the index of their entry, because one second
+    /// may have several entries.
     rerun_entries: BTreeSet<Index>,
 }
 
@@ -74,8 +75,8 @@ impl Job {
         if self.facts.disabled { disabled_until(&self.spec) } else { None }
     }
 
-    /// The `decided_until` with which the job owes its due times from `until` on, but none from
-    /// before its last change or its start.
+    /// The `decided_until` for a job that is enabled again at `until`. The due times from `until`
+    /// on run, except those before the job's last change or its `starts_at`.
     pub fn mark_after_disabling(&self, until: Second) -> Second {
         let first = self.timing.starts.map_or(until, |starts| starts.max(until));
         first.plus(-1).max(self.updated.second())
@@ -111,8 +112,8 @@ impl Job {
             || self.controls().is_some_and(|it| it.rerun_entries.contains(&entry.index))
     }
 
-    /// For how many due times of `entry` no rerun is known to be claimed. Those after a parent job
-    /// have no times of their own, so one rerun stands for all.
+    /// How many due times of `entry` have no known rerun. The skipped fires of a child have no due
+    /// times of their own, so one rerun covers all of them.
     pub(in crate::store) fn not_rerun(&self, entry: &RecordedSkip) -> u32 {
         let skip = &entry.skip;
         if skip.parent.is_some() && self.was_rerun_in(entry, skip.until) {
@@ -131,7 +132,7 @@ impl Job {
         if rerun.peek().is_none() {
             return 0;
         }
-        // Without `Feature::Outcomes`, an entry may have grown around other ones.
+        // Without `Feature::Outcomes`, the range of one entry can enclose those of others.
         let mut enclosed = Vec::new();
         for RecordedSkip { skip: other, .. } in self.skips() {
             if skip.first < other.first && other.until < skip.until {
@@ -216,8 +217,8 @@ impl State {
         self.set_silences(id, silences)
     }
 
-    /// Ends the silences of the job `id` if its `new` definition is for another user. Whoever owns
-    /// a name must not decide that nobody hears of the next job with that name.
+    /// Ends the silences of the job `id` if its `new` definition is for another user. Otherwise one
+    /// user could silence the job that another user stores under the same name.
     pub(super) fn end_silences_of_former_user(&mut self, id: JobId, new: &[u8], wall: Wall) {
         let Some(job) = self.job(id) else { return };
         let is_silenced = job.silences().unended(wall).next().is_some();

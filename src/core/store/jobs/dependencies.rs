@@ -31,7 +31,7 @@ pub(in crate::store) struct Chains {
     /// The pending fires of each job. A fire is identified by the record that ended the parent's
     /// fire, or by the claim of that fire if one record has ended several.
     owed: BTreeMap<JobId, VecDeque<Index>>,
-    /// What these fires follow, if all servers had `Feature::Inputs` then.
+    /// The origin of each pending fire that was added while all servers had `Feature::Inputs`.
     origins: BTreeMap<(JobId, Index), Origin>,
 }
 
@@ -269,8 +269,9 @@ impl State {
         self.job(id).filter(|job| job.is_enabled_at(wall.second()))
     }
 
-    /// Lets the children follow the due times that have waited only for `node`, which is removed.
-    /// The newest one starts them. For the older ones they are missed, and a rerun can start them.
+    /// Gives children a fire for each due time of their parent that was waiting only for the
+    /// removed `node`. Only the fire for the newest due time starts. The others are recorded as
+    /// missed, so that a rerun can start them.
     pub(in crate::store) fn follow_removal(&mut self, node: NodeId, index: Index, wall: Wall) {
         for (parent_name, children) in self.chains.children.clone() {
             let Some(parent) = self.job_named(&parent_name) else { continue };

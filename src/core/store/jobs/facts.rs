@@ -37,8 +37,8 @@ pub struct Facts {
     pub ends: EndRules,
 }
 
-/// What follows when runs of a job end, and where its `run_on` comes from. There may be 100,000
-/// jobs, so this takes one byte.
+/// The keys `idempotent` and `ephemeral` of a job, and whether its `run_on` is the default. There
+/// may be 100,000 jobs, so this takes one byte.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct EndRules(pub(in crate::store) u8);
 

@@ -35,7 +35,7 @@ impl Job {
     /// The latest time up to `now` until which the job is known to have been decided before the
     /// clock was set back. `None` unless that is later than its `decided_until`.
     ///
-    /// A mark after `now` may be that of a clock that was far ahead, so it says nothing.
+    /// A mark after `now` is ignored, because it may come from a clock that was far ahead.
     pub fn decided_before_step(&self, now: Second) -> Option<Second> {
         let marks = self.former_marks.as_ref()?.marks.iter().map(|mark| mark.decided_until);
         let known = marks.chain(self.claimed_due_times()).chain([self.created.second()]);
@@ -63,7 +63,8 @@ impl Job {
         marks.push(mark);
     }
 
-    /// Raises `decided_until` to `until`. An interval continues as it did up to that time.
+    /// Raises `decided_until` to `until`. If that is a former mark, an `@every` interval gets back
+    /// the start that it had then.
     pub(in crate::store) fn restore_mark(&mut self, until: Second) {
         self.decided_until = until;
         let Some(former) = &mut self.former_marks else { return };
@@ -76,7 +77,7 @@ impl Job {
         }
     }
 
-    /// Gives the former marks the start of a new interval.
+    /// Sets the start of the `@every` interval, also in the former marks.
     pub(in crate::store) fn move_anchor(&mut self, anchor: Second) {
         self.anchor = anchor;
         for mark in self.former_marks.iter_mut().flat_map(|former| &mut former.marks) {

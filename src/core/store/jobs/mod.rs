@@ -1,10 +1,11 @@
 //! Jobs, and the records that create, replace and delete them.
 //!
-//! `facts` is what the state knows of a definition, `dependencies` links parents and children,
-//! `origins` says what a child follows, `revisions` remembers former schedules and `versions`
-//! former definitions, `controls` has `silences` and reruns, `restore` replaces many jobs at once,
-//! `sets` finds those of a set, `marks` remembers their progress before a step of the clock,
-//! `one_offs` their single due times, and `cursor` scans them in steps.
+//! `facts` is what the state knows of a definition. `dependencies` links parents and children, and
+//! `origins` says which success a child follows. `revisions` keeps former schedules, and `versions`
+//! former definitions. `controls` has the `silences` and the rerun skips of a job. `restore`
+//! replaces many jobs at once, and `returns` continues a job whose file was absent. `sets` finds
+//! the jobs of a set or a group, and `cursor` scans all jobs in steps. `marks` remembers how far a
+//! job was decided before the clock was set back, and `one_offs` which one-off times have run.
 
 pub(super) mod controls;
 pub(super) mod cursor;
@@ -78,8 +79,8 @@ pub struct Job {
     pub(super) past: Option<Box<JobPast>>,
 }
 
-/// When a job was due until a change, and who made that change. Changes that affect neither the due
-/// times nor whether the job is disabled make no revision.
+/// A former schedule of a job, and the change that has ended it. Changes that affect neither the
+/// due times nor whether the job is disabled make no revision.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Revision {
     /// Index of the record that ended this revision.
@@ -103,7 +104,7 @@ fields!(Revision { index, until, actor, deleted, disabled, timing, note });
 /// A range of skipped due times in the history of a job. Later skips may extend it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RecordedSkip {
-    /// Index of the first record that has skipped one of them. It identifies the range.
+    /// Index of the first record that has skipped a due time of the range. It identifies the range.
     pub index: Index,
     /// The time of the last such record.
     pub wall: Wall,
@@ -122,7 +123,7 @@ pub(super) struct JobPast {
     pub(super) judged: Index,
     /// The due time that has determined the status; 0 if that is not known.
     pub(super) judged_due: Second,
-    /// The versions that runs in the history have, and whose definitions are not kept.
+    /// The numbers of forgotten versions that runs in the history still refer to.
     pub(super) run_versions: Box<[VersionSpan]>,
     pub(super) history: History,
     /// The newest skips, oldest first.
@@ -136,7 +137,8 @@ pub(super) struct JobPast {
 }
 
 impl Job {
-    /// The number of runs by result. Its status is the stored one: see [`Job::status`].
+    /// The number of runs by result. Its `status` is the stored one, which [`Job::status`] may
+    /// correct.
     pub fn counts(&self) -> Counts {
         self.past.as_ref().map_or(Counts::default(), |past| past.counts)
     }
@@ -281,8 +283,8 @@ impl Job {
 }
 
 impl JobPast {
-    /// Counts the outcome of a target of the fire `group`. A last end that is later than `now` has
-    /// come from a wrong clock, and is replaced.
+    /// Counts the result of one target of the fire `group`. If `last_success` or `last_error` is
+    /// later than `now`, it has come from a wrong clock, and is overwritten.
     pub(super) fn count(&mut self, group: Index, ending: &Ending, now: Option<Wall>) {
         let is_other_work = self.is_other_work(group);
         let counts = &mut self.counts;
@@ -318,10 +320,11 @@ impl JobPast {
         }
     }
 
-    /// Adds a skip. Skips in a row for the same reason share one entry, and so do those of one
-    /// record. They are in a row if no fire is between them; `newest_fire` is the last one that
-    /// counts. With [`Feature::Outcomes`], no other due time may be between them either. Returns
-    /// false if the skip can neither share the entry of its record nor have its own.
+    /// Adds a skip. It extends the last entry if both come from the same record, or if they have
+    /// the same reason and `newest_fire` is older than that entry. With [`Feature::Outcomes`], they
+    /// must always have the same reason, and no other due time may lie between them. Returns false
+    /// if the skip cannot extend the entry of its own record, because a record has at most one
+    /// entry.
     pub(super) fn extend_skip(
         &mut self,
         newest_fire: Option<Index>,
@@ -353,8 +356,8 @@ impl JobPast {
         true
     }
 
-    /// Whether `skip` follows `last` directly. An entry has only the ends of its range, so a rerun
-    /// takes every due time between them for skipped.
+    /// Whether `skip` follows `last` directly. An entry stores only the two ends of its range, so a
+    /// rerun would take any other due time between them for a skipped one.
     fn is_next(&self, last: &Skip, skip: &Skip, schema: u16) -> bool {
         if skip.parent.is_some() {
             return true;
@@ -489,7 +492,8 @@ impl State {
     fn has_lock_conflict(&self, put: &JobPut) -> bool {
         let Some(lock) = Lock::of(&put.spec) else { return false };
         let has_conflict = self.conflicting_locks(&lock).any(|(_, job)| *job.name != put.name);
-        // The jobs of a file change their lock one after another. The leader has checked the end.
+        // The jobs of a file change their lock one record at a time, so they may conflict in
+        // between. The leader has checked that they agree in the end.
         has_conflict && Source::of(&put.spec).is_none()
     }
 
@@ -543,7 +547,7 @@ impl State {
         self.expiries.remove(job);
         self.locks.define(id, Some(&job.spec), Some(&spec));
         self.sets.define(id, Some(&job.spec), Some(&spec));
-        // The due times after `disabled_until` are owed, however late this record is.
+        // The due times from `disabled_until` on must run, however late this record is.
         let expired = job.disabled_until().filter(|&until| mark == Some(until.plus(-1)));
         let ended = expired.map_or(wall, |until| wall.min(until.just_before()));
         let former = std::mem::replace(&mut job.spec, spec);
@@ -590,7 +594,8 @@ impl State {
         change
     }
 
-    /// Forgets what has ended, with its counts. What has not ended is counted when it ends.
+    /// Forgets the ended runs, the skips and the counts. Open runs stay, and are counted when they
+    /// end.
     pub(super) fn clear_history(&mut self, id: JobId) -> StateChange {
         if !self.jobs.contains_key(&id) {
             return StateChange::Void(Some(id));
@@ -644,7 +649,7 @@ impl State {
             self.open.remove(&run);
             self.locks.release(run);
         }
-        // The failures whose retries end here are final.
+        // The deletion cancels the retries, so the failed attempts before them are the last ones.
         let mut last_attempts = Vec::new();
         if !job.facts.ends.is_ephemeral() {
             last_attempts.extend(job.owed_retries().filter_map(|run| job.execution(run)));

@@ -17,17 +17,17 @@ use crate::store::runs::fires::Fire;
 
 /// Most one-off times that are remembered. Beyond it, the earliest is forgotten.
 const CLAIMED_MAX: usize = 100_000;
-/// How long one is remembered, in seconds: for the longest `start_deadline`.
+/// How long a one-off time is remembered, in seconds: the longest `start_deadline`.
 const KEPT_SECONDS: i64 = 86_400;
 
 /// A one-off time, and the hash of the name of its job.
 type OneOff = (Second, u64);
 
-/// The one-off times whose jobs have been claimed since then.
+/// The one-off times at or after which their job was claimed.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub(in crate::store) struct ClaimedOneOffs {
     pub(in crate::store) known: BTreeSet<OneOff>,
-    /// Any time up to this one may have been claimed, too.
+    /// Up to this time, `known` may be incomplete.
     pub(in crate::store) unknown_until: Second,
 }
 
@@ -62,7 +62,8 @@ impl State {
         if self.supports(Feature::OneOffs) { self.one_offs.contains(name, at) } else { None }
     }
 
-    /// Notes a claim of the job `id`. A manual run also uses up a time that has come.
+    /// Remembers the one-off time of the job `id` at a claim. Once that time has passed, a manual
+    /// run counts as its run, too.
     pub(in crate::store) fn note_one_off(&mut self, id: JobId, wall: Wall) {
         if let Some(job) = self.jobs.get(&id)
             && let Some(at) = one_off_time(&job.timing.schedule)
@@ -73,13 +74,14 @@ impl State {
         }
     }
 
-    /// The cluster whose one-off times are noted; `None` while a server is too old for that.
+    /// The id of the cluster, if all its servers remember one-off times.
     pub(in crate::store) fn noting_cluster(&self) -> Option<ClusterId> {
         if self.supports(Feature::OneOffs) { Some(self.servers.cluster) } else { None }
     }
 
-    /// Nobody knows what was claimed before an upgrade, or by the records that a recovery has lost.
-    /// `before` is the [`State::noting_cluster`] before the record with the time `wall`.
+    /// Marks the times up to `wall` as unknown if the current record has completed an upgrade or
+    /// begun a recovered cluster: claims before it may be unrecorded or lost. `before` is the
+    /// [`State::noting_cluster`] before that record.
     pub(in crate::store) fn begin_noting(&mut self, before: Option<ClusterId>, wall: Wall) {
         let after = self.noting_cluster();
         if after.is_some() && after != before && self.has_had_jobs() {
@@ -97,7 +99,8 @@ impl State {
 /// Whether `job` has a one-off time that `fire` does not stand for.
 fn has_another_time(job: &Job, fire: &Fire) -> bool {
     let Some(at) = one_off_time(&job.timing.schedule) else { return false };
-    // The rerun of an earlier time has the present definition.
+    // A rerun has the current definition, so only its due time shows that it is for an earlier
+    // time.
     if fire.due.is_some_and(|due| due < at) {
         return true;
     }

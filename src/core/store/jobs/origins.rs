@@ -1,8 +1,8 @@
 //! The success of a parent job that a fire of its child follows.
 //!
-//! A child needs the success of its parent on all nodes, except those that were removed. A due time
-//! of the parent that a rerun can still complete decides nothing. If nobody would look for that,
-//! because its other runs were waived, the child is missed.
+//! A child runs when its parent has succeeded on all nodes, except removed ones. If the parent has
+//! failed or was missed on a node, the child waits for a rerun there. If the parent's run there was
+//! skipped or replaced on purpose, no alert asks for a rerun, so the child is recorded as missed.
 
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
@@ -20,7 +20,8 @@ use crate::store::runs::fires::{Fire, FireKind};
 /// A due time of a parent job that has succeeded.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Origin {
-    /// The due time. A parent that runs after another job has none, and passes on that job's.
+    /// The due time. A parent that is itself a child has none, and passes on that of its own
+    /// parent.
     pub due: Wall,
     /// The nodes on which it has succeeded, in order.
     pub nodes: Vec<NodeId>,
@@ -58,17 +59,21 @@ pub(in crate::store) struct FollowUp {
     pub(in crate::store) is_success: bool,
     /// Whether the children have followed it before, so that only further nodes have work.
     pub(in crate::store) is_addition: bool,
-    /// The nodes for which the children were recorded as missed, because the others had waived it.
+    /// The nodes that had succeeded when the children were recorded as missed, because the runs on
+    /// the other nodes were skipped or replaced.
     pub(in crate::store) missed_on: Vec<NodeId>,
-    /// Its first claim, if a rerun has given a node its first success. The children may have
-    /// followed since then, while that node was removed.
+    /// The first claim of the due time, if a rerun has given a node its first success. The children
+    /// may already have followed the due time since that claim, because the node was removed
+    /// meanwhile.
     completed_since: Option<Index>,
-    /// Whether a late report has completed it. Nobody has then asked to repeat a child that failed.
+    /// Whether the late report of a lost run has completed the due time. Unlike a rerun, that does
+    /// not repeat a child that has already followed and failed.
     is_late: bool,
 }
 
 impl FollowUp {
-    /// What `child` has to follow: nothing that a rerun of its missed due time does already.
+    /// The origin for a new fire of `child`, without the nodes that `child` has followed already,
+    /// as by a rerun. `None` if nothing is left to do.
     pub(super) fn origin_for(&self, state: &State, child: &Job) -> Option<Origin> {
         let mut origin = self.origin.clone();
         let mut is_addition = self.is_addition;
@@ -83,14 +88,14 @@ impl FollowUp {
             is_addition = true;
             origin.nodes.retain(|node| due.executions().all(|it| it.run.node != *node));
         }
-        // Further nodes of the parent matter only to a child that runs on these.
+        // A success on further nodes matters only to a child that runs on the nodes of its parent.
         if is_addition && (!child.runs_on_parent() || origin.nodes.is_empty()) {
             return None;
         }
         Some(origin)
     }
 
-    /// The due time with which `child` has followed this one while a node was removed.
+    /// The due time of `child` that has already followed this origin: see `completed_since`.
     fn followed_meanwhile<'a>(&self, child: &'a Job) -> Option<DueTime<'a>> {
         let since = self.completed_since?;
         child.due_times().find(|due| {
@@ -100,7 +105,7 @@ impl FollowUp {
         })
     }
 
-    /// What is new in this, after the rerun `fire`, if the due time had the follow-up `before`.
+    /// What the rerun `fire` adds to `before`, the follow-up of the due time without that rerun.
     fn without(mut self, before: Self, fire: &Fire) -> Option<Self> {
         if before.origin.is_missed {
             if self.origin.is_missed {
@@ -160,8 +165,8 @@ impl State {
         Some(follow_up.origin)
     }
 
-    /// The due time of `child` that was recorded instead of following its parent's `parent_due`,
-    /// because of a pause, or because that was waived on a node.
+    /// The due time of `child` that was recorded as missed instead of following `parent_due`,
+    /// because the cluster was paused, or the parent's run was skipped or replaced on a node.
     pub fn missed_follow_up<'a>(&self, child: &'a Job, parent_due: Wall) -> Option<DueTime<'a>> {
         child.due_times().find(|due| self.is_missed_for(child, due, parent_due))
     }
@@ -201,7 +206,7 @@ impl State {
         Some(follow_up)
     }
 
-    /// What follows the rerun `fire`, which the history has just got.
+    /// What follows the rerun `fire`, which was just added to the history.
     pub(in crate::store) fn follow_up_of_rerun(&self, job: &Job, fire: &Fire) -> Option<FollowUp> {
         let has_owed_work = self.supports(Feature::OwedWork);
         let done_targets = fire.results().filter(|(_, ending)| ending.is_done()).count();
@@ -219,7 +224,8 @@ impl State {
             return follow_up.without(before, fire);
         }
         let is_first_success = !fire.results().any(|(node, _)| earlier.was_done_on(node));
-        // If the job has followed its own parent twice, a child may belong to either time.
+        // If the job has run twice for one due time of its own parent, a fire of its child may
+        // belong to either run.
         if job.facts.per_node && is_first_success && !job.has_followed_twice(follow_up.origin.due) {
             follow_up.completed_since = earlier.first_execution().map(|first| first.group);
         }
@@ -239,8 +245,8 @@ impl State {
     }
 
     /// The due times of `parent` that wait only for `node`, newest first, whether or not its
-    /// removal is applied. Nothing waits for those before a due time that has succeeded everywhere,
-    /// except under `catchup = all`.
+    /// removal is applied. The search stops at a due time that has succeeded on all nodes, because
+    /// that supersedes the older ones, except under `catchup = all`.
     pub fn settled_by_removal(&self, parent: &Job, node: NodeId) -> Vec<SettledDueTime> {
         let mut settled = Vec::new();
         if !parent.facts.per_node || !self.supports(Feature::OwedWork) {
@@ -287,7 +293,7 @@ impl State {
         self.follow_up_of_results(job, job.due_for_children(due), successes)
     }
 
-    /// `None` if no node has succeeded, or if the work of one is still owed.
+    /// `None` if no node has succeeded, or if the children must wait for a rerun on some node.
     fn follow_up_of_results(
         &self,
         job: &Job,
@@ -327,7 +333,8 @@ impl State {
     }
 }
 
-/// Whether the work of a run was not done, and nobody is told.
+/// Whether a run was skipped or replaced on purpose, so that its work is undone without an
+/// incident.
 fn is_waived(ending: &Ending) -> bool {
     (ending.end == FinalState::Skipped && !ending.is_idle()) || ending.is_replaced()
 }
@@ -368,7 +375,8 @@ impl Job {
         SpecReader::new(&self.spec).catchup().try_get() == Some(Catchup::All)
     }
 
-    /// The time that the original of the rerun `run` has got, if it has had a run.
+    /// The [`DueTime::scheduled_for`] of the fire that the rerun `run` repeats, if there is such a
+    /// fire.
     pub fn original_time(&self, run: RunId) -> Option<Wall> {
         match self.repeat_of(run.group).map(|repeat| repeat.original) {
             Some(Original::Fire(group)) => self.past.as_ref()?.history.scheduled_for(group),
@@ -403,7 +411,7 @@ impl Job {
         self.parent_due_of(due).unwrap_or(due.scheduled_for())
     }
 
-    /// Whether a rerun for the second `at` with these `inputs` may be one of `due`.
+    /// Whether a rerun that is due at `at` and has these `inputs` may repeat `due`.
     pub fn may_repeat(
         &self,
         due: &DueTime<'_>,

@@ -377,8 +377,8 @@ impl State {
         let now = wall.second();
         let stored = self.job_named(&name);
         let result = if stored.is_some() { Restored::Replaced } else { Restored::Created };
-        // The restore keeps due times decided, unless `decided_until` only excludes the time before
-        // a start in the future.
+        // Due times that the stored job has decided stay decided. A `decided_until` that only
+        // stands for a future `starts_at` has decided none.
         let decided = stored.filter(|job| !job.waits_for_start()).map(|job| job.decided_until);
         let has_other_timing = |job: &Job| !Rc::ptr_eq(&job.timing, &definition.timing);
         if definition.anchor.is_none() && stored.is_some_and(has_other_timing) {

@@ -1,7 +1,7 @@
-//! A job of a file that returns continues the one that was deleted while the file was absent.
+//! When a job file is removed and comes back, each new job continues the one that was deleted.
 //!
-//! It gets the suspension and the silences of that one, but not its history. The due times in
-//! between are missed.
+//! The new job gets the suspension and the silences of the deleted one, but not its history. The
+//! due times in between are missed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,10 +20,10 @@ use crate::store::{State, StateChange};
 /// How long after its deletion a job may be continued.
 const RETURNS_WITHIN: Duration = Duration::from_secs(30 * 86_400);
 
-/// A job takes the place of one that was deleted within this time, and so by the same change.
+/// A job that is created within this time after a deletion counts as part of the same change.
 const REPLACES_WITHIN: Duration = Duration::from_secs(5);
 
-/// Commands that only surround the work of a line.
+/// Commands that say nothing about what a crontab line does.
 const AUXILIARY: [&str; 6] = ["cd", "test", "[", "sleep", ".", "true"];
 
 /// The job that a new one continues.
@@ -48,8 +48,8 @@ struct NewJob<'a> {
 }
 
 impl NewJob<'_> {
-    /// Whether it is `former` again. A line of a crontab gets another name when it moves to another
-    /// file, or when a line with the same command is added or removed.
+    /// Whether this is the same job as `former`. A line of a crontab gets another name when it
+    /// moves to another file, or when a line with the same command is added or removed.
     fn repeats(&self, former: &Job) -> bool {
         if *former.name == *self.name {
             return former.source().is_some_and(|other| other.node == self.source.node);
@@ -59,8 +59,8 @@ impl NewJob<'_> {
             && self.file_of(former).is_some()
     }
 
-    /// How much it has in common with `former`, if it may be an edit of that line: the percentage
-    /// of shared words, and as much again for the same schedule.
+    /// How much this job has in common with `former`, if it may be an edit of that crontab line:
+    /// the percentage of shared words, plus 100 for the same schedule.
     fn likeness(&self, former: &Job) -> Option<usize> {
         let command = self.command_of(former)?;
         let has_same_schedule = former.timing.schedule == self.schedule;
@@ -138,7 +138,8 @@ fn has_replaced(job: &Job, former: &Job) -> bool {
 
 impl State {
     /// The job that a job with this `name`, `schedule` and canonical `spec` continues if it is
-    /// created at `wall`. That one is deleted, or among those that the same change has `removed`.
+    /// created at `wall`. It is a deleted job, or one of the jobs that the same change is about to
+    /// delete, which are `removed`.
     pub fn former_file_job<'a>(
         &'a self,
         (name, schedule, spec): (&str, &str, &[u8]),
@@ -163,7 +164,8 @@ impl State {
         let Some(mut former) = gone_within(RETURNS_WITHIN).find(|job| new.repeats(job)) else {
             return new.most_alike(gone_within(REPLACES_WITHIN));
         };
-        // If this takes back an edit, the edited line has done the work meanwhile.
+        // If the line was edited and is now changed back, continue the edited job, which has run in
+        // between.
         while let Some(edited) =
             new.most_alike(gone_within(RETURNS_WITHIN).filter(|job| has_replaced(job, former)))
         {
@@ -172,7 +174,8 @@ impl State {
         Some(FormerJob { job: former, likeness: usize::MAX })
     }
 
-    /// Whether a file defines the deleted job `id` again, so that its open runs have children.
+    /// Whether a file defines the deleted job `id` again, so that the ends of its open runs still
+    /// start the children of that name.
     pub(in crate::store) fn has_returned(&self, id: JobId) -> bool {
         let Some(former) = self.deleted.get(&id) else { return false };
         self.supports(Feature::OwedWork)
@@ -209,7 +212,7 @@ impl State {
         change
     }
 
-    /// Moves the silences of the job that the new job `id` continues to it.
+    /// If the new job `id` continues a deleted one, it takes over the silences.
     pub(super) fn continue_silences(&mut self, id: JobId, wall: Wall) {
         let Some(job) = self.job(id) else { return };
         let former = self.former_file_job((&job.name, &job.timing.schedule, &job.spec), &[], wall);

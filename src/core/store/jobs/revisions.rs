@@ -24,8 +24,8 @@ pub const DELETED_KEEP: u16 = 10;
 /// Maximum length of the note in a revision, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 
-/// Why a disabled job is so, shortened. Servers without [`Feature::Outcomes`] take its note if it
-/// has no reason, and all servers must keep the same.
+/// The shortened reason why a job is disabled. With `takes_note`, the job's `note` stands in for a
+/// missing reason: servers without [`Feature::Outcomes`] do that, and all servers must agree.
 pub(in crate::store) fn note_of(spec: &[u8], takes_note: bool) -> String {
     let mut reason = disabled_reason(spec);
     if reason.is_empty() && takes_note {
@@ -46,8 +46,8 @@ impl State {
         self.deleted.values().map(|job| &**job)
     }
 
-    /// What the record that is being applied has ended: the timing, the state and the definition
-    /// that a job had until now.
+    /// The revision that the current record ends. The tuple is what the job had until now: its
+    /// timing, whether it was disabled, and its definition.
     fn revision(
         &self,
         (timing, disabled, spec): (Rc<JobTiming>, bool, &[u8]),
@@ -61,7 +61,7 @@ impl State {
         Revision { index, until, actor, deleted, disabled, timing, note }
     }
 
-    /// Keeps what a change has ended. `before` is what the job had until now.
+    /// Adds the revision that a change has ended. `before` is what the job had until now.
     pub(super) fn revise(&mut self, id: JobId, before: (Rc<JobTiming>, bool, &[u8]), wall: Wall) {
         if !self.keeps_past() {
             return;

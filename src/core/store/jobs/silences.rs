@@ -1,4 +1,4 @@
-//! The silences of one job. Whoever asks whether a job is silenced gets [`Silences::at`].
+//! The silences of one job. [`Silences::at`] decides whether the job is silenced.
 //!
 //! A job has one silence that began with its request, and some that were planned for a later time.
 //! They add up: none changes another one. The rules are in `docs/incidents.md`.
@@ -73,7 +73,8 @@ impl Silences {
         }
     }
 
-    /// Adds a silence that is requested at its start. The one that it replaces keeps its start.
+    /// Adds a silence that is requested at its start. If it replaces one that is in force, it takes
+    /// over the start of that one.
     pub fn begin(&mut self, silence: Silence) {
         let since = self.replaced_by(None, silence.since).map_or(silence.since, |it| it.since);
         self.immediate = Some(Silence { since, ..silence });
@@ -107,7 +108,8 @@ impl Silences {
         &self.planned
     }
 
-    /// Takes the planned silences of a snapshot. Returns whether they are valid, and the first.
+    /// Takes the planned silences of a snapshot. Returns false if they are invalid, or if the job
+    /// has some already.
     pub(in crate::store) fn restore_planned(&mut self, planned: Vec<Silence>) -> bool {
         let is_valid = self.planned.is_empty()
             && (1..=PLANNED_SILENCES_MAX).contains(&planned.len())

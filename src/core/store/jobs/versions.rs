@@ -129,8 +129,8 @@ impl State {
         former.chain([self.current_version(job)]).collect()
     }
 
-    /// The version of `job` that a fire has which was claimed at `group`. `None` only if a server
-    /// without [`Feature::Outcomes`] was in the cluster when that version was forgotten.
+    /// The version that `job` had at the claim `group`. `None` only if a server without
+    /// [`Feature::Outcomes`] was in the cluster when that version was forgotten.
     pub fn version_at(&self, job: &Job, group: Index) -> Option<u64> {
         if job.version <= group.0 {
             return Some(job.version);
@@ -149,7 +149,7 @@ impl State {
         self.audit.change_at(Index(version.number)).map_or(version.stored, |entry| entry.wall)
     }
 
-    /// Leaves the number of a version whose definition is forgotten with the runs that have it.
+    /// Remembers the number of a version whose definition is forgotten, while runs refer to it.
     fn keep_number(&mut self, id: JobId, span: VersionSpan) {
         if !self.supports(Feature::Outcomes) {
             return;
@@ -200,8 +200,8 @@ impl State {
     /// `new`.
     pub(super) fn keep_version(&mut self, id: JobId, new: &[u8]) {
         let Some(job) = self.job(id) else { return };
-        // A restore stores the same definition again. Its author is kept once, but such copies must
-        // not displace the versions that differ.
+        // A restore may store an unchanged definition. The first such copy is kept for its author,
+        // but copies must not displace the versions that differ.
         let is_needed = *job.spec != *new
             || match self.versions.of(id).back() {
                 Some(last) => last.version.spec != job.spec,
@@ -219,7 +219,7 @@ impl State {
         }
     }
 
-    /// Forgets the former versions of these jobs, and those of them that are deleted.
+    /// Forgets the former versions of these jobs. A deleted job is forgotten altogether.
     pub(in crate::store) fn clear_versions(&mut self, jobs: &[JobId]) -> StateChange {
         for &id in jobs {
             let forgotten = self.versions.forget(id);

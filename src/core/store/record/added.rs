@@ -5,8 +5,9 @@ use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 /// The byte before an added field.
 const MARKER: u8 = 255;
 
-/// Encodes nothing for the default value, so that the struct is then as in the earlier schemas. The
-/// next field must never begin with [`MARKER`]: it is a truth value, an option or an enum.
+/// Encodes nothing for the default value, so that the struct then has the bytes of the earlier
+/// schemas. The next field must never begin with [`MARKER`]: it is a truth value, an option or an
+/// enum.
 pub(in crate::store) enum Added {}
 
 impl Added {

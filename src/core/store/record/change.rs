@@ -33,7 +33,8 @@ pub enum StateChange {
     Completed(JobId, RunId, Rc<str>),
     /// A retry was created because the previous attempt failed.
     Retried(JobId, RunId),
-    /// An open run has the second id instead of the first. They are the same if it had to stay.
+    /// An open run has moved to another node: its old id and its new one. They are equal if the run
+    /// could not move.
     Moved(JobId, RunId, RunId),
     /// A run no longer waits for its offset. It may be open, queued or skipped.
     Released(JobId, RunId),
@@ -49,9 +50,9 @@ pub enum StateChange {
     Checkpoint,
     /// A job of a restore was staged.
     Staged,
-    /// The leader has noted why it decided nothing for some time, which notifications it has
-    /// decided or delivered, the condition of a node, or a standing problem; or former versions of
-    /// a job were forgotten; or leftovers are killed.
+    /// The record has changed no current definition and no run. It is about an interruption,
+    /// notifications, the condition or the stop of a node, a standing problem, forgotten versions,
+    /// or the killing of leftovers.
     Noted,
     /// Jobs were restored; jobs that the restore does not contain may have been removed. The
     /// restored jobs come first, then the removed ones, each in order of name.
@@ -128,7 +129,7 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) skipped: Vec<SkippedTimes>,
     /// Who requested the record.
     pub(in crate::store) actor: String,
-    /// What the audit trail says about the record if that has an effect.
+    /// The entries for the audit trail, which are added if the record has an effect.
     pub(in crate::store) audited: Vec<Audited>,
     /// The numbered entries that the record has added to the audit trail.
     pub(in crate::store) audit_events: Vec<AuditEvent>,

@@ -316,8 +316,10 @@ fields!(Claim {
     inputs: IfAny as ..
 } check Claim::check);
 
-/// Schema 1 has truth values as the second and the last byte. So `overlap` begins with 0 or 1 if
-/// runs are not queued, and later schemas use further bits of the last byte.
+/// Schema 1 has booleans as the second and the last byte. To stay compatible, `overlap` encodes
+/// `Allow` and `Forbid` as 0 and 1, and later schemas use further bits of the last byte. So
+/// `overlap` begins with 0 or 1 if runs are not queued, and later schemas use further bits of the
+/// last byte.
 impl Codec for Facts {
     fn encode(&self, out: &mut Encoder) {
         let Self { disabled, overlap, per_node, keep, retries, ends } = self;
@@ -469,7 +471,7 @@ impl Registry {
     }
 }
 
-/// Encodes the pending fires of child jobs. The jobs themselves contain who their parent is.
+/// Encodes the pending fires of child jobs. The links to the parents are rebuilt from the jobs.
 enum OwedEnds {}
 
 impl OwedEnds {

@@ -13,8 +13,8 @@ pub enum Impairment {
     NoResponse,
     /// Its disk is nearly full, or only the reserve of its logs is left. It still works.
     DiskLow,
-    /// Its disk is full, and most of its reserve, too. It starts no runs, and stores only a few
-    /// more records.
+    /// Its disk is full, and most of its reserve is used up. It starts no runs, and stores only a
+    /// few more records.
     DiskFull,
     /// It has no launcher, so it starts no runs.
     NoLauncher,
@@ -97,7 +97,7 @@ impl Impairment {
         self.said_of(1)
     }
 
-    /// The same after the names of `count` nodes.
+    /// Like [`Self::predicate`], after the names of `count` nodes.
     pub fn said_of(self, count: usize) -> String {
         if count == 1 {
             self.phrase("has", "does not respond")
@@ -106,12 +106,12 @@ impl Impairment {
         }
     }
 
-    /// The same about a time in the past.
+    /// Like [`Self::predicate`], in the past tense.
     pub fn past(self) -> String {
         self.phrase("had", "did not respond")
     }
 
-    /// The same before the word "since".
+    /// Like [`Self::predicate`], before the word "since".
     pub fn lasting(self) -> String {
         self.phrase("has had", "has not responded")
     }

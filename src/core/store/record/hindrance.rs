@@ -2,14 +2,15 @@
 
 use bellwether_base::codec::variants;
 
-/// What has kept a due time from running. None of these is a waiver, so the due time is missed.
+/// What has kept a due time from running. Nobody has asked for the due time to be left out, so it
+/// is `missed`, not `skipped`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Hindrance {
     /// A rerun, or the child of one, had its place.
     Rerun,
     /// Due times that are caught up were still waiting.
     CaughtUp,
-    /// The run before it was on a node that did not respond, or was unable.
+    /// The run before it was on a node that did not respond, or had a full disk or no launcher.
     StuckRun,
     /// A deleted job with the same name still had an open run.
     DeletedJob,

@@ -21,15 +21,15 @@ pub struct Inputs {
     pub parent_due: Option<Wall>,
     /// What the fire repeats. The reruns of schemas before 10 do not say.
     repeats: Option<Box<Repeat>>,
-    /// Whether a user has given the parameters other values than the due times of the job get. The
-    /// fire then does other work. Schemas before 10 do not say.
+    /// Whether a user has given the parameters other values than scheduled runs get, so that the
+    /// fire does not do the work of the schedule. Always false in schemas before 10.
     pub is_other_work: bool,
 }
 
 /// What a rerun repeats, and why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Repeat {
-    /// Where the history had the due time.
+    /// The fire or the skip that has first decided the due time.
     pub original: Original,
     /// Whether the leader catches up what a node has missed. Otherwise a user has asked.
     pub is_node_catchup: bool,
@@ -81,7 +81,8 @@ impl Inputs {
         self.params.as_deref().unwrap_or(&NONE)
     }
 
-    /// Uses the memory of `other` if that has the same values, as the last fire mostly has.
+    /// Shares the memory of the values with `other` if they are equal, as they usually are for
+    /// consecutive fires.
     pub(in crate::store) fn share_with(&mut self, other: &Self) {
         if self.params == other.params {
             self.params.clone_from(&other.params);
@@ -91,7 +92,7 @@ impl Inputs {
 
 impl Codec for Inputs {
     fn encode(&self, out: &mut Encoder) {
-        // The length of the list is small, so its first byte is no marker.
+        // The list is short, so the first byte of its length cannot be the marker of `Added`.
         Added::encode(&self.is_other_work, out);
         out.list(self.params().iter(), |out, (name, value)| {
             out.put(name).put(value);

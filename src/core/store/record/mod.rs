@@ -88,7 +88,7 @@ pub enum Record {
         /// The current time after the correction.
         to: Second,
     },
-    /// The clock was set back by less than that.
+    /// The clock was set back by no more than a daylight-saving change.
     ClockSetBack(SetBack),
     /// A change that a client requested with an idempotency key. Its response is stored with the
     /// key.
@@ -133,7 +133,7 @@ pub enum Record {
         /// What is wrong with it now.
         condition: Option<Condition>,
     },
-    /// The clock has returned to a time that it had left by a step back.
+    /// The clock was set back, and has now jumped forward over due times that were decided before.
     ClockReturned(ClockReturn),
     /// The job of a file was created again, and has missed due times while it was absent.
     JobReturn(Box<JobReturn>),
@@ -239,7 +239,8 @@ pub enum Operation {
     KillLeftovers(String, RunId),
     /// End the incidents that the job had after the record at this index. The text is the reason.
     Acknowledge(JobId, Index, String),
-    /// Drain the node until this second, when the leader ends that. The node owes all its work.
+    /// Drain the node until this second, when the leader ends that. Unlike in a drain without an
+    /// end, jobs with `run_on = all` still expect the node.
     DrainUntil(NodeId, Second),
 }
 
@@ -391,7 +392,7 @@ impl FireTrigger {
 /// A decided fire. Its runs may start once the record is committed.
 ///
 /// A claim may be stale when it is applied, because the leader decided it before other records were
-/// applied. It has no effect then, which these fields show: `version` if the job was edited,
+/// applied. It then has no effect. These fields reveal that: `version` if the job was edited,
 /// `clock_era` if the clock was corrected, `due` if the due time is already decided, and `parent`
 /// if that end of the parent job has already started or skipped the job.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -415,7 +416,8 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// The due time that becomes the job's `decided_until`. That of a rerun was decided before.
+    /// The due time that becomes the job's `decided_until`. `None` for a rerun, whose due time was
+    /// decided before.
     pub fn decides(&self) -> Option<Second> {
         if self.trigger == FireTrigger::Rerun { None } else { self.due }
     }
@@ -540,8 +542,8 @@ pub enum Reason {
     /// The job was disabled, or the cluster paused, while the run waited for its offset. Only the
     /// state has this reason.
     Suspended,
-    /// The run could not start, and nobody has waived it. In the journal, this is like
-    /// [`Reason::Overlap`].
+    /// The run could not start, although no setting leaves it out on purpose. In the journal, this
+    /// is like [`Reason::Overlap`].
     Hindered(Hindrance),
     /// The unit has not succeeded, and its exit status does not tell why.
     Unit(UnitFailure),
@@ -566,7 +568,8 @@ impl Reason {
         matches!(self, Self::MemoryLimit | Self::OutOfMemory)
     }
 
-    /// Whether it explains the exit status and the output of a run, and does not replace them.
+    /// Whether a run with this reason also has an exit status and output, which the reason
+    /// explains.
     pub fn explains_status(self) -> bool {
         self.is_memory() || matches!(self, Self::Unit(_))
     }
@@ -633,7 +636,8 @@ pub enum SkipReason {
     Lock(LockMiss),
     /// A node was unable to start its run in time. Only the state has such skips.
     Unable(Impairment),
-    /// The runs could not start, and nobody has waived them. Only the state has such skips.
+    /// The runs could not start, although no setting leaves them out on purpose. Only the state has
+    /// such skips.
     Hindered(Hindrance),
     /// All nodes that may run the job were drained.
     Drained,
@@ -674,7 +678,8 @@ impl Ending {
         self.end == FinalState::Killed && !self.is_replaced() && !self.is_interrupted()
     }
 
-    /// Whether there was nothing to do on the node of the run. It is skipped, and lacks nothing.
+    /// Whether there was nothing to do on the node of the run. Such a run is `skipped`, and leaves
+    /// no work undone.
     pub fn is_idle(&self) -> bool {
         self.end == FinalState::Skipped
             && matches!(

@@ -1,4 +1,5 @@
-//! What is certain to make a job fail, not run, run twice or notify nobody.
+//! Standing problems: misconfigurations that are certain to make a job fail, not run, run twice or
+//! notify nobody.
 
 use bellwether_base::codec::{Codec, fields, variants};
 use bellwether_base::ident::NodeId;
@@ -14,7 +15,7 @@ const NAME_MAX_BYTES: usize = 1_024;
 /// The bits of a hash that a [`ProblemId`] has. The others mark the subjects of notifications.
 const ID_MASK: u64 = (1 << 60) - 1;
 
-/// The same for equal findings, whichever node and job they are about.
+/// Identifies a problem. Equal findings have the same id, whichever node and job they are about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ProblemId(pub(in crate::store) u64);
 
@@ -49,11 +50,11 @@ pub enum ProblemCause {
     TooMany,
     /// Jobs of the role `write` can run as the user of the sign-on proxy.
     ProxyUserShared,
-    /// Jobs for several nodes have run without one that they need, and not on it since.
+    /// Jobs for several nodes have left out a node that they need, and have not run on it since.
     NodeLeftOut,
     /// A job asks for more nodes than can run it, or none has its tags.
     TooFewNodes,
-    /// A job and the job of a file name the same lock, and so have two.
+    /// A job and the job of a file name the same lock, but get two separate locks.
     LockNotShared,
     /// The leader lacks the time zone of a job.
     ZoneMissing,
@@ -120,7 +121,7 @@ pub struct StandingProblem {
     pub nodes: Vec<NodeId>,
     /// When it was found.
     pub since: Wall,
-    /// When it was gone. It is kept for the notification about that.
+    /// When it ended. An ended problem is kept until its end can be notified.
     pub ended: Option<Wall>,
 }
 

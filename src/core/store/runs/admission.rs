@@ -1,10 +1,11 @@
-//! Decides when a run may start. Every run passes here, one with an offset when that has passed.
-//! [The parent module](super) defines fire, claim and group.
+//! Decides when a run may start. Every run passes here at its claim, or, if it has an offset, when
+//! the offset has passed. [The parent module](super) defines fire, claim and group.
 //!
 //! A run first needs its *place*. A job has one place, or one on each node if it runs on all nodes.
 //! The runs of one fire share a place; `concurrency` says what happens if another fire holds it.
-//! *Owed work*, which is each [`FireKind`] but `Ordinary`, then waits instead of being refused.
-//! A "rerun" here is any [serial](FireKind::is_serial) fire, also that of a rerun's child job.
+//! Only an `Ordinary` fire can then be refused. Each other [`FireKind`] is *owed work*, which
+//! waits. In this file, "rerun" means any [serial](FireKind::is_serial) fire, including the
+//! children of reruns.
 //!
 //! A run that has its place then needs a slot of its lock, and keeps the place while it waits for
 //! that. A retry has the place of the failed attempt, and needs a slot again. The journal record
@@ -80,7 +81,7 @@ impl Occupants {
         } else if self.has_caught_up_waiter {
             Admission::Miss(Hindrance::CaughtUp)
         } else {
-            // The holder is a caught-up run, and no more of those wait.
+            // The holder is the last catch-up, so this is an ordinary overlap.
             Admission::Skip
         }
     }
@@ -103,8 +104,8 @@ impl TakenPlaces {
         for fire in job.open_fires().filter(|fire| Some(fire.group) != own) {
             let mut counted_places = BTreeSet::new();
             for run in fire.unfinished() {
-                // A queued rerun may wait for an earlier one on another node, while its place is
-                // free. Neither that nor other work takes up room in the queue.
+                // Queued reruns and other work do not count towards `queue_max`. A rerun may even
+                // be queued while its place is free, behind an earlier rerun on another node.
                 let waits_apart = !fire.kind.is_current() && !run.has_place();
                 if run.awaits_offset() || waits_apart {
                     continue;
@@ -183,8 +184,8 @@ impl Job {
         let places: BTreeSet<Place> = nodes.iter().map(|&node| self.facts.place(node)).collect();
         let is_replaced =
             |run: &RunId| Some(run.group) != own && places.contains(&self.facts.place(run.node));
-        // Those that wait for a place end first. A run that waits for its lock holds a place, and
-        // its end would pass that on to one of them.
+        // The runs that wait for a place must end first. A run that waits for its lock holds a
+        // place, and its end would pass that place on to a run that is about to be replaced.
         let queued = self.preemptible_runs(Queue::Job).chain(self.preemptible_runs(Queue::Lock));
         let active = self.preemptible_fires().flat_map(Fire::active_runs);
         ReplacedRuns {
@@ -296,8 +297,8 @@ impl State {
         self.admission_among(&taken, job, kind, targets, wall)
     }
 
-    /// The end of a run that gets no place at `wall` because of `hindrance`. It is missed, except
-    /// under an older schema, or if a test has broken that one of the `rules`.
+    /// The end of a run that gets no place at `wall` because of `hindrance`. It is missed; before
+    /// [`Feature::OwedWork`], it is skipped.
     pub fn refusal(&self, hindrance: Hindrance, wall: Wall) -> Ending {
         if self.supports(Feature::OwedWork) && rules::hindered_run_is_missed() {
             Ending::decided(FinalState::Missed, Reason::Hindered(hindrance), wall)
@@ -457,7 +458,6 @@ impl State {
     /// to get.
     pub(super) fn request_lock(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
         let Some(lock) = lock else { return RunState::Open };
-        // Each run needs it, unless a test has broken that rule.
         if !rules::needs_lock(run) {
             return RunState::Open;
         }
@@ -494,11 +494,11 @@ impl State {
         let queued = &mut fire.runs[at];
         debug_assert!(queued.is_queued(), "invariant: only a queued run leaves a queue");
         queued.not_before = if queued.awaits_offset() && state == RunState::Open {
-            // Its start deadline counts from its offset, however late this record is. Such a run
-            // always has a `not_before`.
+            // The start deadline counts from the offset, however late this record is. A run that
+            // awaits its offset always has a `not_before`.
             queued.not_before.min(Some(wall))
         } else if queued.is_retry() {
-            // Its backoff may not have passed yet. Without one, this is `wall`.
+            // A retry must still wait for the rest of its backoff.
             queued.not_before.max(Some(wall))
         } else {
             Some(wall)
@@ -525,8 +525,8 @@ impl State {
         }
     }
 
-    /// If the runs of the fire `group` on `nodes` replace others, ends those: queued ones at once,
-    /// the others as soon as their nodes have done so.
+    /// Ends the runs that the fire `group` replaces on `nodes`. Queued runs end at once; the others
+    /// are marked, and end when their nodes have killed them.
     pub(super) fn replace_runs(
         &mut self,
         id: JobId,

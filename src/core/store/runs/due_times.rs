@@ -87,10 +87,12 @@ impl<'a> DueTime<'a> {
         self.runs.iter().filter(|run| run.role == Role::Result).filter_map(DueRun::with_outcome)
     }
 
-    /// Whether no retry and no rerun has taken the place of `run`, and none is open.
+    /// Whether the outcome still depends on `run`: no retry or rerun has replaced it, and no rerun
+    /// is open.
     pub(super) fn rests_on(&self, run: RunId) -> bool {
         let Some(own) = self.runs.iter().find(|it| it.execution.id() == run) else { return false };
-        // That a retry has followed on another node is known only from the end of this run.
+        // A run whose retry never started has the role `Result`, even if that retry was on another
+        // node.
         let retry = RunId { attempt: run.attempt + 1, ..run };
         let has_moved = own.execution.run.retried && self.executions().all(|it| it.id() != retry);
         let has_open_rerun =
@@ -132,15 +134,16 @@ impl<'a> DueTime<'a> {
         })
     }
 
-    /// The most severe result among the runs that may have begun their work. That leaves out
-    /// those with nothing to do, which [`Ending::was_tried`] includes.
+    /// The most severe result among the runs that may have begun their work. That leaves out the
+    /// runs with nothing to do, which [`Ending::was_tried`] includes.
     pub fn worst_started(&self) -> Option<(RunId, Ending)> {
         let started = self.results().filter(|(_, ending)| ending.end.may_have_started());
         let (execution, ending) = started.max_by_key(|(_, ending)| severity(ending))?;
         Some((execution.id(), ending))
     }
 
-    /// Its skip, if it stands for a range. A skipped due time that was rerun stands for itself.
+    /// The range of skipped due times that this stands for. `None` for a fire, and for a skipped
+    /// due time that was rerun, which is listed on its own.
     pub fn range(&self) -> Option<&'a Skip> {
         match self.skip {
             Some(entry) if self.runs.is_empty() => Some(&entry.skip),
@@ -207,7 +210,7 @@ impl<'a> DueTime<'a> {
         ends.filter(Ending::is_error).map(|ending| ending.finished).min()
     }
 
-    /// What has caused it. That is a rerun if the history has dropped the original.
+    /// What has caused it. This is `Rerun` if the history has dropped the original.
     pub fn trigger(&self) -> FireTrigger {
         match (self.skip, self.first_execution()) {
             (Some(entry), _) if entry.skip.parent.is_some() => FireTrigger::Parent,
@@ -239,7 +242,8 @@ impl<'a> DueTime<'a> {
         let last_attempts = fire.iter().filter(|run| run.role != Role::Superseded);
         let fire_nodes: BTreeSet<NodeId> =
             last_attempts.map(|run| run.execution.run.node).collect();
-        // A due time of many nodes may have many reruns, so the usual one reads no earlier result.
+        // Reading the earlier results is slow with many nodes and reruns, and most reruns do not
+        // need it.
         let is_undisputed = |run: &DueRun| {
             run.role != Role::Result || run.execution.run.outcome().is_some_and(always_counts)
         };
@@ -260,8 +264,9 @@ impl<'a> DueTime<'a> {
     ) {
         let has_counting_run =
             fire.iter().any(|run| run.role == Role::Result && counts(&run.execution));
-        // A run that does not count gives way to an earlier outcome: to earlier results, or to a
-        // skip, unless another run of this fire counts. If there is neither, it stays a result.
+        // A run that does not count is superseded if the due time has an outcome without it: from
+        // earlier results, or from its skip if no run of this fire counts. Otherwise the run stays
+        // a result.
         let has_earlier_outcome =
             self.results().next().is_some() || (self.skip.is_some() && !has_counting_run);
         if has_earlier_outcome {
@@ -286,9 +291,9 @@ impl<'a> DueTime<'a> {
         before
     }
 
-    /// Each result of `rerun` replaces the earlier one on its node. If its node has none, the rerun
-    /// has moved there from a node that it could not use. It then replaces the most severe result
-    /// whose work is not done, except on the `protected_nodes`.
+    /// Each result of `rerun` replaces the earlier one on its node. If that node has no earlier
+    /// result, it stands in for a node that the rerun could not use. The new result then replaces
+    /// the most severe result whose work is not done, except on the `protected_nodes`.
     fn supersede(&mut self, rerun: &FireRuns, protected_nodes: &BTreeSet<NodeId>) {
         let new_results = rerun.iter().filter(|run| run.role == Role::Result);
         // Sorted, as the runs of a fire are.
@@ -343,7 +348,7 @@ impl EarlierResults {
     fn accepts(&self, execution: &Execution) -> bool {
         let Some(ending) = execution.run.outcome() else { return false };
         let node = execution.run.node;
-        // Such a run replaces no result, so it counts even if it did not start.
+        // A run on an added node replaces no result, so it counts even if it did not start.
         if self.added_nodes.contains(&node) {
             return true;
         }
@@ -356,7 +361,7 @@ impl EarlierResults {
     }
 }
 
-/// Whether [`EarlierResults::accepts`] a run with this `ending` whatever those are.
+/// Whether a run with this `ending` becomes a result, whatever the earlier results are.
 fn always_counts(ending: Ending) -> bool {
     ending.was_tried() && !ending.is_idle()
 }
@@ -446,13 +451,13 @@ impl Job {
         Some(runs[attempt_before(&runs, at)?].execution)
     }
 
-    /// Whether the work of a result should be done again. That of a run that was skipped, or killed
-    /// on purpose, should not. A lost run may have succeeded, so its job must be idempotent.
+    /// Whether the work of a result should be done again. A run that was skipped, or killed on
+    /// purpose, needs no rerun. A lost run may have succeeded, so its job must be idempotent.
     pub fn needs_rerun(&self, ending: &Ending) -> bool {
         match ending.end {
             FinalState::Succeeded | FinalState::Skipped => false,
             FinalState::Failed | FinalState::TimedOut | FinalState::Missed => true,
-            // A run that stays lost when its node reports the end later gets the exit code.
+            // A late report can give a lost run its exit code, and 0 means that the work is done.
             FinalState::Lost => self.facts.ends.is_idempotent() && ending.exit_code != Some(0),
             FinalState::Killed => ending.is_interrupted(),
         }
@@ -479,8 +484,8 @@ impl Job {
     pub fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {
         match due.skip {
             Some(entry) => {
-                // Both are journal indexes. Reruns follow their skip, so none of them was dropped
-                // while the history still has a fire from before it.
+                // Reruns are claimed after their skip, and the oldest fires are dropped first. So
+                // no rerun was dropped while the history has a fire that is older than the skip.
                 let oldest_run = self.executions().next();
                 let begins_after_skip = oldest_run.is_some_and(|run| run.group > entry.index);
                 !due.runs.is_empty() && begins_after_skip && self.has_full_history()

@@ -40,21 +40,22 @@ pub struct Fire {
     pub runs: Vec<Run>,
 }
 
-/// How a fire waits for other fires of its job. All but the first are owed work.
+/// How a fire waits for other fires of its job. Only an `Ordinary` fire is refused because another
+/// one has its place; the other kinds, called owed work, wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum FireKind {
     /// As `concurrency` says.
     #[default]
     Ordinary,
-    /// It is caught up after an outage, or follows such a fire. It waits where `forbid` or a full
-    /// queue would refuse another one.
+    /// It is caught up after an outage, or is the child of such a fire. It waits where `forbid` or
+    /// a full queue would refuse another one.
     CaughtUp,
-    /// It is a rerun, or follows one. It waits for all earlier ones, and is never refused.
+    /// It is a rerun, or the child of one. It waits for all earlier reruns, and is never refused.
     Rerun,
     /// It is a rerun for nodes that have returned. It waits only for the reruns on these nodes.
     NodeCatchup,
-    /// It is a manual run with other values of the parameters, or follows one. It waits only for
-    /// its place.
+    /// It is a manual run with other values of the parameters, or the child of one. It waits only
+    /// for its place.
     OtherWork,
 }
 
@@ -64,13 +65,13 @@ impl FireKind {
         matches!(self, Self::Rerun | Self::NodeCatchup)
     }
 
-    /// Whether such a fire does the work of the schedule at its time. Only those replace each
-    /// other.
+    /// Whether such a fire does the regular work of the schedule, and is neither a rerun nor other
+    /// work. Only such fires replace each other under `concurrency = replace`.
     pub fn is_current(self) -> bool {
         matches!(self, Self::Ordinary | Self::CaughtUp)
     }
 
-    /// The kind of the fires that follow such a fire of their parent job.
+    /// The kind of a child's fire, if the fire of its parent has this kind.
     pub(in crate::store) fn of_children(self) -> Self {
         if self.is_serial() { Self::Rerun } else { self }
     }
@@ -191,7 +192,8 @@ impl Run {
         self.is_retry() && !ending.was_tried()
     }
 
-    /// Adds the late `report` of a node to a run that was given up. The reason for that stays.
+    /// Adds the late `report` of a node to a run that was given up. The run keeps the reason why it
+    /// was given up.
     pub(super) fn reported_late(self, report: Ending, record: Index) -> Self {
         let RunState::Ended(Ending { reason, .. }) = self.state else { return self };
         Self { state: RunState::Ended(Ending { reason, ..report }), record, ..self }
@@ -339,8 +341,9 @@ impl Fire {
         is_owed && !has_other_target && self.run(next).is_none()
     }
 
-    /// Why no run has started, if the nodes or other runs are the reason. `None` if a user
-    /// asked for this fire or for the end of a run, because the user then looks for that run.
+    /// The reason for a skip that can take the place of this fire, if no run has started because of
+    /// the nodes or of other runs. `None` if a user has requested the fire or ended a run, because
+    /// that user will look for the run in the history.
     pub(in crate::store) fn skip_reason(&self) -> Option<SkipReason> {
         if self.trigger.is_requested() {
             return None;

@@ -246,8 +246,8 @@ impl History {
 
     /// Drops the oldest ended fires beyond `keep` fires or [`SUMMARIES_MAX`] runs. The limit on
     /// runs never drops the last ended fire. Open fires are always kept, and their runs do not
-    /// count. With `spares_reruns`, reruns are no fires for `keep`: they must not displace the due
-    /// times that are still to be rerun.
+    /// count. With `spares_reruns`, reruns do not count towards `keep`: they must not displace the
+    /// due times that are still to be rerun.
     pub(in crate::store) fn trim(&mut self, keep: usize, spares_reruns: bool) {
         while self.exceeds(keep) || (!spares_reruns && self.ended_fires > keep) {
             let Some(oldest) = self.ended.front().map(Summary::execution) else { return };
@@ -352,9 +352,10 @@ impl History {
         }
     }
 
-    /// Finds out which runs of one ended fire were retried. A snapshot does not say, and all
-    /// servers must agree, so this follows from the attempts alone. A retry continues the attempt
-    /// before it on its own node, or else has moved away from a node that has no next attempt.
+    /// Finds out which runs of one ended fire were retried. A snapshot does not store that, and all
+    /// servers must agree, so it is derived from the attempt numbers alone. A retry follows the
+    /// previous attempt on its own node. If there is none, the retry has moved, and follows a
+    /// failed attempt whose node has no next attempt.
     fn mark_retried(&mut self, fire: Range<usize>) {
         if fire.len() == 1 {
             return;
@@ -384,7 +385,8 @@ impl History {
     }
 
     /// Marks the runs at the positions `candidates` that have one of these `ends` as retried, as
-    /// long as `moved_retries` has a retry for their attempt. Takes those retries out.
+    /// long as `moved_retries` has a retry for their attempt. Removes each matched retry from
+    /// `moved_retries`.
     fn match_moved_retries(
         &mut self,
         candidates: &[usize],

@@ -100,7 +100,7 @@ impl LockUse {
         let mut taken = 0;
         let mut allowed = slots;
         for holder in self.competing_holders(place) {
-            // A holder of the other scope needs the whole lock.
+            // The scopes `node` and `cluster` exclude each other, whatever their slots.
             if holder.node != place {
                 return false;
             }
@@ -202,7 +202,8 @@ impl Locks {
             return RequestState::Holding;
         }
         self.add(run, lock, RequestState::Waiting);
-        // A retry can be ahead of a waiter that needs more room than it does.
+        // A retry has an old claim, so it can become the first waiter, and there may be room for it
+        // although there was none for the former first.
         self.changed.insert(LockInstance { name: Rc::clone(&lock.name), place });
         RequestState::Waiting
     }
@@ -241,7 +242,8 @@ impl Locks {
         let mut granted = Vec::new();
         while let Some(LockInstance { name, place: freed }) = self.changed.pop_first() {
             let Some(used) = self.used.get_mut(&name) else { continue };
-            // Waiters of the other scope need the whole lock, and the oldest one gets it.
+            // If the cluster's lock or the last holder was released, waiters at any place may be
+            // next. They are served oldest first.
             let is_whole = freed.is_none() || used.holders.is_empty();
             let mut places = if is_whole { used.places().collect() } else { vec![freed] };
             places.stable_sort_by_key(|&place| used.first_waiter(place).map(|waiter| waiter.run));

@@ -41,8 +41,8 @@ impl Ending {
         self.end == FinalState::Lost && self.has_reason_to_give_up()
     }
 
-    /// Whether the run was given up before its node has reported a success. It is then among both
-    /// the errors and the successes of its job, because these counts never decrease.
+    /// Whether the run was given up before its node has reported a success. It then counts as both
+    /// an error and a success of its job, because these counts never decrease.
     pub fn is_late_success(&self) -> bool {
         self.end == FinalState::Succeeded && self.has_reason_to_give_up()
     }
@@ -93,7 +93,8 @@ impl State {
         }
         let Some(id) = self.lost_run(run) else { return StateChange::Void(None) };
         self.save_before(id);
-        // The records that a recovery has lost may have started the children.
+        // A run from before a cluster recovery stays lost: its success would start the children,
+        // which the lost records may have started already.
         let succeeds = report.end == FinalState::Succeeded
             && self.may_catch_up(run.group)
             && self.still_decides(id, run);
@@ -117,7 +118,8 @@ impl State {
         due.is_some_and(|due| due.rests_on(run)) && self.owed_retry(run).is_none()
     }
 
-    /// If the fire of `run` is still open, its end sets the status and starts the children.
+    /// Counts the late success of `run`, sets the job's status and starts its children. If the fire
+    /// is still open, the last two are left to the end of the fire.
     fn count_late_success(
         &mut self,
         id: JobId,

@@ -112,7 +112,7 @@ impl State {
         }
     }
 
-    /// How the fire of a claim that applies waits for others.
+    /// The kind of the fire that `claim` creates, which decides how it waits for other fires.
     pub fn kind_of(&self, claim: &Claim) -> FireKind {
         if claim.trigger == FireTrigger::Rerun {
             return if claim.is_node_catchup() { FireKind::NodeCatchup } else { FireKind::Rerun };
@@ -188,7 +188,7 @@ impl State {
         let has_outcomes = self.supports(Feature::Outcomes);
         let (fire, at) = self.fire_of(id, run);
         assert!(fire.runs[at].is_open(), "invariant: a run ends once");
-        // Nobody has seen such a run start, so it may have run since its earliest possible start.
+        // The start of this lost run is unknown, so assume the earliest possible one.
         if has_outcomes && ending.end == FinalState::Lost && ending.started == ending.finished {
             ending.started = fire.execution(&fire.runs[at]).recorded_start().min(ending.finished);
         }
@@ -247,7 +247,8 @@ impl State {
             self.start_queued(id, kind, run.node, wall);
         }
         if let Some(follow_up) = follow_up {
-            // One record may end several fires without a success.
+            // A pending fire is identified by the record that ends the parent's fire. One record
+            // can end several fires by skipping runs, so these are identified by their claims.
             let end = if follow_up.origin.is_missed { run.group } else { index };
             self.follow(&name, &follow_up, end, index, wall);
         }
@@ -266,14 +267,15 @@ impl State {
         let job = self.job_or_deleted(id)?;
         let keep = usize::from(job.facts.keep);
         let skip = self.skip_for_fire(job, fire, index);
-        // What follows a rerun depends on the earlier runs of its due time. So it can be read only
-        // when the history has the rerun, and must be read before these are trimmed.
+        // What follows a rerun depends on the earlier runs of its due time. So the follow-up is
+        // computed after the rerun is added to the history, and before the history is trimmed.
         let joins_earlier_runs = has_outcomes && fire.is_rerun();
         let mut follow_up =
             if joins_earlier_runs { None } else { self.follow_up_of_fire(job, fire) };
         let may_end_incidents = skip.is_none() && !job.incidents().open().is_empty();
         let past = self.job_mut(id)?.past_mut();
-        // The history tells whether other work has failed, unless the job keeps none.
+        // Other work does not set the stored status, because its failures are read from the
+        // history. A job that keeps no history is the exception.
         if !past.is_other_work(fire.group)
             || (keep == 0 && fire.verdict().is_some_and(Status::is_failure))
         {
@@ -290,8 +292,8 @@ impl State {
         follow_up
     }
 
-    /// Ends every run that `node`, which is gone, may have started, as lost. Also cancels the
-    /// retries that only this node could make, and its queued runs if the node was removed.
+    /// Marks each run that `node` may have started as lost, because the node is gone. Also cancels
+    /// the retries that only this node could make, and its queued runs if the node was removed.
     pub(super) fn lose_runs(&mut self, node: NodeId, why: Reason, index: Index, wall: Wall) {
         let open = self.open.keys().copied().filter(|run| run.node == node);
         let (queued, started): (Vec<_>, Vec<_>) = open.partition(|&run| self.is_queued(run));

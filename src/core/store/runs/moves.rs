@@ -10,8 +10,8 @@ use super::fires::{Execution, Killed, RunState};
 use crate::store::{Job, State, StateChange};
 
 impl Job {
-    /// The run with this claim and attempt, on whichever node it is now. An id from before a move
-    /// stands for that run. `None` unless there is exactly one.
+    /// The run with this claim and attempt, on whichever node it is now. This resolves a run id
+    /// from before a move. `None` unless there is exactly one.
     pub fn moved_execution(&self, group: Index, attempt: u32) -> Option<Execution> {
         if self.facts.per_node {
             return None;

@@ -1,8 +1,8 @@
 //! Runs that wait for the offset of their node, because their job has `spread`.
 //!
 //! Such a run is claimed at its due time, and hinders no other run until the leader releases it. It
-//! then passes the admission like the run of a new claim. So each node has the due times of a job
-//! without `spread`, only later.
+//! then passes the admission like the run of a new claim. So on each node, the job behaves as it
+//! would without `spread`, only later.
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -58,7 +58,7 @@ impl State {
 
     /// The state of a run whose offset has passed, before its lock is requested.
     fn admit_released(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) -> RunState {
-        // A due time from before a pause may be claimed after it has begun.
+        // A pause cancels runs only at its start, but an earlier due time can be claimed later.
         if self.paused().is_some() {
             return RunState::Ended(self.cancellation(wall));
         }
@@ -70,16 +70,17 @@ impl State {
         self.late_admission(id, run, wall)
     }
 
-    /// The end of a run that a suspension cancels before its offset. Its due time was not in the
-    /// suspension, so that is no waiver.
+    /// The end of a run that a suspension cancels before its offset. A suspension excuses only the
+    /// due times within it. This run was due before the suspension began, so it is missed.
     fn cancellation(&self, wall: Wall) -> Ending {
         let end =
             if self.supports(Feature::OwedWork) { FinalState::Missed } else { FinalState::Skipped };
         Ending::decided(end, Reason::Suspended, wall)
     }
 
-    /// Ends the runs of the job that wait for their offset, because an operator has suspended it.
-    /// One whose offset has passed without a release, as on a full disk, is missed in any schema.
+    /// Ends the runs of the job that wait for their offset, because an operator has suspended it. A
+    /// run whose offset has already passed without a release, as on a full disk, is missed even
+    /// before [`Feature::OwedWork`].
     pub(super) fn cancel_offsets(&mut self, id: JobId, index: Index, wall: Wall) {
         let Some(job) = self.job(id) else { return };
         let mut overdue = Vec::new();

@@ -1,8 +1,8 @@
 //! Joins the fires, the reruns and the skips in the history of a job into its due times.
 //!
 //! The history is read from the newest claim to the oldest, so a rerun comes before its original.
-//! It is set aside until that is reached. A rerun whose original is not in the history is an
-//! *orphan*, and forms a due time of its own.
+//! The rerun is set aside until the original is reached. A rerun whose original is not in the
+//! history is an *orphan*, and forms a due time of its own.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -49,7 +49,7 @@ struct DueTimes<'a, R: Iterator> {
     /// The reruns whose original has not been reached, by due time, newest first.
     reruns: BTreeMap<Second, Vec<FireRuns>>,
     candidates: Candidates<'a>,
-    /// The claim of the oldest rerun of each second. They are read when an orphan needs them.
+    /// The claim of the oldest rerun of each second; `None` until an orphan needs it.
     oldest_reruns: Option<BTreeMap<Second, Index>>,
     /// The due times of the last skip that are still to be returned, newest first.
     ready: VecDeque<DueTime<'a>>,
@@ -77,7 +77,8 @@ impl<'a, R: Iterator<Item = Execution>> Iterator for DueTimes<'a, R> {
 
 impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     fn new(job: &'a Job, newest_first: R) -> Self {
-        // A missed fire becomes a skip only when it ends, so the indexes are not in this order.
+        // The skips are stored in order of record. That is not the order of due time, because a
+        // missed fire becomes a skip only when it ends.
         let mut skips: Vec<&RecordedSkip> = job.skips().collect();
         skips.stable_sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
         let runs = newest_first.peekable();
@@ -113,7 +114,8 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
         if next_run.due_second() >= at || self.candidates.has_any_at(at) {
             return None;
         }
-        // A fire with an earlier time lies between two reruns only if the clock was wrong.
+        // After a wrong clock, a fire with an earlier due time can lie between two reruns of `at`.
+        // Read on to the older rerun, so that both end up in one due time.
         if is_named && self.oldest_rerun(at).is_some_and(|group| group < next_run.group) {
             return None;
         }

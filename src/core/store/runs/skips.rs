@@ -1,6 +1,6 @@
 //! Keeps the due times that get no run.
 //!
-//! Those in a row share one entry, so that the last real runs stay in the history while a job
+//! Consecutive ones share one entry, so that the last real runs stay in the history while a job
 //! cannot run. A fire of which no run has started becomes such an entry, too.
 
 use bellwether_base::ident::{Index, NodeId};
@@ -164,8 +164,8 @@ impl State {
         if is_bound { Some(node) } else { None }
     }
 
-    /// Whether a miss must be kept as runs, because a skip would not tell a rerun what is owed: by
-    /// which nodes, or for which due time of the parent job.
+    /// Whether a miss must be stored as runs, because a rerun needs what a skip does not store: the
+    /// nodes that have missed it, or the due time of the parent job.
     fn needs_runs(
         &self,
         job: &Job,

@@ -1,6 +1,6 @@
 //! The last result of a job, and the due times since its last success.
 //!
-//! Which failures still stand is decided in [`incidents`](crate::store::incidents).
+//! Which failures are still open is decided in [`incidents`](crate::store::incidents).
 
 use bellwether_job::Status;
 
@@ -14,8 +14,8 @@ use crate::store::record::{FinalState, FireTrigger};
 pub struct JudgedDueTime<'a> {
     /// The due time.
     pub due: DueTime<'a>,
-    /// `None` if no process can have started, if a success has left out a failing node, or if it is
-    /// other work that has no alert.
+    /// The status that the due time gives its job. `None` if no process can have started, if a
+    /// success has left out a node that is failing, or if it is other work without an open failure.
     pub verdict: Option<Status>,
 }
 
@@ -40,7 +40,9 @@ impl Job {
         })
     }
 
-    /// The due times that have failed after all newer successes, while the job fails; newest first.
+    /// The due times whose failure was recorded after the successes of all newer due times, newest
+    /// first. For example, the run of 01:00 fails at 02:30, after the run of 02:00 has succeeded.
+    /// Empty unless the job has an open failure streak.
     pub(crate) fn overtaken_failures(&self) -> Vec<DueTime<'_>> {
         let mut failures = Vec::new();
         let standing = self.incidents().open().iter().filter(|it| it.holds_alert);
@@ -65,8 +67,9 @@ impl Job {
         failures
     }
 
-    /// The newest failure that stands, or else the last result. `None` if the history has dropped
-    /// it.
+    /// The newest due time with a verdict. If that has no error, but an older due time has failed
+    /// after it and the job is still failing, the older one. `None` if the history has dropped the
+    /// result.
     pub fn last_result(&self) -> Option<DueTime<'_>> {
         let newest = self.ended_due_times().find(|due| self.verdict_of(due).is_some());
         let newest = newest.filter(|due| !self.is_outdated_rerun(due));
@@ -93,7 +96,7 @@ impl Job {
         self.active_incidents().iter().any(|it| it.kind == IncidentKind::Failed || it.holds_alert)
     }
 
-    /// Whether `due` is a manual run that says nothing about the work of the schedule.
+    /// Whether `due` is a manual run with other values of the parameters than scheduled runs get.
     pub fn is_other_work(&self, due: &DueTime<'_>) -> bool {
         self.inputs_of(due).is_some_and(|inputs| inputs.is_other_work)
     }

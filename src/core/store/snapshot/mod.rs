@@ -1,12 +1,12 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
-//! pause; absences, drains and former names of nodes; the standing problems; the interruptions;
-//! the notifications; what pending fires follow; the claimed one-off times; a mark if incidents are
+//! pause; absences, drains and former names of nodes; the standing problems; the interruptions; the
+//! notifications; what pending fires follow; the claimed one-off times; a mark if incidents are
 //! stored; each job in order of id, followed by its open fires, the summaries of its ended fires,
-//! its skips, its former schedules, its controls, what its results need beside the summaries, the
-//! inputs of its fires, and its incidents; the stored responses; the staged jobs of a restore; the
-//! audit trail; the former versions of jobs. A chunk ends with the entry that reaches
+//! its skips, its former schedules, its controls, the due time of its status and the versions of
+//! its runs, the inputs of its fires, and its incidents; the stored responses; the staged jobs of a
+//! restore; the audit trail; the former versions of jobs. A chunk ends with the entry that reaches
 //! [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many calls it
 //! takes to create them. If a job changes before the cursor reaches it, the old version is encoded
 //! at once, so the snapshot shows the state as it was at the start.
@@ -76,9 +76,9 @@ pub(super) const ABSENCES: u8 = 30;
 pub enum Piece {
     /// The next chunk.
     Chunk(Vec<u8>),
-    /// The snapshot is complete. The list contains the records with the newest output of each job,
-    /// in order, as far as they are before the second index. That index is the `outputs_before` of
-    /// [`State::begin_snapshot`].
+    /// The snapshot is complete. The second field is the `outputs_before` of
+    /// [`State::begin_snapshot`]. The first lists, in order, the record with the newest output of
+    /// each job, if that is before `outputs_before`.
     Done(Vec<Index>, Index),
     /// The snapshot can't be completed, because too much has changed at once. Begin a new one.
     Void,
@@ -343,7 +343,7 @@ impl Chunks {
     }
 }
 
-/// The header, the former names of nodes, the interruptions and the notifications.
+/// The entries before the first job.
 fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let names = state.former.iter().map(|((node, until), name)| {
         Encoder::new().u8(FORMER_NAME).put(node).put(until).put(name).take()
@@ -394,7 +394,7 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
         }
         // Write the definition only if the job has been edited since the claim.
         let spec = if fire.spec == job.spec { OF_JOB.into() } else { Rc::clone(&fire.spec) };
-        // Older schemas have reruns, but no kind.
+        // Older schemas store no kind for a rerun, so the loader derives it from the trigger.
         let is_implied = fire.is_rerun() && fire.kind == FireKind::Rerun;
         let kind = if is_implied { FireKind::Ordinary } else { fire.kind };
         emit(out.u8(OPEN_FIRE).put(&Fire { spec, kind, ..fire.clone() }).take());

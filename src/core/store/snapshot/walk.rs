@@ -1,8 +1,8 @@
 //! A walk over all jobs in order of id. It shows each job as it was when the walk was started: if a
 //! job changes before the walk reaches it, its old version is saved.
 //!
-//! Snapshots and backups use such walks. Each decides which data of a job to save; the state calls
-//! both before it changes a job.
+//! Snapshots and backups use such walks. Each decides which data of a job to save;
+//! [`State::save_before`] lets both do that before a job changes.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
