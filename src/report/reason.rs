@@ -100,13 +100,7 @@ impl Cause {
         let mut cause = Self::new(job, execution.group, ending);
         cause.intervention = Intervention::of(state, execution, &ending);
         if execution.run.is_unstarted_retry() {
-            let is_before = |it: &Execution| {
-                it.group == execution.group
-                    && it.run.retried
-                    && it.run.attempt + 1 == execution.run.attempt
-            };
-            let before = job.executions().filter(is_before);
-            let before = before.max_by_key(|it| it.run.node == execution.run.node);
+            let before = job.attempt_before(execution.id());
             cause.before = before.and_then(|it| it.run.outcome());
         }
         Some(cause)

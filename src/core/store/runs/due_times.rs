@@ -442,11 +442,15 @@ fn is_retried_on_own_node(runs: &FireRuns, at: usize) -> bool {
 }
 
 impl Job {
-    /// The attempt that `retry`, a run of an open fire, follows. `None` for a first attempt.
-    pub(in crate::store) fn attempt_before(&self, retry: RunId) -> Option<Execution> {
-        let executions = self.fire(retry.group)?.executions();
-        let runs = executions.map(|execution| DueRun { execution, role: Role::Pending });
-        let runs = with_roles(self, runs.collect());
+    /// The attempt that `retry` follows. `None` for a first attempt, or if the history has dropped
+    /// the fire.
+    #[doc(hidden)]
+    pub fn attempt_before(&self, retry: RunId) -> Option<Execution> {
+        let mut runs = FireRuns::new();
+        for execution in self.past.as_ref()?.history.executions_of(retry.group) {
+            let role = if execution.run.retried { Role::Superseded } else { Role::Pending };
+            runs.push(DueRun { execution, role });
+        }
         let at = runs.iter().position(|run| run.execution.id() == retry)?;
         Some(runs[attempt_before(&runs, at)?].execution)
     }

@@ -70,6 +70,16 @@ impl History {
         self.ended.get(at).map(Summary::execution)
     }
 
+    /// The runs of the fire `group`, in order of node and attempt.
+    pub(super) fn executions_of(&self, group: Index) -> Vec<Execution> {
+        if let Some(fire) = self.fire(group) {
+            return fire.executions().collect();
+        }
+        let first = self.ended.partition_point(|summary| summary.group() < group);
+        let summaries = self.ended.range(first..).take_while(|summary| summary.group() == group);
+        summaries.map(Summary::execution).collect()
+    }
+
     /// [`Execution::scheduled_for`] of the fire `group`; `None` if that is not kept.
     pub(in crate::store) fn scheduled_for(&self, group: Index) -> Option<Wall> {
         let execution = match self.first_ended_from(group) {
