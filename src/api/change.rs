@@ -19,7 +19,7 @@ use bellwether_job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob,
 
 use super::ApiView;
 use super::error::{ApiError, ErrorCode};
-use super::jobs::locks;
+use super::jobs::edit::locks;
 use super::{Caller, Role, Scope};
 
 /// How a message names a child job outside the scope.

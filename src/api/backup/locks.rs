@@ -9,7 +9,7 @@ use bellwether_core::store::{Job, JobPut};
 use bellwether_job::{Lock, Spec};
 
 use super::settle::Pruned;
-use crate::jobs::locks::{about_sharing, check_agreement, check_scope, disagreement, joined};
+use crate::jobs::edit::locks::{about_sharing, check_agreement, check_scope, disagreement, joined};
 use crate::{ApiError, ApiView};
 
 /// The locks of the jobs of a restore.

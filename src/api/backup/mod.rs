@@ -23,8 +23,8 @@ use serde_json::{Map, Value};
 
 use super::change::Times;
 use super::error::{ApiError, ErrorCode, Remedy};
+use super::jobs::control::suspension::Terms;
 use super::jobs::definition::{OldZones, context, invalid, launcher_warning};
-use super::jobs::suspension::Terms;
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
@@ -574,7 +574,7 @@ impl Restore {
         let more = suspension.map(|terms| terms.warning("keeps")).into_iter().chain(repaired);
         let more = more.chain(launcher_warning(view, job.spec()));
         let more = more.chain(self.plan.locks.warning(&view.within(&editor.scope), job.spec()));
-        let more = more.chain(super::jobs::recipients::notify_warnings(view, job.spec()));
+        let more = more.chain(super::jobs::notify::recipients::notify_warnings(view, job.spec()));
         let in_dkron = if is_from_dkron { differs_in_dkron(&job.spec().schedule) } else { None };
         let more = more.chain(in_dkron.map(|what| format!("schedule: {what}")));
         self.warn(&put, more.chain(job.warnings).collect());

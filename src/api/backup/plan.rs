@@ -27,7 +27,7 @@ use crate::change::{Editor, SUSPENSION_KEYS};
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::definition::invalid;
 use crate::jobs::dry_run::next_of;
-use crate::jobs::render;
+use crate::jobs::read::render;
 use crate::router::call::bad_query;
 use crate::router::params::{
     ADOPT, APPLY, DELETE_UP_TO, DRY_RUN, KEEP_DISABLED, PARTIAL, PRUNE, REPLACE, SET,

@@ -8,7 +8,7 @@ use bellwether_core::store::Restored;
 use bellwether_job::warnings::{TagLookup, limited};
 use bellwether_json::object::ToJson;
 
-use crate::jobs::render;
+use crate::jobs::read::render;
 use crate::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};
 use crate::{ApiError, ApiView};
 

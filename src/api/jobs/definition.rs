@@ -16,7 +16,7 @@ use bellwether_job::format::file::FileJob;
 use bellwether_job::{Context, Draft, Mode, Spec};
 use bellwether_json as json;
 
-use super::render;
+use super::read::render;
 use crate::error::{ApiError, ErrorCode};
 use crate::response::fields::Fields;
 use crate::router::params::Param;

@@ -13,8 +13,8 @@ use super::stream::{ExecutionItem, spend_on_run};
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::{RankedJob, Snapshot};
-use crate::jobs::render::{JobStyle, OPEN_RUNS, has_many_children};
-use crate::jobs::state;
+use crate::jobs::read::render::{JobStyle, OPEN_RUNS, has_many_children};
+use crate::jobs::read::state;
 use crate::runs::history::outcomes;
 use crate::runs::render::{HistoryEntry, Style};
 

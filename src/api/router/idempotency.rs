@@ -22,8 +22,8 @@ use bellwether_json::object::ToJson;
 
 use crate::auth::tokens::hash_of;
 use crate::error::{ApiError, ErrorCode};
-use crate::jobs::render;
-use crate::jobs::render::JobStyle;
+use crate::jobs::read::render;
+use crate::jobs::read::render::JobStyle;
 use crate::response::group::with_group;
 use crate::types::{JobName, JsonStr};
 use crate::{ApiView, OnApplied, Scope, WAIT};

@@ -29,7 +29,10 @@ use crate::auth::whoami;
 use crate::cluster::operations::{forget, kill};
 use crate::cluster::{audit, operations, voters};
 use crate::error::{ApiError, ErrorCode};
-use crate::jobs::{acknowledge, edit, notify, preview, silence, trigger, versions, why};
+use crate::jobs::control::{acknowledge, silence, trigger};
+use crate::jobs::edit::{self, versions};
+use crate::jobs::read::{self, preview};
+use crate::jobs::{notify, why};
 use crate::runs::{all_jobs, leftovers, output, rerun};
 use crate::status::{incidents, lanes, locks, metadata, stats, summary, suspensions, timeline};
 use crate::types::{
@@ -38,7 +41,7 @@ use crate::types::{
     LeftoverList, MetadataSummary, NodeStatus, NotifyResult, PauseState, RerunPreview, RestoredJob,
     Stats, Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
-use crate::{ApiAction, Call, Handled, backup, cluster, jobs, runs};
+use crate::{ApiAction, Call, Handled, backup, cluster, runs};
 
 /// The route of a request, and the segments of its path that have names in the table.
 pub(crate) struct RouteMatch {
@@ -93,7 +96,7 @@ fn jobs_routes() -> Vec<Route> {
     let ended = json::<Vec<DueTimeOutcome>>("the outcomes");
     let reason = json::<Explanation<'_>>("why the job did or did not run");
     vec![
-        reads("/v1/jobs", ReplyBody::Jobs, jobs::list)
+        reads("/v1/jobs", ReplyBody::Jobs, read::list)
             .does("List the jobs", Filtered)
             .served_by(Source::Copy)
             .takes(&JOB_FILTERS)
@@ -102,7 +105,7 @@ fn jobs_routes() -> Vec<Route> {
         stores(Post, "/v1/jobs", edit::replace)
             .does("Create a job, or replace its definition", Filtered),
         merges("/v1/jobs").does("Create a job, or change the given keys", Filtered),
-        reads("/v1/jobs/{job}", ReplyBody::Job, jobs::show)
+        reads("/v1/jobs/{job}", ReplyBody::Job, read::show)
             .does("Show a job", Filtered)
             .takes(&[FIELDS, MASKED]),
         stores(Put, "/v1/jobs/{job}", edit::replace)

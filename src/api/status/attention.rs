@@ -13,7 +13,7 @@ use bellwether_core::store::Job;
 
 use crate::ApiView;
 use crate::index::order::Rank;
-use crate::jobs::state::health;
+use crate::jobs::read::state::health;
 use crate::types::AttentionItem;
 
 /// Since when a job is failing, late or long.

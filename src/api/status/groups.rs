@@ -18,7 +18,7 @@ use super::standing;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::RankedJob;
-use crate::jobs::state::{name_of, problems_of};
+use crate::jobs::read::state::{name_of, problems_of};
 use crate::response::incremental::next_within;
 use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED};
 

@@ -14,7 +14,7 @@ use bellwether_job::fields::value::Word;
 use bellwether_json::object::ToJson;
 
 use crate::index::Pending;
-use crate::jobs::state::of_incident;
+use crate::jobs::read::state::of_incident;
 use crate::response::etag::Responder;
 use crate::response::incremental;
 use crate::response::paging::Page;

@@ -14,7 +14,7 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::{RankedJob, Snapshot};
-use crate::jobs::state::{health, is_held, problems_of};
+use crate::jobs::read::state::{health, is_held, problems_of};
 use crate::response::incremental::{next_within, once};
 use crate::types::{JobGroup, JobProblems, JobStateName};
 

@@ -16,7 +16,7 @@ use crate::index::ended_runs::{EndedRuns, RETRIED};
 use crate::index::job_lists::ListQuery;
 use crate::index::order::{RankedJob, Snapshot};
 use crate::index::{Need, Pending};
-use crate::jobs::offsets;
+use crate::jobs::read::offsets;
 use crate::response::etag::Responder;
 use crate::response::fields::Fields;
 use crate::response::incremental;

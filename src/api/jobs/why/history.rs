@@ -21,7 +21,7 @@ use super::explanation::{
     Account, Act, CatchupLimit, Ended, Event, Holder, Note, Outage, ParentEnd, ParentResult,
     Remedy, RerunOf, RunResult, Sequel, Skipped, Unstarted,
 };
-use crate::jobs::state;
+use crate::jobs::read::state;
 use crate::jobs::stored::stored_spec;
 use crate::runs::activity::OpenRun;
 use crate::runs::dropped::{self, is_dropped};

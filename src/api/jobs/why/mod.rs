@@ -14,8 +14,9 @@ mod moment;
 pub(crate) mod reply;
 mod words;
 
-use crate::jobs::state::problems_of;
-use crate::jobs::{offsets, versions};
+use crate::jobs::edit::versions;
+use crate::jobs::read::offsets;
+use crate::jobs::read::state::problems_of;
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::status::{incidents, standing};

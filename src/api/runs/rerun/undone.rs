@@ -14,8 +14,8 @@ use bellwether_report::execution::other_values;
 
 use super::{Work, add_left_out, candidates, listed};
 use crate::ApiView;
-use crate::jobs::state::last_entry;
-use crate::jobs::trigger::lacks_node;
+use crate::jobs::control::trigger::lacks_node;
+use crate::jobs::read::state::last_entry;
 use crate::runs::dropped::due_time_of;
 use crate::runs::outcomes::decisive;
 use crate::runs::render::HistoryEntry;

@@ -8,7 +8,7 @@ use bellwether_core::store::{Hindrance, Impairment, Job, Member, MemberState, Sk
 use bellwether_job::fields::value::Word;
 
 use crate::ApiView;
-use crate::jobs::state::name_of;
+use crate::jobs::read::state::name_of;
 use crate::jobs::stored::stored_spec;
 use crate::types::JobStateName::{self, Failing, Late, Long, Lost, Missed};
 use crate::types::{GroupPart, JobGroup, JobState, JsonStr, RowKind, TriageRow};

@@ -19,10 +19,10 @@ use bellwether_job::node_files::{
 };
 use bellwether_job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
 
-use super::definition::context;
-use super::edit::times;
+use super::times;
 use crate::ApiView;
 use crate::change::{Times, put_of};
+use crate::jobs::definition::context;
 
 /// What the files of a node mean for its jobs.
 #[derive(Debug, Default)]

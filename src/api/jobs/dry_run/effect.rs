@@ -18,8 +18,8 @@ use bellwether_core::store::{
 use bellwether_job::Feature;
 
 use crate::cluster::voters::name_of;
+use crate::jobs::control::suspension::waiting_retries;
 use crate::jobs::stored::stored_spec;
-use crate::jobs::suspension::waiting_retries;
 use crate::runs::activity::{Activity, OpenRun, Wait};
 use crate::runs::holders::{HIDDEN, job_of};
 use crate::types::{Consequence, ConsequenceKind as Kind, Effect};

@@ -17,9 +17,9 @@ use bellwether_job::{
 };
 use bellwether_json::object::ToJson;
 
-use super::recipients::undelivered_to;
 use super::state;
 use crate::ApiView;
+use crate::jobs::notify::recipients::undelivered_to;
 use crate::runs::history::outcomes;
 use crate::types::{GroupKeys, JobGroup, JobStateKeys, JsonStr};
 
@@ -62,7 +62,7 @@ pub(crate) fn job(
 }
 
 /// The JSON object with the definition `spec`, which has its canonical form.
-pub(super) fn rendered(spec: &[u8], totals: &RunTotals) -> Vec<u8> {
+pub(in crate::jobs) fn rendered(spec: &[u8], totals: &RunTotals) -> Vec<u8> {
     let mut out = Vec::with_capacity(spec.len() + SHOWN_BYTES);
     render(spec, totals, &mut out);
     out
@@ -202,7 +202,7 @@ fn childless(
     }
 }
 
-pub(super) fn silence(Silence { since, until, author, note }: &Silence) -> JobSilence {
+pub(in crate::jobs) fn silence(Silence { since, until, author, note }: &Silence) -> JobSilence {
     JobSilence {
         since: *since,
         until: *until,

@@ -17,12 +17,12 @@ use bellwether_job::format::canonical::masked;
 use bellwether_job::{Spec, SpecReader, ValidJob};
 use bellwether_json::object::ToJson;
 
-use super::definition::{known_body, malformed};
-use super::edit::{check_count, check_links, store_as, times};
-use super::stored::{stored_spec, unreadable};
 use super::takeover::user_of;
+use super::{check_count, check_links, store_as, times};
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
+use crate::jobs::definition::{known_body, malformed};
+use crate::jobs::stored::{stored_spec, unreadable};
 use crate::response::etag::check_version;
 use crate::response::paging::Page;
 use crate::router::params::{NAME_PART, USER, VERSION};
@@ -74,7 +74,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
 }
 
 /// How `job` differs from its last version that has succeeded, if that is kept and in the scope.
-pub(super) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<ChangeSinceSuccess> {
+pub(in crate::jobs) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<ChangeSinceSuccess> {
     let versions = view.state.versions(job);
     // A run keeps its version if the job is changed before it ends.
     let position = match job.newest_executions().find(has_succeeded) {

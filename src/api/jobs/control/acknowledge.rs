@@ -12,10 +12,10 @@ use bellwether_core::store::{Job, Operation, PAUSE_NOTE_MAX_BYTES};
 use bellwether_http::Response;
 use bellwether_json::object::ToJson;
 
-use super::definition::{invalid, known_body};
 use super::silence::{change, unchanged};
-use super::state::health;
-use super::stored::stored_spec;
+use crate::jobs::definition::{invalid, known_body};
+use crate::jobs::read::state::health;
+use crate::jobs::stored::stored_spec;
 use crate::response::etag::check_version;
 use crate::router::params::ACK_REASON;
 use crate::status::incidents;

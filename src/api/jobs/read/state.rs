@@ -21,8 +21,8 @@ use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_report::reason;
 
-use super::stored::stored_spec;
 use crate::ApiView;
+use crate::jobs::stored::stored_spec;
 use crate::runs::activity::{Activity, OpenRun, unknown_since};
 use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of};
@@ -45,7 +45,7 @@ pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
 
 /// What the list of jobs can be filtered by.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StateFilter {
+pub(super) enum StateFilter {
     /// This state applies.
     Is(JobStateName),
     /// The job needs attention.
@@ -53,7 +53,7 @@ pub(crate) enum StateFilter {
 }
 
 impl StateFilter {
-    pub(crate) fn takes(self, view: &ApiView<'_>, job: &Job) -> bool {
+    pub(super) fn takes(self, view: &ApiView<'_>, job: &Job) -> bool {
         let states = states(view, job);
         match self {
             Self::Is(JobStateName::Idle) => states.is_empty(),
@@ -64,7 +64,7 @@ impl StateFilter {
 }
 
 /// All states that apply to `job`, worst first.
-pub(crate) fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
+fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     let recent = RecentRuns::of(job);
     let health = health(view, job, &recent);
     let mut states = of_open_runs(view, job);
@@ -136,7 +136,7 @@ fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
 }
 
 /// What an operator can do about a job that has no node, because one is drained or has left.
-pub(crate) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> Option<String> {
+pub(in crate::jobs) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> Option<String> {
     if let Some(node) = drained_node(view, job) {
         return Some(format!("{node} is drained: bellwether node undrain {node}"));
     }

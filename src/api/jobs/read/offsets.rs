@@ -6,8 +6,8 @@ use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::Job;
 use bellwether_job::Spread;
 
-use super::stored::stored_spec;
 use crate::ApiView;
+use crate::jobs::stored::stored_spec;
 use crate::types::{NodeOffset, Offsets};
 
 /// The offsets of the first `max` nodes that may run `job`; `None` if it has no `spread`.

@@ -145,7 +145,7 @@ pub(crate) fn without_recipient<'a>(
 
 /// The oldest notification that `to` should have got by now, about `job` or about anything. One
 /// that was given up counts until `to` gets another, or for a day.
-pub(super) fn undelivered_to(
+pub(in crate::jobs) fn undelivered_to(
     view: &ApiView<'_>,
     to: RecipientId,
     job: Option<JobId>,

@@ -114,13 +114,13 @@ pub(crate) fn about_queued(count: usize, job: Option<&str>) -> Option<String> {
 }
 
 /// The warning that a change does not affect the retries for which `job` waits.
-pub(crate) fn about_retries(view: &ApiView<'_>, job: &Job) -> Option<String> {
+pub(in crate::jobs) fn about_retries(view: &ApiView<'_>, job: &Job) -> Option<String> {
     let runs = waiting_retries(view, job)?;
     Some(format!("a retry will still start unchanged; to cancel it: bellwether kill {runs}"))
 }
 
 /// The warning that a change does not affect a run of `job` that waits at a full node.
-pub(super) fn about_full_nodes(view: &ApiView<'_>, job: &Job) -> Option<String> {
+pub(in crate::jobs) fn about_full_nodes(view: &ApiView<'_>, job: &Job) -> Option<String> {
     let run = job.open_runs().find(|run| {
         let open = job.execution(*run).and_then(|execution| OpenRun::of(view, &execution));
         open.is_some_and(|open| matches!(open.activity, Activity::Queued(Wait::Room(_))))
@@ -130,7 +130,7 @@ pub(super) fn about_full_nodes(view: &ApiView<'_>, job: &Job) -> Option<String> 
 }
 
 /// The IDs of the runs of `job` that wait for the backoff of a retry; `None` if there are none.
-pub(super) fn waiting_retries(view: &ApiView<'_>, job: &Job) -> Option<String> {
+pub(in crate::jobs) fn waiting_retries(view: &ApiView<'_>, job: &Job) -> Option<String> {
     let mut runs: Vec<RunId> = job.owed_retries().collect();
     for fire in job.open_fires() {
         let waits = |run: &&Run| run.is_retry() && run.not_before > Some(view.now.wall);

@@ -9,7 +9,7 @@ use bellwether_cron::civil::format_utc;
 use bellwether_cron::duration;
 use bellwether_cron::moment::{Direction, Form};
 
-use super::definition::invalid;
+use crate::jobs::definition::invalid;
 use crate::router::params::{BEGINS_AT, ENDS_AFTER, ENDS_AT, Param};
 use crate::{ApiError, Call};
 
@@ -84,7 +84,7 @@ pub(super) fn take_end_after(
 }
 
 /// Refuses an `end`, which is given under `key`, that is not after `now`.
-pub(super) fn check_future(key: &str, end: Wall, now: Wall) -> Result<(), ApiError> {
+pub(in crate::jobs) fn check_future(key: &str, end: Wall, now: Wall) -> Result<(), ApiError> {
     if end > now {
         return Ok(());
     }

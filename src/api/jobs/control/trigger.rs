@@ -23,9 +23,9 @@ use bellwether_job::fields::value::Texts;
 use bellwether_job::{Feature, RunOn, Spec, SpecReader};
 use bellwether_report::execution::values_of_dropped;
 
-use super::definition::{known_body, optional_object};
-use super::stored::stored_spec;
 use crate::error::{ApiError, ErrorCode, Remedy};
+use crate::jobs::definition::{known_body, optional_object};
+use crate::jobs::stored::stored_spec;
 use crate::response::etag::check_version;
 use crate::response::group::with_group;
 use crate::response::stream::{ExecutionItem, Items, ResponseStream};

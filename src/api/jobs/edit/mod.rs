@@ -1,4 +1,16 @@
-//! Routes that change a job.
+//! Routes that store, delete, enable or disable a job, or clear its history. `versions` lists and
+//! restores former definitions. `node_files` is no route: it stores the jobs of a node's files.
+//!
+//! The other modules check a definition before it is stored: `locks` its lock, `overdue` an `@at`
+//! that has passed, `takeover` a change of its user, and `round_trip` an object that the client has
+//! read and sends back.
+
+pub(crate) mod locks;
+pub(crate) mod node_files;
+mod overdue;
+mod round_trip;
+mod takeover;
+pub(crate) mod versions;
 
 use std::collections::BTreeSet;
 
@@ -13,16 +25,18 @@ use bellwether_job::fields::value::Texts;
 use bellwether_job::warnings::NEVER_FIRES;
 use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
 
-use super::definition::{
-    FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
-};
-use super::overdue::{self, Overdue};
-use super::stored::stored_spec;
-use super::suspension::{Terms, about_full_nodes, about_offsets, about_queued, about_retries};
-use super::trigger::claim_manually;
-use super::{definition, expiry, locks, render, round_trip, takeover};
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::error::{ApiError, ErrorCode};
+use crate::jobs::control::expiry;
+use crate::jobs::control::suspension::{
+    Terms, about_full_nodes, about_offsets, about_queued, about_retries,
+};
+use crate::jobs::control::trigger::claim_manually;
+use crate::jobs::definition::{
+    self, FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
+};
+use crate::jobs::read::render;
+use crate::jobs::stored::stored_spec;
 use crate::response::etag::check_version;
 use crate::response::fields::Fields;
 use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
@@ -30,6 +44,7 @@ use crate::runs::leftovers::after_deletion;
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
+use overdue::Overdue;
 
 /// Most child jobs that an error message lists when they prevent the deletion of their parent job.
 const CHILDREN_SHOWN_MAX: usize = 10;
@@ -132,7 +147,7 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     }
     check_links(call, job.spec())?;
     warnings.extend(launcher_warning(view, job.spec()));
-    warnings.extend(super::recipients::notify_warnings(view, job.spec()));
+    warnings.extend(crate::jobs::notify::recipients::notify_warnings(view, job.spec()));
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
     let then = StoredJobResponse {
         status: 201,
@@ -165,7 +180,7 @@ fn store_overdue(call: &Call<'_>, job: ValidJob, at: Second, then: StoredJobResp
 }
 
 /// Refuses to create a job beyond [`JOBS_MAX`]. `stored` is the job that would be replaced.
-pub(super) fn check_count(view: &ApiView<'_>, stored: Option<&Job>) -> Result<(), ApiError> {
+fn check_count(view: &ApiView<'_>, stored: Option<&Job>) -> Result<(), ApiError> {
     if stored.is_some() || view.state.jobs().len() < JOBS_MAX {
         return Ok(());
     }
@@ -174,7 +189,7 @@ pub(super) fn check_count(view: &ApiView<'_>, stored: Option<&Job>) -> Result<()
 }
 
 /// Checks what links `spec` to other jobs: its parent job, its set and its lock.
-pub(super) fn check_links(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
+fn check_links(call: &Call<'_>, spec: &Spec) -> Result<(), ApiError> {
     check_parent(call, spec).map_err(|error| error.of_job(&*spec.name))?;
     if let Some(set) = spec.metadata.get(SET_KEY) {
         call.editor().check_set(call.view, set).map_err(|error| error.of_job(&*spec.name))?;
@@ -225,7 +240,7 @@ fn store(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobResponse) 
 }
 
 /// The same, with the kind of `change` that the audit log is to show.
-pub(super) fn store_as(
+fn store_as(
     call: &Call<'_>,
     job: ValidJob,
     times: Times,
@@ -294,7 +309,7 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
 
 /// Moves the mark, up to which due times are decided, and the anchor, from which `@every` counts,
 /// if the change from `old` to `spec` requires it.
-pub(super) fn times(old: Option<&Spec>, spec: &Spec, mut now: Second) -> Times {
+fn times(old: Option<&Spec>, spec: &Spec, mut now: Second) -> Times {
     let other_times = old.is_none_or(|old| !same_times(old, spec));
     let enabled = old.is_some_and(|old| old.disabled && !spec.disabled);
     // The leader may not have enabled the job yet, but it owes the due times since then.

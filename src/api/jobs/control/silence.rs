@@ -7,11 +7,12 @@ use bellwether_cron::civil::format_utc;
 use bellwether_http::Response;
 use bellwether_job::RunTotals;
 
-use super::definition::{invalid, known_body};
+use super::expiry;
 use super::suspension::Terms;
-use super::{expiry, render};
 use crate::change::Change;
 use crate::cluster::operations::take_note;
+use crate::jobs::definition::{invalid, known_body};
+use crate::jobs::read::render;
 use crate::response::etag::check_version;
 use crate::router::params::SILENCE_KEYS;
 use crate::{ApiAction, Call, ChangeKey, Handled, OnApplied};

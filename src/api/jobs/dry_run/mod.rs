@@ -1,7 +1,9 @@
 //! Dry runs: the response to a change as it would be, without the change.
 //!
 //! A dry run is checked in the same way as the change itself, by the leader and after all earlier
-//! changes of the same object.
+//! changes of the same object. `effect` lists the consequences of the change.
+
+pub(crate) mod effect;
 
 use bellwether_base::time::Second;
 use bellwether_core::store::{JobPut, Record};
@@ -10,8 +12,8 @@ use bellwether_job::warnings::limited;
 use bellwether_job::{Counts, RunTotals, Spec};
 use bellwether_json::object::ToJson;
 
-use super::{effect, preview, render};
 use crate::cluster::voters;
+use crate::jobs::read::{preview, render};
 use crate::router::params::DRY_RUN;
 use crate::types::{DryRunKeys, JsonStr};
 use crate::{ApiAction, ApiView, ChangeRequest, NotificationTest, OnApplied, left};

@@ -1,14 +1,17 @@
-//! Tests whether the recipients of a job can be reached.
+//! The route that tests whether the recipients of a job can be reached. `recipients` warns of those
+//! that cannot be, and finds the notifications that were not delivered.
+
+pub(crate) mod recipients;
 
 use bellwether_base::ident::JobId;
 use bellwether_http::Response;
 use bellwether_job::fields::recipient::Recipient;
 use bellwether_json::object::ToJson;
 
-use super::recipients::KnownRecipients;
 use crate::response::pretty;
 use crate::types::NotifyResult;
 use crate::{ApiAction, Call, Handled};
+use recipients::KnownRecipients;
 
 /// A request to send a test to everybody who is notified about a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

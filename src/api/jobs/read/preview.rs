@@ -6,10 +6,10 @@ use bellwether_http::Response;
 use bellwether_job::Spec;
 use bellwether_json::object::ToJson;
 
-use super::stored::stored_spec;
 use crate::error::{ApiError, ErrorCode};
 use crate::index::Need;
 use crate::index::due_times::Steps;
+use crate::jobs::stored::stored_spec;
 use crate::response::incremental;
 use crate::response::incremental::Outcome;
 use crate::router::call::{bad_query, known_zone};
@@ -45,7 +45,7 @@ pub(crate) fn of_job(call: &Call<'_>) -> Handled {
 ///
 /// # Errors
 /// 400 if this node can't read the schedule.
-pub(super) fn next_times(
+pub(in crate::jobs) fn next_times(
     view: &ApiView<'_>,
     spec: &Spec,
     zone: &Zone,
@@ -64,7 +64,7 @@ pub(super) fn next_times(
 }
 
 /// The time zone of the schedule of `spec`.
-pub(super) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, ApiError> {
+pub(in crate::jobs) fn spec_zone(view: &ApiView<'_>, spec: &Spec) -> Result<Zone, ApiError> {
     let own = cron::parse(&spec.schedule).ok().and_then(|expression| expression.zone);
     known_zone(view, own.as_deref().unwrap_or(&spec.timezone))
 }
