@@ -6,8 +6,6 @@ use std::borrow::Cow;
 use bellwether_http::{Headers, Request};
 
 use super::caller::{Caller, CallerOrigin};
-use super::role::Role;
-use crate::error::{ApiError, ErrorCode};
 use crate::router::params::{DRY_RUN, Param, SET};
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
@@ -57,25 +55,6 @@ pub fn forwarded(mut caller: Caller, mut request: Request) -> (Caller, Request) 
         request.path.insert_str(0, LIMITED_PATH);
     }
     (caller, request)
-}
-
-/// The caller as a leader of a released version can read it. Such a leader knows neither
-/// scopes nor the role `audit`.
-///
-/// # Errors
-/// 503 for a caller with a scope, which that leader would not apply.
-pub fn for_older_leader(mut caller: Caller) -> Result<Caller, ApiError> {
-    if caller.scope().is_limited() {
-        let message = "the leader is of an older version, which cannot limit you to some jobs; \
-                        upgrade all servers first";
-        return Err(ApiError::new(ErrorCode::NotUpgraded, message));
-    }
-    if let Some(grant) = caller.grants.first_mut()
-        && grant.role == Role::Audit
-    {
-        grant.role = Role::Read;
-    }
-    Ok(caller)
 }
 
 /// The request with the path that the client has sent, which [`forwarded`] may have changed.

@@ -63,13 +63,6 @@ impl DeliveryTools<'_> {
         all.filter_map(|to| self.warning(settings, &to, node)).collect()
     }
 
-    /// The same for a node whose `http-client` is `curl`.
-    #[deprecated(since = "0.5.0", note = "use `warnings_with`")]
-    pub fn warnings(&self, rules: &[NotificationRule], node: &str) -> Vec<String> {
-        let settings = Settings { prefers_curl: Some(true), ..Settings::default() };
-        self.warnings_with(&settings, rules, node)
-    }
-
     fn warning(&self, settings: &Settings, recipient: &Recipient, node: &str) -> Option<String> {
         let (program, remedy) = match recipient {
             Recipient::Mail(_) if !self.has_mail_server => {

@@ -1,12 +1,37 @@
-//! What version 0.3.0 exported, and the program no longer uses.
-#![allow(deprecated, reason = "these call each other")]
+//! What serves only older versions: the caller that an older leader can read, and the names that
+//! were released and that the program no longer uses.
+#![allow(deprecated, reason = "the deprecated methods call each other")]
 
 use bellwether_base::exec::unit::timer_warning;
 use bellwether_core::audit;
+use bellwether_core::settings::Settings;
 use bellwether_core::store::ProblemSubject;
-use bellwether_job::Spec;
+use bellwether_job::{NotificationRule, Spec};
 
+use crate::auth::caller::Caller;
+use crate::auth::role::Role;
+use crate::error::{ApiError, ErrorCode};
 use crate::host::HostStatus;
+use crate::jobs::notify::recipients::DeliveryTools;
+
+/// The caller as a leader of a released version can read it. Such a leader knows neither
+/// scopes nor the role `audit`.
+///
+/// # Errors
+/// 503 for a caller with a scope, which that leader would not apply.
+pub fn for_older_leader(mut caller: Caller) -> Result<Caller, ApiError> {
+    if caller.scope().is_limited() {
+        let message = "the leader is of an older version, which cannot limit you to some jobs; \
+                        upgrade all servers first";
+        return Err(ApiError::new(ErrorCode::NotUpgraded, message));
+    }
+    if let Some(grant) = caller.grants.first_mut()
+        && grant.role == Role::Audit
+    {
+        grant.role = Role::Read;
+    }
+    Ok(caller)
+}
 
 /// The name in version 0.3.0.
 #[deprecated(since = "0.4.0", note = "use `audit::Actor`")]
@@ -53,5 +78,14 @@ impl HostStatus {
         let timers = &self.policy()?.units.timers;
         let (unit, timer) = timers.iter().find(|(unit, _)| *unit == spec.unit)?;
         Some(timer_warning(unit, timer))
+    }
+}
+
+impl DeliveryTools<'_> {
+    /// Like [`Self::warnings_with`], for a node whose `http-client` is `curl`.
+    #[deprecated(since = "0.5.0", note = "use `warnings_with`")]
+    pub fn warnings(&self, rules: &[NotificationRule], node: &str) -> Vec<String> {
+        let settings = Settings { prefers_curl: Some(true), ..Settings::default() };
+        self.warnings_with(&settings, rules, node)
     }
 }
