@@ -85,20 +85,21 @@ fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
 
 /// The problems of `job`.
 pub(crate) fn problems_of(view: &ApiView<'_>, job: &Job) -> JobProblems {
-    let states = problems(states(view, job));
+    let all = states(view, job);
+    let is_long = all.iter().any(|it| it.state.is(JobStateName::Long));
+    let states = problems(all);
     JobProblems {
         job_name: job.name.to_string().into(),
         silenced_until: job.silence_at(view.now.wall).map(|silence| silence.until),
-        alerts_held: !states.is_empty() && is_held(view, job),
+        alerts_held: !states.is_empty() && !is_long && is_explained_by_absence(view, job),
         states,
     }
 }
 
-/// Whether `job` has no failed, lost or long run, and an expected absence holds back its other
-/// alerts.
+/// Whether the alerts of `job` are held back: an expected absence explains its problems, and none
+/// of its runs is long. [`problems_of`] says the same, but also computes all states.
 pub(crate) fn is_held(view: &ApiView<'_>, job: &Job) -> bool {
-    let has_only_misses = job.active_incidents().iter().all(Incident::is_unstarted);
-    if !has_only_misses || !is_job_held(view.state, job, view.now.wall) {
+    if !is_explained_by_absence(view, job) {
         return false;
     }
     if job.open_runs().next().is_none() {
@@ -106,6 +107,13 @@ pub(crate) fn is_held(view: &ApiView<'_>, job: &Job) -> bool {
     }
     let recent = RecentRuns::of(job);
     long(view, job, &health(view, job, &recent), &recent).is_none()
+}
+
+/// Whether `job` has no incident of a failed or lost run, and an expected absence of a node
+/// explains its misses or its lateness.
+fn is_explained_by_absence(view: &ApiView<'_>, job: &Job) -> bool {
+    let has_only_misses = job.active_incidents().iter().all(Incident::is_unstarted);
+    has_only_misses && is_job_held(view.state, job, view.now.wall)
 }
 
 /// The problems among the `states` of a job, without those that only follow from another one.
