@@ -26,7 +26,7 @@ pub(crate) struct Route {
     /// Whether no record shows that the change was made, so that a node must not repeat it.
     pub(crate) is_unrecorded: bool,
     /// Who responds, if the handler changes nothing.
-    pub(crate) source: Source,
+    pub(crate) served_by: ServedBy,
     /// The oldest schema of records that the cluster must have.
     pub(crate) schema: u16,
     /// Whether workers handle the request, too.
@@ -58,14 +58,15 @@ pub(crate) enum Scoping {
     Refused,
 }
 
-/// What the response to a read depends on.
+/// Which node responds to a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Source {
+pub(crate) enum ServedBy {
     /// The node that gets the request.
-    Node,
-    /// Only the replicated state. Each server responds, which keeps long lists from the leader.
-    Copy,
-    /// What the leader knows.
+    ThisNode,
+    /// The server that gets the request, from its copy of the state. This keeps long lists from the
+    /// leader.
+    AnyServer,
+    /// The leader, because the response needs what only the leader knows.
     Leader,
 }
 
@@ -126,7 +127,7 @@ pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> R
         changes: false,
         is_local: true,
         is_unrecorded: false,
-        source: Source::Leader,
+        served_by: ServedBy::Leader,
         schema: 1,
         on_worker: false,
         is_streamed: false,
@@ -162,7 +163,8 @@ pub(crate) fn local(
 }
 
 pub(crate) fn open(path: &'static str, reply: ReplyBody, handler: Handler) -> Route {
-    Route { role: None, on_worker: true, ..reads(path, reply, handler) }.served_by(Source::Node)
+    Route { role: None, on_worker: true, ..reads(path, reply, handler) }
+        .served_by(ServedBy::ThisNode)
 }
 
 impl Route {
@@ -172,8 +174,8 @@ impl Route {
     }
 
     /// Says who serves a read, if not the leader.
-    pub(super) fn served_by(self, source: Source) -> Self {
-        Self { source, ..self }
+    pub(super) fn served_by(self, served_by: ServedBy) -> Self {
+        Self { served_by, ..self }
     }
 
     /// Says that no record shows the change.

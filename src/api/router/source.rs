@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bellwether_job::Feature;
 
-use super::route::{ReplyBody, Route, Source};
+use super::route::{ReplyBody, Route, ServedBy};
 use crate::error::{ApiError, ErrorCode};
 use crate::host::ProblemKind;
 use crate::{ApiView, NO_COMMIT};
@@ -27,24 +27,24 @@ pub(crate) fn staleness(view: &ApiView<'_>, route: &Route) -> Option<ErrorCode> 
     }
     let is_stuck =
         view.not_ready.contains(&NO_COMMIT) || view.host.problem(ProblemKind::NoJournal).is_some();
-    if route.source != Source::Node && is_stuck {
+    if route.served_by != ServedBy::ThisNode && is_stuck {
         return Some(ErrorCode::NoCommit);
     }
     let why = obstacle(view)?;
-    match route.source {
-        Source::Node => None,
-        Source::Copy => Some(why).filter(|why| *why == ErrorCode::NoLeader),
-        Source::Leader => Some(why),
+    match route.served_by {
+        ServedBy::ThisNode => None,
+        ServedBy::AnyServer => Some(why).filter(|why| *why == ErrorCode::NoLeader),
+        ServedBy::Leader => Some(why),
     }
 }
 
 /// Whether the read goes to the leader, or waits until there is one.
 pub(crate) fn is_forwarded(view: &ApiView<'_>, route: &Route) -> bool {
-    match route.source {
+    match route.served_by {
         _ if route.changes || view.leads.is_some() => false,
-        Source::Node => false,
-        Source::Copy => view.awaits_leader,
-        Source::Leader => view.awaits_leader || obstacle(view).is_none(),
+        ServedBy::ThisNode => false,
+        ServedBy::AnyServer => view.awaits_leader,
+        ServedBy::Leader => view.awaits_leader || obstacle(view).is_none(),
     }
 }
 

@@ -23,7 +23,7 @@ use super::params::{
     WITHOUT_NEXT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
-use super::route::{BodyKind, ReplyBody, Route, Source, changes, json, local, open, reads};
+use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
 use crate::auth::role::Role;
 use crate::auth::whoami;
 use crate::cluster::operations::{forget, kill};
@@ -98,7 +98,7 @@ fn jobs_routes() -> Vec<Route> {
     vec![
         reads("/v1/jobs", ReplyBody::Jobs, read::list)
             .does("List the jobs", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&JOB_FILTERS)
             .takes(&PAGE)
             .takes(&[JOB_SORT, GROUPED, FIELDS]),
@@ -208,7 +208,7 @@ fn execution_routes() -> Vec<Route> {
         .does("Clear the history of a job", Filtered),
         reads("/v1/jobs/{job}/executions/{id}/output", ReplyBody::Output, output::show)
             .does("Show the full output of a run", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&[FOLLOW]),
         ends("/v1/jobs/{job}/executions/{id}/kill", Role::Run, kill).does("Kill a run", Filtered),
         ends("/v1/jobs/{job}/executions/{id}/forget", Role::Write, forget)
@@ -227,7 +227,7 @@ fn leftover_routes() -> Vec<Route> {
     vec![
         reads("/v1/leftovers", list, leftovers::list)
             .does("List the processes that ended runs have left", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&[JOB, OF_USER]),
         Route { schema: Feature::Leftovers.schema(), ..kill }
             .does("End the processes that an ended run has left", Filtered),
@@ -264,12 +264,12 @@ fn control_routes() -> Vec<Route> {
     vec![
         reads("/v1/jobs/{job}/versions", kept, versions::list)
             .does("List the versions of a job, even of a deleted one", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&PAGE)
             .takes(&[MASKED]),
         reads("/v1/deleted-jobs", json::<Vec<DeletedJob>>("the jobs"), versions::list_deleted)
             .does("List the deleted jobs that can be restored, the last deletion first", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&[START, END, NAME_PART, OF_USER]),
         controls(Delete, "/v1/jobs/{job}/versions", Role::Write, kept, versions::clear)
             .does("Forget the former versions of a job", Filtered)
@@ -279,7 +279,7 @@ fn control_routes() -> Vec<Route> {
             .with(BodyKind::Keys(&[VERSION])),
         reads("/v1/jobs/{job}/rerun", json::<RerunPreview>("the due times"), rerun::plan)
             .does("List the due times that lack a success, or all; oldest first", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&[DUE_SINCE, DUE_BEFORE, DUE_AT, ALL_DUE, LOCAL_ZONE]),
         reruns("/v1/jobs/{job}/rerun", rerun::of_due_time)
             .does("Repeat a due time that has not succeeded, or any past one", Filtered)
@@ -294,11 +294,11 @@ fn control_routes() -> Vec<Route> {
             .does("End all silences of a job", Filtered),
         reads("/v1/suspensions", suspended, suspensions::list)
             .does("List the jobs that are silenced or disabled", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&[START, END, OF_USER]),
         reads("/v1/locks", json::<Vec<HeldLock<'_>>>("the locks"), locks::list)
             .does("List the locks that are held", Refused)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&[START, END]),
     ]
 }
@@ -311,7 +311,7 @@ fn incident_routes() -> Vec<Route> {
     vec![
         reads("/v1/incidents", list, incidents::list)
             .does("List the work that has failed, was lost or was missed", Filtered)
-            .served_by(Source::Copy)
+            .served_by(ServedBy::AnyServer)
             .takes(&[START, END, ENDED_SINCE, LOCAL_ZONE, INCIDENT_STATE, JOB, EXECUTION, OF_USER]),
         Route { schema: Feature::Incidents.schema(), ..ack }
             .does("Acknowledge the open incidents of a job", Filtered)
@@ -329,7 +329,7 @@ fn cluster_routes() -> Vec<Route> {
     vec![
         Route { on_worker: true, ..reads("/v1", status, cluster::status) }
             .does("Show the state of this node", Filtered)
-            .served_by(Source::Node),
+            .served_by(ServedBy::ThisNode),
         reads("/v1/members", ReplyBody::Members, cluster::members)
             .does("List the nodes of the cluster", Jobless)
             .takes(&PAGE)
@@ -337,7 +337,7 @@ fn cluster_routes() -> Vec<Route> {
         reads("/v1/leader", ReplyBody::Member, cluster::leader).does("Show the leader", Jobless),
         reads("/v1/isleader", ReplyBody::Leads, cluster::is_leader)
             .does("Check whether this node is the leader", Jobless)
-            .served_by(Source::Node),
+            .served_by(ServedBy::ThisNode),
         local(Get, "/v1/leave", ReplyBody::Members, cluster::leave)
             .does("Leave the cluster and stop, for old clients", Refused),
         local(Post, "/v1/leave", ReplyBody::Members, cluster::leave)
@@ -387,17 +387,17 @@ fn data_routes() -> Vec<Route> {
             .with(BodyKind::Backup),
         Route { role: Some(Role::Admin), ..reads("/v1/backup", ReplyBody::Backup, backup::backup) }
             .does("Download all jobs", Refused)
-            .served_by(Source::Copy),
+            .served_by(ServedBy::AnyServer),
         Route { on_worker: true, ..reads("/v1/whoami", identity, whoami::show) }
             .does("Show who the caller is, and what it may do", Filtered)
-            .served_by(Source::Node),
+            .served_by(ServedBy::ThisNode),
         reads("/v1/openapi.json", ReplyBody::Document, describe)
             .does("Describe this API", Jobless)
-            .served_by(Source::Node)
+            .served_by(ServedBy::ThisNode)
             .takes(&[SCHEMA]),
         Route { on_worker: true, ..reads("/metrics", ReplyBody::Metrics, cluster::metrics) }
             .does("Show metrics for Prometheus", Filtered)
-            .served_by(Source::Node)
+            .served_by(ServedBy::ThisNode)
             .takes(&[CLUSTER]),
         open("/health", json::<Health>("the agent runs"), cluster::health)
             .does("Check that the agent is running", Jobless),
@@ -409,7 +409,7 @@ fn data_routes() -> Vec<Route> {
 fn audit_routes() -> Vec<Route> {
     let audits = |path, reply, handler| {
         let route = Route { role: Some(Role::Audit), ..reads(path, reply, handler) };
-        route.served_by(Source::Copy).takes(&AUDIT_FILTERS)
+        route.served_by(ServedBy::AnyServer).takes(&AUDIT_FILTERS)
     };
     let searches = |path, handler| {
         audits(path, ReplyBody::AuditLog, handler).takes(&[
@@ -431,10 +431,10 @@ fn audit_routes() -> Vec<Route> {
             .does("Search the audit log for runs that were started or killed on request", Refused),
         Route { on_worker: true, ..searches("/v1/audit/refusals", audit::refusals) }
             .does("Search the audit log for requests that this node has refused", Refused)
-            .served_by(Source::Node),
+            .served_by(ServedBy::ThisNode),
         Route { on_worker: true, ..searches("/v1/audit/node", audit::node) }
             .does("Search the audit log for starts, backups and changes of access here", Refused)
-            .served_by(Source::Node),
+            .served_by(ServedBy::ThisNode),
     ]
 }
 

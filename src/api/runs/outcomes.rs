@@ -152,8 +152,8 @@ pub(crate) struct Selection<'a> {
 
 impl<'a> Selection<'a> {
     /// The executions in whose place no retry and no rerun has run.
-    pub(crate) fn standing(job: &'a Job) -> Self {
-        Self { job, select: standing, found: OnceCell::new() }
+    pub(crate) fn not_superseded(job: &'a Job) -> Self {
+        Self { job, select: not_superseded, found: OnceCell::new() }
     }
 
     /// Those of [`unaccounted`].
@@ -173,7 +173,7 @@ impl<'a> Selection<'a> {
     }
 }
 
-fn standing<'a>(due: &DueTime<'a>) -> Vec<HistoryEntry<'a>> {
+fn not_superseded<'a>(due: &DueTime<'a>) -> Vec<HistoryEntry<'a>> {
     let runs = due.runs.iter().filter(|run| run.role != Role::Superseded);
     let mut found: Vec<_> = runs.map(|run| HistoryEntry::Run(run.execution)).collect();
     if due.worst().is_none()

@@ -84,13 +84,13 @@ impl Period {
         budget: &mut Budget,
     ) -> impl Iterator<Item = Span<'a>> {
         budget.scan_entries(job.history_len());
-        let standing = Selection::standing(job);
+        let current = Selection::not_superseded(job);
         let spans = newest_first(job).map(|shown| Span::of(view, shown)).filter(move |span| {
             span.start.second() <= self.until && span.end.is_none_or(|end| end >= self.from.wall())
         });
         spans.map(move |span| {
             let is_superseded =
-                span.severity() > Severity::Open && !standing.contains(&span.shown, budget);
+                span.severity() > Severity::Open && !current.contains(&span.shown, budget);
             Span { is_superseded, ..span }
         })
     }

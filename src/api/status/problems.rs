@@ -70,7 +70,7 @@ pub(super) struct Problems {
 #[derive(Default)]
 pub(super) struct ProblemList {
     candidates: Candidates,
-    progress: BTreeMap<Source, Progress>,
+    progress: BTreeMap<CandidateKind, Progress>,
     seen_jobs: BTreeSet<JobId>,
     seen_groups: BTreeSet<Rc<GroupName>>,
     /// The jobs that are only counted, by their group. Several sources may have the same job.
@@ -87,7 +87,7 @@ pub(super) struct ProblemList {
 
 /// Why a job is examined. Each source has its own limit, so that none crowds out the others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+enum CandidateKind {
     FailedNode,
     Health,
     Incidents,
@@ -114,19 +114,19 @@ impl ProblemList {
         self.has_grace = view.state.has_any_grace(view.now.wall);
         while let Some(id) = next_within(budget, &mut std::iter::from_fn(|| at_failed_nodes.pop()))?
         {
-            self.examine(view, Source::FailedNode, id, budget);
+            self.examine(view, CandidateKind::FailedNode, id, budget);
         }
         while let Some(RankedJob { id, .. }) =
             next_within(budget, self.candidates.lists(view)?.of_health)?
         {
             if is_unhealthy(view, id, budget) {
-                self.examine(view, Source::Health, id, budget);
+                self.examine(view, CandidateKind::Health, id, budget);
             }
         }
         while let Some(RankedJob { id, .. }) =
             next_within(budget, self.candidates.lists(view)?.of_incidents)?
         {
-            self.examine(view, Source::Incidents, id, budget);
+            self.examine(view, CandidateKind::Incidents, id, budget);
         }
         while let Some(tally) = self.tallies.front_mut() {
             let group = tally.step(view, budget)?;
@@ -154,7 +154,9 @@ impl ProblemList {
             jobs.append(&mut of_group);
         }
         // The jobs of one source are all different, and there may be very many.
-        if let [Source::Health | Source::Incidents] = Vec::from_iter(self.progress.keys())[..] {
+        if let [CandidateKind::Health | CandidateKind::Incidents] =
+            Vec::from_iter(self.progress.keys())[..]
+        {
             return jobs;
         }
         jobs.sort_unstable();
@@ -163,13 +165,19 @@ impl ProblemList {
         jobs
     }
 
-    fn examine(&mut self, view: &ApiView<'_>, mut source: Source, id: JobId, budget: &mut Budget) {
+    fn examine(
+        &mut self,
+        view: &ApiView<'_>,
+        mut kind: CandidateKind,
+        id: JobId,
+        budget: &mut Budget,
+    ) {
         budget.scan_entries(2);
-        if is_silenced(view, id, budget) || (self.has_grace && is_expected(view, id, budget)) {
-            source = Source::Silenced;
+        if is_silenced(view, id, budget) || (self.has_grace && is_held_back(view, id, budget)) {
+            kind = CandidateKind::Silenced;
             self.silenced.insert(id);
         }
-        let progress = self.progress.entry(source).or_default();
+        let progress = self.progress.entry(kind).or_default();
         progress.read += 1;
         let group = view.state.group_of(id);
         let is_known = match group {
@@ -218,7 +226,7 @@ fn is_silenced(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
     view.state.job(id).is_some_and(|job| job.silence_at(now).is_some())
 }
 
-fn is_expected(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
+fn is_held_back(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
     let Some(job) = view.state.job(id) else { return false };
     budget.read_job(view.scheduler, job);
     budget.scan_entries(view.state.members().len());

@@ -100,7 +100,7 @@ fn silence<'a>(
 }
 
 /// When and by whom the disabled `job` has got the reason and the end that it has, if known.
-fn origin(view: &ApiView<'_>, job: &Job) -> (Option<Wall>, String) {
+fn disabled_when_and_by(view: &ApiView<'_>, job: &Job) -> (Option<Wall>, String) {
     let terms = |spec: &[u8]| (disabled_reason(spec), disabled_until(spec));
     let versions = view.state.versions(job);
     if let Some([before, after]) =
@@ -114,8 +114,8 @@ fn origin(view: &ApiView<'_>, job: &Job) -> (Option<Wall>, String) {
         return (Some(enabled.until), enabled.actor.to_string());
     }
     let is_by_file = !SpecReader::new(&job.spec).source_disabled().is_default();
-    let is_inherited = job.source().is_some() && !is_by_file;
-    if revisions.len() == REVISIONS_MAX || is_inherited {
+    let may_be_taken_over = job.source().is_some() && !is_by_file;
+    if revisions.len() == REVISIONS_MAX || may_be_taken_over {
         return (None, String::new());
     }
     // A restore keeps the time of the creation, but not what has happened since.
@@ -125,7 +125,7 @@ fn origin(view: &ApiView<'_>, job: &Job) -> (Option<Wall>, String) {
 }
 
 fn disabling<'a>(view: &ApiView<'a>, job: &'a Job) -> Suspension<'a> {
-    let (since, author) = origin(view, job);
+    let (since, author) = disabled_when_and_by(view, job);
     Suspension {
         job: (&*job.name).into(),
         kind: SuspensionKind::Disabled.into(),

@@ -45,7 +45,7 @@ pub(super) fn rerun_of(state: &State, job: &Job, due: &DueTime<'_>) -> RerunOf {
     }
 }
 
-fn is_settled(due: &DueTime<'_>) -> bool {
+fn is_ended_and_done(due: &DueTime<'_>) -> bool {
     !due.is_open() && due.is_done()
 }
 
@@ -58,7 +58,7 @@ impl<'a> WhyQuestion<'a> {
     pub(super) fn newest(&self, range: impl RangeBounds<Second>) -> Option<DueTime<'a>> {
         let mut all = self.job.due_times().filter(|due| range.contains(&due.at)).peekable();
         let first = all.peek().cloned();
-        let due = all.find(|due| !is_settled(due)).or(first)?;
+        let due = all.find(|due| !is_ended_and_done(due)).or(first)?;
         Some(DueTime { at: self.view.past().last_due_time(self.job, &due), ..due })
     }
 
@@ -82,7 +82,7 @@ impl<'a> WhyQuestion<'a> {
     pub(super) fn most_telling(&self) -> Option<DueTime<'a>> {
         let newest = self.newest(..).filter(|due| !self.is_postponed(due));
         if self.job.has_open_fire()
-            || self.job.due_times().next().is_some_and(|it| !is_settled(&it))
+            || self.job.due_times().next().is_some_and(|it| !is_ended_and_done(&it))
         {
             return newest;
         }

@@ -113,7 +113,7 @@ fn end_of(until: Wall) -> Second {
 /// The slug that says why the history of `job` has no result for the past due time `at`.
 pub(crate) fn why_absent(view: &ApiView<'_>, job: &Job, at: Second) -> &'static str {
     let question = WhyQuestion { view, job, from: at, until: at.plus(1) };
-    question.not_owed().unwrap_or_else(|| question.forgotten()).event.slug()
+    question.not_expected().unwrap_or_else(|| question.forgotten()).event.slug()
 }
 
 impl WhyQuestion<'_> {
@@ -195,7 +195,7 @@ impl WhyQuestion<'_> {
 
     fn account(&self) -> Account {
         self.ran()
-            .or_else(|| self.not_owed())
+            .or_else(|| self.not_expected())
             .or_else(|| self.skipped())
             .or_else(|| self.kept_by_incident())
             .or_else(|| self.undecided().map(Account::from))
@@ -203,7 +203,7 @@ impl WhyQuestion<'_> {
     }
 
     /// Why no run was to be expected.
-    fn not_owed(&self) -> Option<Account> {
+    fn not_expected(&self) -> Option<Account> {
         if let Some(event) = self.not_there() {
             return Some(event.into());
         }
