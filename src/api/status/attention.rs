@@ -1,8 +1,8 @@
 //! Finds the jobs that need attention: those that fail, that are late, or that have a run which
 //! takes much longer than usual.
 //!
-//! The scheduler knows the rhythm of each job, so nobody has to set a limit, see
-//! [`JobHealth`]. Any server responds.
+//! Nobody has to set a limit for late or long: [`JobHealth`] derives both from the schedule and the
+//! history of the job.
 
 use std::rc::Rc;
 
@@ -19,12 +19,13 @@ use crate::types::AttentionItem;
 /// Since when a job is failing, late or long.
 pub(crate) struct JobAlerts {
     job_name: Rc<str>,
-    /// `None` if their number is not known.
+    /// The number of failures in a row; `None` if the job is not failing, or the history has
+    /// dropped some.
     failures: Option<u32>,
     failing_since: Option<Second>,
     late_since: Option<Second>,
     long_since: Option<Second>,
-    /// The newest failure, or else the run that is long.
+    /// The newest failed run, or else the run that is long.
     execution_id: Option<String>,
     silenced_until: Option<Wall>,
 }
@@ -67,8 +68,8 @@ impl JobAlerts {
     }
 }
 
-/// The place of `job` in the order of the earliest time from which it may need someone; `None` if
-/// it will not.
+/// Ranks `job` by the earliest time from which it may be failing, late or long; `None` if there is
+/// no such time.
 pub(crate) fn rank(
     view: &ApiView<'_>,
     job: &Job,
@@ -81,14 +82,15 @@ pub(crate) fn rank(
     Some(Rank { number: first.0, text: job.name.clone() })
 }
 
-/// The place of `job` among those with incidents that [`rank`] leaves out, such as misses.
+/// Ranks `job` by its newest open incident that is not part of a failure streak, such as a miss.
+/// [`rank`] does not consider these incidents.
 pub(crate) fn rank_by_other_incidents(job: &Job) -> Option<Rank> {
     let others = job.active_incidents().iter().filter(|incident| !incident.holds_alert);
     let record = others.map(|incident| incident.last.record).max()?;
     Some(Rank { number: record.0 as i64, text: job.name.clone() })
 }
 
-/// The place of `job` among those whose incidents have all ended.
+/// Ranks `job` by the end of its last incident; `None` if it has an open incident, or no ended one.
 pub(crate) fn rank_by_last_end(job: &Job) -> Option<Rank> {
     if !job.incidents().open().is_empty() {
         return None;

@@ -12,14 +12,15 @@ use crate::types::BlockedJob;
 /// Most jobs in [`BlockedJobs::affected`].
 const AFFECTED_MAX: usize = 100;
 
-/// A scan of all jobs, in steps. It reads none while all nodes work.
+/// A scan of all jobs, in steps. While all nodes work, it reads no job.
 pub(crate) struct BlockedJobs {
     cursor: JobCursor,
     /// The first of the blocked jobs.
     pub(super) found: Vec<BlockedJob<'static>>,
     /// The number of all blocked jobs.
     pub(super) count: usize,
-    /// The first of the jobs that are blocked, or have a run on a node that does not respond.
+    /// The first of the jobs that are blocked, or have an open run on a node that does not respond
+    /// or is unable to work.
     pub(crate) affected: Vec<JobId>,
 }
 
@@ -28,7 +29,7 @@ impl BlockedJobs {
         Self { cursor: JobCursor::START, found: Vec::new(), count: 0, affected: Vec::new() }
     }
 
-    /// Reads the next jobs, and keeps at most `max`.
+    /// Reads the next jobs. `found` gets at most `max` of the blocked ones.
     pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
@@ -48,7 +49,7 @@ impl BlockedJobs {
                 continue;
             }
             budget.spend(1);
-            // Each run of the parent's newest fire may be read.
+            // `blockage` may read one run of the parent's newest fire for each node.
             budget.scan_entries(view.state.members().len());
             let blockage = view.blockage(job, &|node| failed.contains(&node));
             let has_run = || job.open_runs().any(|run| failed.contains(&run.node));

@@ -1,7 +1,8 @@
-//! Says in one object how the jobs of a group are: those from the same section of the same file.
+//! Sums up a job group in one object. A group is the jobs from the same section of the same file,
+//! one on each host.
 //!
-//! [`GroupTally`] counts them by their worst problem and its cause. [`Rows`] gives a group one
-//! place in a list.
+//! [`GroupTally`] divides the jobs into *parts*, each with the same worst problem and the same
+//! cause. [`Rows`] gives a group one place in a list.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -22,7 +23,7 @@ use crate::jobs::read::state::{name_of, problems_of};
 use crate::response::incremental::next_within;
 use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED};
 
-/// Most parts with a cause of their own. Further causes share one part for each state.
+/// With this many parts, jobs with a new cause share one part, "other causes", for each state.
 pub(crate) const CAUSES_MAX: usize = 10;
 
 /// Counts the jobs of a group, in steps.
@@ -30,9 +31,10 @@ pub(crate) struct GroupTally {
     name: Rc<GroupName>,
     unread: std::vec::IntoIter<JobId>,
     parts: Vec<Part>,
-    /// The part of each kind of failure. It takes far less time to find the kind than the states.
+    /// A cache of the position in `parts` for each kind of failure. Finding the kind takes far less
+    /// time than computing the states of a job.
     failures: Vec<(FailureKind, usize)>,
-    /// That of the first job, see [`schedule_of`].
+    /// The schedule of the first job, see [`schedule_of`].
     schedule: Option<[String; 2]>,
     schedules_differ: bool,
 }
@@ -93,7 +95,7 @@ impl Condition {
     }
 }
 
-/// How a job has failed for which that is the worst problem.
+/// How the last failed run of a job has ended. Only for a job whose worst problem is `failing`.
 #[derive(PartialEq, Eq)]
 struct FailureKind {
     end: FinalState,
@@ -109,7 +111,8 @@ impl FailureKind {
         let execution = last_failure(job)?;
         let run = execution.id();
         let ending = execution.run.outcome()?;
-        // Only a node that does not work causes a worse problem.
+        // Only `blocked` and `unknown` are worse than `failing`, and both need a node that does not
+        // work.
         let works = view.state.member(run.node).is_some_and(|member| member.name == node)
             && !view.has_failed(run.node)
             && !view.state.is_unable(run.node);
@@ -145,7 +148,8 @@ impl GroupTally {
         }
     }
 
-    /// Reads the next jobs. The last step returns the group, as far as it is in the scope.
+    /// Reads the next jobs. The last step returns the group, without the jobs outside the caller's
+    /// scope.
     pub(crate) fn step(
         &mut self,
         view: &ApiView<'_>,
@@ -174,7 +178,7 @@ impl GroupTally {
         Ok(self.finish())
     }
 
-    /// The position of the part to which `job` belongs. That may be a new one.
+    /// The position of the part to which `job` belongs. Adds the part if it is new.
     fn part_for(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> usize {
         let mut first = problems_of(view, job);
         let cause = String::new();
@@ -196,7 +200,8 @@ impl GroupTally {
             {
                 key.last_line = view.overview.last_lines.digest(job.id, run.id());
             }
-            // An exit status is part of a cause, unlike the id of a run.
+            // `gist` removes numbers, such as the ID of a run. A failure keeps them, because
+            // another exit code is another cause.
             key.cause = match state {
                 JobStateName::Failing => worst.reason.raw().replace(self.name.node_of(job), ""),
                 _ => gist(worst.reason.raw(), self.name.node_of(job)),
@@ -260,8 +265,9 @@ impl GroupTally {
     }
 }
 
-/// When the job of a group on `node` runs: its schedule and time zone, or its parent. Each host has
-/// its own job of a parent group, so that one is named without the node.
+/// What the jobs of a group are compared by to see whether their schedules differ: the schedule and
+/// the time zone, or else the parent. The parent `dump.db1` of a job on the `node` `db1` counts as
+/// `dump`, because each host has its own job of a parent group.
 fn schedule_of<'a>(job: &'a Job, node: &str) -> [&'a str; 2] {
     let timing = &job.timing;
     if timing.parent.is_empty() {
@@ -282,7 +288,7 @@ fn in_words(mut counts: BTreeMap<Condition, usize>, jobs: usize) -> String {
     clauses.join(", ")
 }
 
-/// The state of the group of the job `id`, if that has several jobs.
+/// The state of the group to which the job `id` belongs; `None` unless that group has several jobs.
 pub fn group_status(view: &ApiView<'_>, id: JobId) -> Option<JobGroup> {
     let mut tally = GroupTally::new(view.state, view.state.group_of(id)?);
     loop {
@@ -292,7 +298,7 @@ pub fn group_status(view: &ApiView<'_>, id: JobId) -> Option<JobGroup> {
     }
 }
 
-/// A list in which the jobs of a group have the place of the first one.
+/// A list of jobs in which each group has one row, at the position of its first job.
 #[derive(Default)]
 pub(crate) struct Rows {
     pub(crate) rows: Vec<Row>,

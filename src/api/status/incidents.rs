@@ -1,7 +1,7 @@
 //! Lists the incidents of all jobs.
 //!
-//! The jobs are in the order of their creation, so that a further failure moves nothing to another
-//! page.
+//! The incidents are ordered by the creation of their jobs, so that a further failure moves no
+//! incident to another page.
 
 use std::ops::Range;
 
@@ -27,7 +27,7 @@ use crate::{ApiView, Call, Handled};
 /// Most incidents in one response.
 const PAGE_MAX: usize = 1_000;
 
-/// Lists the open incidents, and those that have ended since the time in the query.
+/// Lists the open incidents, and the incidents that have ended since the time in the query.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
     call.refuse_unknown_keys()?;
     let positions = Page::limited(call, PAGE_MAX, usize::MAX)?.positions(usize::MAX);
@@ -101,7 +101,8 @@ impl IncidentList {
         }
     }
 
-    /// Counts the wanted incidents of `job`. Returns those that are on the page, the last first.
+    /// Adds the incidents of `job` that match the query to `total`. Returns the ones that are on
+    /// the page, in reverse order.
     fn count(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Vec<Incident> {
         let open = job.incidents().open();
         let ended = job.incidents().ended();

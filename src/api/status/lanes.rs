@@ -28,7 +28,8 @@ use crate::{ApiView, Call, Handled};
 /// Most lanes in a response, and how many it has if the query does not say.
 pub(crate) const LANES_MAX: usize = 200;
 const LANES_DEFAULT: usize = 20;
-/// Most runs in a lane, and most due times. More are merged by the slot in which they start.
+/// Most runs in a lane, and most due times. If there are more, all that start in the same slot of
+/// the period become one span.
 pub(crate) const SPANS_MAX: usize = 100;
 
 /// Shows the runs and due times of each job or group, those with problems first.
@@ -135,7 +136,7 @@ fn add_to_group(group: &mut Lane, job: Lane, period: Period) {
     });
 }
 
-/// Makes one span of those that start in the same slot. It shows the worst of them.
+/// Merges the spans that start in the same slot. The merged span shows the worst of them.
 fn merge_runs(runs: &mut Vec<RunSpan>, period: Period) {
     let severity = |run: &RunSpan| run.state.known().map(|it| Severity::of(it, run.superseded));
     runs.dedup_by(|later, run| {
@@ -167,7 +168,8 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let last_end = counts.last_success.max(counts.last_error);
     let of_runs = match oldest {
         Some(oldest) => {
-            // Retries are kept but not counted, so the counts alone may not show a loss.
+            // The counts of a job leave out retried attempts, which the history has. Comparing the
+            // two may therefore not reveal that runs were dropped.
             let is_full = fires >= u64::from(job.facts.keep)
                 || runs < counts.success_count + counts.error_count;
             if is_full && last_end.is_some() { Some(oldest.started_at(view)) } else { None }

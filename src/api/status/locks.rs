@@ -17,10 +17,11 @@ use crate::{ApiAction, Call, Handled};
 
 /// Most locks in one response.
 const SHOWN_MAX: usize = 1_000;
-/// Most waiting runs that are named for each.
+/// Most waiting runs that are named for each lock.
 const WAITERS_MAX: usize = 20;
 
-/// Lists the locks that are held, in order of name. A lock of each node has one item for each.
+/// Lists the locks that are held, in order of name. A lock with the scope `node` has one item for
+/// each node on which it is held.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
     let state = call.view.state;
     let page = Page::limited(call, SHOWN_MAX, usize::MAX)?;

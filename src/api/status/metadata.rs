@@ -12,7 +12,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let responder = Responder::of(call);
     let mut own = MetadataCounter::new(call.view);
     Ok(incremental::start(call.view, move |view, budget| {
-        // The node keeps counts only for all jobs together.
+        // The node's counts are for all jobs together, so the jobs of a scope are counted here.
         let body = if view.scope.is_limited() {
             own.step(view, budget).ok_or(Pending::Turn)?.to_json()
         } else {

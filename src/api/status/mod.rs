@@ -1,7 +1,10 @@
-//! The routes about all jobs at once: the `summary`, the `timeline` and its `lanes` for a
-//! `period`, the `stats` by day, the jobs that need `attention`, the `standing` problems, and their
-//! `incidents`, `groups`, `metadata`, `locks` and `suspensions`. `triage` makes one list of all
-//! problems for the summary.
+//! The routes about all jobs at once: `summary`, `timeline`, `lanes`, `stats`, `incidents`,
+//! `metadata`, `locks` and `suspensions`.
+//!
+//! For the summary, `problems` finds the jobs that need attention, `blocked` the jobs that wait for
+//! a node, and `standing` the misconfigurations. `triage` makes one list of all these problems.
+//! `attention` says since when a job is failing, late or long. `groups` sums up a job group, and
+//! `period` is the time that the lanes cover.
 
 pub(super) mod attention;
 pub(super) mod blocked;

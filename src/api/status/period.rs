@@ -18,8 +18,9 @@ use crate::{ApiError, ApiView, Call};
 
 /// Into how many slots a period is divided.
 const SLOTS: i64 = 96;
-/// The longest period, and how far it reaches back and ahead by default, in seconds.
+/// The longest period, in seconds.
 const PERIOD_MAX: i64 = 31 * 86_400;
+/// How far the period reaches back and ahead by default, in seconds.
 const REACH: i64 = 12 * 3_600;
 /// All periods that begin and end in the same hours share one list of jobs.
 const HOUR: i64 = 3_600;
@@ -32,8 +33,8 @@ pub(crate) struct Period {
 }
 
 impl Period {
-    /// The place of `job` among the lanes: first the jobs with a bad run in this period, then those
-    /// that have a run or a schedule, then the idle ones.
+    /// The place of `job` among the lanes: first the jobs with a failed, lost or missed run in this
+    /// period, then the jobs with another run or a schedule, then the rest.
     pub(crate) fn rank(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Rank {
         let number = match self.runs(view, job, budget).map(|run| run.severity()).max() {
             Some(Severity::Missed | Severity::Failed) => 0,
@@ -104,7 +105,7 @@ pub(super) struct Span<'a> {
     /// `None` while a run is open.
     end: Option<Wall>,
     count: u64,
-    /// Whether it has not succeeded, and a retry or a rerun has taken its place.
+    /// Whether a retry or a rerun has taken the place of this unsuccessful run or skip.
     is_superseded: bool,
 }
 

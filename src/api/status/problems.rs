@@ -18,12 +18,15 @@ use crate::jobs::read::state::{health, is_held, problems_of};
 use crate::response::incremental::{next_within, once};
 use crate::types::{JobGroup, JobProblems, JobStateName};
 
-/// Most jobs and groups that are examined of each list of candidates. The others are only counted.
+/// Most jobs and job groups that are examined for each [`CandidateKind`]. Further candidates are
+/// only counted.
 const EXAMINED_MAX: usize = 100;
-/// How many of `problem_groups` a client is taken to show at least.
+/// How many entries of `problem_groups` a client is assumed to show, even if it shows only the
+/// first few.
 const LEADING: usize = 5;
 
-/// The jobs that an index takes to have a problem, each list with the newest problem first.
+/// The jobs that may have a problem according to the indexes, in two lists. Each list has the
+/// newest problem first.
 #[derive(Default)]
 pub(crate) struct Candidates {
     of_health: Option<Snapshot>,
@@ -32,9 +35,10 @@ pub(crate) struct Candidates {
 
 /// The candidates that have not been read yet.
 pub(crate) struct CandidateLists<'a> {
-    /// The jobs that are failing, late or long.
+    /// The jobs that may be failing, late or long.
     pub(crate) of_health: &'a mut Snapshot,
-    /// Those with an incident that does not make them so.
+    /// The jobs with an open incident that is not part of a failure streak, such as a miss. A job
+    /// can be in both lists.
     pub(crate) of_incidents: &'a mut Snapshot,
 }
 
@@ -54,15 +58,15 @@ impl Candidates {
     }
 }
 
-/// What needs attention.
+/// The jobs that need attention.
 #[derive(Default)]
 pub(super) struct Problems {
     pub(super) jobs: Vec<JobProblems>,
-    /// The groups, and the jobs without one.
+    /// One entry for each job group, and one for each job without a group.
     pub(super) groups: Vec<JobGroup>,
     /// The number of all jobs with a problem.
     pub(super) count: usize,
-    /// How many of them are silenced, or held by an expected absence.
+    /// How many of the jobs with a problem are silenced, or have their alerts held back.
     pub(super) silenced: usize,
 }
 
@@ -73,38 +77,41 @@ pub(super) struct ProblemList {
     progress: BTreeMap<CandidateKind, Progress>,
     seen_jobs: BTreeSet<JobId>,
     seen_groups: BTreeSet<Rc<GroupName>>,
-    /// The jobs that are only counted, by their group. Several sources may have the same job.
+    /// The jobs that are only counted, by their group. A job can occur once for each list of
+    /// candidates that has it.
     unexamined: BTreeMap<Option<Rc<GroupName>>, Vec<JobId>>,
     /// The jobs without a group that were examined.
     single_jobs: BTreeSet<JobId>,
-    /// The candidates that are silenced or held.
+    /// The candidates that are silenced, or whose alerts are held back.
     silenced: BTreeSet<JobId>,
-    /// Whether any job may be held. Looking at each of very many is slow.
+    /// Whether any node is in the grace period of an announced absence. If none is, no alert is
+    /// held back, and the slow check of each job is skipped.
     has_grace: bool,
     tallies: VecDeque<GroupTally>,
     found: Problems,
 }
 
-/// Why a job is examined. Each source has its own limit, so that none crowds out the others.
+/// Why a job is examined. Each kind has its own limit, so that many jobs of one kind do not crowd
+/// out the others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum CandidateKind {
     FailedNode,
     Health,
     Incidents,
-    /// Any of these, for a job that is silenced or held.
+    /// Replaces the other kinds for a job that is silenced, or whose alerts are held back.
     Silenced,
 }
 
 #[derive(Default)]
 struct Progress {
     read: usize,
-    /// The groups, and the jobs without one.
+    /// How many candidates were examined. All jobs of a group count as one.
     examined: usize,
 }
 
 impl ProblemList {
-    /// Reads the next jobs. The last step returns all that were found. `at_failed_nodes` are the
-    /// candidates that no index has.
+    /// Reads the next candidates. The last step returns the problems. `at_failed_nodes` are the
+    /// jobs that wait for a node that does not work; no index has these jobs.
     pub(super) fn step(
         &mut self,
         view: &ApiView<'_>,
@@ -153,7 +160,8 @@ impl ProblemList {
         for mut of_group in std::mem::take(&mut self.unexamined).into_values() {
             jobs.append(&mut of_group);
         }
-        // The jobs of one source are all different, and there may be very many.
+        // If all candidates come from one index, no job occurs twice. Sorting very many would be
+        // slow.
         if let [CandidateKind::Health | CandidateKind::Incidents] =
             Vec::from_iter(self.progress.keys())[..]
         {
@@ -233,7 +241,8 @@ fn is_held_back(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
     is_held(view, job)
 }
 
-/// The index does not know which runs have a process, and so which jobs are late or long.
+/// Whether the candidate is really failing, late or long. The index does not know which open runs
+/// have a process, and therefore lists each job from the earliest possible time.
 fn is_unhealthy(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
     if view.state.open_runs().len() == 0 {
         return true;
@@ -246,14 +255,15 @@ fn is_unhealthy(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> bool {
     health(view, job, &RecentRuns::of(job)).times() != [None; 3]
 }
 
-/// The worst problem has the lowest rank, and a silenced one the highest.
+/// The sort key of a job: the worst problem first, but silenced and held jobs after all others.
 fn rank(job: &JobProblems) -> (bool, Option<JobStateName>) {
     (job.is_muted(), job.states.first().and_then(|worst| worst.state.known()))
 }
 
-/// The worst come first, and among them those on the most hosts. But many of one kind must not hide
-/// another kind, so the first of each kind is among the [`LEADING`] ones. Single jobs are a kind of
-/// their own.
+/// Sorts `groups` by their worst problem, and then by the number of affected hosts. Many entries of
+/// one kind must not hide another kind, so the first of each kind moves up among the [`LEADING`]
+/// entries: with ten failing jobs and a late one, the late job is fifth. The kind is the worst
+/// problem, and whether the entry is a single job. Silenced and held entries do not move up.
 fn ordered(mut groups: Vec<JobGroup>) -> Vec<JobGroup> {
     let rank_of = |group: &JobGroup| group.problems().map(|part| rank(&part.first)).min();
     let kind_of = |group: &JobGroup| (rank_of(group), group.jobs == 1);

@@ -1,4 +1,4 @@
-//! Shows the standing problems, and warns of those that a new definition would have.
+//! Shows the standing problems, and warns if a new definition would have one.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ use crate::ApiView;
 use crate::jobs::stored::stored_spec;
 use crate::types::StandingProblemItem;
 
-/// The problems that the caller may see, in order of their kinds. A scope contains those whose
-/// named job it contains.
+/// The problems that the caller may see, in order of their kinds. A caller with a scope sees a
+/// problem only if the job that it names is in the scope.
 pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
     if !view.state.supports(Feature::Problems) {
         return None;
@@ -43,7 +43,7 @@ pub(super) fn object(
     id: ProblemId,
     problem: &StandingProblem,
 ) -> StandingProblemItem {
-    // Whether other jobs have it is outside of a scope.
+    // A caller with a scope must not learn that other jobs have the problem, too.
     let job = view.scope.is_limited().then_some(&*problem.finding.job);
     let alerts_held = view.state.is_problem_held(problem, view.now.wall);
     StandingProblemItem { alerts_held, ..problem_object(view.state, id, problem, job) }
@@ -80,10 +80,12 @@ pub fn problems_by_kind(state: &State) -> BTreeMap<&'static str, f64> {
     counts
 }
 
-/// The first problem that the job `spec` would have on one of its nodes, with all that have it.
+/// A warning about the first problem that the job `spec` would have on one of its nodes. It also
+/// names the other nodes whose first problem is the same.
 pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     let mut subjects = subjects_of(spec);
-    // A migration stores the job of a line disabled, before it removes the line.
+    // A migration first stores the job disabled, and only then removes its line from the crontab.
+    // The line of a disabled job is therefore no duplicate.
     subjects.retain(|it| !spec.disabled || !matches!(it, ProblemSubject::CronLine(_)));
     if subjects.is_empty() {
         return None;
@@ -102,7 +104,7 @@ pub(crate) fn warning_for(view: &ApiView<'_>, spec: &Spec) -> Option<String> {
     Some(warning(&first?, "the job", &listed(&nodes)))
 }
 
-/// What `node` has reported about its host. Only the leader knows that of other nodes.
+/// What `node` has reported about its host. Only the leader has the reports of other nodes.
 pub(crate) fn host_facts<'a>(view: &ApiView<'a>, node: NodeId) -> Option<&'a HostFacts> {
     if node == view.me { Some(view.host.facts()) } else { view.leads?.problems.facts(node) }
 }

@@ -34,7 +34,7 @@ use crate::{ApiView, Call, Handled};
 
 /// Most objects in each list.
 const SHOWN_MAX: usize = 20;
-/// For how long the list `unstarted` has a run, in milliseconds.
+/// How far back the list `unstarted` reaches, in milliseconds.
 const UNSTARTED_MS: i64 = 24 * 3_600_000;
 
 pub(crate) fn show(call: &Call<'_>) -> Handled {
@@ -53,7 +53,8 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let mut triage = TriageList::default();
     let mut disabled = None;
     let mut silenced = SilencedCount::new(call.view);
-    // The result of each list is kept, so the lists need not be in the cache at the same time.
+    // `once` keeps each result for the later steps, so the cache need not hold all lists of jobs at
+    // the same time.
     Ok(incremental::start(call.view, move |view, budget| {
         let disabled_jobs = *once(&mut disabled, || {
             Ok(view.overview.list(view, ListQuery::Jobs(JobQuery::disabled()))?.len())
@@ -118,8 +119,8 @@ fn brief<'a>(view: &ApiView<'a>, runs: &[(JobId, ExecutionItem)]) -> BriefExecut
     BriefExecutions(found.map(|(job, shown)| shown.object(view, job, style, None).into()).collect())
 }
 
-/// Why recipients in the settings can get no notification, and which of the `problems` have no
-/// recipient. A scope does not contain the settings.
+/// Warnings about recipients in the settings that cannot be reached, and about jobs among
+/// `problems` that have no recipient. A caller with a scope gets only the latter.
 fn notify_warnings(view: &ApiView<'_>, problems: &[JobProblems]) -> Vec<JsonStr<'static>> {
     let rules = if view.scope.is_limited() { &[] } else { view.notification_rules };
     let mut warnings = view.delivery.warnings_with(view.settings, rules, view.node_name);

@@ -20,8 +20,8 @@ use crate::{ApiView, Call, Handled};
 const SHOWN: usize = 100;
 const SHOWN_MAX: usize = 200;
 
-/// Lists the silences, also planned ones, by job in the order in which the last one of each ends.
-/// Then lists the disabled jobs by name.
+/// Lists the present and planned silences, and then the disabled jobs by name. The silences are
+/// grouped by job; the job whose last silence ends first comes first.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, SHOWN, (2 + PLANNED_SILENCES_MAX) * JOBS_MAX)?;
     let responder = Responder::of(call);
@@ -99,7 +99,8 @@ fn silence<'a>(
     })
 }
 
-/// When and by whom the disabled `job` has got the reason and the end that it has, if known.
+/// When and by whom `job` was disabled, or its `disabled_reason` or `disabled_until` last changed.
+/// `None` and an empty name stand for unknown.
 fn disabled_when_and_by(view: &ApiView<'_>, job: &Job) -> (Option<Wall>, String) {
     let terms = |spec: &[u8]| (disabled_reason(spec), disabled_until(spec));
     let versions = view.state.versions(job);
@@ -114,6 +115,7 @@ fn disabled_when_and_by(view: &ApiView<'_>, job: &Job) -> (Option<Wall>, String)
         return (Some(enabled.until), enabled.actor.to_string());
     }
     let is_by_file = !SpecReader::new(&job.spec).source_disabled().is_default();
+    // A job from a file stays disabled when it gets another name, and is then created disabled.
     let may_be_taken_over = job.source().is_some() && !is_by_file;
     if revisions.len() == REVISIONS_MAX || may_be_taken_over {
         return (None, String::new());

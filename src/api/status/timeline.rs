@@ -28,17 +28,18 @@ use crate::{ApiError, ApiView, Call, Handled};
 
 /// Most jobs in one list of the next due times.
 const UPCOMING_MAX: usize = 1_000;
-/// Most due times of one job that the list names. It only counts those of more frequent jobs.
+/// Most due times of one job that [`upcoming`] lists. If a job has more, they are only counted.
 const LISTED_TIMES_MAX: u64 = 12;
-/// From so many due times a day, people want one line for a job.
+/// With this many due times a day, a job is `frequent`: people want one line for it, not one for
+/// each due time.
 const FREQUENT_FROM: u64 = 5;
-/// How far that list reaches without `until`, in seconds.
+/// How far [`upcoming`] looks ahead without `until`, in seconds.
 const UPCOMING_REACH: i64 = 24 * 3_600;
-/// Most jobs in the list of those that need someone.
+/// Most jobs in one response of [`attention`].
 const ATTENTION_MAX: usize = 1_000;
 
-/// Shows how many runs of all jobs ended in each way, and how many due times follow, in equal
-/// steps.
+/// Divides a time into equal steps, and shows for each step how many runs have succeeded, failed
+/// and so on, and how many due times are still to come.
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let steps = Steps::of(call)?;
     let frequent = call.word(&FREQUENT)?.map(|word| word == "true");
@@ -59,7 +60,8 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     }))
 }
 
-/// The node keeps counts only for all jobs together, so this reads the histories.
+/// The timeline for a caller with a scope. It reads the histories, because the node's counts are
+/// only for all jobs together.
 fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
     let responder = Responder::of(call);
     let mut due = DueCounts::new(call.view, &steps);
@@ -134,7 +136,7 @@ pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
     let until =
         call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
     let reach = (until - now).max(0).unsigned_abs();
-    // Two due times show no rhythm.
+    // However short the time, a job needs three due times to be frequent.
     let frequent_from = (FREQUENT_FROM * reach).div_ceil(86_400).clamp(3, LISTED_TIMES_MAX + 1);
     let is_grouped = call.has(&GROUPED);
     let responder = Responder::of(call);
@@ -207,7 +209,7 @@ fn upcoming_item<'a>(
     item
 }
 
-/// Lists the jobs that need someone, the newest alert first.
+/// Lists the jobs that are failing, late or long, the newest problem first.
 pub(crate) fn attention(call: &Call<'_>) -> Handled {
     let mut alerts = AlertList::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
     let responder = Responder::of(call);
@@ -218,7 +220,7 @@ pub(crate) fn attention(call: &Call<'_>) -> Handled {
     }))
 }
 
-/// Finds a page of the jobs that need someone, in steps.
+/// Finds a page of the jobs that are failing, late or long, in steps.
 pub(super) struct AlertList {
     page: Page,
     /// The jobs that are still to be read.

@@ -1,7 +1,7 @@
 //! Decides the present state of a job, with its cause and its node.
 //!
-//! The list of jobs, its filter, the summary and through them the commands and the dashboard all
-//! show what [`states`] returns.
+//! The list of jobs, its filter and the summary all show what [`states`] returns. The commands and
+//! the dashboard read these routes.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,7 @@ use crate::runs::render::HistoryEntry;
 use crate::status::standing;
 use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateName};
 
-/// The keys of the job object with its state.
+/// The keys of the JSON object of `job` that describe its state.
 pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
     let states = states(view, job);
     let last = job.due_times().find(|due| !due.is_open());
@@ -116,7 +116,8 @@ fn is_explained_by_absence(view: &ApiView<'_>, job: &Job) -> bool {
     has_only_misses && is_job_held(view.state, job, view.now.wall)
 }
 
-/// The problems among the `states` of a job, without those that only follow from another one.
+/// The `states` of a job that need attention. A state that only follows from another one is left
+/// out: a blocked job has no further problem, and `late` counts only if the job has no other one.
 fn problems(mut states: Vec<JobState>) -> Vec<JobState> {
     states.retain(JobState::needs_attention);
     if states.first().is_some_and(|worst| worst.state.is(JobStateName::Blocked)) {
@@ -143,7 +144,8 @@ fn drained_node<'a>(view: &ApiView<'a>, job: &Job) -> Option<&'a str> {
     drained.find(|member| is_node_of(view.state, member, &spec)).map(|member| &*member.name)
 }
 
-/// What an operator can do about a job that has no node, because one is drained or has left.
+/// What an operator can do about a job that cannot run, because its node is drained or has left the
+/// cluster.
 pub(in crate::jobs) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> Option<String> {
     if let Some(node) = drained_node(view, job) {
         return Some(format!("{node} is drained: bellwether node undrain {node}"));
@@ -158,7 +160,7 @@ pub(in crate::jobs) fn advice_without_node(view: &ApiView<'_>, job: &Job) -> Opt
     Some(format!("{} has left the cluster. {advice}", member.name))
 }
 
-/// The state `name`, of which one execution is the example.
+/// The state `name`, with the reason, the node and the due time of the run or skip `shown`.
 fn about(view: &ApiView<'_>, job: &Job, name: JobStateName, shown: &HistoryEntry<'_>) -> JobState {
     JobState {
         state: name.into(),
@@ -170,7 +172,8 @@ fn about(view: &ApiView<'_>, job: &Job, name: JobStateName, shown: &HistoryEntry
     }
 }
 
-/// One state for each kind of open run, with the earliest such run.
+/// The states `queued`, `running` and `unknown`, as far as they apply. Each counts its runs and
+/// describes the earliest. A lost run that still has a process counts as running, and comes first.
 fn of_open_runs(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     let mut states: Vec<JobState> = Vec::new();
     let lost = view.still_running(job).filter_map(|run| job.execution(run));
@@ -213,7 +216,8 @@ fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
     })
 }
 
-/// The state that the open `incidents` of one kind give `job`. The newest is its example.
+/// The state that the open `incidents` of one kind give `job`. Its details are from the newest
+/// incident.
 fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option<JobState> {
     let newest = incidents.iter().max_by_key(|incident| incident.last.record)?;
     let mut state = of_incident(view, job, newest);
@@ -241,7 +245,8 @@ fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option
     Some(state)
 }
 
-/// Nodes share their due times, while runs with other values do not.
+/// How many due times `incidents` cover. Incidents on different nodes count as the same due times:
+/// three failures on db1 and two on db2 make three. Incidents with different parameters add up.
 fn due_time_count(incidents: &[Incident]) -> u64 {
     let mut count = 0;
     for same in incidents.chunk_by(|one, next| one.values == next.values) {
@@ -252,7 +257,7 @@ fn due_time_count(incidents: &[Incident]) -> u64 {
     count
 }
 
-/// On how many nodes `job` has failed from its fire `first` on.
+/// On how many nodes `job` has failed, in the fire `first` and all later ones.
 fn failed_nodes(job: &Job, first: Index) -> usize {
     let mut nodes = BTreeSet::new();
     for execution in job.newest_executions().take_while(|it| it.group >= first) {
@@ -308,7 +313,8 @@ pub(crate) fn of_incident(view: &ApiView<'_>, job: &Job, incident: &Incident) ->
     state
 }
 
-/// The last run or skip of `incident`, as the history has it if it still does.
+/// The last run or skip of `incident`, from the history. If the history has dropped a run, this is
+/// the copy in the incident.
 pub(crate) fn last_entry<'a>(job: &'a Job, incident: &Incident) -> Option<HistoryEntry<'a>> {
     if let Some(execution) = incident.last.run().and_then(|run| job.execution(run)) {
         return Some(HistoryEntry::Run(execution));
@@ -319,7 +325,8 @@ pub(crate) fn last_entry<'a>(job: &'a Job, incident: &Incident) -> Option<Histor
     }
 }
 
-/// The worst of the `others` that has a cause is why the job is late.
+/// The state `late`, with the best known reason. `others` are the other states of `job`, worst
+/// first.
 fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> JobState {
     let name = JobStateName::Late;
     let newest = job.due_times().find(|due| !due.is_open() && !job.is_other_work(due));

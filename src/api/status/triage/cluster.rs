@@ -12,7 +12,8 @@ use crate::ApiView;
 use crate::status::standing;
 use crate::types::{JsonStr, MISCONFIGURED, RowKind, TriageRow};
 
-/// One row for each condition that nodes have unexpectedly, worst first. Servers have their own.
+/// One row for each impairment that nodes have unexpectedly, worst first. Servers and workers get
+/// separate rows.
 pub(super) fn impaired_nodes(view: &ApiView<'_>) -> Vec<TriageRow> {
     let mut rows = Vec::new();
     let causes = [NoResponse, DiskFull, NoLauncher, DiskLow];
@@ -100,7 +101,8 @@ pub(super) fn standing_problem(
     }
 }
 
-/// Masked recipients look alike, so the id has the `position` in their list.
+/// The row of an undelivered notification. Its ID has the `position` in the list, because masked
+/// recipients can have the same name.
 pub(super) fn undelivered(position: usize, notification: &UndeliveredNotification) -> TriageRow {
     let UndeliveredNotification { job_name, to, since, reason } = notification.clone();
     let subject = if job_name.is_empty() { "a node" } else { job_name.raw() };

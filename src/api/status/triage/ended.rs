@@ -25,7 +25,7 @@ pub(super) struct EndedList {
     /// The jobs that have a row.
     shown: BTreeSet<JobId>,
     pub(super) rows: Vec<TriageRow>,
-    /// The number of all jobs with such incidents.
+    /// The number of all jobs whose incidents have ended in the last day, with or without a row.
     pub(super) jobs: usize,
 }
 
@@ -49,7 +49,8 @@ impl EndedList {
         Ok(())
     }
 
-    /// Adds the row of `job`, with the jobs of its group whose last incident has ended alike.
+    /// Adds the row of `job`. The row also covers the jobs of its group whose last incident was of
+    /// the same kind and has ended in the same way.
     fn add(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) {
         let Some(last) = recently_ended(view, job).next() else { return };
         budget.read_state(view.scheduler, job);
@@ -94,7 +95,8 @@ fn is_alike(one: &Incident, other: &Incident) -> bool {
     one.kind == other.kind && (have_recovered || closures[0] == closures[1])
 }
 
-/// Counts the incidents of `job` that are like `last`. Nodes share their due times.
+/// Adds the incidents of `job` that are like `last` to `row`. The count is the maximum over the
+/// nodes, not the sum: a due time that has failed on three nodes counts once.
 fn add_incidents(view: &ApiView<'_>, job: &Job, last: &Incident, row: &mut TriageRow) {
     let mut counts = BTreeMap::new();
     for incident in recently_ended(view, job).filter(|it| is_alike(it, last)) {

@@ -1,4 +1,4 @@
-//! The rows about jobs, and what each follows from.
+//! The rows about jobs, and the cause of each: an impaired node, or a parent job.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -21,14 +21,14 @@ pub(super) struct JobRow {
     pub(super) is_muted: bool,
 }
 
-/// The problem of which another one is a consequence.
+/// Another problem from which the problem of a job follows.
 pub(super) enum Cause {
     Nodes(Impairment),
     Job(Rc<str>),
 }
 
 impl JobRow {
-    /// `None` if the job is deleted by now.
+    /// The row for `part` of `group`; `None` if its first job has been deleted in the meantime.
     pub(super) fn of(
         view: &ApiView<'_>,
         group: &JobGroup,
@@ -97,7 +97,7 @@ impl JobRow {
     }
 }
 
-/// The job above `job` for lack of whose success it is in this `state`.
+/// The ancestor of `job` whose missing success has made `job` late or missed, as `state` says.
 fn awaited_parent<'a>(view: &ApiView<'a>, job: &'a Job, state: JobStateName) -> Option<&'a Job> {
     let mut reasons = job.active_incidents().iter().filter_map(|it| it.last.skip_reason());
     match state {
@@ -109,7 +109,7 @@ fn awaited_parent<'a>(view: &ApiView<'a>, job: &'a Job, state: JobStateName) -> 
     }
 }
 
-/// The nodes on which `job` has the problem `worst`, in order.
+/// The sorted names of the nodes on which `job` has the problem `worst`.
 fn nodes_of(view: &ApiView<'_>, job: &Job, worst: &JobState) -> Vec<JsonStr<'static>> {
     let state = view.state;
     let mut names = BTreeSet::new();
@@ -131,7 +131,9 @@ fn nodes_of(view: &ApiView<'_>, job: &Job, worst: &JobState) -> Vec<JsonStr<'sta
     JsonStr::all(names.into_iter().map(str::to_owned))
 }
 
-/// What keeps all of `nodes`, which are in order, from working, if that explains `worst`.
+/// The impairment that explains the problem `worst`. All `nodes`, which must be sorted, have to
+/// share it unexpectedly. For a missed, lost or late job, it must also have begun on one of them no
+/// later than the problem.
 fn outage(view: &ApiView<'_>, nodes: &[JsonStr<'_>], worst: &JobState) -> Option<Impairment> {
     if worst.state.is(Failing) || worst.state.is(Long) {
         return None;

@@ -1,8 +1,8 @@
-//! Decides the one list of problems that `status` and the dashboard show: its order, what is
-//! folded into one row, and the verdict.
+//! Makes the list of problems that `bellwether status` and the dashboard show. It decides the
+//! order, which problems are folded into one row, and the headline (`verdict`).
 //!
-//! `jobs` makes the rows about jobs and finds their causes, `cluster` makes the other open ones,
-//! and `ended` those about the last day.
+//! `jobs` makes the rows about jobs and finds their causes. `cluster` makes the rows about nodes,
+//! standing problems and notifications, and `ended` the rows about incidents that have ended.
 
 mod cluster;
 mod ended;
@@ -29,7 +29,7 @@ use jobs::{Cause, JobRow};
 const OPEN_MAX: usize = 100;
 /// Most rows about standing problems, and about silenced jobs.
 const OTHERS_MAX: usize = 20;
-/// How many jobs and groups the name of a folded row has.
+/// Most jobs and groups that a folded row names.
 const NAMED_MAX: usize = 2;
 
 /// Collects the rows, in steps.
@@ -76,7 +76,8 @@ impl TriageList {
             .into_iter()
             .partition(|(_, problem)| view.state.is_problem_held(problem, view.now.wall));
         for (id, problem) in held.into_iter().take(OTHERS_MAX) {
-            // Nothing is misconfigured: a job has run without an absent node.
+            // A held problem only means that a job has run without a node that was away as
+            // announced. That is a miss, not a misconfiguration.
             let state = JobStateName::Missed.as_str().into();
             silenced.push(TriageRow { state, ..cluster::standing_problem(view, id, problem) });
         }
@@ -110,7 +111,7 @@ fn verdict(rows: usize, omitted: usize) -> String {
     }
 }
 
-/// How many of so many `jobs` are in none of `rows`.
+/// How many jobs no row shows, if there are `jobs` in all.
 fn without_row(jobs: usize, rows: &[TriageRow]) -> usize {
     jobs.saturating_sub(rows.iter().map(job_count).sum())
 }
@@ -123,9 +124,11 @@ fn job_count(row: &TriageRow) -> usize {
     }
 }
 
-/// The rows of `nodes` and then those of `jobs`, each followed by its consequences.
+/// The rows of `nodes` and then the rows of `jobs`. A job whose problem follows from another row
+/// comes directly after that row, one level deeper.
 fn arranged(nodes: Vec<TriageRow>, jobs: Vec<JobRow>) -> Vec<TriageRow> {
-    // A row that follows from a job is no cause itself, so there is no circle.
+    // A job that waits for its parent does not count as a cause here. This rules out a circle of
+    // causes, whose rows would never be placed.
     let causes = jobs.iter().filter(|it| !matches!(it.cause, Some(Cause::Job(_))));
     let causes = Vec::from_iter(nodes.iter().chain(causes.map(|it| &it.row)));
     let has_cause = Vec::from_iter(
@@ -158,8 +161,8 @@ fn arranged(nodes: Vec<TriageRow>, jobs: Vec<JobRow>) -> Vec<TriageRow> {
     rows
 }
 
-/// The `consequences` of one cause, with one row for the misses and one for the late jobs. The
-/// others each have a run that somebody must look at.
+/// The rows for the `consequences` of one cause. All missed jobs share one row, and all late jobs
+/// another. Any other job keeps its own row, because it has a run that somebody must look at.
 fn folded(consequences: impl Iterator<Item = JobRow>) -> Vec<TriageRow> {
     let is_alike = |one: &JobRow, next: &JobRow| {
         one.state == next.state && matches!(one.state, JobStateName::Missed | JobStateName::Late)
