@@ -164,7 +164,7 @@ export function table(headings, rows) {
  * @param {string} text
  * @returns {Element}
  */
-export const unseen = (text) => h("span.unseen", text);
+export const srOnly = (text) => h("span.unseen", text);
 
 /**
  * A share as a length in an SVG picture.

@@ -1,7 +1,7 @@
 // Tables with fixed columns and one line in each row. A row opens to show what does not fit.
 
 import { getOptional } from "../base/api.js";
-import { h, table, unseen } from "../base/dom.js";
+import { h, srOnly, table } from "../base/dom.js";
 import { background, draw, refresh } from "../shell/page.js";
 
 const LOOKUP_MAX_AGE_MS = 45_000;
@@ -14,8 +14,8 @@ const SHORT_NAME_MAX = 21;
  * @param {Set<string>} opened the keys of the open rows
  * @returns {Element}
  */
-export function evenTable(headings, rows, opened) {
-  const element = table([...headings, unseen("More")],
+export function expandableTable(headings, rows, opened) {
+  const element = table([...headings, srOnly("More")],
     rows.map((row) => [row.key, ...row.cells, opener(row, opened)]));
   element.className = "even";
   const lines = [...element.tBodies[0].rows];
@@ -54,7 +54,7 @@ export function clipped(...children) {
  * @param {Element} element that has only the name; a list of names stays as it is
  * @returns {Element}
  */
-export function halved(element) {
+export function splitName(element) {
   const name = element.textContent;
   if (name.length <= SHORT_NAME_MAX || name.includes(", ")) return element;
   const start = name.slice(0, name.length / 2 + 2).replace(/(?<=[-_./])[^-_./]{1,7}$/, "");

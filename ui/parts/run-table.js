@@ -2,13 +2,13 @@
 
 import { forgetButton, killButton } from "../actions/jobs.js";
 import { now, path, query } from "../base/api.js";
-import { h, table, unseen } from "../base/dom.js";
+import { h, srOnly, table } from "../base/dom.js";
 import { FAILED_STATES, isOpen, mark } from "../base/states.js";
 import { plainLines } from "../base/terminal.js";
 import {
   away, jobLink, moment, runPath, short, span, time, withLocalTime, words,
 } from "../base/text.js";
-import { clipped, halved } from "./rows.js";
+import { clipped, splitName } from "./rows.js";
 
 /** How much of the end of an output is read for its last line. */
 export const OUTPUT_END_BYTES = 400;
@@ -26,19 +26,19 @@ const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skippe
  */
 export const runTable = (runs, job) => table(
   ["State", job ? null : "Job", "Started", "Duration", "Node", "Trigger", "Reason",
-    unseen("Actions")],
+    srOnly("Actions")],
   runs.map((run) => [
     run.id,
     mark(run.resolution ?? stateOf(run),
       [words(stateOf(run)), run.resolution && `, ${run.resolution}`]),
-    job ? null : halved(jobLink(run.job_name)),
+    job ? null : splitName(jobLink(run.job_name)),
     [h("a", { href: runPath(run) }, hasStarted(run)
       ? time(run.started_at)
       : h("span.whole", run.unknown_since ? "may be running " : "not started ",
         h("small", `due ${short(run.scheduled_for)}`))),
       parseInt(run.skipped_count, 10) > 1 && h("small.below", `${run.skipped_count} due times`)],
     duration(run),
-    run.node_name && halved(h("span.whole", run.node_name)),
+    run.node_name && splitName(h("span.whole", run.node_name)),
     h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
     reasonOf(run) && h("div.reason", clipped(briefCause(reasonOf(run), run))),
     run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))

@@ -9,7 +9,7 @@ import {
   DAY, HOUR, MINUTE, count, moment, ownZone, runPath, short, span, words,
 } from "../base/text.js";
 import { background, draw } from "../shell/page.js";
-import { halved } from "./rows.js";
+import { splitName } from "./rows.js";
 
 // Most of each period is in the past, so that a day has all of last night even in the afternoon.
 const PERIODS = [
@@ -104,7 +104,7 @@ function chart({ lanes, totals, period, start, end, readAt }, name) {
     row("axis", !name && h("span"), axis(scale)),
     totals && totalsRow(totals, scale),
     h("div.steady", lanes.map((lane) => row(lane.job_name,
-      !name && h("span.lane-name", halved(itemLink(lane)),
+      !name && h("span.lane-name", splitName(itemLink(lane)),
         lane.jobs && h("small", ` ${count(lane.jobs, "host")}`),
         lane.disabled && h("small", "disabled")),
       track(lane, scale)))));

@@ -1,4 +1,5 @@
-// The list on Now. The agent decides its rows, their order, and which one follows from which.
+// The tables of problems on the page "Now". They show `triage` from the summary, in which the agent
+// has already decided the rows, their order, and which row is a consequence of which.
 
 import { button } from "../actions/dialog.js";
 import {
@@ -7,22 +8,22 @@ import {
 import { rerunAction, rerunUndoneButton } from "../actions/reruns.js";
 import { path, query } from "../base/api.js";
 import { differences } from "../base/changes.js";
-import { facts, h, unseen } from "../base/dom.js";
+import { facts, h, srOnly } from "../base/dom.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
 import { mark } from "../base/states.js";
 import { brief, count, jobLink, runPath, time, withCommands, withLinks } from "../base/text.js";
 import { OUTPUTS_MAX, nodeRemedies, runAddress, stateLine } from "./problems.js";
-import { clipped, evenTable, halved, lookups } from "./rows.js";
+import { clipped, expandableTable, lookups, splitName } from "./rows.js";
 import { briefCause } from "./run-table.js";
 
 const TIME_KEYS = { Since: "since", Until: "until", Ended: "ended_at" };
 
 /**
  * @typedef {object} TriageList
- * @property {(triage: object) => void} poll
- * @property {(rows: object[], cause?: string, when?: string) => Element} table with the headings of
- *   two columns
+ * @property {(triage: object) => void} poll fetches the jobs, runs and versions that the rows show
+ * @property {(rows: object[], cause?: string, when?: string) => Element} table `cause` and `when`
+ *   are column headings; `when` is a key of TIME_KEYS, and also chooses the time that is shown
  */
 
 /** @returns {TriageList} */
@@ -44,15 +45,16 @@ export function triageList() {
       const all = [...open, ...silenced, ...ended];
       const detailed = all.filter((row) => opened.has(keyOf(row)));
       const quoted = all.filter((row) => hasOutput(row) && !row.author).slice(0, OUTPUTS_MAX);
-      // Which of several roles applies depends on the job.
+      // The buttons of a row depend on the role. If the user has several, the job decides which one
+      // applies.
       const jobs = hasSeveralRoles() ? all : detailed;
       read.poll([
         ...detailed.map(runOf), ...detailed.map(versionsAddress),
         ...quoted.map(runOf), ...jobs.map(jobAddress),
       ]);
     },
-    table: (rows, cause = "Cause", when = "Since") => evenTable(
-      ["State", "Name", cause, "Hosts", when, "Times", unseen("Actions")],
+    table: (rows, cause = "Cause", when = "Since") => expandableTable(
+      ["State", "Name", cause, "Hosts", when, "Times", srOnly("Actions")],
       rows.map((row) => rowOf(row, when)), opened),
   };
 }
@@ -69,12 +71,13 @@ const jobsOf = (row) =>
 
 function cellsOf(row, job, run, moment) {
   const cause = row.author ? remarkOf(row) : briefCause(row.cause, run);
-  // The history may have dropped the run of an incident that has ended.
+  // Only a row about a present problem of a job has `states`. Any other row gets a link only if its
+  // run was found: the history may have dropped the run of an incident that has ended.
   const href = !row.author && (row.states || run) && evidenceOf(row);
   return [
     mark(row.state),
-    clipped(row.depth && h(`span.follows.depth-${row.depth}`, unseen("Consequence: ")),
-      halved(nameOf(row))),
+    clipped(row.depth && h(`span.follows.depth-${row.depth}`, srOnly("Consequence: ")),
+      splitName(nameOf(row))),
     clipped(href && row.cause ? h("a.cause", { href }, cause) : cause),
     hostsOf(row),
     brief(moment),
@@ -95,7 +98,7 @@ const remarkOf = ({ author, note }) =>
 const hasOutput = ({ state, execution_id: id }) =>
   Boolean(id) && !["missed", "late", "blocked"].includes(state);
 
-// The view that says most about the cause.
+// The address of the page that says most about the cause: the run, or else the explanation.
 function evidenceOf(row) {
   if (hasOutput(row)) return runPath({ job_name: row.job_name, id: row.execution_id });
   return `#${path("jobs", row.job_name)}${query({ why: row.states[0].scheduled_for }) || "?why"}`;
@@ -140,7 +143,8 @@ function detailsOf(row, job, run, versions) {
 
 function remediesOf(row, job, run) {
   const { kind, state, name } = row;
-  // A child would run without the work of its parent, and again after that.
+  // A child job gets no button: it would run without the work of its parent, and then again after
+  // the parent has succeeded.
   const canRun = kind === "job" && state === "late" && job.parent_job === "";
   return [
     h("a.button", { href: evidenceOf(row) }, hasOutput(row) ? "Output" : "Explain"),

@@ -3,7 +3,7 @@
 import { drainButton, pauseButton, removeButton } from "../actions/cluster.js";
 import { forgetButton } from "../actions/jobs.js";
 import { get, getOptional, getRuns, query } from "../base/api.js";
-import { card, h, joined, table, unseen } from "../base/dom.js";
+import { card, h, joined, srOnly, table } from "../base/dom.js";
 import { mayForAll } from "../base/roles.js";
 import { OPEN_STATES, banner, mark } from "../base/states.js";
 import { away, count, jobLink, runPath, sentence, time, words } from "../base/text.js";
@@ -65,7 +65,7 @@ export function clusterView({ start }) {
 }
 
 const nodeTable = (nodes, voters, runs) => table(
-  ["State", "Node", "Role", "Vote", "Open runs", "Tags", "Last seen", "Version", unseen("Actions")],
+  ["State", "Node", "Role", "Vote", "Open runs", "Tags", "Last seen", "Version", srOnly("Actions")],
   nodes.map((node) => [
     node.id,
     [stateOfNode(node),
@@ -123,7 +123,7 @@ function tagsOf({ Tags: tags }) {
 }
 
 const lockCard = (locks, runs) => card("Held locks", null, locks.length
-  ? table(["Lock", "Scope", "Slots in use", "Held by", "Since", "Waiting", unseen("Actions")],
+  ? table(["Lock", "Scope", "Slots in use", "Held by", "Since", "Waiting", srOnly("Actions")],
     locks.map((lock) => [
       `${lock.name} ${lock.node}`,
       h("span.name", lock.name),

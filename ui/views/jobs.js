@@ -4,7 +4,7 @@ import { rollbackButton } from "../actions/jobs.js";
 import { selectBox, selectionBar } from "../actions/selection.js";
 import { parameter, remember } from "../base/address.js";
 import { get, getFirst, getOptional, query } from "../base/api.js";
-import { choices, facts, h, table, unseen } from "../base/dom.js";
+import { choices, facts, h, srOnly, table } from "../base/dom.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
 import { icon, isProblem, mark, outcomeOf, shownStates, strip } from "../base/states.js";
@@ -15,7 +15,7 @@ import { scheduleOf } from "../parts/job-facts.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
 import { OUTPUTS_MAX, runAddress, stateLine } from "../parts/problems.js";
-import { clipped, evenTable, halved, lookups } from "../parts/rows.js";
+import { clipped, expandableTable, lookups, splitName } from "../parts/rows.js";
 import { briefCause } from "../parts/run-table.js";
 import { noJobs } from "../parts/welcome.js";
 import { background, refresh } from "../shell/page.js";
@@ -104,7 +104,7 @@ export function jobsView(parameters) {
     render({ jobs, deleted }) {
       if (!jobs.length && !isFiltered()) return [noJobs(), deletedLink(deleted)];
       const list = isOfDeleted ? deletedTable(jobs)
-        : evenTable(headings(sort, address), jobs.map((job) => rowOf(job, outputs)), opened);
+        : expandableTable(headings(sort, address), jobs.map((job) => rowOf(job, outputs)), opened);
       return [
         metadata.render(otherFilters(filters, stateAddress)),
         !isOfDeleted
@@ -191,7 +191,7 @@ function jobRow(job, outputs) {
   const run = outputs.of(failureOf(job));
   const cells = [
     [selectBox(job), clipped(mark(worst.state), furtherStates(others))],
-    clipped(halved(jobLink(name)), displayname && [" ", h("small", displayname)]),
+    clipped(splitName(jobLink(name)), displayname && [" ", h("small", displayname)]),
     clipped(briefSchedule(job)),
     brief(job.next_run),
     clipped(isProblem(worst) ? briefCause(worst.reason, run)
@@ -214,7 +214,7 @@ function groupRow(job, outputs) {
   const [worst] = group.parts;
   const cells = [
     [selectBox(job), clipped(mark(worst.state), worst.silenced_until && stateIcon("silenced"))],
-    clipped(halved(groupLink(group.name)), " ", h("small", group.file)),
+    clipped(splitName(groupLink(group.name)), " ", h("small", group.file)),
     clipped(scheduleOfGroup(group, job)),
     brief(job.next_run),
     clipped(outcomeOfGroup(job, outputs)),
@@ -254,12 +254,12 @@ function furtherStates(states) {
   const problems = states.filter((one) => isProblem(one) || one.state === "misconfigured");
   return [
     problems.length > 0 && [" ", h("span.off", `+${problems.length}`),
-      unseen(` (${problems.map(({ state }) => state).join(", ")})`)],
+      srOnly(` (${problems.map(({ state }) => state).join(", ")})`)],
     states.filter((one) => !problems.includes(one)).map(({ state }) => stateIcon(state)),
   ];
 }
 
-const stateIcon = (state) => [unseen(`, ${state}`), icon(state)];
+const stateIcon = (state) => [srOnly(`, ${state}`), icon(state)];
 
 // The end may be cut off, so a zone other than that of the browser comes first.
 function briefSchedule(job) {
@@ -281,7 +281,7 @@ function scheduleOfGroup(group, job) {
 const lastOutcome = ({ last_outcome: last, status }) =>
   h("span.off", last ? outcomeOf(last) : !status && "none yet");
 
-const deletedTable = (jobs) => table(["State", "Name", "Deleted", "By", unseen("Actions")],
+const deletedTable = (jobs) => table(["State", "Name", "Deleted", "By", srOnly("Actions")],
   jobs.map(({ name, deleted_at: at, author, version }) => [
     name, mark("disabled", "deleted"), jobLink(name), time(at), author,
     rollbackButton({ name }, version),
