@@ -62,7 +62,7 @@ pub use jobs::{Job, REVISIONS_MAX, RecordedSkip, Revision, SKIPS_MAX};
 pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
     AddressChange, NOTIFIED_MAX, Notification, NotificationChanges, Notifications, NotifiedAlert,
-    RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications, Subscriber,
+    RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications, Subject, Subscriber,
     Subscription, WAITING_MAX, is_about_cluster, node_subject, problem_subject, subject_node,
     subject_problem,
 };

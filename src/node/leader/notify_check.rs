@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_api::{NotificationTest, NotificationTestResult};
 use bellwether_base::ident::{NotificationId, RequestId, RunId};
 use bellwether_base::time::Mono;
-use bellwether_core::store::Notification;
+use bellwether_core::store::{Notification, Subject};
 use bellwether_job::NotificationKind;
 use bellwether_notification as notification;
 use bellwether_notification::{Caveat, Recipient};
@@ -152,7 +152,7 @@ fn test_notification(
     recipient: &Recipient,
 ) -> Notification {
     Notification {
-        job: test.job,
+        job: Subject::Job(test.job).stored(),
         recipient: recipient.id(),
         kind: NotificationKind::Test,
         at: view.now.wall,

@@ -9,7 +9,7 @@ use bellwether_core::schedule::{
     JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start, is_job_held,
 };
 use bellwether_core::store::{
-    Execution, FailureStreak, Job, Notification, NotifiedAlert, Silence, State,
+    Execution, FailureStreak, Job, Notification, NotifiedAlert, Silence, State, Subject,
 };
 use bellwether_job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
@@ -46,7 +46,7 @@ impl Resolver<'_> {
 
     fn end(self, to: RecipientId, notified: NotifiedAlert) -> Notification {
         Notification {
-            job: self.job,
+            job: Subject::Job(self.job).stored(),
             recipient: to,
             kind: NotificationKind::Resolved,
             at: self.now.wall(),
@@ -165,7 +165,7 @@ pub(super) fn examine(
     for (to, notified) in known {
         match last_recovery(resolver, to, notified).or_else(|| resolver.resolve(to, notified)) {
             Some(end) => findings.notifications.push(end),
-            None => findings.forgotten.push((id, to)),
+            None => findings.forgotten.push(Subject::Job(id).key(to)),
         }
     }
     findings.notifications.rotate_left(miss_count);
@@ -351,7 +351,7 @@ impl Examined<'_> {
             if subscription.recovers {
                 self.notify(to, NotificationKind::Recovery, notified.since, Some(notified));
             } else {
-                self.findings.forgotten.push((self.job.id, to));
+                self.findings.forgotten.push(Subject::Job(self.job.id).key(to));
             }
         } else {
             self.findings.notifications.extend(self.resolver.resolve(to, notified));
@@ -454,7 +454,7 @@ impl Examined<'_> {
         {
             match self.resolver.resolve(to, notified) {
                 Some(resolved) if recovers => self.findings.notifications.push(resolved),
-                _ => self.findings.forgotten.push((self.job.id, to)),
+                _ => self.findings.forgotten.push(Subject::Job(self.job.id).key(to)),
             }
         }
     }
@@ -505,7 +505,7 @@ impl Examined<'_> {
             _ => incidents.last_failure().map_or(last, |incident| incident.last.run()),
         };
         self.findings.notifications.push(Notification {
-            job: self.job.id,
+            job: Subject::Job(self.job.id).stored(),
             recipient: to,
             kind,
             at: self.now.wall(),

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_base::ident::{JobId, NotificationId, RecipientId};
+use bellwether_base::ident::{NotificationId, RecipientId};
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Notification, NotificationChanges, NotifiedAlert, State};
+use bellwether_core::store::{Notification, NotificationChanges, NotifiedAlert, State, Subject};
 use bellwether_job::fields::recipient::{node_rules, recipients};
 use bellwether_job::{NotificationKind, NotificationRule};
 
@@ -73,10 +73,10 @@ impl<'a> ClusterAlerts<'a> {
     }
 
     /// The recipients that want to know of an alert about `subject`, and know of none.
-    pub(super) fn unaware_of(&self, subject: JobId) -> Vec<RecipientId> {
+    pub(super) fn unaware_of(&self, subject: Subject) -> Vec<RecipientId> {
         let mut unaware = Vec::new();
         for (&to, interest) in &self.interests {
-            let knows = self.state.notifications().notified(subject).any(|(other, _)| other == to);
+            let knows = self.state.notifications().alert(subject, to).is_some();
             if !knows && interest.alert().is_some() {
                 unaware.push(to);
             }
@@ -85,21 +85,22 @@ impl<'a> ClusterAlerts<'a> {
     }
 
     /// Begins an alert about a subject for a recipient.
-    pub(super) fn begin(&mut self, key: (JobId, RecipientId), since: Wall, count: u32) {
-        if let Some(kind) = self.interests.get(&key.1).and_then(|interest| interest.alert()) {
-            self.notify(key, kind, since, count, None);
+    pub(super) fn begin(&mut self, (subject, to): (Subject, RecipientId), since: Wall, count: u32) {
+        if let Some(kind) = self.interests.get(&to).and_then(|interest| interest.alert()) {
+            self.notify((subject, to), kind, since, count, None);
         }
     }
 
     /// Continues or ends the alert `notified`.
     pub(super) fn follow(
         &mut self,
-        key: (JobId, RecipientId),
+        (subject, to): (Subject, RecipientId),
         notified: &NotifiedAlert,
         course: Course,
         count: u32,
     ) {
-        let interest = self.interests.get(&key.1).copied().unwrap_or_default();
+        let key = subject.key(to);
+        let interest = self.interests.get(&to).copied().unwrap_or_default();
         if interest.alert() != Some(notified.kind) {
             return self.changes.forgotten.push(key);
         }
@@ -112,23 +113,24 @@ impl<'a> ClusterAlerts<'a> {
             Course::Lasts if wants_reminder => (NotificationKind::Reminder, notified.since),
             Course::Lasts => return,
         };
-        self.notify(key, kind, since, count, Some(notified.first));
+        self.notify((subject, to), kind, since, count, Some(notified.first));
     }
 
     fn notify(
         &mut self,
-        (job, recipient): (JobId, RecipientId),
+        (subject, recipient): (Subject, RecipientId),
         kind: NotificationKind,
         since: Wall,
         count: u32,
         first: Option<NotificationId>,
     ) {
+        let job = subject.stored();
         let at = self.now;
         let new =
             Notification { job, recipient, kind, at, since, count, run: None, report: None, first };
         if kind == NotificationKind::Failure {
             let new = std::slice::from_ref(&new);
-            self.changes.addresses.extend(subscriptions(self.state, job, self.defaults, new));
+            self.changes.addresses.extend(subscriptions(self.state, subject, self.defaults, new));
         }
         self.changes.decided.push(new);
     }

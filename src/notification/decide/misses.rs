@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_core::schedule::is_miss_held;
-use bellwether_core::store::{Incident, Job, Notification, NotifiedAlert, Reason, State};
+use bellwether_core::store::{Incident, Job, Notification, NotifiedAlert, Reason, State, Subject};
 use bellwether_job::fields::recipient::recipients;
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
@@ -128,7 +128,7 @@ fn notification(
         count = count.saturating_add(incident.count());
     }
     Some(Notification {
-        job,
+        job: Subject::Job(job).stored(),
         recipient,
         kind: NotificationKind::Missed,
         at: now,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_base::ident::{NodeId, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_core::store::{
-    Condition, Feature, Impairment, Member, NotificationChanges, State, WAITING_MAX, node_subject,
+    Condition, Feature, Impairment, Member, NotificationChanges, State, Subject, WAITING_MAX,
 };
 use bellwether_job::NotificationRule;
 
@@ -43,7 +43,7 @@ pub fn examine_nodes(
             Some(it) if is_other(state, node, it, notified.since, now) => Course::Renewed(it.since),
             Some(_) => Course::Lasts,
         };
-        alerts.follow((node_subject(node), to), notified, course, count_of(node));
+        alerts.follow((Subject::Node(node), to), notified, course, count_of(node));
     }
     for Member { id, .. } in state.members() {
         let is_voter = state.servers().voters.contains(id);
@@ -53,11 +53,11 @@ pub fn examine_nodes(
             is_wanted && is_due(state, *it, now) && !state.is_absence_expected(*id, *it, now)
         });
         let Some(Condition { since, .. }) = due else { continue };
-        for to in alerts.unaware_of(node_subject(*id)) {
+        for to in alerts.unaware_of(Subject::Node(*id)) {
             let count = known.entry(to).or_default();
             if is_voter || *count < NODE_ALERTS_MAX {
                 *count += 1;
-                alerts.begin((node_subject(*id), to), since, count_of(*id));
+                alerts.begin((Subject::Node(*id), to), since, count_of(*id));
             }
         }
     }

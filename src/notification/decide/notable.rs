@@ -10,7 +10,7 @@ use bellwether_base::ident::{Index, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_core::store::{
     Closure, Execution, FinalState, Incident, IncidentKind, Job, Notification, Removed, State,
-    WorkValues,
+    Subject, WorkValues,
 };
 use bellwether_job::fields::recipient::recipients;
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
@@ -204,7 +204,7 @@ fn notification(
     alerts: &[Notification],
 ) -> Notification {
     let mut new = Notification {
-        job: job.id,
+        job: Subject::Job(job.id).stored(),
         recipient,
         kind: NotificationKind::Missed,
         at: run.at,
@@ -218,10 +218,10 @@ fn notification(
     if run.why != Notability::Lost {
         new.kind = NotificationKind::Failure;
         new.count = failures(job);
-        let known = state.notifications().notified(job.id).find(|(to, _)| *to == recipient);
+        let known = state.notifications().alert(Subject::Job(job.id), recipient);
         let is_failure = |kind| kind == NotificationKind::Failure;
         match known {
-            Some((_, alert)) if is_failure(alert.kind) && !is_report => {
+            Some(alert) if is_failure(alert.kind) && !is_report => {
                 new.since = alert.since;
                 new.first = Some(alert.first);
             }

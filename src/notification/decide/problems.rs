@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::store::{NotificationChanges, State, problem_subject};
+use bellwether_core::store::{NotificationChanges, State, Subject};
 use bellwether_job::NotificationRule;
 
 use super::cluster::{ClusterAlerts, Course};
@@ -26,14 +26,14 @@ pub fn examine_problems(
             Some(Some(ended)) if !has_lasted(ended, now) => continue,
             Some(Some(_)) | None => Course::Over,
         };
-        alerts.follow((problem_subject(id), to), notified, course, 0);
+        alerts.follow((Subject::Problem(id), to), notified, course, 0);
     }
     for (id, problem) in state.standing_problems() {
         if !has_lasted(problem.since, now) || state.is_problem_held(problem, now) {
             continue;
         }
-        for to in alerts.unaware_of(problem_subject(id)) {
-            alerts.begin((problem_subject(id), to), problem.since, 0);
+        for to in alerts.unaware_of(Subject::Problem(id)) {
+            alerts.begin((Subject::Problem(id), to), problem.since, 0);
         }
     }
 }

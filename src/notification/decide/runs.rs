@@ -13,7 +13,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::store::{
     EndedRun, Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State,
-    StateChange,
+    StateChange, Subject,
 };
 use bellwether_job::fields::recipient::{own_rules, recipients, rules};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
@@ -355,7 +355,7 @@ impl RunEvent {
         let mut notifications = Vec::new();
         for (recipient, kind, is_report) in wanted {
             notifications.push(Notification {
-                job,
+                job: Subject::Job(job).stored(),
                 recipient,
                 kind,
                 at,

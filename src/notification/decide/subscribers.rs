@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::shortened;
 use bellwether_core::store::{
-    AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subscriber, Subscription,
-    is_about_cluster, subject_node, subject_problem,
+    AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subject, Subscriber, Subscription,
 };
 use bellwether_job::fields::recipient::{Recipient, own_rules, recipients};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
@@ -24,7 +23,7 @@ pub(super) fn is_subscribed(
     if !state.supports(Feature::Reports) {
         return false;
     }
-    if let Some(subscription) = state.notifications().subscription((job, to))
+    if let Some(subscription) = state.notifications().subscription(Subject::Job(job).key(to))
         && subscription.recipient().is_some()
     {
         return true;
@@ -32,19 +31,19 @@ pub(super) fn is_subscribed(
     rules.into_iter().flat_map(subscribers).any(|subscriber| subscriber.id() == to)
 }
 
-/// The subscriptions that the state lacks for the open and the `new` alerts of a job or a node.
+/// The subscriptions that the state lacks for the open and the `new` alerts about `subject`.
 pub(super) fn subscriptions(
     state: &State,
-    subject: JobId,
+    subject: Subject,
     rules: &[NotificationRule],
     new: &[Notification],
 ) -> Vec<AddressChange> {
     let notifications = state.notifications();
-    let job = state.job(subject);
+    let job = subject.job().and_then(|id| state.job(id));
     let alerted = alerted_recipients(state, subject, new);
-    let exists = job.is_some() || is_about_cluster(subject);
+    let is_deleted = subject.job().is_some() && job.is_none();
     let has_room = notifications.subscriptions() < SUBSCRIPTIONS_MAX;
-    if alerted.is_empty() || !exists || !has_room || !state.supports(Feature::Reports) {
+    if alerted.is_empty() || is_deleted || !has_room || !state.supports(Feature::Reports) {
         return Vec::new();
     }
     let own = match job {
@@ -68,17 +67,17 @@ pub(super) fn subscriptions(
             None => String::new(),
         };
         let subscription = Subscription { job_name, subscriber };
-        if notifications.subscription((subject, to)) != Some(&subscription) {
-            changes.push(AddressChange::Subscribed(subject, to, subscription));
+        if notifications.subscription(subject.key(to)) != Some(&subscription) {
+            changes.push(AddressChange::Subscribed(subject.stored(), to, subscription));
         }
     }
     changes
 }
 
 /// The recipients of the open and the `new` alerts about `subject`.
-fn alerted_recipients(state: &State, subject: JobId, new: &[Notification]) -> Vec<RecipientId> {
+fn alerted_recipients(state: &State, subject: Subject, new: &[Notification]) -> Vec<RecipientId> {
     let mut alerted = Vec::new();
-    for (recipient, notified) in state.notifications().notified(subject) {
+    for (recipient, notified) in state.notifications().notified(subject.stored()) {
         if notified.kind.is_alert() {
             alerted.push(recipient);
         }
@@ -103,22 +102,20 @@ pub fn abandoned_alerts(
         let Some(kept) = state.notifications().subscription((subject, to)) else { continue };
         let Subscriber::Settings(label) = &kept.subscriber else { continue };
         if defaults.iter().flat_map(recipients).all(|one| one.id() != to) {
-            let name = subject_name(state, subject, kept);
+            let name = subject_name(state, Subject::from_stored(subject), kept);
             found.entry(label.clone()).or_default().push(name);
         }
     }
     found
 }
 
-fn subject_name(state: &State, subject: JobId, subscription: &Subscription) -> String {
-    if let Some(node) = subject_node(subject)
-        && let Some(name) = state.last_name(node)
-    {
-        return format!("node {name}");
-    }
-    match subject_problem(subject) {
-        Some(problem) => format!("problem {problem}"),
-        None => subscription.job_name.clone(),
+fn subject_name(state: &State, subject: Subject, subscription: &Subscription) -> String {
+    match subject {
+        Subject::Job(_) | Subject::Misses(_) => subscription.job_name.clone(),
+        Subject::Node(node) => {
+            state.last_name(node).map_or(String::new(), |it| format!("node {it}"))
+        }
+        Subject::Problem(problem) => format!("problem {problem}"),
     }
 }
 

@@ -12,7 +12,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::{RunStarts, Scheduler};
 use bellwether_core::store::{
-    FinalState, Job, JobCursor, Notification, NotificationChanges, State, StateChange,
+    FinalState, Job, JobCursor, Notification, NotificationChanges, State, StateChange, Subject,
 };
 use bellwether_job::SpecReader;
 use bellwether_job::fields::recipient::rules;
@@ -174,7 +174,7 @@ impl Watch {
                 new = notable::notifications(state, job, &rules, runs, &findings.notifications);
             }
             new.extend(findings.notifications);
-            let added = subscriptions(state, id, &rules, &new);
+            let added = subscriptions(state, Subject::Job(id), &rules, &new);
             address_bytes += added.iter().map(|one| one.to_bytes().len()).sum::<usize>();
             changes.addresses.extend(added);
             changes.forgotten.extend(findings.forgotten);
@@ -296,10 +296,10 @@ fn silenced_jobs(state: &State) -> BTreeMap<JobId, Wall> {
 /// Whoever hears that a job has recovered does not need to hear that its run has succeeded.
 fn remove_successes_that_recover(decided: &mut Vec<Notification>) {
     let recoveries = decided.iter().filter(|one| one.kind == NotificationKind::Recovery);
-    let recovered: BTreeSet<_> = recoveries.map(|one| (one.job, one.recipient)).collect();
+    let recovered: BTreeSet<_> = recoveries.map(|one| (one.subject(), one.recipient)).collect();
     decided.retain(|one| {
         let is_success = one.kind == NotificationKind::Success && one.report.is_none();
-        !is_success || !recovered.contains(&(one.job, one.recipient))
+        !is_success || !recovered.contains(&(one.subject(), one.recipient))
     });
 }
 

@@ -28,7 +28,7 @@ pub(super) fn compatible<'n>(
     waiting.filter(move |(_, notification)| {
         // Programs know a job by its name, which a new job may take over.
         let name = state.notified_name((notification.job, notification.recipient));
-        let subject = name.ok_or(notification.job);
+        let subject = name.ok_or(notification.subject());
         if changes_alert(notification.kind) && !changed.insert(subject) {
             waits.insert(subject);
         }

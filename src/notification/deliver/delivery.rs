@@ -13,7 +13,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
 use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::{Execution, Notification, State};
+use bellwether_core::store::{Execution, Notification, State, Subject};
 use bellwether_cron::Zones;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::NotificationKind;
@@ -96,7 +96,8 @@ impl Outage {
             now,
         };
         let notification = Notification {
-            job: JobId(0),
+            // No job has this id. The facts about the outage replace those of the subject.
+            job: Subject::Job(JobId(0)).stored(),
             recipient: recipient.id(),
             kind: if self.is_over { NotificationKind::Recovery } else { NotificationKind::Failure },
             at: now,

@@ -487,7 +487,7 @@ impl Outbox {
                     && open_alert(state, notification).is_none()
                     && between(notification.at, now) < END_TIMEOUT
             } else {
-                let job = state.job(notification.job);
+                let job = notification.subject().job().and_then(|id| state.job(id));
                 let is_silenced = job.is_some_and(|job| job.silence_at(now).is_some());
                 !is_silenced && has_begun_open_alert(state, settled.recipient, id, notification)
             };
@@ -687,11 +687,9 @@ fn recipient_of(
     context.state.recipient(&context.settings.rules, (notification.job, id), ends_alert)
 }
 
-/// The alert about the job of `notification` that is open for its recipient, apart from misses.
+/// The alert about the subject of `notification` that is open for its recipient, apart from misses.
 fn open_alert<'s>(state: &'s State, notification: &Notification) -> Option<&'s NotifiedAlert> {
-    let mut alerts = state.notifications().notified(notification.job);
-    let (_, alert) = alerts.find(|(to, _)| *to == notification.recipient)?;
-    Some(alert)
+    state.notifications().alert(notification.subject(), notification.recipient)
 }
 
 /// Whether the notification `id` has begun an alert that is still open for `recipient`.
@@ -708,7 +706,8 @@ fn has_begun_open_alert(
     {
         return true;
     }
-    let mut misses = state.notifications().notified_misses(notification.job);
+    let Some(job) = notification.subject().job() else { return false };
+    let mut misses = state.notifications().notified_misses(job);
     misses.any(|((_, to), alert)| to == recipient && began_with_it(alert))
 }
 

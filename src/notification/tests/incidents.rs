@@ -90,7 +90,7 @@ fn a_message_that_has_waited_tells_of_its_own_incident() {
 fn a_summary_keeps_recovered_nodes_and_jobs_apart() {
     let (world, all) = decided(100, "fail, ok");
     let of_job = all[1].clone();
-    let of_node = Notification { job: node_subject(node()), run: None, ..of_job.clone() };
+    let of_node = Notification { job: Subject::Node(node()).stored(), run: None, ..of_job.clone() };
     let text = world.json(&[of_job, of_node], 0)["text"].to_string();
     assert!(text.contains("1 job recovered") && text.contains("1 node working again"), "{text}");
 }

@@ -18,7 +18,7 @@ use bellwether_core::store::{
     Claim, Condition, Ending, Entry, Facts, FinalState, Finding, Finished, FireTrigger, Impairment,
     Inputs, JobPut, Member, MemberState, Notification, NotificationChanges, Operation, Overlap,
     ProblemCause, ProblemSubject, Reason, Record, Servers, Skip, SkipReason, StandingProblem,
-    State, StateChange, node_subject, problem_subject,
+    State, StateChange, Subject,
 };
 use bellwether_cron::Zone;
 use bellwether_cron::civil::parse_rfc3339;
@@ -1191,7 +1191,7 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
             world.apply("11:30", Record::Config(Servers::of(ClusterId(5), other)));
             world.apply("11:30", Record::Operation(Operation::Remove(node())));
         }
-        let about_node = notification(node_subject(node()), kind, "11:00", None);
+        let about_node = notification(Subject::Node(node()).stored(), kind, "11:00", None);
         let notifications = [Notification { count: u32::from(text == low), ..about_node }];
         let json = world.json(&notifications, 0);
         let found = ["event", "text", "node_name", "job_name"].map(|key| json[key].as_str());
@@ -1235,7 +1235,7 @@ fn a_summary_counts_each_job_once() {
 fn a_summary_says_what_impairs_a_node() {
     let mut world = World::new();
     let job = world.job(named("a"));
-    let [of_job, mut of_node] = [job, node_subject(node())]
+    let [of_job, mut of_node] = [job, Subject::Node(node()).stored()]
         .map(|it| notification(it, NotificationKind::Failure, "03:00", None));
     of_node.count = Impairment::DiskFull.kind().into();
     let text = world.json(&[of_job, of_node], 0)["text"].to_string();
@@ -1267,7 +1267,7 @@ fn a_notification_about_a_standing_problem_has_its_remedy_and_an_id_that_its_end
         let subject = ProblemSubject::User(user.into());
         let finding = Finding::new(ProblemCause::UserRefused, subject, &format!("add {user}"));
         let finding = Finding { job: "backup".into(), ..finding };
-        subjects.push(problem_subject(finding.id()));
+        subjects.push(Subject::Problem(finding.id()).stored());
         let problem =
             StandingProblem { finding, nodes: vec![node()], since: at("03:00"), ended: None };
         world.apply(NOW, Record::Problem(Box::new(problem)));

@@ -15,8 +15,7 @@ use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
     Closure, Ending, Execution, FinalState, FireTrigger, GroupName, Incident, InterruptionCause,
-    Job, JobTiming, Notification, Reason, RunState, SkipReason, State, WorkValues, subject_node,
-    subject_problem,
+    Job, JobTiming, Notification, Reason, RunState, SkipReason, State, Subject, WorkValues,
 };
 use bellwether_cron::{self as cron, Zone};
 use bellwether_job::NotificationKind;
@@ -81,27 +80,25 @@ impl<'a> NotificationFacts<'a> {
         output: impl Fn(&Execution) -> Option<&'a [u8]>,
     ) -> Self {
         let MessageContext { state, scheduler, now, .. } = *context;
-        let job = state.job_or_deleted(notification.job);
+        let subject = notification.subject();
+        let job = subject.job().and_then(|id| state.job_or_deleted(id));
+        let live_job = subject.job().and_then(|id| state.job(id));
         let execution = execution_of(state, notification);
-        let notified = state
-            .notifications()
-            .notified(notification.job)
-            .find(|(to, _)| *to == notification.recipient);
+        let notified = state.notifications().alert(subject, notification.recipient);
         let alert = match (notification.kind, notified) {
-            (NotificationKind::Reminder, Some((_, notified))) => notified.kind,
+            (NotificationKind::Reminder, Some(notified)) => notified.kind,
             (kind, _) => kind,
         };
         let clock = LocalClock::new(zone(context, job), now);
         let mono = Mono(0);
         let next = |job: &Job| scheduler.next_run(state, job, Now { mono, wall: now });
-        let about_cluster = match subject_problem(notification.job) {
-            Some(problem) => Some(problem_facts(state, notification, problem, &clock)),
-            None => subject_node(notification.job)
-                .map(|node| node_facts(context, notification, node, &clock)),
+        let about_cluster = match subject {
+            Subject::Job(_) | Subject::Misses(_) => None,
+            Subject::Node(node) => Some(node_facts(context, notification, node, &clock)),
+            Subject::Problem(id) => Some(problem_facts(state, notification, id, &clock)),
         };
         let about_node = about_cluster.as_ref().filter(|it| it.is_node());
-        let name =
-            state.notified_name((notification.job, notification.recipient)).map(escape_control);
+        let name = state.notified_name(subject.key(notification.recipient)).map(escape_control);
         let name = name.or_else(|| about_node.map(|node| format!("node {}", node.name)));
         let name = name.or_else(|| about_cluster.as_ref().map(|problem| problem.name.clone()));
         let run = execution.map(|execution| execution.id()).or(notification.run);
@@ -115,7 +112,10 @@ impl<'a> NotificationFacts<'a> {
             alert,
             NotificationKind::Missed | NotificationKind::Late | NotificationKind::Long
         );
-        let mut misses = state.notifications().notified_misses(notification.job);
+        let has_misses = |id| {
+            let mut misses = state.notifications().notified_misses(id);
+            misses.any(|((_, to), _)| to == notification.recipient)
+        };
         let recovered = job.filter(|_| alert == NotificationKind::Recovery);
         Self {
             state,
@@ -126,19 +126,19 @@ impl<'a> NotificationFacts<'a> {
             output: execution.as_ref().and_then(output),
             execution,
             cause: job.zip(execution).and_then(|(job, run)| Cause::of(state, job, &run)),
-            group: state.group_of(notification.job).map(|group| &**group),
+            group: subject.job().and_then(|id| state.group_of(id)).map(|group| &**group),
             node: node.unwrap_or_default(),
             about_cluster,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             left_open: recovered.map_or_else(Vec::new, |job| values_left_open(job, notification)),
-            has_misses: misses.any(|((_, to), _)| to == notification.recipient),
+            has_misses: subject.job().is_some_and(has_misses),
             is_deleted_failure: notification.report.is_some()
                 && matches!(alert, NotificationKind::Failure | NotificationKind::Missed)
-                && state.job(notification.job).is_none(),
+                && live_job.is_none(),
             clock,
             alert,
             now,
-            next: state.job(notification.job).and_then(next).map(|next| next.wall()),
+            next: live_job.and_then(next).map(|next| next.wall()),
         }
     }
 
@@ -419,7 +419,7 @@ impl<'a> NotificationFacts<'a> {
 
     /// Whether the job exists, so that users can do something with it.
     pub(crate) fn is_live(&self) -> bool {
-        self.state.job(self.notification.job).is_some()
+        self.job.is_some_and(|job| self.state.job(job.id).is_some())
     }
 
     /// How the run has ended; `None` while it is open and without a run.
@@ -603,7 +603,7 @@ fn failed_node(
 ) -> Option<(String, String)> {
     let state = context.state;
     let has_failed = |node| context.failed.contains(&node);
-    let job = state.job(notification.job)?;
+    let job = state.job(notification.subject().job()?)?;
     if let Some(Blockage { node, reason, advice, .. }) = Blockage::of(state, job, &has_failed) {
         let text = escape_control(&format!("The job is blocked: {reason}. {advice}."));
         return Some((escape_control(&node), text));

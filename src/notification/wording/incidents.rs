@@ -53,7 +53,7 @@ pub(super) fn execution_of(state: &State, notification: &Notification) -> Option
     if let Some(report) = &notification.report {
         return Some(Execution::from(**report));
     }
-    let job = state.job_or_deleted(notification.job)?;
+    let job = state.job_or_deleted(notification.subject().job()?)?;
     let run = notification.run?;
     let known = job.execution(run).or_else(|| job.incidents().execution(run));
     if known.is_some() || !is_about_failure(notification) {
@@ -74,7 +74,7 @@ pub(super) fn undone_values<'a>(
     if !is_about_failure(notification) {
         return None;
     }
-    let incident = incident_of(state.job(notification.job)?, notification)?;
+    let incident = incident_of(state.job(notification.subject().job()?)?, notification)?;
     if incident.end.is_none() { Some(&incident.values) } else { None }
 }
 
@@ -157,7 +157,8 @@ pub(super) enum Resolution<'a> {
 
 impl<'a> Resolution<'a> {
     pub(super) fn of(state: &'a State, resolved: &Notification) -> Self {
-        let Some(job) = state.job(resolved.job) else { return Self::Gone(Removed::Job) };
+        let job = resolved.subject().job().and_then(|id| state.job(id));
+        let Some(job) = job else { return Self::Gone(Removed::Job) };
         // The time of a notification is rounded down to the second, the others are not.
         let decided = resolved.at.second().plus(1).wall();
         if job.facts.disabled {

@@ -9,7 +9,7 @@ use bellwether_base::english;
 use bellwether_base::ident::{Index, JobId, NotificationId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, percent_encoded};
-use bellwether_core::store::{Execution, Notification, State, subject_node};
+use bellwether_core::store::{Execution, Notification, State, Subject};
 use bellwether_job::NotificationKind;
 use bellwether_report::listed;
 
@@ -56,9 +56,10 @@ pub fn grouped_jobs(
         // Each run may have a report.
         if is_alert
             && notification.report.is_none()
-            && state.group_of(notification.job).is_some_and(|group| groups.insert(group))
+            && let Subject::Job(job) = notification.subject()
+            && state.group_of(job).is_some_and(|group| groups.insert(group))
         {
-            jobs.push(notification.job);
+            jobs.push(job);
         }
     }
     jobs.truncate(GROUPS_MAX);
@@ -80,14 +81,14 @@ pub(crate) fn relevant<'n>(
     state: &State,
     notifications: Vec<(NotificationId, &'n Notification)>,
 ) -> Vec<(NotificationId, &'n Notification)> {
-    let mut jobs = BTreeSet::new();
+    let mut subjects = BTreeSet::new();
     let mut undone = BTreeSet::new();
     let mut relevant = Vec::new();
     for (id, notification) in notifications.into_iter().rev() {
-        let job = notification.job;
-        let is_newest = !changes_alert(notification.kind) || jobs.insert(job);
+        let subject = notification.subject();
+        let is_newest = !changes_alert(notification.kind) || subjects.insert(subject);
         let values = undone_values(state, notification);
-        let has_new_values = values.is_some_and(|values| undone.insert((job, values)));
+        let has_new_values = values.is_some_and(|values| undone.insert((subject, values)));
         if is_newest || has_new_values {
             relevant.push((id, notification));
         }
@@ -95,7 +96,7 @@ pub(crate) fn relevant<'n>(
     relevant.reverse();
     relevant.stable_sort_by_key(|(_, notification)| match notification.kind {
         // The loss of a node may be the cause of all other alerts.
-        NotificationKind::Failure if subject_node(notification.job).is_some() => -1,
+        NotificationKind::Failure if matches!(notification.subject(), Subject::Node(_)) => -1,
         NotificationKind::Failure | NotificationKind::Reminder | NotificationKind::Unstable => 0,
         NotificationKind::Missed => 1,
         NotificationKind::Late => 2,
@@ -302,10 +303,10 @@ impl<'m> NotificationMessage<'m, '_> {
 
 /// The names in a section, with one for the jobs of a group, such as `backup on 11 hosts`.
 fn names_by_group(facts: &[&NotificationFacts<'_>]) -> Vec<String> {
-    let mut hosts = BTreeMap::<_, BTreeSet<JobId>>::new();
+    let mut hosts = BTreeMap::<_, BTreeSet<Subject>>::new();
     for facts in facts {
         if let Some(group) = facts.group {
-            hosts.entry(group).or_default().insert(facts.notification.job);
+            hosts.entry(group).or_default().insert(facts.notification.subject());
         }
     }
     let mut seen = BTreeSet::new();
@@ -319,7 +320,7 @@ fn names_by_group(facts: &[&NotificationFacts<'_>]) -> Vec<String> {
                     names.push(format!("{name} on {} hosts", jobs.len()));
                 }
             }
-            Some(_) | None if seen.insert(facts.notification.job) => {
+            Some(_) | None if seen.insert(facts.notification.subject()) => {
                 let about = facts.about_cluster.as_ref();
                 names.push(about.map_or(&facts.name, |about| &about.name).clone());
             }
@@ -332,7 +333,7 @@ fn names_by_group(facts: &[&NotificationFacts<'_>]) -> Vec<String> {
 /// How many jobs or nodes a section has.
 fn counted(facts: &[&NotificationFacts<'_>]) -> String {
     let about = facts.iter().find_map(|facts| facts.about_cluster.as_ref());
-    let subjects: BTreeSet<JobId> = facts.iter().map(|facts| facts.notification.job).collect();
+    let subjects: BTreeSet<_> = facts.iter().map(|facts| facts.notification.subject()).collect();
     english::counted(subjects.len(), about.map_or("job", ClusterFacts::noun))
 }
 

@@ -3,7 +3,7 @@
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
 use bellwether_core::settings::Settings;
-use bellwether_core::store::Job;
+use bellwether_core::store::{Job, Subject};
 use bellwether_job::fields::recipient::{
     OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, program_label,
     recipients, rules,
@@ -146,12 +146,14 @@ pub(in crate::jobs) fn undelivered_to(
 ) -> Option<UndeliveredNotification> {
     let state = view.state;
     let now = view.now.wall;
-    let is_visible = |subject| !view.scope.is_limited() || view.job(subject).is_some();
-    let is_wanted = |subject| job.is_none_or(|job| job == subject) && is_visible(subject);
+    let job_id = |subject| Subject::from_stored(subject).job();
+    let visible_job = |subject| view.job(job_id(subject)?);
+    let is_visible = |subject| !view.scope.is_limited() || visible_job(subject).is_some();
+    let is_wanted = |subject| (job.is_none() || job == job_id(subject)) && is_visible(subject);
     let shown = |subject, since, ends_alert| {
         let recipient = state.recipient(view.notification_rules, (subject, to), ends_alert)?;
         let job_name = state.notified_name((subject, to)).unwrap_or_default().to_owned().into();
-        let is_of_job = view.job(subject).is_some_and(|job| recipient.is_of_job(&job.spec));
+        let is_of_job = visible_job(subject).is_some_and(|job| recipient.is_of_job(&job.spec));
         let stand_in = KnownRecipients::of(view, sees_secrets).stand_in(&recipient, is_of_job);
         // It may quote what the recipient has responded.
         let reason = match view.leads {

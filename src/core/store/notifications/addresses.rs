@@ -13,9 +13,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::NotificationRule;
 use bellwether_job::fields::recipient::{Recipient, node_rules, recipients, rules};
 
-use super::{
-    AlertKey, NOTIFIED_MAX, Notifications, SettledNotifications, WAITING_MAX, is_about_cluster,
-};
+use super::{AlertKey, NOTIFIED_MAX, Notifications, SettledNotifications, Subject, WAITING_MAX};
 use crate::store::State;
 
 /// Most subscriptions. Further alerts end only while a rule names their recipient.
@@ -59,7 +57,7 @@ pub enum AddressChange {
 /// The oldest notification in the last message to a recipient, which was given up.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GivenUp {
-    /// Its job, or a [`node_subject`](super::node_subject).
+    /// Its job, or the id that stands for a node or a standing problem.
     pub job: JobId,
     /// The time of its event.
     pub since: Wall,
@@ -83,10 +81,11 @@ impl State {
             return Some(Recipient::Mail(addresses.to_owned()));
         }
         let find = |rules: &[_]| rules.iter().flat_map(recipients).find(|one| one.id() == to);
-        let named = match self.job_or_deleted(subject) {
-            Some(job) => find(&rules(&job.spec, defaults)),
-            None if is_about_cluster(subject) => find(&node_rules(defaults)),
-            None => None,
+        let named = match Subject::from_stored(subject) {
+            Subject::Job(id) | Subject::Misses(id) => {
+                self.job_or_deleted(id).and_then(|job| find(&rules(&job.spec, defaults)))
+            }
+            Subject::Node(_) | Subject::Problem(_) => find(&node_rules(defaults)),
         };
         if named.is_some() || !ends_alert {
             return named;
@@ -96,9 +95,10 @@ impl State {
     }
 
     /// The name of a job that exists, or that `to` knows of.
-    pub fn notified_name(&self, (job, to): AlertKey) -> Option<&str> {
-        let kept = || self.notifications.subscription((job, to)).map(|one| &*one.job_name);
-        self.job_or_deleted(job).map(|job| &*job.name).or_else(kept).filter(|it| !it.is_empty())
+    pub fn notified_name(&self, (subject, to): AlertKey) -> Option<&str> {
+        let job = self.job_or_deleted(Subject::from_stored(subject).job()?);
+        let kept = || self.notifications.subscription((subject, to)).map(|one| &*one.job_name);
+        job.map(|job| &*job.name).or_else(kept).filter(|it| !it.is_empty())
     }
 }
 

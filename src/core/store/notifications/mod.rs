@@ -5,6 +5,7 @@
 //! notifications leave the state.
 
 mod addresses;
+mod subject;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -21,6 +22,7 @@ use super::record::problem::ProblemId;
 use super::record::report::RunReport;
 pub use addresses::{AddressChange, SUBSCRIPTIONS_MAX, Subscriber, Subscription};
 use addresses::{DEFERRED_MAX, GIVEN_UP_MAX, GivenUp, deferred_id};
+pub use subject::Subject;
 
 /// Maximum number of notifications that wait for one recipient. Beyond it, notifications are only
 /// counted, except the ends of alerts.
@@ -35,50 +37,38 @@ pub const NOTIFIED_MAX: usize = 100_000;
 /// There is room for the end of each alert.
 const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 
-/// Marks the subjects that are nodes. The id of a job is the index of a record, which is lower.
-const NODE_SUBJECT: u64 = 1 << 62;
-/// Marks the subjects that are standing problems.
-const PROBLEM_SUBJECT: u64 = NODE_SUBJECT | 1 << 60;
-/// Marks the subjects that are the missed due times of a job.
-const MISS_SUBJECT: u64 = 1 << 61;
-
-/// A job, its misses, a [`node_subject`] or a [`problem_subject`], and a recipient.
+/// A [`Subject::stored`] and a recipient.
 type AlertKey = (JobId, RecipientId);
 
 /// What stands in place of a job in the notifications and alerts about `node`.
 pub fn node_subject(node: NodeId) -> JobId {
-    JobId(NODE_SUBJECT | u64::from(node.get()))
+    Subject::Node(node).stored()
 }
 
 /// The node that `subject` stands for; `None` if it is a job.
 pub fn subject_node(subject: JobId) -> Option<NodeId> {
-    NodeId::new(u32::try_from(subject.0.checked_sub(NODE_SUBJECT)?).ok()?)
+    if let Subject::Node(node) = Subject::from_stored(subject) { Some(node) } else { None }
 }
 
 /// What stands in place of a job in the notifications and alerts about a standing problem.
 pub fn problem_subject(problem: ProblemId) -> JobId {
-    JobId(PROBLEM_SUBJECT | problem.0)
+    Subject::Problem(problem).stored()
 }
 
 /// The standing problem that `subject` stands for; `None` if it is a job or a node.
 pub fn subject_problem(subject: JobId) -> Option<ProblemId> {
-    subject.0.checked_sub(PROBLEM_SUBJECT).map(ProblemId)
+    if let Subject::Problem(id) = Subject::from_stored(subject) { Some(id) } else { None }
 }
 
 /// Whether `subject` is a node or a standing problem, whose recipients are those in the settings.
 pub fn is_about_cluster(subject: JobId) -> bool {
-    subject.0 >= NODE_SUBJECT
+    Subject::from_stored(subject).job().is_none()
 }
 
-/// The subject under which it is kept that recipients know of missed due times of `job`.
-fn miss_subject(job: JobId) -> JobId {
-    JobId(MISS_SUBJECT | job.0)
-}
-
-/// One notification to one recipient about one job or node.
+/// One notification to one recipient about one job, node or standing problem.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notification {
-    /// The job, a [`node_subject`] or a [`problem_subject`].
+    /// The job, or the id that stands for a node or a standing problem.
     pub job: JobId,
     /// The recipient.
     pub recipient: RecipientId,
@@ -154,6 +144,14 @@ pub struct RunPosition {
     pub defaults: u64,
 }
 
+impl Notification {
+    /// What it is about.
+    #[doc(hidden)]
+    pub fn subject(&self) -> Subject {
+        Subject::from_stored(self.job)
+    }
+}
+
 impl NotificationChanges {
     /// Whether only servers with [`Feature::Reports`] can read the record.
     pub fn needs_reports(&self) -> bool {
@@ -173,7 +171,7 @@ pub struct Notifications {
     position: Option<RunPosition>,
     waiting: BTreeMap<RecipientId, WaitingNotifications>,
     notified: BTreeMap<AlertKey, NotifiedAlert>,
-    /// The same for each [`miss_subject`]. An outage must not take the room of other alerts.
+    /// The same for [`Subject::Misses`]. An outage must not take the room of other alerts.
     misses: BTreeMap<AlertKey, NotifiedAlert>,
     /// Each with the newest notification that ends its alert.
     subscriptions: BTreeMap<AlertKey, (Subscription, Option<NotificationId>)>,
@@ -235,6 +233,12 @@ impl Notifications {
         self.waiting.get(&recipient).map_or(0, |waiting| waiting.dropped)
     }
 
+    /// The alert about `subject` that `to` knows of, apart from missed due times.
+    #[doc(hidden)]
+    pub fn alert(&self, subject: Subject, to: RecipientId) -> Option<&NotifiedAlert> {
+        self.notified.get(&subject.key(to)).filter(|alert| alert.kind != NotificationKind::Missed)
+    }
+
     /// The alert of `job` that its recipients know of, apart from missed due times.
     pub fn notified(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
         let known = self.notified.range(keys_of(job));
@@ -245,7 +249,7 @@ impl Notifications {
     /// The recipients that know of missed due times of `job`, each in the key by which that is
     /// forgotten. Without [`Feature::Outcomes`], the misses share the place of the job's alert.
     pub fn notified_misses(&self, job: JobId) -> impl Iterator<Item = (AlertKey, &NotifiedAlert)> {
-        let known = self.misses.range(keys_of(miss_subject(job)));
+        let known = self.misses.range(keys_of(Subject::Misses(job).stored()));
         let known = known.chain(self.notified.range(keys_of(job)));
         let misses = known.filter(|(_, notified)| notified.kind == NotificationKind::Missed);
         misses.map(|(key, notified)| (*key, notified))
@@ -253,21 +257,26 @@ impl Notifications {
 
     /// The jobs of whose alerts or misses recipients know. A job may come more than once.
     pub fn alerted_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
-        let alerts = self.notified.range(..(JobId(NODE_SUBJECT), RecipientId(0)));
-        alerts.chain(&self.misses).map(|((subject, _), _)| JobId(subject.0 & !MISS_SUBJECT))
+        let keys = self.notified.keys().chain(self.misses.keys());
+        keys.filter_map(|(subject, _)| Subject::from_stored(*subject).job())
     }
 
     /// The alerts of nodes that recipients know of.
     pub fn node_alerts(&self) -> impl Iterator<Item = (NodeId, RecipientId, &NotifiedAlert)> {
-        let alerts = self.notified.range((JobId(NODE_SUBJECT), RecipientId(0))..);
-        alerts
-            .filter_map(|((subject, to), notified)| Some((subject_node(*subject)?, *to, notified)))
+        let alerts = self.notified.range(Subject::Node(NodeId::MIN).key(RecipientId(0))..);
+        alerts.filter_map(|(&(subject, to), alert)| match Subject::from_stored(subject) {
+            Subject::Node(node) => Some((node, to, alert)),
+            _ => None,
+        })
     }
 
     /// The alerts of standing problems that recipients know of.
     pub fn problem_alerts(&self) -> impl Iterator<Item = (ProblemId, RecipientId, &NotifiedAlert)> {
-        let alerts = self.notified.range((JobId(PROBLEM_SUBJECT), RecipientId(0))..);
-        alerts.filter_map(|((subject, to), alert)| Some((subject_problem(*subject)?, *to, alert)))
+        let alerts = self.notified.range(Subject::Problem(ProblemId(0)).key(RecipientId(0))..);
+        alerts.filter_map(|(&(subject, to), alert)| match Subject::from_stored(subject) {
+            Subject::Problem(problem) => Some((problem, to, alert)),
+            _ => None,
+        })
     }
 
     /// Applies a record with the time `wall` in a cluster with `schema`.
@@ -298,7 +307,7 @@ impl Notifications {
             self.settle(settled, &mut changed);
         }
         for key @ (subject, _) in forgotten {
-            self.known_about(subject).remove(&key);
+            self.known_about(Subject::from_stored(subject)).remove(&key);
         }
         for notification in decided {
             changed.push((notification.job, notification.recipient));
@@ -320,7 +329,8 @@ impl Notifications {
             if delivered {
                 continue;
             }
-            let of_misses = (miss_subject(notification.job), recipient);
+            let subject = notification.subject();
+            let of_misses = subject.job().map_or(subject, Subject::Misses).key(recipient);
             for (known, key) in [(&mut self.notified, key), (&mut self.misses, of_misses)] {
                 if known.get(&key).is_some_and(|notified| notified.first == id) {
                     known.remove(&key);
@@ -360,15 +370,21 @@ impl Notifications {
         }
     }
 
-    fn known_about(&mut self, subject: JobId) -> &mut BTreeMap<AlertKey, NotifiedAlert> {
-        if subject.0 & MISS_SUBJECT == 0 { &mut self.notified } else { &mut self.misses }
+    fn known_about(&mut self, subject: Subject) -> &mut BTreeMap<AlertKey, NotifiedAlert> {
+        match subject {
+            Subject::Job(_) | Subject::Node(_) | Subject::Problem(_) => &mut self.notified,
+            Subject::Misses(_) => &mut self.misses,
+        }
     }
 
     fn change_alert(&mut self, id: NotificationId, new: &Notification, wall: Wall, schema: u16) {
-        let Notification { job, recipient, kind, since, count, first, .. } = *new;
+        let Notification { recipient, kind, since, count, first, .. } = *new;
         let is_apart = kind == NotificationKind::Missed && Feature::Outcomes.is_in(schema);
-        let subject = if is_apart { miss_subject(job) } else { job };
-        let key = (subject, recipient);
+        let subject = match new.subject() {
+            Subject::Job(job) if is_apart => Subject::Misses(job),
+            subject => subject,
+        };
+        let key = subject.key(recipient);
         let known = self.known_about(subject);
         match kind {
             kind if kind.is_alert() || kind == NotificationKind::Silent => {
@@ -466,7 +482,7 @@ impl Notifications {
             }
             NotificationEntry::NotifiedAlert(job, recipient, notified) => {
                 let key = (job, recipient);
-                let known = self.known_about(job);
+                let known = self.known_about(Subject::from_stored(job));
                 let follows = known.last_key_value().is_none_or(|(last, _)| *last < key);
                 known.insert(key, notified);
                 follows && known.len() <= NOTIFIED_MAX && notified.first <= self.last

@@ -14,7 +14,7 @@ use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::run::dispatch::SESSIONS_WITHIN;
 use bellwether_core::store::{
     Execution, Feature, Impairment, Notification, NotificationChanges, Record,
-    SettledNotifications, StateChange, node_subject,
+    SettledNotifications, StateChange, Subject,
 };
 use bellwether_job::NotificationRule;
 use bellwether_notification as notification;
@@ -211,10 +211,11 @@ impl Leader {
         self.notifier.nodes_at = now.mono + NODES_EVERY;
         let condition_of = |node| {
             let condition = self.dispatch.condition(node)?;
+            let subject = Subject::Node(node).stored();
             // It may have returned while there was no leader.
             let is_unheard = condition.cause == Impairment::NoResponse
                 && self.sessions.age(now.mono) < SESSIONS_WITHIN
-                && view.state().notifications().notified(node_subject(node)).next().is_none();
+                && view.state().notifications().notified(subject).next().is_none();
             if is_unheard { None } else { Some(condition) }
         };
         let rules = &view.local.settings.notifications.rules;

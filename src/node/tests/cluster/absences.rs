@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
-use bellwether_core::store::{FinalState, node_subject};
+use bellwether_core::store::{FinalState, Subject};
 use bellwether_http::Method;
 use bellwether_job::NotificationKind::{Failure, Missed, Recovery};
 use bellwether_job::NotificationRule;
@@ -202,7 +202,7 @@ fn a_worker_that_stays_away_is_reported_when_its_grace_is_over() {
             world.fault(fault);
         }
         pass_until(&mut world, of_node + 10);
-        let subject = node_subject(world.machines[1].id);
+        let subject = Subject::Node(world.machines[1].id).stored();
         let first = decided(&world).into_iter().find(|it| it.job == subject);
         let second = first.map(|it| (it.at.0 - BEGIN) as u64 / 1_000);
         assert!(

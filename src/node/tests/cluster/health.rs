@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use bellwether_base::ident::{Epoch, NodeId};
-use bellwether_core::store::{Record, node_subject};
+use bellwether_core::store::{Record, Subject};
 use bellwether_http::Method;
 use bellwether_job::{NotificationKind, NotificationRule};
 
@@ -103,7 +103,7 @@ pub(super) fn told(world: &World, at: usize) -> Vec<NotificationKind> {
         Record::Notifications(changes) => changes.decided,
         _ => Vec::new(),
     });
-    let subject = node_subject(world.machines[at].id);
+    let subject = Subject::Node(world.machines[at].id).stored();
     decided.filter(|one| one.job == subject).map(|one| one.kind).collect()
 }
 

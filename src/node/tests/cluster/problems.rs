@@ -12,7 +12,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::rng::Rng;
 use bellwether_core::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
 use bellwether_core::store::{
-    Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, subject_problem,
+    Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, Subject,
 };
 use bellwether_cron::Zone;
 use bellwether_cron::civil::format_utc;
@@ -65,7 +65,8 @@ fn told(world: &World) -> Vec<Vec<NotificationKind>> {
     let mut told: BTreeMap<JobId, Vec<NotificationKind>> = BTreeMap::new();
     for raw in &world.watch.committed {
         let Record::Notifications(changes) = decode(raw).record else { continue };
-        for one in changes.decided.iter().filter(|one| subject_problem(one.job).is_some()) {
+        for one in changes.decided.iter().filter(|one| matches!(one.subject(), Subject::Problem(_)))
+        {
             told.entry(one.job).or_default().push(one.kind);
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::rng::stable_hash;
-use bellwether_core::store::{Entry, Operation, Record, subject_node, subject_problem};
+use bellwether_core::store::{Entry, Operation, Record, Subject};
 use serde_json::Value;
 
 use super::diary;
@@ -152,7 +152,7 @@ impl Trial {
             accounts.push(account);
         }
         story.runs.sort_by_key(|run| run.group);
-        let is_cluster = |id| subject_node(id).is_some() || subject_problem(id).is_some();
+        let is_cluster = |id| Subject::from_stored(id).job().is_none();
         (story, accounts, journal.messages(is_cluster))
     }
 
@@ -386,7 +386,7 @@ impl Journal {
         for (entry, when) in &self.entries {
             let Record::Notifications(changes) = &entry.record else { continue };
             for decided in changes.decided.iter().filter(|decided| is_wanted(decided.job)) {
-                let is_problem = subject_problem(decided.job).is_some();
+                let is_problem = matches!(decided.subject(), Subject::Problem(_));
                 let event = if is_problem { "problem" } else { decided.kind.name() };
                 let at = when.from + DRIFT_MS;
                 let is_of_alert = event != "missed" && decided.report.is_none();
