@@ -4,6 +4,7 @@
 //! of one field or of a few related ones.
 
 pub(super) mod config;
+mod events;
 pub mod exit_codes;
 pub mod expression;
 pub mod http;

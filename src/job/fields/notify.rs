@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 use bellwether_json::kind;
 use bellwether_json::write::Object;
 
+pub use super::events::{EventRole, EventTraits, NotificationKind};
 use super::mailbox::mailboxes;
 use super::url::is_url;
 use super::value::{
@@ -31,72 +32,6 @@ const REMIND: OptionalDuration = OptionalDuration {
 };
 /// The value that stands for no notifications at all.
 const NONE: &str = "none";
-
-/// What a notification is about.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum NotificationKind {
-    /// The job has failed.
-    Failure,
-    /// The job works again.
-    Recovery,
-    /// Due times of the job were missed, or the outcome is unknown.
-    Missed,
-    /// A success of the job is overdue.
-    Late,
-    /// A run takes much longer than usual.
-    Long,
-    /// A run has started.
-    Start,
-    /// A run has succeeded.
-    Success,
-    /// An alert of the job is still active.
-    Reminder,
-    /// The job changes between failures and successes all the time.
-    Unstable,
-    /// A test of whether the recipient can be reached.
-    Test,
-    /// A run has printed something.
-    Output,
-    /// An alert has ended although the job has not succeeded.
-    Resolved,
-    /// An alert has begun, but the recipient only wants to hear of its end. This is not sent.
-    Silent,
-}
-
-impl NotificationKind {
-    /// Whether an alert is active from this notification on, until a notification says otherwise.
-    pub fn is_alert(self) -> bool {
-        matches!(self, Self::Failure | Self::Late | Self::Long | Self::Unstable)
-    }
-
-    /// Whether this notification ends an alert.
-    pub fn ends_alert(self) -> bool {
-        matches!(self, Self::Recovery | Self::Resolved)
-    }
-}
-
-/// The kinds that a rule can choose.
-impl Word for NotificationKind {
-    const WORDS: &'static [(Self, &'static str)] = &[
-        (Self::Failure, "failure"),
-        (Self::Recovery, "recovery"),
-        (Self::Missed, "missed"),
-        (Self::Late, "late"),
-        (Self::Long, "long"),
-        (Self::Start, "start"),
-        (Self::Success, "success"),
-        (Self::Output, "output"),
-    ];
-}
-
-/// The default events of a rule.
-const USUAL: [NotificationKind; 5] = [
-    NotificationKind::Failure,
-    NotificationKind::Recovery,
-    NotificationKind::Missed,
-    NotificationKind::Late,
-    NotificationKind::Long,
-];
 
 /// Who is notified, and what.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,7 +59,7 @@ impl Default for NotificationRule {
             mail: String::new(),
             command: String::new(),
             webhook: String::new(),
-            on: USUAL.into(),
+            on: default_events(),
             after: 1,
             remind: None,
             each_run: false,
@@ -151,8 +86,7 @@ const SECRETS: [[&str; 2]; RULES_MAX] = [
 impl NotificationRule {
     /// Whether the rule asks for notifications about single runs.
     pub fn is_about_runs(&self) -> bool {
-        use NotificationKind::{Output, Start, Success};
-        self.each_run || self.on.iter().any(|kind| matches!(kind, Start | Success | Output))
+        self.each_run || self.on.iter().any(|kind| kind.traits().role == EventRole::Run)
     }
 
     /// Reads a rule from its JSON object.
@@ -202,7 +136,7 @@ impl NotificationRule {
                 object.text(key, text);
             }
         }
-        if *on != USUAL {
+        if *on != default_events() {
             let words: Vec<String> = on.iter().map(|kind| kind.as_str().to_owned()).collect();
             object.list("on", &words);
         }
@@ -231,12 +165,14 @@ pub fn stored_rules(json: &[u8]) -> Vec<NotificationRule> {
 
 /// The oldest schema of records that has the stored value of `notify`.
 pub(crate) fn schema(json: &[u8]) -> u16 {
-    let has_output = |rule: &NotificationRule| rule.on.contains(&NotificationKind::Output);
-    if stored_rules(json).iter().any(has_output) {
-        Feature::Reports.schema()
-    } else {
-        Feature::Notifications.schema()
-    }
+    let events = stored_rules(json).into_iter().flat_map(|rule| rule.on);
+    events.map(|kind| kind.traits().schema).max().unwrap_or(Feature::Notifications.schema())
+}
+
+/// The events of a rule without `on`.
+fn default_events() -> Vec<NotificationKind> {
+    let choices = NotificationKind::WORDS.iter().map(|(kind, _)| *kind);
+    choices.filter(|kind| kind.traits().is_default).collect()
 }
 
 /// Mail addresses or names of local users, separated by `, `. Display names are left out.

@@ -147,29 +147,15 @@ impl<'a> NotificationFacts<'a> {
         if let Some(about) = &self.about_cluster {
             return about.label;
         }
-        match self.notification.kind {
-            NotificationKind::Failure => "failing",
-            NotificationKind::Recovery if self.has_misses || !self.left_open.is_empty() => {
+        match (self.notification.kind, self.alert) {
+            (NotificationKind::Recovery, _) if self.has_misses || !self.left_open.is_empty() => {
                 "partly recovered"
             }
-            NotificationKind::Recovery => "recovered",
-            NotificationKind::Missed if self.is_lost() => "lost",
-            NotificationKind::Missed => "missed",
-            NotificationKind::Late => "late",
-            NotificationKind::Long => "long",
-            NotificationKind::Start => "started",
-            NotificationKind::Success => "succeeded",
-            NotificationKind::Unstable => "unstable",
-            NotificationKind::Test => "test",
-            NotificationKind::Output => "output",
-            NotificationKind::Resolved => "resolved",
-            NotificationKind::Silent => "failing",
-            NotificationKind::Reminder => match self.alert {
-                NotificationKind::Late => "still late",
-                NotificationKind::Long => "still running",
-                NotificationKind::Unstable => "still unstable",
-                _ => "still failing",
-            },
+            (NotificationKind::Missed, _) if self.is_lost() => "lost",
+            (NotificationKind::Reminder, NotificationKind::Late) => "still late",
+            (NotificationKind::Reminder, NotificationKind::Long) => "still running",
+            (NotificationKind::Reminder, NotificationKind::Unstable) => "still unstable",
+            (kind, _) => kind.traits().label,
         }
     }
 

@@ -11,6 +11,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, percent_encoded};
 use bellwether_core::store::{Execution, Notification, State, Subject};
 use bellwether_job::NotificationKind;
+use bellwether_job::fields::notify::EventRole;
 use bellwether_report::listed;
 
 use super::cluster::{ClusterFacts, ClusterSubject, voters_text};
@@ -72,7 +73,7 @@ pub(crate) fn output_record(execution: &Execution) -> Option<Index> {
 
 /// Whether a notification of this kind replaces the earlier ones about the alert of its job.
 pub(crate) fn changes_alert(kind: NotificationKind) -> bool {
-    kind.is_alert() || kind.ends_alert() || kind == NotificationKind::Reminder
+    matches!(kind.traits().role, EventRole::Alert | EventRole::Reminder | EventRole::End)
 }
 
 /// The notifications that still matter, worst first: not the alert of a job that is over when the
@@ -94,19 +95,10 @@ pub(crate) fn relevant<'n>(
         }
     }
     relevant.reverse();
-    relevant.stable_sort_by_key(|(_, notification)| match notification.kind {
+    relevant.stable_sort_by_key(|(_, one)| match (one.subject(), one.kind) {
         // The loss of a node may be the cause of all other alerts.
-        NotificationKind::Failure if matches!(notification.subject(), Subject::Node(_)) => -1,
-        NotificationKind::Failure | NotificationKind::Reminder | NotificationKind::Unstable => 0,
-        NotificationKind::Missed => 1,
-        NotificationKind::Late => 2,
-        NotificationKind::Long => 3,
-        NotificationKind::Recovery | NotificationKind::Resolved => 4,
-        NotificationKind::Start
-        | NotificationKind::Success
-        | NotificationKind::Output
-        | NotificationKind::Silent
-        | NotificationKind::Test => 5,
+        (Subject::Node(_), NotificationKind::Failure) => 0,
+        (_, kind) => kind.traits().rank,
     });
     relevant
 }

@@ -15,6 +15,7 @@ use bellwether_base::codec::{
 };
 use bellwether_base::ident::{Index, JobId, NodeId, NotificationId, RecipientId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::fields::notify::EventRole;
 use bellwether_job::{Feature, NotificationKind};
 
 use super::State;
@@ -155,9 +156,8 @@ impl Notification {
 impl NotificationChanges {
     /// Whether only servers with [`Feature::Reports`] can read the record.
     pub fn needs_reports(&self) -> bool {
-        use NotificationKind::{Output, Resolved, Silent};
         let is_new = |one: &Notification| {
-            one.report.is_some() || matches!(one.kind, Output | Resolved | Silent)
+            one.report.is_some() || one.kind.traits().schema >= Feature::Reports.schema()
         };
         self.position.is_some() || !self.addresses.is_empty() || self.decided.iter().any(is_new)
     }
@@ -349,12 +349,12 @@ impl Notifications {
         if notification.report.is_none() {
             self.change_alert(id, &notification, wall, schema);
         }
-        let max = match notification.kind {
-            NotificationKind::Silent => return,
+        let max = match notification.kind.traits().role {
+            EventRole::SilentAlert => return,
             _ if !Feature::Reports.is_in(schema) => OLD_WAITING_MAX,
-            NotificationKind::Start | NotificationKind::Success => RUNS_WAITING_MAX,
             _ if notification.report.is_some() => RUNS_WAITING_MAX,
-            kind if kind.ends_alert() => ENDS_WAITING_MAX,
+            EventRole::Run => RUNS_WAITING_MAX,
+            EventRole::End => ENDS_WAITING_MAX,
             _ => WAITING_MAX,
         };
         self.enqueue(notification.recipient, notification, max);
@@ -386,37 +386,28 @@ impl Notifications {
         };
         let key = subject.key(recipient);
         let known = self.known_about(subject);
-        match kind {
-            kind if kind.is_alert() || kind == NotificationKind::Silent => {
+        match kind.traits().role {
+            EventRole::Alert | EventRole::SilentAlert => {
                 if known.len() < NOTIFIED_MAX || known.contains_key(&key) {
                     let first = first.unwrap_or(id);
                     known.insert(key, NotifiedAlert { kind, since, at: wall, first });
                 }
             }
-            NotificationKind::Reminder => {
+            EventRole::Reminder => {
                 if let Some(notified) = known.get_mut(&key) {
                     notified.at = wall;
                 }
             }
-            NotificationKind::Recovery | NotificationKind::Resolved => {
+            EventRole::End => {
                 known.remove(&key);
                 self.subscriptions.entry(key).and_modify(|(_, end)| *end = Some(id));
             }
             // A lost run says nothing about missed due times.
-            NotificationKind::Missed if is_apart && count == 0 => {}
-            NotificationKind::Missed if known.len() < NOTIFIED_MAX => {
+            EventRole::Miss if is_apart && count == 0 => {}
+            EventRole::Miss if known.len() < NOTIFIED_MAX => {
                 known.entry(key).or_insert(NotifiedAlert { kind, since, at: wall, first: id });
             }
-            NotificationKind::Missed
-            | NotificationKind::Start
-            | NotificationKind::Success
-            | NotificationKind::Output
-            | NotificationKind::Test => {}
-            NotificationKind::Failure
-            | NotificationKind::Late
-            | NotificationKind::Long
-            | NotificationKind::Unstable
-            | NotificationKind::Silent => {}
+            EventRole::Miss | EventRole::Run | EventRole::Test => {}
         }
     }
 
@@ -631,12 +622,9 @@ impl Marked {
 
 impl NotifiedAlert {
     fn check(&self) -> Result<(), &'static str> {
-        if self.kind.is_alert()
-            || matches!(self.kind, NotificationKind::Missed | NotificationKind::Silent)
-        {
-            Ok(())
-        } else {
-            Err("kind of alert")
+        match self.kind.traits().role {
+            EventRole::Alert | EventRole::SilentAlert | EventRole::Miss => Ok(()),
+            _ => Err("kind of alert"),
         }
     }
 }
