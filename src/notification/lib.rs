@@ -7,6 +7,7 @@
 //! delivers it.
 #![forbid(unsafe_code)]
 
+mod compat;
 mod decide;
 mod deliver;
 mod settings;

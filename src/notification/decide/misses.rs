@@ -11,9 +11,10 @@ use bellwether_base::time::Wall;
 use bellwether_core::schedule::is_miss_held;
 use bellwether_core::store::{Incident, Job, Notification, NotifiedAlert, Reason, State, Subject};
 use bellwether_job::fields::recipient::recipients;
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_job::{NotificationKind, NotificationRule};
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
+use crate::compat::was_decided;
 
 /// What is due about the misses of the job `id`, which is `job` unless it is gone.
 pub(super) fn examine(
@@ -99,17 +100,6 @@ fn is_news(
         .last_ended(now)
         .is_some_and(|silence| alert.at < silence.until && silence.since <= last);
     has_begun || was_hidden || remind.is_some_and(|interval| alert.at + interval <= last)
-}
-
-/// Whether a leader has dealt with `incident` before the incidents were stored. An upgrade must not
-/// raise it again.
-fn was_decided(state: &State, job: &Job, incident: &Incident, now: Wall) -> bool {
-    // In older schemas, an alert of the job displaces what recipients know of its misses.
-    let at = if state.supports(Feature::Outcomes) { incident.last.at } else { incident.since };
-    let until = state.notifications().until();
-    (incident.is_inherited || !state.stores_incidents())
-        && (at..=now).contains(&until)
-        && job.silence_at(at).is_none()
 }
 
 /// The notification about the `new` ones among `all` misses. It begins with the newest of all, so

@@ -203,12 +203,6 @@ impl OpenMessage {
         }
     }
 
-    /// The notifications that it shows, and how many more it counts.
-    #[deprecated(since = "0.4.0", note = "use `shown` and `only_counted`")]
-    pub fn content<'s>(&self, state: &'s State) -> (Vec<(NotificationId, &'s Notification)>, u32) {
-        (self.shown(state), self.only_counted())
-    }
-
     fn unshown(&self) -> usize {
         self.notifications.len().saturating_sub(SHOWN_MAX)
     }

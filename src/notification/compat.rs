@@ -1,0 +1,27 @@
+//! What serves only released names, and the data of older versions.
+
+use bellwether_base::ident::NotificationId;
+use bellwether_base::time::Wall;
+use bellwether_core::store::{Incident, Job, Notification, State};
+use bellwether_job::Feature;
+
+use crate::deliver::outbox::OpenMessage;
+
+impl OpenMessage {
+    /// The notifications that it shows, and how many more it counts.
+    #[deprecated(since = "0.4.0", note = "use `shown` and `only_counted`")]
+    pub fn content<'s>(&self, state: &'s State) -> (Vec<(NotificationId, &'s Notification)>, u32) {
+        (self.shown(state), self.only_counted())
+    }
+}
+
+/// Whether a leader has dealt with `incident` before the incidents were stored. An upgrade must not
+/// raise it again.
+pub(crate) fn was_decided(state: &State, job: &Job, incident: &Incident, now: Wall) -> bool {
+    // In older schemas, an alert of the job displaces what recipients know of its misses.
+    let at = if state.supports(Feature::Outcomes) { incident.last.at } else { incident.since };
+    let until = state.notifications().until();
+    (incident.is_inherited || !state.stores_incidents())
+        && (at..=now).contains(&until)
+        && job.silence_at(at).is_none()
+}
