@@ -43,10 +43,10 @@ pub(super) fn examine(
     for (to, remind) in wanted {
         let mut new = misses.clone();
         match known.get(&to) {
-            Some((_, alert)) => new.retain(|incident| is_news(job, incident, alert, remind, now)),
+            Some((_, alert)) => new.retain(|incident| is_new(job, incident, alert, remind, now)),
             None => new.retain(|incident| !was_decided(state, job, incident, now)),
         }
-        // One message stands for all, so those that are held go with any other.
+        // One message stands for all, so those that are held back go with any other.
         if new.iter().any(|incident| !is_miss_held(state, job, incident, now)) {
             findings.forgotten.extend(known.get(&to).map(|(key, _)| *key));
             findings.notifications.extend(notification(id, to, &misses, &new, now));
@@ -57,7 +57,7 @@ pub(super) fn examine(
     findings
 }
 
-/// Whoever asks for a run on a drained node is told at once.
+/// Whoever asks for a run on a drained node is notified at once.
 fn is_notified(incident: &Incident) -> bool {
     if let Some(execution) = incident.last.execution()
         && incident.first_run == Some(execution.id())
@@ -82,7 +82,7 @@ fn reminders(rules: &[NotificationRule]) -> BTreeMap<RecipientId, Option<Duratio
 }
 
 /// Whether `incident` says more than the `alert` that a recipient has got.
-fn is_news(
+fn is_new(
     job: &Job,
     incident: &Incident,
     alert: &NotifiedAlert,
@@ -103,7 +103,7 @@ fn is_news(
 }
 
 /// The notification about the `new` ones among `all` misses. It begins with the newest of all, so
-/// that none of them is news afterwards.
+/// that none of them is new afterwards.
 fn notification(
     job: JobId,
     recipient: RecipientId,

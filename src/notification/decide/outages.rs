@@ -135,8 +135,8 @@ impl Outages {
         for outage in &self.list {
             for (id, (recipient, wants_end)) in &self.recipients {
                 let knows = outage.notified.contains(id);
-                let is_owed = if outage.is_over { knows && *wants_end } else { !knows };
-                if is_owed {
+                let is_pending = if outage.is_over { knows && *wants_end } else { !knows };
+                if is_pending {
                     messages.push((outage.clone(), recipient.clone()));
                 }
             }

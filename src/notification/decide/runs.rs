@@ -116,8 +116,8 @@ impl RunEvents {
             StateChange::Ended(job, run) if state.ended().is_empty() => {
                 let late = self.execution(state, job, run).filter(|one| one.run.record == index);
                 if let Some(execution) = late {
-                    let is_news = execution.run.outcome().is_some_and(|it| it.is_late_success());
-                    self.push(index, RunEvent::end(job, execution, is_news, at));
+                    let is_new = execution.run.outcome().is_some_and(|it| it.is_late_success());
+                    self.push(index, RunEvent::end(job, execution, is_new, at));
                 }
             }
             StateChange::Retried(job, next) => {

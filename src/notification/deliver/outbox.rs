@@ -46,7 +46,7 @@ const ORDER_EVERY: Duration = Duration::from_secs(1);
 /// last attempt has failed.
 pub(crate) const DELIVERIES_MAX: usize = 32;
 pub(crate) const RETRIES_MAX: usize = 16;
-/// Most notifications that one message settles.
+/// Most notifications that one message has.
 pub const MESSAGE_MAX: usize = 9_000;
 /// Most notifications that a mail is made from. It only counts the others.
 const SHOWN_MAX: usize = 1_000;
@@ -100,7 +100,7 @@ pub struct OpenMessage {
     pub deferred: Option<String>,
     /// The notifications in it, oldest first.
     pub notifications: Vec<NotificationId>,
-    /// How many dropped notifications it settles.
+    /// How many dropped notifications it counts.
     dropped: u32,
     /// The number of the attempt, from 1.
     pub attempt: u32,
@@ -413,7 +413,7 @@ impl Outbox {
         };
         let must_wait = packing == Packing::EachRun
             && age < ORDER_TIMEOUT
-            && self.overtakes_start(context, first, oldest);
+            && self.is_start_pending(context, first, oldest);
         let mailbox = self.mailboxes.get_mut(&id)?;
         if must_wait {
             mailbox.open_at = now + ORDER_EVERY;
@@ -441,7 +441,7 @@ impl Outbox {
     }
 
     /// Whether the start of the run in `notification` is still on its way to another webhook.
-    fn overtakes_start(
+    fn is_start_pending(
         &self,
         context: &MessageContext<'_>,
         id: NotificationId,
@@ -605,7 +605,7 @@ impl Outbox {
         }
     }
 
-    /// Forgets a message that an applied record has settled, and counts its notifications.
+    /// Forgets a message whose end is in an applied record, and counts its notifications.
     pub fn forget(&mut self, settled: &SettledNotifications) -> Option<OpenMessage> {
         let id = settled.recipient;
         let count = settled.notifications.len() as u64;

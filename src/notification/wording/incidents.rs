@@ -124,7 +124,7 @@ fn is_ended_by(streak: &FailureStreak, recovery: &Notification) -> bool {
 }
 
 /// How often the job has failed in the alert that `recovery` ends, such as `2 failures`. The alert
-/// of an unstable job has several streaks.
+/// of an unstable job has several failure streaks.
 pub(super) fn failures_before(job: &Job, recovery: &Notification) -> Option<String> {
     let mut count: u32 = 0;
     let mut may_be_more = false;

@@ -35,7 +35,8 @@ pub(crate) struct MessageLimits {
     pub(crate) notifications: usize,
 }
 
-/// The records with the outputs that a message about `notices` shows, at most [`OUTPUTS_MAX`].
+/// The records with the outputs that a message about `notifications` shows, at most
+/// [`OUTPUTS_MAX`].
 pub fn output_records(state: &State, notifications: &[&Notification]) -> Vec<Index> {
     let numbered = notifications.iter().map(|notification| (NotificationId(0), *notification));
     let runs = relevant(state, numbered.collect())
@@ -106,7 +107,7 @@ pub(crate) fn relevant<'n>(
 /// What a message says, whatever its format.
 pub(crate) struct NotificationMessage<'m, 'a> {
     pub(crate) context: &'m MessageContext<'a>,
-    /// The first notice that the message settles.
+    /// The first notification in the message.
     pub(crate) id: NotificationId,
     pub(crate) facts: &'m [NotificationFacts<'m>],
     /// How many notifications are only counted.

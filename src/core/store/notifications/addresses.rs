@@ -1,8 +1,8 @@
-//! Where a notification goes, also when no rule says so any more.
+//! Finds the address of a recipient, even if no rule names it any more.
 //!
-//! A notification has only the id of its recipient. An alert outlives an edit or the deletion of
-//! its job, and a mail server may defer some addresses of a list. The state keeps what is needed
-//! then, but never a command or a URL from the settings.
+//! A notification has only the id of its recipient, and the rules have the address. The state keeps
+//! an address in two cases: an alert may outlive an edit or the deletion of its job, and a mail
+//! server may defer some addresses of a list. It never keeps a command or a URL from the settings.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use bellwether_job::fields::recipient::{Recipient, node_rules, recipients, rules
 use super::{AlertKey, NOTIFIED_MAX, Notifications, SettledNotifications, Subject, WAITING_MAX};
 use crate::store::State;
 
-/// Most subscriptions. Further alerts end only while a rule names their recipient.
+/// Most subscriptions. Beyond it, the end of an alert reaches only recipients that a rule names.
 pub const SUBSCRIPTIONS_MAX: usize = 2 * NOTIFIED_MAX;
 /// Most lists of deferred addresses for which mail waits. Further mail is dropped.
 pub(super) const DEFERRED_MAX: usize = 1_000;
@@ -24,16 +24,17 @@ pub(super) const DEFERRED_MAX: usize = 1_000;
 pub(super) const GIVEN_UP_MAX: usize = 1_000;
 const GIVEN_UP_KEPT: Duration = Duration::from_secs(86_400);
 
-/// What it takes to end an alert for a program. It is kept until that end is delivered or given up.
+/// What is needed to notify a command or a webhook of the end of an alert. It is kept until that
+/// notification is delivered or given up.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Subscription {
-    /// The name of the job; empty for a node.
+    /// The name of the job; empty for a node or a standing problem.
     pub job_name: String,
-    /// The program.
+    /// The command or the webhook.
     pub subscriber: Subscriber,
 }
 
-/// A program that wants to hear when an alert ends.
+/// A command or a webhook that is notified when an alert ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Subscriber {
     /// A command in the definition of the job.
@@ -47,21 +48,21 @@ pub enum Subscriber {
 /// What a record says about addresses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AddressChange {
-    /// The recipient knows of an alert of the job or node, and wants to hear of its end.
+    /// The recipient has an alert about this subject, and is to be notified of its end.
     Subscribed(JobId, RecipientId, Subscription),
-    /// The notifications that this record settles for the recipient wait again, for these mail
-    /// addresses only.
+    /// The mail server has deferred these addresses of the recipient. The notifications of the
+    /// message in this record wait again, for them only.
     Deferred(RecipientId, String),
 }
 
-/// The oldest notification in the last message to a recipient, which was given up.
+/// The last message to a recipient was given up. This describes its oldest notification.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GivenUp {
     /// Its job, or the id that stands for a node or a standing problem.
     pub job: JobId,
     /// The time of its event.
     pub since: Wall,
-    /// When it is no longer of interest.
+    /// When it expires.
     pub until: Wall,
     /// The deferred addresses that it was for; empty if it was for the recipient of a rule.
     addresses: String,
@@ -70,7 +71,7 @@ pub struct GivenUp {
 impl State {
     /// The recipient `to` of a notification about `subject`; `None` if it is no longer known.
     /// `defaults` are the rules in the settings. The end of an alert also goes to a recipient that
-    /// the job has lost.
+    /// was removed from the job.
     pub fn recipient(
         &self,
         defaults: &[NotificationRule],
@@ -94,7 +95,7 @@ impl State {
         kept.and_then(Subscription::recipient).or_else(|| find(defaults))
     }
 
-    /// The name of a job that exists, or that `to` knows of.
+    /// The name of the job of an alert. If the job is gone, its subscription may have the name.
     pub fn notified_name(&self, (subject, to): AlertKey) -> Option<&str> {
         let job = self.job_or_deleted(Subject::from_stored(subject).job()?);
         let kept = || self.notifications.subscription((subject, to)).map(|one| &*one.job_name);
@@ -103,7 +104,7 @@ impl State {
 }
 
 impl Subscription {
-    /// The program, unless it is in the settings.
+    /// The command or the webhook; `None` if it is from the settings.
     pub fn recipient(&self) -> Option<Recipient> {
         match &self.subscriber {
             Subscriber::Command(command) => Some(Recipient::Command(command.clone())),
@@ -114,7 +115,7 @@ impl Subscription {
 }
 
 impl Notifications {
-    /// What is kept to end the alert of a job or a node for a recipient.
+    /// The subscription of a recipient to the end of an alert.
     pub fn subscription(&self, key: AlertKey) -> Option<&Subscription> {
         self.subscriptions.get(&key).map(|(subscription, _)| subscription)
     }
@@ -124,7 +125,7 @@ impl Notifications {
         self.subscriptions.len()
     }
 
-    /// The recipients that stand for deferred addresses.
+    /// The ids of the queues of deferred mail.
     pub fn deferred(&self) -> impl Iterator<Item = RecipientId> + '_ {
         self.deferred.keys().copied()
     }
@@ -134,7 +135,7 @@ impl Notifications {
         self.deferred.len() + count <= DEFERRED_MAX
     }
 
-    /// The recipients whose last message was given up, perhaps long ago.
+    /// The recipients whose last message was given up, including expired entries.
     pub fn given_up(&self) -> &std::collections::BTreeMap<RecipientId, GivenUp> {
         &self.given_up
     }
@@ -161,8 +162,8 @@ impl Notifications {
         }
     }
 
-    /// Copies the notifications of `settled` into a queue for `addresses`, so that they hold up no
-    /// mail to the others. The copies change no alert.
+    /// Copies the notifications of `settled` into a queue for `addresses`, so that they do not
+    /// delay mail to the other addresses. The copies change no alert.
     pub(super) fn defer(&mut self, settled: &SettledNotifications, addresses: &str) {
         let queue = deferred_id(addresses);
         if !self.deferred.contains_key(&queue) && !self.may_defer(1) {
@@ -176,7 +177,7 @@ impl Notifications {
         }
     }
 
-    /// Notes whether a message that is being settled at `wall` was given up.
+    /// Updates [`Notifications::given_up`] for a message that was delivered or given up at `wall`.
     pub(super) fn note_result(&mut self, settled: &SettledNotifications, wall: Wall) {
         let to = settled.recipient;
         self.given_up.remove(&to);

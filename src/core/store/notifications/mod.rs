@@ -1,8 +1,8 @@
-//! What the recipients of notifications have received about the jobs, and what is still pending.
+//! The notifications that wait for delivery, and the open alerts that each recipient knows of.
 //!
 //! The leader decides each notification once, and the decision is a record. So a new leader sends
-//! what is still waiting, repeats nothing, and knows whom to notify of a recovery. Delivered
-//! notifications leave the state.
+//! what is still waiting, repeats nothing, and knows whom to notify of a recovery. A notification
+//! leaves the state when it is delivered or given up.
 
 mod addresses;
 mod subject;
@@ -32,10 +32,10 @@ pub const WAITING_MAX: usize = 20_000;
 pub const RUNS_WAITING_MAX: usize = 10_000;
 /// The limit for all notifications while a server is older than [`Feature::Reports`].
 const OLD_WAITING_MAX: usize = 1_000;
-/// Maximum number of pairs of a job and a recipient that knows of its alert. Beyond it, further
-/// alerts are not sent. As many may know of misses.
+/// Maximum number of open alerts, counted once for each recipient. Beyond it, further alerts are
+/// not sent. The alerts about missed due times have a separate limit of the same size.
 pub const NOTIFIED_MAX: usize = 100_000;
-/// There is room for the end of each alert.
+/// The limit for notifications that end an alert: a full queue has room for the end of each one.
 const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 
 /// A [`Subject::stored`] and a recipient.
@@ -73,31 +73,31 @@ pub struct Notification {
     pub job: JobId,
     /// The recipient.
     pub recipient: RecipientId,
-    /// What it is about.
+    /// The event.
     pub kind: NotificationKind,
-    /// When that happened.
+    /// The time of the event.
     pub at: Wall,
-    /// Since when the alert has been active; like `at` if the notification is not about an alert.
+    /// When the alert began; equal to `at` if the notification is not about an alert.
     pub since: Wall,
-    /// How often it has failed in a row, or how many due times it has missed: 0 for a lost run.
-    /// Of a node, it is the number of the impairment.
+    /// The number of failures in a row. For `Missed`, the number of missed due times, or 0 for a
+    /// lost run. For a node, the code of its impairment.
     pub count: u32,
-    /// The run that is the reason, if there is one.
+    /// The run that has caused the event, if any.
     pub run: Option<RunId>,
-    /// That run, if this is a *report*: a message of its own about one run, which changes no alert.
-    /// The history may have dropped the run when the message is sent.
+    /// A copy of that run, which the history may drop before the message is sent. Only a *report*
+    /// has one: a notification about one run that is sent alone and changes no alert.
     pub report: Option<Box<RunReport>>,
     /// The first notification about the same alert; `None` if this is the first.
     pub first: Option<NotificationId>,
 }
 
-/// The alert of a job that a recipient knows of.
+/// An open alert that a recipient knows of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NotifiedAlert {
-    /// The alert: one of the kinds for which [`NotificationKind::is_alert`] is true, `Missed` or
-    /// `Silent`.
+    /// The event that has begun or last changed it: `Missed`, `Silent`, or one for which
+    /// [`NotificationKind::is_alert`] is true.
     pub kind: NotificationKind,
-    /// Since when the alert has been active.
+    /// When the alert began.
     pub since: Wall,
     /// When the recipient was last notified.
     pub at: Wall,
@@ -105,15 +105,14 @@ pub struct NotifiedAlert {
     pub first: NotificationId,
 }
 
-/// Notifications that no longer wait, because one message has delivered them or could not be
-/// delivered.
+/// The notifications of one message that was delivered or given up. They no longer wait.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SettledNotifications {
     /// The recipient.
     pub recipient: RecipientId,
     /// The notifications.
     pub notifications: Vec<NotificationId>,
-    /// How many notifications without a place among the waiting ones the message has counted.
+    /// How many of the [`Notifications::dropped`] ones the message has counted.
     pub dropped: u32,
     /// Whether the message was delivered. If not, the recipient does not know of the alert.
     pub delivered: bool,
@@ -124,19 +123,19 @@ pub struct SettledNotifications {
 pub struct NotificationChanges {
     /// Notifications have been decided for all events until this time.
     pub until: Wall,
-    /// Notifications that no longer wait. They are settled first.
+    /// The messages that were delivered or given up. They are applied before `decided`.
     pub settled: Vec<SettledNotifications>,
-    /// Alerts that have ended or no longer matter, although no notification is sent.
+    /// The alerts that end without a notification.
     pub forgotten: Vec<(JobId, RecipientId)>,
     /// New notifications.
     pub decided: Vec<Notification>,
-    /// The new position, if it is recorded.
+    /// The new [`Notifications::position`]; `None` leaves it as it is.
     pub position: Option<RunPosition>,
-    /// New subscriptions, and the addresses for which settled notifications wait again.
+    /// New subscriptions, and the addresses that a mail server has deferred.
     pub addresses: Vec<AddressChange>,
 }
 
-/// How far the notifications about single runs are decided.
+/// Up to which record the notifications about single runs are decided.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RunPosition {
     /// The last record whose events are all decided.
@@ -171,11 +170,12 @@ pub struct Notifications {
     position: Option<RunPosition>,
     waiting: BTreeMap<RecipientId, WaitingNotifications>,
     notified: BTreeMap<AlertKey, NotifiedAlert>,
-    /// The same for [`Subject::Misses`]. An outage must not take the room of other alerts.
+    /// The alerts about [`Subject::Misses`]. An outage can cause one for each job, so they must
+    /// not count against the limit of the others.
     misses: BTreeMap<AlertKey, NotifiedAlert>,
-    /// Each with the newest notification that ends its alert.
+    /// Each subscription, with the newest notification that ends its alert.
     subscriptions: BTreeMap<AlertKey, (Subscription, Option<NotificationId>)>,
-    /// The addresses of those queues in `waiting` that have deferred mail.
+    /// For each queue of deferred mail in `waiting`, its addresses.
     deferred: BTreeMap<RecipientId, String>,
     given_up: BTreeMap<RecipientId, GivenUp>,
 }
@@ -200,12 +200,13 @@ impl Notifications {
         self.until
     }
 
-    /// How far the notifications about single runs are decided; `None` if no rule has wanted any.
+    /// Up to which record the notifications about single runs are decided; `None` if no rule has
+    /// requested any.
     pub fn position(&self) -> Option<RunPosition> {
         self.position
     }
 
-    /// The recipients for whom notifications are waiting, and not only a count of dropped ones.
+    /// The recipients for whom at least one notification waits. Dropped ones do not count.
     pub fn recipients(&self) -> impl Iterator<Item = RecipientId> + '_ {
         let waiting = self.waiting.iter().filter(|(_, waiting)| !waiting.notifications.is_empty());
         waiting.map(|(recipient, _)| *recipient)
@@ -227,27 +228,28 @@ impl Notifications {
         self.waiting.get(&recipient)?.notifications.get(&id)
     }
 
-    /// How many notifications for a recipient had no place among the waiting ones since the last
-    /// message to it.
+    /// How many notifications for a recipient were dropped since the last message to it, because
+    /// its queue was full.
     pub fn dropped(&self, recipient: RecipientId) -> u32 {
         self.waiting.get(&recipient).map_or(0, |waiting| waiting.dropped)
     }
 
-    /// The alert about `subject` that `to` knows of, apart from missed due times.
+    /// The alert about `subject` that `to` knows of, other than one about missed due times.
     #[doc(hidden)]
     pub fn alert(&self, subject: Subject, to: RecipientId) -> Option<&NotifiedAlert> {
         self.notified.get(&subject.key(to)).filter(|alert| alert.kind != NotificationKind::Missed)
     }
 
-    /// The alert of `job` that its recipients know of, apart from missed due times.
+    /// The recipients that know of an alert of `job`, other than one about missed due times.
     pub fn notified(&self, job: JobId) -> impl Iterator<Item = (RecipientId, &NotifiedAlert)> {
         let known = self.notified.range(keys_of(job));
         let alerts = known.filter(|(_, notified)| notified.kind != NotificationKind::Missed);
         alerts.map(|((_, recipient), notified)| (*recipient, notified))
     }
 
-    /// The recipients that know of missed due times of `job`, each in the key by which that is
-    /// forgotten. Without [`Feature::Outcomes`], the misses share the place of the job's alert.
+    /// The alerts about missed due times of `job`, each with the key that ends it in
+    /// [`NotificationChanges::forgotten`]. Before [`Feature::Outcomes`], that is the key of the
+    /// job's own alert.
     pub fn notified_misses(&self, job: JobId) -> impl Iterator<Item = (AlertKey, &NotifiedAlert)> {
         let known = self.misses.range(keys_of(Subject::Misses(job).stored()));
         let known = known.chain(self.notified.range(keys_of(job)));
@@ -255,7 +257,7 @@ impl Notifications {
         misses.map(|(key, notified)| (*key, notified))
     }
 
-    /// The jobs of whose alerts or misses recipients know. A job may come more than once.
+    /// The jobs with an open alert, also one about missed due times. A job may be repeated.
     pub fn alerted_jobs(&self) -> impl Iterator<Item = JobId> + '_ {
         let keys = self.notified.keys().chain(self.misses.keys());
         keys.filter_map(|(subject, _)| Subject::from_stored(*subject).job())
@@ -329,6 +331,7 @@ impl Notifications {
             if delivered {
                 continue;
             }
+            // The recipient does not know of an alert that this notification has begun.
             let subject = notification.subject();
             let of_misses = subject.job().map_or(subject, Subject::Misses).key(recipient);
             for (known, key) in [(&mut self.notified, key), (&mut self.misses, of_misses)] {
@@ -360,7 +363,7 @@ impl Notifications {
         self.enqueue(notification.recipient, notification, max);
     }
 
-    /// Adds the newest notification to a queue that may have `max`.
+    /// Adds `notification` under the newest id, or counts it as dropped if the queue has `max`.
     fn enqueue(&mut self, queue: RecipientId, notification: Notification, max: usize) {
         let waiting = self.waiting.entry(queue).or_default();
         if waiting.notifications.len() < max {
@@ -530,7 +533,7 @@ variants!(NotificationEntry "notification entry" {
     GivenUp = 7 (recipient, given_up),
 });
 
-/// The run is an optional id, or this byte and a report.
+/// Marks a report. It takes the place of the 0 or 1 with which the optional `run` begins.
 const REPORT: u8 = 2;
 
 impl Codec for Notification {
@@ -594,7 +597,8 @@ impl AtEnd {
     }
 }
 
-/// Encodes the changes of addresses only if there are any, after a number that is no position.
+/// Encodes the changes of addresses only if there are any. A mark that no position can begin with
+/// precedes them, because the position is optional too.
 enum Marked {}
 
 impl Marked {
@@ -675,7 +679,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recipient_knows_what_it_was_told_until_a_recovery() {
+    fn a_recipient_knows_of_an_alert_until_a_recovery() {
         use NotificationKind::{Failure, Late, Missed, Recovery, Reminder};
         for (kinds, expected) in [
             (&[Failure][..], Some(Failure)),
@@ -733,7 +737,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recipient_that_was_not_reached_does_not_know_of_the_trouble() {
+    fn a_recipient_that_was_not_reached_does_not_know_of_the_alert() {
         for (delivered, left) in [(true, 1), (false, 0)] {
             let mut notifications = Notifications::default();
             let kinds = [NotificationKind::Failure, NotificationKind::Missed];
@@ -746,7 +750,7 @@ mod tests {
     }
 
     #[test]
-    fn notices_beyond_the_limit_are_counted() {
+    fn notifications_beyond_the_limit_are_counted() {
         let mut notifications = Notifications::default();
         let jobs = 0..WAITING_MAX as u64 + 3;
         decide(
@@ -823,7 +827,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_has_all_notices_in_order() {
+    fn a_snapshot_has_all_notifications_in_order() {
         let mut notifications = Notifications::default();
         let all = [(1, 5), (1, 6), (2, 5)]
             .map(|(job, to)| notification(job, to, NotificationKind::Failure));

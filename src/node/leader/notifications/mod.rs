@@ -32,10 +32,10 @@ use long_outputs::LongOutput;
 
 /// An attempt has failed if the launcher has not reported its end after this time.
 const UNHEARD: Duration = Duration::from_secs(60);
-/// Most notifications and messages that one record settles, with 8 to 40 bytes each.
+/// Most ended messages and their notifications in one record, with 8 to 40 bytes each.
 const SETTLED_MAX: usize = 10_000;
 const _: () = assert!(MESSAGE_MAX < SETTLED_MAX);
-/// No further message is settled when so many notifications must wait again.
+/// A record takes no further ended message when so many notifications must wait again.
 const REPEATED_MAX: usize = 1_000;
 /// The same for mails with deferred addresses. A list of addresses has up to 2 kB.
 const DEFERRED_MAX: usize = 16;
@@ -61,7 +61,7 @@ pub(super) struct Notifier {
     pub(super) outbox: Outbox,
     /// Why the last attempt has failed, for the recipients that still lack a notification.
     pub(super) failures: BTreeMap<RecipientId, String>,
-    /// The record about notifications that is not applied yet, and the messages that it settles.
+    /// The record about notifications that is not applied yet, and the ended messages in it.
     /// The next one is decided after it, because it says what recipients know.
     pending: Option<(Index, Vec<SettledNotifications>)>,
     /// The outputs for which mails wait, by the number of their read.
