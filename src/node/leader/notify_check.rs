@@ -151,15 +151,5 @@ fn test_notification(
     test: NotificationTest,
     recipient: &Recipient,
 ) -> Notification {
-    Notification {
-        job: Subject::Job(test.job).stored(),
-        recipient: recipient.id(),
-        kind: NotificationKind::Test,
-        at: view.now.wall,
-        since: view.now.wall,
-        count: 0,
-        run: None,
-        report: None,
-        first: None,
-    }
+    Notification::new(Subject::Job(test.job), recipient.id(), NotificationKind::Test, view.now.wall)
 }

@@ -45,17 +45,9 @@ impl Resolver<'_> {
     }
 
     fn end(self, to: RecipientId, notified: NotifiedAlert) -> Notification {
-        Notification {
-            job: Subject::Job(self.job).stored(),
-            recipient: to,
-            kind: NotificationKind::Resolved,
-            at: self.now.wall(),
-            since: notified.since,
-            count: 0,
-            run: None,
-            report: None,
-            first: Some(notified.first),
-        }
+        let subject = Subject::Job(self.job);
+        let new = Notification::new(subject, to, NotificationKind::Resolved, self.now.wall());
+        Notification { since: notified.since, first: Some(notified.first), ..new }
     }
 }
 
@@ -505,17 +497,13 @@ impl Examined<'_> {
             _ => incidents.last_failure().map_or(last, |incident| incident.last.run()),
         };
         self.findings.notifications.push(Notification {
-            job: Subject::Job(self.job.id).stored(),
-            recipient: to,
-            kind,
-            at: self.now.wall(),
             since,
             count: incidents.streak().map_or(0, |streak| streak.count),
             run,
-            report: None,
             first: notified
                 .filter(|notified| notified.kind != NotificationKind::Silent)
                 .map(|notified| notified.first),
+            ..Notification::new(Subject::Job(self.job.id), to, kind, self.now.wall())
         });
     }
 

@@ -124,10 +124,8 @@ impl<'a> ClusterAlerts<'a> {
         count: u32,
         first: Option<NotificationId>,
     ) {
-        let job = subject.stored();
-        let at = self.now;
-        let new =
-            Notification { job, recipient, kind, at, since, count, run: None, report: None, first };
+        let new = Notification::new(subject, recipient, kind, self.now);
+        let new = Notification { since, count, first, ..new };
         if kind == NotificationKind::Failure {
             let new = std::slice::from_ref(&new);
             self.changes.addresses.extend(subscriptions(self.state, subject, self.defaults, new));

@@ -117,15 +117,6 @@ fn notification(
     for incident in new {
         count = count.saturating_add(incident.count());
     }
-    Some(Notification {
-        job: Subject::Job(job).stored(),
-        recipient,
-        kind: NotificationKind::Missed,
-        at: now,
-        since: since.unwrap_or(now),
-        count,
-        run: named.last.run(),
-        report: None,
-        first: None,
-    })
+    let missed = Notification::new(Subject::Job(job), recipient, NotificationKind::Missed, now);
+    Some(Notification { since: since.unwrap_or(now), count, run: named.last.run(), ..missed })
 }

@@ -203,22 +203,14 @@ fn notification(
     recipient: RecipientId,
     alerts: &[Notification],
 ) -> Notification {
-    let mut new = Notification {
-        job: Subject::Job(job.id).stored(),
-        recipient,
-        kind: NotificationKind::Missed,
-        at: run.at,
-        since: run.at,
-        count: 0,
-        run: Some(run.execution.id()),
-        report: None,
-        first: None,
-    };
+    let subject = Subject::Job(job.id);
+    let mut new = Notification::new(subject, recipient, NotificationKind::Missed, run.at);
+    new.run = Some(run.execution.id());
     let mut is_report = job.deletion().is_some();
     if run.why != Notability::Lost {
         new.kind = NotificationKind::Failure;
         new.count = failures(job);
-        let known = state.notifications().alert(Subject::Job(job.id), recipient);
+        let known = state.notifications().alert(subject, recipient);
         let is_failure = |kind| kind == NotificationKind::Failure;
         match known {
             Some(alert) if is_failure(alert.kind) && !is_report => {

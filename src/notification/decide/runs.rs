@@ -355,15 +355,10 @@ impl RunEvent {
         let mut notifications = Vec::new();
         for (recipient, kind, is_report) in wanted {
             notifications.push(Notification {
-                job: Subject::Job(job).stored(),
-                recipient,
-                kind,
-                at,
-                since: at,
                 count: if kind == NotificationKind::Failure { failures().max(1) } else { 1 },
                 run: Some(execution.id()),
                 report: if is_report { Some(Box::new(execution.report())) } else { None },
-                first: None,
+                ..Notification::new(Subject::Job(job), recipient, kind, at)
             });
         }
         notifications

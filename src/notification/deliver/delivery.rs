@@ -95,17 +95,13 @@ impl Outage {
             attempt,
             now,
         };
+        let kind =
+            if self.is_over { NotificationKind::Recovery } else { NotificationKind::Failure };
         let notification = Notification {
-            // No job has this id. The facts about the outage replace those of the subject.
-            job: Subject::Job(JobId(0)).stored(),
-            recipient: recipient.id(),
-            kind: if self.is_over { NotificationKind::Recovery } else { NotificationKind::Failure },
-            at: now,
             since: self.since,
-            count: 0,
-            run: None,
-            report: None,
             first: if self.is_over { Some(self.message_id(self.since)) } else { None },
+            // No job has this id. The facts about the outage replace those of the subject.
+            ..Notification::new(Subject::Job(JobId(0)), recipient.id(), kind, now)
         };
         let facts = &[NotificationFacts::new(context, &notification, |_| None).about_outage(self)];
         let id = self.message_id(self.changed);

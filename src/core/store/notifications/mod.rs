@@ -145,6 +145,13 @@ pub struct RunPosition {
 }
 
 impl Notification {
+    /// A notification of an event `at` this time, without a run, a count or an earlier alert.
+    #[doc(hidden)]
+    pub fn new(subject: Subject, recipient: RecipientId, kind: NotificationKind, at: Wall) -> Self {
+        let job = subject.stored();
+        Self { job, recipient, kind, at, since: at, count: 0, run: None, report: None, first: None }
+    }
+
     /// What it is about.
     #[doc(hidden)]
     pub fn subject(&self) -> Subject {
