@@ -54,6 +54,30 @@ fn a_target_is_retried_until_success_or_the_last_attempt() {
 }
 
 #[test]
+fn a_moved_retry_follows_the_attempt_that_has_no_retry_on_its_own_node() {
+    let mut world = World::default();
+    for line in [
+        "put a retries=1",
+        "claim 1 due=500 on=1,2",
+        "end 2.1 failed",
+        "end 2.2 timed_out",
+        "retry 2.2 on=2",
+        "retry 2.1 on=3",
+    ] {
+        world.line(line);
+    }
+    // First the fire is open, then it has ended.
+    for line in ["end 2.3.2 missed", "end 2.2.2 succeeded"] {
+        world.line(line);
+        let job = world.state.job_named("a").unwrap();
+        for (run, wanted) in [("2.3.2", Some("2.1")), ("2.2.2", Some("2.2")), ("2.1", None)] {
+            let before = job.attempt_before(run_id(run)).map(|execution| execution.id());
+            assert_eq!(before, wanted.map(run_id), "{run} after {line}");
+        }
+    }
+}
+
+#[test]
 fn only_failed_runs_are_retried_once_and_on_a_free_node() {
     for (flags, end, again) in [
         ("retries=1", "failed", true),
