@@ -17,12 +17,12 @@ use bellwether::job::{Lock, NotificationRule, Spec};
 use bellwether::notification::OpenMessage;
 use bellwether::run::dispatch::Dispatch;
 use bellwether::store::{
-    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, Job, JobPut,
-    Notification, Record, Servers, Skip, SkipEntry, State,
+    Claim, Ending, Entry, Facts, FinalState, Finding, Finished, FireTrigger, Inputs, Job, JobPut,
+    Notification, ProblemCause, ProblemSubject, Record, Servers, Skip, SkipEntry, State,
 };
 use bellwether::sys::{file, logger, spawn};
 use bellwether::time::{Mono, Wall};
-use bellwether::{key_value, schedule};
+use bellwether::{key_value, schedule, store};
 use bellwether_needs::{Need, has};
 
 // These only pass the call on. Their signatures are those of version 0.3.0.
@@ -45,6 +45,21 @@ fn the_former_warnings_expect_curl_for_a_webhook() {
     let rules = [NotificationRule { webhook: "http://a/".into(), ..NotificationRule::default() }];
     let tools = DeliveryTools { has_mail_server: false, is_missing: &|name| name == "curl" };
     assert_eq!(tools.warnings(&rules, "n1").len(), 1);
+}
+
+#[test]
+fn the_subject_of_a_notification_is_read_from_its_id() {
+    let node = NodeId::new(7).unwrap();
+    let problem = Finding::new(ProblemCause::UserRefused, ProblemSubject::Settings, "a").id();
+    for (id, wanted) in [
+        (JobId(7), (None, None, false)),
+        (store::node_subject(node), (Some(node), None, true)),
+        (store::problem_subject(problem), (None, Some(problem), true)),
+    ] {
+        let found =
+            (store::subject_node(id), store::subject_problem(id), store::is_about_cluster(id));
+        assert_eq!(found, wanted);
+    }
 }
 
 #[test]

@@ -37,6 +37,9 @@ pub use audit::{AUDIT_MAX, AuditCounts};
 pub use clock::RELEASE;
 #[allow(deprecated, reason = "it was released")]
 pub use compat::deprecated::SkipEntry;
+pub use compat::subjects::{
+    is_about_cluster, node_subject, problem_subject, subject_node, subject_problem,
+};
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use incidents::list::Incidents;
 pub use incidents::{
@@ -63,8 +66,7 @@ pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
     AddressChange, NOTIFIED_MAX, Notification, NotificationChanges, Notifications, NotifiedAlert,
     RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications, Subject, Subscriber,
-    Subscription, WAITING_MAX, is_about_cluster, node_subject, problem_subject, subject_node,
-    subject_problem,
+    Subscription, WAITING_MAX,
 };
 pub use problems::PROBLEMS_KEPT_MAX;
 pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};

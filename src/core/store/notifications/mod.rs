@@ -41,31 +41,6 @@ const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 /// A [`Subject::stored`] and a recipient.
 type AlertKey = (JobId, RecipientId);
 
-/// What stands in place of a job in the notifications and alerts about `node`.
-pub fn node_subject(node: NodeId) -> JobId {
-    Subject::Node(node).stored()
-}
-
-/// The node that `subject` stands for; `None` if it is a job.
-pub fn subject_node(subject: JobId) -> Option<NodeId> {
-    if let Subject::Node(node) = Subject::from_stored(subject) { Some(node) } else { None }
-}
-
-/// What stands in place of a job in the notifications and alerts about a standing problem.
-pub fn problem_subject(problem: ProblemId) -> JobId {
-    Subject::Problem(problem).stored()
-}
-
-/// The standing problem that `subject` stands for; `None` if it is a job or a node.
-pub fn subject_problem(subject: JobId) -> Option<ProblemId> {
-    if let Subject::Problem(id) = Subject::from_stored(subject) { Some(id) } else { None }
-}
-
-/// Whether `subject` is a node or a standing problem, whose recipients are those in the settings.
-pub fn is_about_cluster(subject: JobId) -> bool {
-    Subject::from_stored(subject).job().is_none()
-}
-
 /// One notification to one recipient about one job, node or standing problem.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Notification {
