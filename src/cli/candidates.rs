@@ -20,7 +20,7 @@ use super::client::{ApiClient, NAMES_MAX, in_path, job_path};
 use super::command::{CommandLine, Kind, Values};
 use super::lexer::{self, Token};
 use super::parser::{self, Named};
-use crate::commands::lists::state_words;
+use crate::commands::jobs::list::state_words;
 use bellwether_config::World;
 
 /// Whoever presses the tab key does not wait for an agent that is slow or away.

@@ -50,7 +50,8 @@ use bellwether_config::given::GivenSetting;
 use bellwether_config::{World, args, load};
 pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
-use commands::{check_config, keygen, next, reload};
+use commands::host::{check_config, keygen, reload};
+use commands::jobs::{check, next};
 use datadir::{journal, reset, survivor};
 pub use help::completion::InteractiveShell;
 use help::{completion, usage};
@@ -201,7 +202,7 @@ pub fn run(
             _ => Err(format!("{} sends no request to an agent", line.command.name)),
         },
         Invocation::Import(command) => import(&command, world, out),
-        Invocation::CheckJobs(line) => Ok(commands::check::run(&line, world, out)),
+        Invocation::CheckJobs(line) => Ok(check::run(&line, world, out)),
         Invocation::Next(line) => Ok(next::run(&line, out, err)),
         Invocation::CheckConfig(file) => Ok(check_config::run(file.as_deref(), world, out, err)),
         Invocation::Reload(command) => reload::run(&command, world, out),

@@ -1,40 +1,18 @@
-//! The commands, one file for each or for a few related ones.
+//! The commands, in one directory for each subject: `jobs`, `runs`, `status`, `cluster`, `audit`,
+//! `host` for the configuration of this host, and `access` for the API as a whole. `common` has
+//! what they share. The commands about crontabs are in [`crontab`], and the commands about data
+//! directories in [`datadir`](crate::datadir).
 //!
-//! Those that send requests to an agent are [`Handler`]s in the table of commands. `check_config`,
-//! `import_timer`, `keygen`, `next` and `reload` send none. The commands about crontabs are in
-//! [`crontab`].
+//! A command that sends requests to an agent is a [`Handler`] in the table of commands.
 
-pub(super) mod api;
-pub(super) mod apply;
+pub(super) mod access;
 pub(super) mod audit;
-pub(super) mod backup;
-pub(super) mod check;
-pub(super) mod check_config;
 pub(super) mod cluster;
-pub(super) mod edit;
-pub(super) mod follow;
-mod groups;
-pub(super) mod import_timer;
-pub(super) mod incidents;
+pub(super) mod common;
+pub(super) mod host;
 pub(super) mod jobs;
-pub mod keygen;
-pub(super) mod leftovers;
-pub(super) mod lists;
-pub(super) mod locks;
-pub(super) mod next;
-pub mod reload;
-pub(super) mod rerun;
-mod selection;
-pub(super) mod setup;
-pub(super) mod silence;
-mod states;
+pub(super) mod runs;
 pub(super) mod status;
-pub(super) mod ui;
-pub(super) mod upcoming;
-pub(super) mod versions;
-pub(super) mod voters;
-pub(super) mod whoami;
-pub(super) mod why;
 
 use std::cell::{Cell, OnceCell};
 use std::process::ExitCode;
@@ -49,6 +27,7 @@ pub use super::crontab;
 use super::format::color;
 use super::terminal::Stream;
 use bellwether_config::World;
+pub use host::{keygen, reload};
 
 /// The implementation of a command.
 pub(super) type Handler = fn(&Context<'_>) -> Result<ExitCode, Failure>;

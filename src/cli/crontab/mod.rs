@@ -22,7 +22,7 @@ use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 
 use crate::command::CommandLine;
-use crate::commands::check_config::POLICY_FILE;
+use crate::commands::host::check_config::POLICY_FILE;
 use bellwether_config::World;
 use bellwether_crontab::files::{installed_dialect, spool_dir};
 use bellwether_crontab::names::JobNames;

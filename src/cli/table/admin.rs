@@ -4,7 +4,10 @@ use super::jobs::{FOR, UNTIL};
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, OUTPUT_NARROW, Row, YES, changes, reads, serves};
 use crate::Invocation;
 use crate::command::{Arg, Kind, Opt};
-use crate::commands::{api, backup, cluster, keygen, lists, reload, voters, whoami};
+use crate::commands::access::{api, whoami};
+use crate::commands::cluster::{nodes, voters};
+use crate::commands::jobs::{backup, list};
+use crate::commands::{keygen, reload};
 use crate::datadir::journal::JournalCommand;
 use crate::datadir::{journal, reset};
 
@@ -21,7 +24,7 @@ pub(super) const CLUSTER: &[Row] = &[
             "Lists the nodes of the cluster, and whether they respond:
   bellwether nodes",
         )
-        .remote(lists::nodes),
+        .remote(list::nodes),
     changes("node drain", "keep new runs from a node")
         .args(&[NODE])
         .takes(&[FOR, UNTIL])
@@ -35,7 +38,7 @@ With --for or --until, its absence raises no alert, unless dependent jobs on oth
 for ten minutes. Each job follows its catchup key afterwards.
 Without them, the jobs for all nodes leave it out until node undrain.",
         )
-        .remote(cluster::drain),
+        .remote(nodes::drain),
     changes("node undrain", "allow new runs on a node again")
         .args(&[NODE])
         .guesses(&["uncordon", "node uncordon", "node enable"])
@@ -43,7 +46,7 @@ Without them, the jobs for all nodes leave it out until node undrain.",
             "Allows new runs on a drained node again:
   bellwether node undrain db1",
         )
-        .remote(cluster::undrain),
+        .remote(nodes::undrain),
     changes("node remove", "remove a node that is gone for good")
         .args(&[NODE])
         .guesses(&["node rm", "node delete"])
@@ -53,7 +56,7 @@ Without them, the jobs for all nodes leave it out until node undrain.",
 
 NODE may be an ID. If two nodes have had the name, it means the one that has left.",
         )
-        .remote(cluster::remove),
+        .remote(nodes::remove),
     reads("voters", "list the servers that elect the leader")
         .takes(&[OUTPUT_NARROW, NO_HEADER])
         .aliases(&["voters list", "voters ls"])

@@ -3,10 +3,12 @@
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::Invocation;
 use crate::command::{Arg, DRY_RUN, Kind, Opt, Values};
-use crate::commands::{
-    apply, cluster, edit, follow, incidents, jobs, leftovers, lists, locks, rerun, silence, status,
-    ui, upcoming, versions, why,
-};
+use crate::commands::access::ui;
+use crate::commands::cluster::nodes;
+use crate::commands::common::incidents;
+use crate::commands::jobs::{apply, define, edit, list, silence, upcoming, versions};
+use crate::commands::runs::{follow, leftovers, locks, rerun, why};
+use crate::commands::status;
 use crate::crontab::{self, migrate};
 
 const JOB: Arg = Arg::new("JOB", Kind::JOB);
@@ -113,7 +115,7 @@ those with this label in their metadata, and tags.KEY=VALUE those with this tag:
 
 At a terminal and without a filter, problems come first, and a group is one row.",
         )
-        .remote(lists::jobs),
+        .remote(list::jobs),
     reads("runs", "list the runs of a job, or of all jobs")
         .args(&[Arg::for_option("JOB", &OF_JOB)])
         .takes(&[
@@ -148,7 +150,7 @@ At a terminal and without a filter, problems come first, and a group is one row.
 
 TIME is local, such as 02:00 or yesterday. See TIMES in bellwether(1).",
         )
-        .remote(lists::runs),
+        .remote(list::runs),
     reads("output", "show what a run has printed")
         .args(&[JOB_OR_RUN])
         .takes(&[
@@ -353,7 +355,7 @@ times during the pause are not caught up, except those of ephemeral one-off jobs
 NOTE must not begin with the name of a job, because job disable was probably meant. --note accepts
 any text.",
         )
-        .remote(cluster::pause),
+        .remote(nodes::pause),
     changes("unpause", "end a pause")
         .guesses(&["resume", "continue"])
         .for_one_job("job enable")
@@ -361,7 +363,7 @@ any text.",
             "Ends a pause, so that jobs are started by their schedules again:
   bellwether unpause",
         )
-        .remote(cluster::unpause),
+        .remote(nodes::unpause),
     changes("silence", "suspend the notifications about a job")
         .args(JOBS)
         .takes(&[
@@ -419,7 +421,7 @@ after -- is a shell script; several words are a program and its arguments:
 A job with --unit has no command:
   bellwether add rotate @daily --unit logrotate.service",
         )
-        .remote(jobs::add),
+        .remote(define::add),
     reads("job show", "show the definition and the state of a job")
         .args(JOBS)
         .takes(&[SET, USER, OUTPUT_JSON])
@@ -430,7 +432,7 @@ A job with --unit has no command:
             "Prints a job as a job file, with its state in comments:
   bellwether job show backup",
         )
-        .remote(jobs::show),
+        .remote(define::show),
     changes("job edit", "change a job in an editor")
         .args(JOBS)
         .takes(&[SET, USER])
@@ -485,7 +487,7 @@ if a version contains a password:
             "Prints the named jobs, or all jobs, in the form that job apply reads:
   bellwether job export > jobs.conf",
         )
-        .remote(jobs::export),
+        .remote(define::export),
     reads("job check", "find the errors in files of jobs")
         .args(&[Arg::new("PATH", Kind::File).repeated()])
         .takes(&[
@@ -566,7 +568,7 @@ unless its file has the key disabled.",
   bellwether job disable backup --reason 'until the disk is replaced'
   bellwether job disable backup --until 06:00",
         )
-        .remote(jobs::disable),
+        .remote(define::disable),
     changes("job enable", "resume the schedule of a job")
         .args(&[JOB.kind(Kind::NameOf(&[Values::DisabledJobs])).optional().repeated()])
         .takes(&[
@@ -581,7 +583,7 @@ unless its file has the key disabled.",
             "Enables jobs. Due times that passed while they were disabled are not caught up:
   bellwether job enable --set shop",
         )
-        .remote(jobs::enable),
+        .remote(define::enable),
     changes("job delete", "delete jobs and their history")
         .args(JOBS)
         .takes(&[
@@ -600,7 +602,7 @@ unless its file has the key disabled.",
 With --user alone, it also deletes the former versions of all the user's jobs, even deleted ones,
 so that a new account of that name cannot read them. This cannot be undone.",
         )
-        .remote(jobs::delete),
+        .remote(define::delete),
     changes("job notify-test", "send a test notification")
         .args(JOBS)
         .takes(&[SET, USER])
@@ -610,7 +612,7 @@ so that a new account of that name cannot read them. This cannot be undone.",
 
 The exit code is 1 if there is no recipient, or if a test was not delivered.",
         )
-        .remote(jobs::notify_test),
+        .remote(define::notify_test),
     reads("import crontab", "print a crontab as a job file")
         .args(&[Arg::new("FILE", Kind::File).optional().repeated()])
         .takes(&[

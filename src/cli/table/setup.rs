@@ -2,7 +2,7 @@
 
 use super::{Row, changes};
 use crate::command::{Arg, Kind, Opt};
-use crate::commands::setup;
+use crate::commands::cluster::setup;
 
 const BIND_ADDR: Opt = Opt::value("bind-addr", "ADDRESS").help(
     "The address of this host that the other nodes can reach, with an optional port. Default: the \

@@ -2,7 +2,7 @@
 
 use super::{Row, reads};
 use crate::command::{Arg, Kind, Opt};
-use crate::commands::import_timer;
+use crate::commands::jobs::import_timer;
 
 pub(super) const TIMERS: &[Row] = &[reads("import timer", "print systemd timers as a job file")
     .args(&[Arg::new("NAME|FILE", Kind::File).optional().repeated()])

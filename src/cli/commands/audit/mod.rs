@@ -10,9 +10,9 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::follow::pause;
 use crate::client::failure::Failure;
 use crate::client::http::NO_RESPONSE;
+use crate::commands::runs::follow::pause;
 use crate::context::Context;
 use crate::format::report::diff;
 use crate::format::table::Format;

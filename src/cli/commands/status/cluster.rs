@@ -13,7 +13,7 @@ use bellwether_core::store::Impairment;
 
 use super::lines::shown_max;
 use crate::client::failure::Failure;
-use crate::commands::voters;
+use crate::commands::cluster::voters;
 use crate::context::Context;
 
 /// How many of each are shown without `--all`.

@@ -14,8 +14,8 @@ use bellwether_job::fields::value::Word;
 
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
-use crate::commands::groups;
-use crate::commands::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
+use crate::commands::common::groups;
+use crate::commands::common::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
 use crate::context::Context;
 use crate::format::table::each;
 

@@ -9,10 +9,10 @@ use super::runs::{next, running};
 use super::suspensions::suspended;
 use super::table::Table;
 use crate::client::failure::Failure;
-use crate::commands::jobs::shell_word;
-use crate::commands::rerun::has_rerun;
-use crate::commands::selection;
-use crate::commands::states::EXPECTED;
+use crate::commands::common::selection;
+use crate::commands::common::states::EXPECTED;
+use crate::commands::jobs::define::shell_word;
+use crate::commands::runs::rerun::has_rerun;
 use crate::context::{Context, count_of_jobs};
 
 /// The lines of a standard terminal, without that of the prompt.

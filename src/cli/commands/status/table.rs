@@ -5,8 +5,8 @@ use bellwether_api::types::{RowKind, TriageRow};
 use bellwether_core::run::last_line::last_line;
 use bellwether_core::store::FinalState;
 
-use crate::commands::groups;
-use crate::commands::states::{failed_run, output_of, reason_with_line};
+use crate::commands::common::groups;
+use crate::commands::common::states::{failed_run, output_of, reason_with_line};
 use crate::context::Context;
 use crate::format::table::{length, shortened};
 use crate::format::wrap::wrap;

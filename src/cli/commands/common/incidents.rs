@@ -8,14 +8,14 @@ use bellwether_api::types::{Acknowledgement, IncidentItem, IncidentState};
 use bellwether_base::english::counted;
 use bellwether_job::Feature;
 
-use super::silence::change;
 use super::{groups, selection};
 use crate::client::failure::Failure;
 use crate::client::{Request, job_path};
+use crate::commands::jobs::silence::change;
 use crate::context::Context;
 
 /// The states of the incidents that are over, for a query.
-pub(super) const ENDED_STATES: &str = "recovered,acknowledged,ended";
+pub(crate) const ENDED_STATES: &str = "recovered,acknowledged,ended";
 
 pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let Some(reason) = cx.line.option("reason").filter(|it| !it.trim().is_empty()) else {
@@ -70,7 +70,7 @@ fn report(cx: &Context<'_>, done: &Acknowledgement) -> Result<(), Failure> {
 }
 
 /// What has happened, when, where, with which values, and why.
-pub(super) fn clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
+pub(crate) fn clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
     let IncidentItem { kind, count, node_name, params, execution_id, reason, .. } = incident;
     let first = cx.time(incident.first_scheduled_for);
     let last = cx.time(incident.scheduled_for);
@@ -94,7 +94,7 @@ pub(super) fn clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
 }
 
 /// How and when an incident has ended.
-pub(super) fn end_clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
+pub(crate) fn end_clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
     let IncidentItem { state, acknowledged_by, acknowledged_reason, .. } = incident;
     let mut text = format!("{state} at {}", cx.time(incident.ended_at));
     if state.is(IncidentState::Acknowledged) {

@@ -10,9 +10,9 @@ use bellwether_base::time::Wall;
 use bellwether_cron::civil;
 use bellwether_job::{Feature, JobSilence};
 
-use super::selection;
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path, job_path, read_json};
+use crate::commands::common::selection;
 use crate::context::Context;
 
 pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -72,7 +72,7 @@ pub(super) fn planned(is_changed: bool, action: &str, name: &JsonStr<'_>, rest: 
 }
 
 /// Sends `request`. Returns its response, and whether it changes anything.
-pub(super) fn change<T: DeserializeOwned>(
+pub(crate) fn change<T: DeserializeOwned>(
     cx: &Context<'_>,
     request: Request,
 ) -> Result<(T, bool), Failure> {
@@ -95,7 +95,7 @@ pub(super) fn change_job(
 }
 
 /// The body and the query of a request for something that `--for` or `--until` may end.
-pub(super) struct Ending {
+pub(crate) struct Ending {
     body: Value,
     query: String,
 }
@@ -106,7 +106,7 @@ impl Ending {
     ///
     /// # Errors
     /// If one of them is given, and a server would ignore it.
-    pub(super) fn of(
+    pub(crate) fn of(
         cx: &Context<'_>,
         mut keys: Map<String, Value>,
         only_extends: bool,
@@ -126,7 +126,7 @@ impl Ending {
         Ok(Self { body: keys.into(), query: query.join("&") })
     }
 
-    pub(super) fn request(&self, path: &str) -> Request {
+    pub(crate) fn request(&self, path: &str) -> Request {
         Request::post(format!("{path}?{}", self.query).trim_end_matches('?')).json(&self.body)
     }
 }
@@ -138,6 +138,6 @@ pub(super) fn period(cx: &Context<'_>, silence: &JobSilence) -> String {
 }
 
 /// ` until` and the local time of `end`; empty if there is none.
-pub(super) fn until(cx: &Context<'_>, end: Option<Wall>) -> String {
+pub(crate) fn until(cx: &Context<'_>, end: Option<Wall>) -> String {
     end.map_or(String::new(), |end| format!(" until {}", civil::format_in(end.second(), cx.zone())))
 }

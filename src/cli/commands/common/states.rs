@@ -8,13 +8,13 @@ use crate::client::{in_path, job_path};
 use crate::context::Context;
 
 /// For how many failing jobs of a list the output is read, which takes a request each.
-pub(super) const CAUSES_MAX: usize = 50;
+pub(crate) const CAUSES_MAX: usize = 50;
 /// What is said of the problems that an expected absence holds back.
-pub(super) const EXPECTED: &str = "due to an expected absence";
+pub(crate) const EXPECTED: &str = "due to an expected absence";
 
 /// How much a clause says about a failure. The output takes a request for each job.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
+pub(crate) enum Detail {
     /// What the state has.
     Known,
     /// The reason as far as the output of the run tells it, and for people its last line.
@@ -24,7 +24,7 @@ pub(super) enum Detail {
 }
 
 /// A [`clause`] for each of the `states` of the job `name`. A cause is given only once.
-pub(super) fn clauses(
+pub(crate) fn clauses(
     cx: &Context<'_>,
     name: &str,
     states: &[JobState],
@@ -46,7 +46,7 @@ pub(super) fn clauses(
 }
 
 /// A clause that begins with the state of the job `name`, and ends with its cause.
-pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
+pub(crate) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
     let JobState { reason, node_name, .. } = state;
     let since = state.since.map_or(String::new(), |since| format!(" {}", cx.since(since)));
     let on = if node_name.is_empty() { String::new() } else { format!(" on {node_name}") };
@@ -106,12 +106,12 @@ pub(super) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
 }
 
 /// The values of `state` that differ from the defaults, after "with".
-pub(super) fn values(state: &JobState) -> String {
+pub(crate) fn values(state: &JobState) -> String {
     if state.params.is_empty() { String::new() } else { format!(" with {}", state.params) }
 }
 
 /// What an operator can do about `state`, after a full stop.
-pub(super) fn advice(state: &JobState) -> String {
+pub(crate) fn advice(state: &JobState) -> String {
     if state.advice.is_empty() { String::new() } else { format!(". {}", state.advice) }
 }
 
@@ -134,7 +134,7 @@ fn place(cx: &Context<'_>, state: &JobState) -> String {
 
 /// Why `state` applies, with what the output of its run says. A list is still useful if the request
 /// for that fails.
-pub(super) fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
+pub(crate) fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
     let run = if detail == Detail::Known { None } else { failed_run(cx, name, state) };
     match run {
         Some(run) if cx.is_for_people() => reason_with_line(&run),
@@ -144,7 +144,7 @@ pub(super) fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Deta
 }
 
 /// The run that has made the job `name` failing, with the end of its output.
-pub(super) fn failed_run(
+pub(crate) fn failed_run(
     cx: &Context<'_>,
     name: &str,
     state: &JobState,
@@ -158,12 +158,12 @@ pub(super) fn failed_run(
 }
 
 /// A run that has printed nothing has its reason in place of an output.
-pub(super) fn output_of<'r>(run: &'r Execution<'_>) -> &'r [u8] {
+pub(crate) fn output_of<'r>(run: &'r Execution<'_>) -> &'r [u8] {
     if run.output_bytes > 0 { run.output.raw().as_bytes() } else { &[] }
 }
 
 /// The reason of `run`, and the last line of its output if it has failed.
-pub(super) fn reason_with_line(run: &Execution<'_>) -> String {
+pub(crate) fn reason_with_line(run: &Execution<'_>) -> String {
     let reason = run.reason.to_string();
     match run.state.known() {
         Some(ExecutionState::Ended(end)) if end.may_have_started() && !run.success => {
@@ -174,7 +174,7 @@ pub(super) fn reason_with_line(run: &Execution<'_>) -> String {
 }
 
 /// The word for `state`: that of the command which has suspended the job, or else its name.
-pub(super) fn word(cx: &Context<'_>, state: &JobState) -> String {
+pub(crate) fn word(cx: &Context<'_>, state: &JobState) -> String {
     if cx.is_for_people() && !state.kind.is_empty() {
         state.kind.to_string()
     } else {
@@ -183,7 +183,7 @@ pub(super) fn word(cx: &Context<'_>, state: &JobState) -> String {
 }
 
 /// The word for the state of `run`.
-pub(super) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
+pub(crate) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
     match &run.activity {
         _ if run.unknown_since.is_some() => "unknown".into(),
         Some(activity) if cx.is_for_people() => activity.to_string(),
@@ -192,11 +192,11 @@ pub(super) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
 }
 
 /// Who runs the job `name`; `None` if the agent does not tell.
-pub(super) fn user_of(cx: &Context<'_>, name: &str) -> Option<String> {
+pub(crate) fn user_of(cx: &Context<'_>, name: &str) -> Option<String> {
     let why: Explanation<'_> = cx.client.get(&format!("{}/why", job_path(name))).ok()?;
     if why.users.is_empty() { None } else { Some(users(&why)) }
 }
 
-pub(super) fn users(why: &Explanation<'_>) -> String {
+pub(crate) fn users(why: &Explanation<'_>) -> String {
     Vec::from_iter(why.users.iter().map(ToString::to_string)).join(" or ")
 }

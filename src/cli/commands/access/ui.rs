@@ -19,11 +19,11 @@ use bellwether_base::ident::StreamId;
 use bellwether_http::{Body, Connection, ListenerSettings, Request, Response};
 use bellwether_sys::clock;
 
-use super::keygen::new_token;
 use crate::client::failure::Failure;
 use crate::client::http::{Client, ClientResponse, RequestBody};
 use crate::client::in_path;
 use crate::command::CommandLine;
+use crate::commands::host::keygen::new_token;
 use crate::context::Context;
 use bellwether_config::World;
 

@@ -15,14 +15,14 @@ use bellwether_job::format::file;
 use bellwether_sys::clock;
 
 use super::edit::as_file;
-use super::lists::{STATE_FIELDS, job_row, last_outcome};
-use super::selection::{self, JobsOfUser, Selected};
+use super::list::{STATE_FIELDS, job_row, last_outcome};
 use super::silence::{Ending, change, change_job, period, planned, until};
-use super::states::{Detail, clause, user_of};
 use crate::client::failure::Failure;
 use crate::client::http::REFUSED;
 use crate::client::{Request, job_path};
 use crate::command::{CommandLine, Kind};
+use crate::commands::common::selection::{self, JobsOfUser, Selected};
+use crate::commands::common::states::{Detail, clause, user_of};
 use crate::context::{Context, named_jobs};
 use crate::format::table::{Format, copy, each};
 
@@ -106,7 +106,7 @@ fn command(words: &[String]) -> String {
     }
 }
 
-pub(super) fn shell_word(word: &str) -> String {
+pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_./=:,@%+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         word.to_owned()

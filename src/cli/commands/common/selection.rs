@@ -14,18 +14,18 @@ use crate::context::Context;
 use crate::format::table::each;
 
 /// An existing job.
-pub(super) struct Selected {
+pub(crate) struct Selected {
     pub(crate) name: String,
     /// The jobs that run after it.
-    pub(super) children: Vec<String>,
+    pub(crate) children: Vec<String>,
 }
 
 /// What is kept of a user.
-pub(super) struct JobsOfUser {
-    pub(super) existing: Vec<Selected>,
-    pub(super) deleted: Vec<String>,
+pub(crate) struct JobsOfUser {
+    pub(crate) existing: Vec<Selected>,
+    pub(crate) deleted: Vec<String>,
     /// Limits a request to this user. The jobs of others may have had the same names.
-    pub(super) query: String,
+    pub(crate) query: String,
 }
 
 impl Selected {
@@ -36,7 +36,7 @@ impl Selected {
 }
 
 /// A word `KEY=VALUE`, which selects jobs by their metadata, or `tags.KEY=VALUE`.
-pub(super) struct Selector<'a> {
+pub(crate) struct Selector<'a> {
     /// `metadata` or `tags`.
     object: &'static str,
     key: &'a str,
@@ -45,7 +45,7 @@ pub(super) struct Selector<'a> {
 
 impl<'a> Selector<'a> {
     /// `None` for other words. No name of a job has `=`.
-    pub(super) fn of(word: &'a str) -> Option<Self> {
+    pub(crate) fn of(word: &'a str) -> Option<Self> {
         let (key, value) = word.split_once('=')?;
         Some(match key.strip_prefix("tags.") {
             Some(key) => Self { object: "tags", key, value },
@@ -53,7 +53,7 @@ impl<'a> Selector<'a> {
         })
     }
 
-    pub(super) fn parameter(&self) -> String {
+    pub(crate) fn parameter(&self) -> String {
         format!("{}[{}]={}", self.object, in_path(self.key), in_path(self.value))
     }
 }
@@ -64,7 +64,7 @@ impl<'a> Selector<'a> {
 /// # Errors
 /// When a job does not exist, or when the command line has both names and such an option, or
 /// neither.
-pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
+pub(crate) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     if cx.line.has("all") {
         if !cx.line.args.is_empty() {
             return Err(Failure::usage("JOB cannot be used with --all"));
@@ -87,7 +87,7 @@ pub(super) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 
 /// The jobs that match `--set`, `--user` and each [`Selector`]; `None` without any of these. Beside
 /// a selector, a name is that of a group.
-pub(super) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failure> {
+pub(crate) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failure> {
     let names: Vec<&String> = cx.line.args.iter().filter(|it| Selector::of(it).is_none()).collect();
     if names.is_empty() || selectors(cx).next().is_some() {
         if !is_selecting(cx) {
@@ -118,7 +118,7 @@ pub(super) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failur
 }
 
 /// The jobs of the group `name`, unless a job or the group of another file has that name too.
-pub(super) fn only_group(cx: &Context<'_>, name: &str) -> Result<Option<Vec<String>>, Failure> {
+pub(crate) fn only_group(cx: &Context<'_>, name: &str) -> Result<Option<Vec<String>>, Failure> {
     if cx.client.has_job(name)? {
         return Ok(None);
     }
@@ -132,7 +132,7 @@ pub(super) fn only_group(cx: &Context<'_>, name: &str) -> Result<Option<Vec<Stri
 }
 
 /// The arguments, each once, with the jobs of an [`only_group`] in the place of its name.
-pub(super) fn with_groups(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
+pub(crate) fn with_groups(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
     let mut words = Vec::new();
     for word in &cx.line.args {
         words.extend(only_group(cx, word)?.unwrap_or_else(|| vec![word.clone()]));
@@ -152,7 +152,7 @@ fn is_selecting(cx: &Context<'_>) -> bool {
 
 /// If `--user` alone selects the jobs: those of that user, which may be none, and the names of its
 /// deleted jobs. `None` also if a server is too old to clear only these.
-pub(super) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failure> {
+pub(crate) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failure> {
     let Some(user) = user(cx)?.filter(|_| cx.line.args.is_empty() && !cx.line.has("set")) else {
         return Ok(None);
     };
@@ -167,7 +167,7 @@ pub(super) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failur
 }
 
 /// Whether the command is for many jobs, even if it finds only one.
-pub(super) fn is_for_many(cx: &Context<'_>) -> bool {
+pub(crate) fn is_for_many(cx: &Context<'_>) -> bool {
     cx.line.args.len() > 1 || cx.line.has("all") || is_selecting(cx)
 }
 
@@ -175,7 +175,7 @@ pub(super) fn is_for_many(cx: &Context<'_>) -> bool {
 ///
 /// # Errors
 /// When the name is empty, or when an older agent would ignore it.
-pub(super) fn user_to_send<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
+pub(crate) fn user_to_send<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
     let user = user(cx)?;
     if user.is_some() {
         cx.client.require_feature(Feature::Accounts, "--user")?;
@@ -185,7 +185,7 @@ pub(super) fn user_to_send<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, F
 
 /// The whole names of the jobs to show: those that the arguments name, and those of `--set` and
 /// `--user`.
-pub(super) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
+pub(crate) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
     if selectors(cx).next().is_some() {
         return Ok(names(&selected(cx)?.unwrap_or_default()));
     }
@@ -202,7 +202,7 @@ pub(super) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
 }
 
 /// The error of a command line that selects no job.
-pub(super) fn missing(cx: &Context<'_>) -> Failure {
+pub(crate) fn missing(cx: &Context<'_>) -> Failure {
     Failure::usage(format!("{} needs JOB... or --set NAME or --user USER", cx.line.command.name))
 }
 
@@ -214,7 +214,7 @@ pub(crate) fn names(jobs: &[Selected]) -> Vec<String> {
 ///
 /// # Errors
 /// The first refusal, except one because of child jobs, which are deleted before their parent.
-pub(super) fn check_all(
+pub(crate) fn check_all(
     cx: &Context<'_>,
     names: &[String],
     request: impl Fn(&str) -> Request,

@@ -17,11 +17,11 @@ use bellwether_cron::moment::{self, Direction};
 use bellwether_job::Feature;
 
 use super::follow::{conclude_start, confirm_repetition, run_with_id, start, why_twice};
-use super::lists::{foreign_zone, with_times};
-use super::selection;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, in_path, job_path};
+use crate::commands::common::selection;
+use crate::commands::jobs::list::{foreign_zone, with_times};
 use crate::context::{Context, confirm};
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
@@ -136,7 +136,7 @@ fn nothing_owed(job: &str) -> Failure {
 }
 
 /// Whether the open incidents of the job `name` have a due time that can be rerun now.
-pub(super) fn has_rerun(cx: &Context<'_>, name: &str) -> bool {
+pub(crate) fn has_rerun(cx: &Context<'_>, name: &str) -> bool {
     let preview = cx.client.get::<RerunPreview>(&format!("{}/rerun", job_path(name)));
     preview.ok().and_then(|it| it.undone).is_some_and(|undone| !undone.due_times.is_empty())
 }

@@ -15,12 +15,12 @@ use bellwether_job::fields::value::Word;
 use bellwether_job_files::in_file_syntax;
 
 use super::follow::{run_with_id, runs_of};
-use super::lists::is_foreign;
 use super::rerun::has_rerun;
-use super::states::{users, word_of_run};
-use super::{groups, incidents};
 use crate::client::failure::Failure;
 use crate::client::{FileJob, in_path, job_path};
+use crate::commands::common::states::{users, word_of_run};
+use crate::commands::common::{groups, incidents};
+use crate::commands::jobs::list::is_foreign;
 use crate::context::Context;
 use crate::format::report::difference;
 use crate::format::table::{Format, copy, is_unstarted};

@@ -9,9 +9,9 @@ use bellwether_base::ident::check_job_name;
 use bellwether_base::text::{escape_control, nearest};
 use bellwether_job::Feature;
 
-use super::silence::{Ending, change, until};
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path};
+use crate::commands::jobs::silence::{Ending, change, until};
 use crate::context::{Context, confirm, is_interactive};
 
 /// Words that follow `pause` in the belief that they are subcommands.

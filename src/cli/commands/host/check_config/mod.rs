@@ -242,7 +242,7 @@ fn is_missing(path: &Path, world: &World) -> bool {
 
 /// The user who must be able to read `path` and the secret files that it names. Root checks for the
 /// `agent-user` of the policy beside `path`.
-pub(super) fn reader_of(path: &Path) -> Reader {
+pub(crate) fn reader_of(path: &Path) -> Reader {
     if user::uid() != 0 {
         return Reader::Myself;
     }

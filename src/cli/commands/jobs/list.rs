@@ -14,13 +14,15 @@ use bellwether_cron::{self as cron, Zones};
 use bellwether_job::fields::value::Word;
 use bellwether_job::{Feature, Status};
 
-use super::groups;
-use super::selection::{Selector, user_to_send};
-use super::states::{CAUSES_MAX, Detail, clauses, reason_with_line, word, word_of_run};
 use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;
 use crate::client::{in_path, read_json};
 use crate::commands;
+use crate::commands::common::groups;
+use crate::commands::common::selection::{Selector, user_to_send};
+use crate::commands::common::states::{
+    CAUSES_MAX, Detail, clauses, reason_with_line, word, word_of_run,
+};
 use crate::context::Context;
 use crate::format::color::CALM;
 use crate::format::table::{Format, Rows, copy, each, length, names, took};
@@ -333,13 +335,13 @@ pub(super) fn zone_name(job: &Job) -> &str {
 }
 
 /// The zone of `job`, if its clocks show another time than those of this host.
-pub(super) fn foreign_zone(cx: &Context<'_>, job: &Job) -> Option<String> {
+pub(crate) fn foreign_zone(cx: &Context<'_>, job: &Job) -> Option<String> {
     let own = cron::parse(job.schedule.raw()).ok().and_then(|expression| expression.zone);
     let name = own.as_deref().unwrap_or(zone_name(job));
     is_foreign(cx, name).then(|| escape_control(name))
 }
 
-pub(super) fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
+pub(crate) fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
     if zone.is_empty() || zone == cx.zone().name() {
         return false;
     }
@@ -348,7 +350,7 @@ pub(super) fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
 }
 
 /// `target` with the options, and with the zone in which the agent is to read their times.
-pub(super) fn with_times(cx: &Context<'_>, target: &str) -> String {
+pub(crate) fn with_times(cx: &Context<'_>, target: &str) -> String {
     let has_time = ["since", "until", "for", "at"].into_iter().any(|option| cx.line.has(option));
     let mut target = cx.with_options(target);
     if has_time && !cx.line.has("timezone") {
@@ -623,7 +625,10 @@ pub(crate) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                 };
                 let drained = if node.drained { ", drained" } else { "" };
                 let expected = if node.expected_absence { ", as expected" } else { "" };
-                let status = format!("{}{drained}{expected}", super::voters::status_of(cx, &node));
+                let status = format!(
+                    "{}{drained}{expected}",
+                    commands::cluster::voters::status_of(cx, &node)
+                );
                 let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
                 let tags = tags.collect::<Vec<_>>().join(",");
                 let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();

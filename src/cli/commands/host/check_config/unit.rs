@@ -288,9 +288,9 @@ fn systemctl(args: &[&str]) -> io::Result<Output> {
 mod tests {
     use super::*;
 
-    const AGENT: &str = include_str!("../../../../packaging/systemd/bellwether.service");
+    const AGENT: &str = include_str!("../../../../../packaging/systemd/bellwether.service");
     const LAUNCHER: &str =
-        include_str!("../../../../packaging/systemd/bellwether-launcher.service");
+        include_str!("../../../../../packaging/systemd/bellwether-launcher.service");
 
     #[test]
     fn a_copy_has_the_identity_of_the_service_but_none_of_its_commands() {

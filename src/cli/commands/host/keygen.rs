@@ -118,7 +118,7 @@ pub(crate) fn make_token(
     let token = new_token()?;
     let line = api::token_line(name, TokenRights { expires, ..rights.clone() }, &token)?;
     let mut text =
-        include_str!("../help/token.txt").replace("{token}", &token).replace("{name}", name);
+        include_str!("../../help/token.txt").replace("{token}", &token).replace("{name}", name);
     if rights.role == Role::Write && rights.scope.is_limited() && rights.scope.user().is_none() {
         text.insert_str(0, SHARED_USER);
     }
@@ -131,7 +131,7 @@ pub(crate) fn make_token(
 ///
 /// # Errors
 /// When there are no random numbers.
-pub(super) fn new_token() -> Result<String, String> {
+pub(crate) fn new_token() -> Result<String, String> {
     let mut secret = [0; TOKEN_BYTES];
     random::fill(&mut secret).map_err(|error| format!("cannot draw random numbers: {error}"))?;
     let digits: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();

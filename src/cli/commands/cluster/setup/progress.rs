@@ -14,7 +14,7 @@ use bellwether_sys::clock;
 use super::LocalNode;
 use crate::client::failure::Failure;
 use crate::client::{Request, read_json};
-use crate::commands::follow::pause;
+use crate::commands::runs::follow::pause;
 use crate::context::Context;
 
 /// How long one state may last. The name of a lost node is free after 60 seconds.

@@ -23,13 +23,14 @@ use bellwether_sys::file::wait_readable;
 use bellwether_sys::random;
 use bellwether_sys::signal::{Signal, SignalPipe};
 
-use super::incidents::ENDED_STATES;
-use super::states::{user_of, word_of_run};
-use super::{groups, leftovers, selection};
+use super::leftovers;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
 use crate::client::{Request, in_path, job_path, read_json};
 use crate::command::CommandLine;
+use crate::commands::common::incidents::ENDED_STATES;
+use crate::commands::common::states::{user_of, word_of_run};
+use crate::commands::common::{groups, selection};
 use crate::context::{Context, confirm, is_interactive};
 use crate::format::table::{copy_as, is_unstarted, took};
 use crate::terminal::Content;

@@ -18,9 +18,9 @@ use bellwether_job::node_files::{Source, SourceKeys};
 use bellwether_job::{FIELDS, RunOn};
 
 use super::apply::{parse_file, place};
-use super::selection;
 use crate::client::failure::Failure;
 use crate::client::{Request, incomplete, job_path, with_definition};
+use crate::commands::common::selection;
 use crate::context::Context;
 use crate::format::report::Report;
 use bellwether_agent::FileZones;

@@ -12,9 +12,9 @@ use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_core::store::Impairment;
 use bellwether_sys::clock;
 
-use super::follow::pause;
 use crate::client::failure::Failure;
 use crate::client::{Request, read_json};
+use crate::commands::runs::follow::pause;
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy};
 
@@ -157,7 +157,7 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// The status of a node, with what is wrong with it if it responds.
-pub(super) fn status_of(cx: &Context<'_>, node: &Member<'_>) -> String {
+pub(crate) fn status_of(cx: &Context<'_>, node: &Member<'_>) -> String {
     match &node.condition {
         _ if cx.is_terminal && node.status.is(MemberStatus::Failed) => "no response".into(),
         Some(NodeCondition { cause, .. }) if !cause.is(Impairment::NoResponse) => {
@@ -168,7 +168,7 @@ pub(super) fn status_of(cx: &Context<'_>, node: &Member<'_>) -> String {
 }
 
 /// How many of the voters respond.
-pub(super) fn quorum(list: &VoterList<'_>, members: &[Member<'_>]) -> Quorum {
+pub(crate) fn quorum(list: &VoterList<'_>, members: &[Member<'_>]) -> Quorum {
     let voters = list.voters.iter().cloned().map(Member::from);
     let alive: Vec<_> = voters.filter(|voter| voter.status.is(MemberStatus::Alive)).collect();
     let is_full = |voter: &&Member<'_>| voter.impairment() == Some(Impairment::DiskFull);
@@ -181,7 +181,7 @@ pub(super) fn quorum(list: &VoterList<'_>, members: &[Member<'_>]) -> Quorum {
 }
 
 /// The command that adds servers to the voters; `None` if that would tolerate no more failures.
-pub(super) fn command_to_add(list: &VoterList<'_>, members: &[Member<'_>]) -> Option<String> {
+pub(crate) fn command_to_add(list: &VoterList<'_>, members: &[Member<'_>]) -> Option<String> {
     let is_spare = |node: &&Member<'_>| {
         node.role.is(MemberRole::Server)
             && node.status.is(MemberStatus::Alive)

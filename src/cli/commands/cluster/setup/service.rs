@@ -16,8 +16,8 @@ use bellwether_sys::user;
 
 use super::settings_file::SettingsFile;
 use crate::client::failure::Failure;
-use crate::commands::reload::SERVICE_DATA_DIR;
-use crate::commands::{check_config, keygen};
+use crate::commands::host::reload::SERVICE_DATA_DIR;
+use crate::commands::host::{check_config, keygen};
 use crate::context::Context;
 use crate::datadir::shown;
 use crate::replace::replace;
