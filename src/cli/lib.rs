@@ -25,6 +25,7 @@ mod http;
 mod lexer;
 mod messages;
 mod parser;
+mod poll;
 mod replace;
 mod request;
 mod table;

@@ -13,7 +13,7 @@ const MAIN_LINES_MAX: usize = 40;
 const SLEEPERS: [(&str, &str); 4] = [
     ("src/launcher/unit/streams.rs", "repeat"),
     ("tests/system/common/mod.rs", "wait_until"),
-    ("src/cli/commands/runs/follow.rs", "pause"),
+    ("src/cli/poll.rs", "pause"),
     ("src/agent/disk/mod.rs", "next"),
 ];
 

@@ -8,7 +8,7 @@
 pub(super) mod access;
 pub(super) mod audit;
 pub(super) mod cluster;
-pub(super) mod common;
+mod common;
 pub(super) mod host;
 pub(super) mod jobs;
 pub(super) mod runs;

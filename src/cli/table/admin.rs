@@ -6,7 +6,7 @@ use crate::Invocation;
 use crate::command::{Arg, Kind, Opt};
 use crate::commands::access::{api, whoami};
 use crate::commands::cluster::{nodes, voters};
-use crate::commands::jobs::{backup, list};
+use crate::commands::jobs::backup;
 use crate::commands::{keygen, reload};
 use crate::datadir::journal::JournalCommand;
 use crate::datadir::{journal, reset};
@@ -24,7 +24,7 @@ pub(super) const CLUSTER: &[Row] = &[
             "Lists the nodes of the cluster, and whether they respond:
   bellwether nodes",
         )
-        .remote(list::nodes),
+        .remote(nodes::list),
     changes("node drain", "keep new runs from a node")
         .args(&[NODE])
         .takes(&[FOR, UNTIL])

@@ -3,12 +3,7 @@
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::Invocation;
 use crate::command::{Arg, DRY_RUN, Kind, Opt, Values};
-use crate::commands::access::ui;
-use crate::commands::cluster::nodes;
-use crate::commands::common::incidents;
-use crate::commands::jobs::{apply, define, edit, list, silence, upcoming, versions};
-use crate::commands::runs::{follow, leftovers, locks, rerun, why};
-use crate::commands::status;
+use crate::commands::{access, cluster, jobs, runs, status};
 use crate::crontab::{self, migrate};
 
 const JOB: Arg = Arg::new("JOB", Kind::JOB);
@@ -115,7 +110,7 @@ those with this label in their metadata, and tags.KEY=VALUE those with this tag:
 
 At a terminal and without a filter, problems come first, and a group is one row.",
         )
-        .remote(list::jobs),
+        .remote(jobs::list::jobs),
     reads("runs", "list the runs of a job, or of all jobs")
         .args(&[Arg::for_option("JOB", &OF_JOB)])
         .takes(&[
@@ -150,7 +145,7 @@ At a terminal and without a filter, problems come first, and a group is one row.
 
 TIME is local, such as 02:00 or yesterday. See TIMES in bellwether(1).",
         )
-        .remote(list::runs),
+        .remote(runs::list::runs),
     reads("output", "show what a run has printed")
         .args(&[JOB_OR_RUN])
         .takes(&[
@@ -166,7 +161,7 @@ one while its retry waits. Among several nodes or a group, a failed run is prefe
   bellwether output backup --tail 5
   bellwether output 8123-db1-1 -f",
         )
-        .remote(follow::output),
+        .remote(runs::output::output),
     reads("why", "say why a job did or did not run")
         .args(&[
             JOB_OR_RUN.kind(Kind::NameOf(&[Values::Jobs, Values::DeletedJobs, Values::Runs])),
@@ -184,7 +179,7 @@ without a success. JOB may be a group or a recently deleted job:
 
 All times are in the time zone of the job. See TIMES in bellwether(1).",
         )
-        .remote(why::why),
+        .remote(runs::why::why),
     reads("upcoming", "list what is due next")
         .takes(&[
             Opt::value("for", "TIME")
@@ -202,7 +197,7 @@ at the end:
   bellwether upcoming
   bellwether upcoming --for 2h",
         )
-        .remote(upcoming::upcoming),
+        .remote(jobs::upcoming::upcoming),
     reads("locks", "list the locks that are held")
         .takes(&[OUTPUT_JSON, NO_HEADER])
         .guesses(&["lock"])
@@ -211,7 +206,7 @@ at the end:
             "Lists the locks that runs hold, and the runs that wait for each, in order:
   bellwether locks",
         )
-        .remote(locks::locks),
+        .remote(runs::locks::locks),
     reads("leftovers", "list the processes that ended runs have left")
         .args(&[JOB.optional()])
         .takes(&[OUTPUT_JSON, NO_HEADER])
@@ -221,7 +216,7 @@ at the end:
 
 To end them, use the command kill or the job key kill_leftovers.",
         )
-        .remote(leftovers::leftovers),
+        .remote(runs::leftovers::leftovers),
     serves("ui", "show the dashboard in a browser on this host")
         .guesses(&["dashboard", "web"])
         .help(
@@ -231,7 +226,7 @@ has the address has your rights.
 For a browser on another host, forward the port:
   ssh -L 41327:127.0.0.1:41327 web1",
         )
-        .remote(ui::ui),
+        .remote(access::ui::ui),
 ];
 
 pub(super) const CONTROL: &[Row] = &[
@@ -267,7 +262,7 @@ A job may also exit with these codes itself; the last line on standard error say
 the agent refuses the run, the exit code is that of any failed command. With several nodes, the
 first nonzero code counts, but one of skip_codes only if no node had work.",
         )
-        .remote(follow::run),
+        .remote(runs::start::run),
     changes("rerun", "repeat a run with its due time")
         .args(&[JOB_OR_RUN.optional().repeated()])
         .takes(&[
@@ -303,7 +298,7 @@ confirmation if a manual run may have done the work.
 The reruns of a job run one at a time, in order, and at most 100 may be open. If --since finds
 more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellwether(1).",
         )
-        .remote(rerun::rerun),
+        .remote(runs::rerun::rerun),
     changes("ack", "acknowledge failed, lost or missed work")
         .args(JOBS)
         .takes(&[
@@ -322,7 +317,7 @@ new incident:
 
 Several jobs can be selected as for the command silence.",
         )
-        .remote(incidents::ack),
+        .remote(runs::ack::ack),
     changes("kill", "end a run, or all runs of a job")
         .args(&[JOB_OR_RUN.kind(Kind::NameOf(&[Values::Jobs, Values::OpenRuns])).repeated()])
         .takes(&[Opt::flag("forget")
@@ -336,7 +331,7 @@ Several jobs can be selected as for the command silence.",
 
 For an ended run, or a job without an open run, it ends the leftover processes.",
         )
-        .remote(follow::kill),
+        .remote(runs::kill::kill),
     changes("pause", "suspend the schedules of all jobs")
         .args(&[Arg::new("NOTE", Kind::Text).optional().repeated()])
         .takes(&[
@@ -355,7 +350,7 @@ times during the pause are not caught up, except those of ephemeral one-off jobs
 NOTE must not begin with the name of a job, because job disable was probably meant. --note accepts
 any text.",
         )
-        .remote(nodes::pause),
+        .remote(cluster::pause::pause),
     changes("unpause", "end a pause")
         .guesses(&["resume", "continue"])
         .for_one_job("job enable")
@@ -363,7 +358,7 @@ any text.",
             "Ends a pause, so that jobs are started by their schedules again:
   bellwether unpause",
         )
-        .remote(nodes::unpause),
+        .remote(cluster::pause::unpause),
     changes("silence", "suspend the notifications about a job")
         .args(JOBS)
         .takes(&[
@@ -389,7 +384,7 @@ Every command that changes several jobs also accepts the selectors of the comman
 file=backup.conf or tags.node=web1. A name beside a selector is a group: \"dump tags.node=web1\"
 is the job of the group dump on web1.",
         )
-        .remote(silence::silence),
+        .remote(jobs::silence::silence),
     changes("unsilence", "end the silence of a job")
         .args(&[JOB.kind(Kind::NameOf(&[Values::SilencedJobs])).optional().repeated()])
         .takes(&[SET, USER, ALL])
@@ -399,7 +394,7 @@ is the job of the group dump on web1.",
             "Ends the silence of jobs before its time, and removes their planned silences:
   bellwether unsilence backup",
         )
-        .remote(silence::unsilence),
+        .remote(jobs::silence::unsilence),
 ];
 
 pub(super) const DEFINE: &[Row] = &[
@@ -421,7 +416,7 @@ after -- is a shell script; several words are a program and its arguments:
 A job with --unit has no command:
   bellwether add rotate @daily --unit logrotate.service",
         )
-        .remote(define::add),
+        .remote(jobs::add::add),
     reads("job show", "show the definition and the state of a job")
         .args(JOBS)
         .takes(&[SET, USER, OUTPUT_JSON])
@@ -432,7 +427,7 @@ A job with --unit has no command:
             "Prints a job as a job file, with its state in comments:
   bellwether job show backup",
         )
-        .remote(define::show),
+        .remote(jobs::show::show),
     changes("job edit", "change a job in an editor")
         .args(JOBS)
         .takes(&[SET, USER])
@@ -443,7 +438,7 @@ A job with --unit has no command:
 stored, the edits are kept in a file:
   bellwether job edit backup",
         )
-        .remote(edit::edit),
+        .remote(jobs::edit::edit),
     reads("job history", "show the versions of a job")
         .args(&[JOB_OR_DELETED, VERSION])
         .takes(&[
@@ -457,7 +452,7 @@ stored, the edits are kept in a file:
 With VERSION, prints that version as a job file. JOB may be a recently deleted job:
   bellwether job history backup",
         )
-        .remote(versions::history),
+        .remote(jobs::versions::history),
     changes("job rollback", "store an earlier version of a job again")
         .args(&[JOB_OR_DELETED, VERSION])
         .aliases(&["rollback"])
@@ -468,7 +463,7 @@ created again. An existing job stays enabled or disabled:
   bellwether job rollback backup --dry-run
   bellwether job rollback backup",
         )
-        .remote(versions::rollback),
+        .remote(jobs::versions::rollback),
     changes("job clear-versions", "delete the former versions of a job")
         .args(&[JOB_OR_DELETED])
         .takes(&[YES.help("Deletes the versions without confirmation.")])
@@ -477,7 +472,7 @@ created again. An existing job stays enabled or disabled:
 if a version contains a password:
   bellwether job clear-versions backup",
         )
-        .remote(versions::clear),
+        .remote(jobs::versions::clear),
     reads("job export", "print jobs as a job file")
         .args(JOBS)
         .takes(&[SET, USER])
@@ -487,7 +482,7 @@ if a version contains a password:
             "Prints the named jobs, or all jobs, in the form that job apply reads:
   bellwether job export > jobs.conf",
         )
-        .remote(define::export),
+        .remote(jobs::show::export),
     reads("job check", "find the errors in files of jobs")
         .args(&[Arg::new("PATH", Kind::File).repeated()])
         .takes(&[
@@ -548,7 +543,7 @@ check what depends on the cluster, such as other jobs, nodes and users, use job 
 bellwether-job(5) describes job files. A job that is disabled until some time stays disabled,
 unless its file has the key disabled.",
         )
-        .remote(apply::apply),
+        .remote(jobs::apply::apply),
     changes("job disable", "suspend the schedule of a job")
         .args(JOBS)
         .takes(&[
@@ -568,7 +563,7 @@ unless its file has the key disabled.",
   bellwether job disable backup --reason 'until the disk is replaced'
   bellwether job disable backup --until 06:00",
         )
-        .remote(define::disable),
+        .remote(jobs::disable::disable),
     changes("job enable", "resume the schedule of a job")
         .args(&[JOB.kind(Kind::NameOf(&[Values::DisabledJobs])).optional().repeated()])
         .takes(&[
@@ -583,7 +578,7 @@ unless its file has the key disabled.",
             "Enables jobs. Due times that passed while they were disabled are not caught up:
   bellwether job enable --set shop",
         )
-        .remote(define::enable),
+        .remote(jobs::disable::enable),
     changes("job delete", "delete jobs and their history")
         .args(JOBS)
         .takes(&[
@@ -602,7 +597,7 @@ unless its file has the key disabled.",
 With --user alone, it also deletes the former versions of all the user's jobs, even deleted ones,
 so that a new account of that name cannot read them. This cannot be undone.",
         )
-        .remote(define::delete),
+        .remote(jobs::delete::delete),
     changes("job notify-test", "send a test notification")
         .args(JOBS)
         .takes(&[SET, USER])
@@ -612,7 +607,7 @@ so that a new account of that name cannot read them. This cannot be undone.",
 
 The exit code is 1 if there is no recipient, or if a test was not delivered.",
         )
-        .remote(define::notify_test),
+        .remote(jobs::notify_test::notify_test),
     reads("import crontab", "print a crontab as a job file")
         .args(&[Arg::new("FILE", Kind::File).optional().repeated()])
         .takes(&[

@@ -12,10 +12,10 @@ use std::process::ExitCode;
 
 use crate::client::failure::Failure;
 use crate::client::http::NO_RESPONSE;
-use crate::commands::runs::follow::pause;
 use crate::context::Context;
 use crate::format::report::diff;
 use crate::format::table::Format;
+use crate::poll::pause;
 use crate::replace::replace;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_base::time::Wall;

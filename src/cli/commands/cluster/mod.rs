@@ -4,5 +4,6 @@
 //! `cluster recover` works on a data directory, and is in [`datadir`](crate::datadir).
 
 pub(crate) mod nodes;
+pub(crate) mod pause;
 pub(crate) mod setup;
 pub(crate) mod voters;

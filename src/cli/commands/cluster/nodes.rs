@@ -1,95 +1,56 @@
-//! The commands that pause the cluster and change its nodes.
+//! The commands that list, drain and remove nodes.
 
 use std::process::ExitCode;
 
 use serde_json::Map;
 
-use bellwether_api::types::{ConsequenceKind, Member, PauseState};
-use bellwether_base::ident::check_job_name;
-use bellwether_base::text::{escape_control, nearest};
+use bellwether_api::types::{ConsequenceKind, Member};
+use bellwether_base::text::escape_control;
 use bellwether_job::Feature;
 
+use super::voters::status_of;
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path};
-use crate::commands::jobs::silence::{Ending, change, until};
-use crate::context::{Context, confirm, is_interactive};
+use crate::commands::common::changes::{Ending, change};
+use crate::commands::common::times::until;
+use crate::context::Context;
+use crate::format::table::{Format, Rows, copy, each, names};
 
-/// Words that follow `pause` in the belief that they are subcommands.
-const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
-
-pub(crate) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let words = cx.line.args.join(" ");
-    let note = cx.line.option("note");
-    if note.is_some() && !cx.line.args.is_empty() {
-        return Err(Failure::usage("NOTE cannot be used with --note"));
+/// Shows the nodes of the cluster.
+pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let format = Format::of(cx);
+    let is_sorted = cx.is_terminal && format != Format::Json;
+    let response =
+        cx.client.open(if is_sorted { "/v1/members?_sort=Name" } else { "/v1/members" })?;
+    match format {
+        Format::Json => copy(cx, response)?,
+        Format::Name => names(cx, response, |node: Member<'static>| node.name)?,
+        Format::Columns | Format::Wide => {
+            let is_wide = format == Format::Wide;
+            let more = if is_wide { &["VERSION", "TRACKING", "TAGS"][..] } else { &[] };
+            let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
+            let mut rows = Rows::new(cx, &head, "there is no node");
+            each(response, &mut |node: Member<'_>| {
+                let address = if node.address.is_empty() {
+                    String::new()
+                } else {
+                    format!("{}:{}", node.address, node.port)
+                };
+                let drained = if node.drained { ", drained" } else { "" };
+                let expected = if node.expected_absence { ", as expected" } else { "" };
+                let status = format!("{}{drained}{expected}", status_of(cx, &node));
+                let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
+                let tags = tags.collect::<Vec<_>>().join(",");
+                let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();
+                let mut row = vec![node.name.to_string(), node.role.to_string(), status, address];
+                if is_wide {
+                    row.extend([node.version.to_string(), tracking, tags]);
+                }
+                rows.push(row)
+            })?;
+            rows.finish()?;
+        }
     }
-    check_note(cx, &words)?;
-    // Without a note, an earlier pause keeps its own.
-    let note = if words.is_empty() { note } else { Some(words.as_str()) };
-    let keys = note.map(|note| ("note".to_owned(), note.into())).into_iter().collect();
-    let request = Ending::of(cx, keys, false)?.request("/v1/pause").with_effect();
-    let (pause, is_changed) = change::<PauseState<'_>>(cx, request)?;
-    for warning in &pause.warnings {
-        log::warn!("{warning}");
-    }
-    let until = until(cx, pause.until);
-    let done = match until.as_str() {
-        "" => "No job is started by its schedule now. To resume: bellwether unpause".to_owned(),
-        until => format!("No job is started by its schedule{until}."),
-    };
-    let planned = format!("suspend the schedules of all jobs{until}");
-    cx.report(&done, if is_changed { &planned } else { "not change the pause" })?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Refuses arguments of `pause` that were not meant as its note.
-fn check_note(cx: &Context<'_>, words: &str) -> Result<(), Failure> {
-    // The first word is enough: `pause nightly until monday` is about one job, too.
-    let first = cx.line.arg(0);
-    if let Some(job) = job_meant(cx, first)? {
-        return Err(Failure::usage(format!(
-            "{job} is a job, but pause suspends all jobs; nothing was changed\n\
-             to suspend this job: bellwether job disable {job}\n\
-             to suspend all jobs: bellwether pause --reason TEXT"
-        )));
-    }
-    if NO_NOTES.contains(&words) {
-        return Err(Failure::usage(format!(
-            "pause takes \"{words}\" as its note, and suspends all jobs; nothing was changed\n\
-             to see whether the cluster is paused: bellwether status\n\
-             to end a pause: bellwether unpause\n\
-             to suspend all jobs: bellwether pause --reason TEXT"
-        )));
-    }
-    if bellwether_cron::duration::parse_with_days(first).is_some() {
-        return Err(Failure::usage(format!(
-            "pause takes \"{first}\" as its note, and would not end; nothing was changed\n\
-             to pause for that time: bellwether pause --for {first}"
-        )));
-    }
-    if cx.must_confirm() && check_job_name(words).is_ok() {
-        confirm(&format!("there is no job {words}; suspend all jobs, with this as the note"))
-            .map_err(Failure::refused)?;
-    }
-    Ok(())
-}
-
-/// The job that `word` names. A person may have mistyped it; the note of a script must not be
-/// refused because somebody adds a job with a similar name.
-fn job_meant(cx: &Context<'_>, word: &str) -> Result<Option<String>, Failure> {
-    if check_job_name(word).is_ok() && cx.client.has_job(word)? {
-        return Ok(Some(word.into()));
-    }
-    if word.is_empty() || !is_interactive() {
-        return Ok(None);
-    }
-    let names = cx.client.names("")?;
-    Ok(nearest(word, names.iter().map(String::as_str)).map(str::to_owned))
-}
-
-pub(crate) fn unpause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    cx.client.send(Request::post("/v1/unpause"))?;
-    cx.report("Jobs are started by their schedules again.", "resume the schedules of all jobs")?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -14,9 +14,9 @@ use bellwether_sys::clock;
 
 use crate::client::failure::Failure;
 use crate::client::{Request, read_json};
-use crate::commands::runs::follow::pause;
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy};
+use crate::poll::pause;
 
 /// How long a command waits until its change of the voters is complete.
 const CHANGE_WAIT: Duration = Duration::from_secs(60);

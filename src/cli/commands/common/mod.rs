@@ -1,7 +1,9 @@
-//! What the commands of several subjects share: the selection of jobs, and the words for what the
-//! agent reports.
+//! What the commands of several subjects share: the selection of jobs, requests for changes, and
+//! the words for what the agent reports. Nothing here uses a command.
 
+pub(super) mod changes;
 pub(super) mod groups;
-pub(crate) mod incidents;
+pub(super) mod incidents;
 pub(super) mod selection;
 pub(super) mod states;
+pub(super) mod times;

@@ -1,16 +1,13 @@
-//! The commands that show lists: `jobs`, `runs` and `nodes`.
+//! `bellwether jobs`: lists the jobs with their next run and their state.
 
 use std::process::ExitCode;
 
 use bellwether_api::types::{
-    ATTENTION, DeletedJob, Execution, ExecutionState, IncidentItem, IncidentKindName, Job,
-    JobGroup, JobState, JobStateName, MISCONFIGURED, Member, SkippedCount,
+    ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED,
 };
 use bellwether_base::sort::StableSort;
-use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::run::last_line::SEARCHED_BYTES;
-use bellwether_cron::moment::{self, Direction};
-use bellwether_cron::{self as cron, Zones};
+use bellwether_base::text::quoted;
+use bellwether_cron as cron;
 use bellwether_job::fields::value::Word;
 use bellwether_job::{Feature, Status};
 
@@ -20,13 +17,10 @@ use crate::client::{in_path, read_json};
 use crate::commands;
 use crate::commands::common::groups;
 use crate::commands::common::selection::{Selector, user_to_send};
-use crate::commands::common::states::{
-    CAUSES_MAX, Detail, clauses, reason_with_line, word, word_of_run,
-};
+use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, word};
+use crate::commands::common::times::{foreign_zone, zone_name};
 use crate::context::Context;
-use crate::format::color::CALM;
-use crate::format::table::{Format, Rows, copy, each, length, names, took};
-use bellwether_agent::FileZones;
+use crate::format::table::{Format, Rows, copy, each, length, names};
 
 /// The keys of a job that the list needs, and those that version 0.2 and older don't have.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
@@ -36,10 +30,6 @@ pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run,unit";
 const WORDS_MAX_CHARS: usize = 32;
 /// The state of a job without a problem, in a count.
 const FINE: &str = "fine";
-/// How many runs are listed by default.
-const RUNS: &str = "50";
-/// The states of the runs that count against their job.
-const FAILED: [&str; 4] = ["failed", "timed_out", "killed", "lost"];
 
 /// Shows the jobs.
 pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -329,36 +319,6 @@ impl StateCounts {
     }
 }
 
-/// The name of the zone in which the schedule of `job` is read, unless that names its own.
-pub(super) fn zone_name(job: &Job) -> &str {
-    if job.zone.is_empty() { job.timezone.raw() } else { job.zone.raw() }
-}
-
-/// The zone of `job`, if its clocks show another time than those of this host.
-pub(crate) fn foreign_zone(cx: &Context<'_>, job: &Job) -> Option<String> {
-    let own = cron::parse(job.schedule.raw()).ok().and_then(|expression| expression.zone);
-    let name = own.as_deref().unwrap_or(zone_name(job));
-    is_foreign(cx, name).then(|| escape_control(name))
-}
-
-pub(crate) fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
-    if zone.is_empty() || zone == cx.zone().name() {
-        return false;
-    }
-    let year = cx.now.second()..cx.now.second().plus(366 * 86_400);
-    !FileZones::system().zone(zone).is_some_and(|it| it.agrees_with(cx.zone(), year))
-}
-
-/// `target` with the options, and with the zone in which the agent is to read their times.
-pub(crate) fn with_times(cx: &Context<'_>, target: &str) -> String {
-    let has_time = ["since", "until", "for", "at"].into_iter().any(|option| cx.line.has(option));
-    let mut target = cx.with_options(target);
-    if has_time && !cx.line.has("timezone") {
-        target += &format!("&timezone={}", in_path(cx.zone().name()));
-    }
-    target
-}
-
 /// A schedule in words for people, if they are short, and with a foreign zone. Programs get it as
 /// it is.
 fn readable(cx: &Context<'_>, job: &Job) -> String {
@@ -455,191 +415,4 @@ fn outcome_word(job: &Job) -> String {
         None if job.status.is(Status::Success) => "succeeded".into(),
         None => job.status.to_string(),
     }
-}
-
-/// Shows the runs of a job, or of all jobs.
-pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    user_to_send(cx)?;
-    let is_for_person = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
-    let output_max = if is_for_person { SEARCHED_BYTES } else { 0 };
-    let mut target = with_times(cx, &format!("/v1/executions?output_size_limit={output_max}"));
-    let states = match cx.line.option("state") {
-        _ if cx.line.has("failed") && is_for_person => FAILED.join(",") + ",missed",
-        _ if cx.line.has("failed") => FAILED.join(","),
-        Some(words) => words.split(',').map(states_of).collect::<Vec<_>>().join(","),
-        None => "all".into(),
-    };
-    target += &format!("&state={}", in_path(&states));
-    if !cx.line.has("count") {
-        target += &format!("&_end={RUNS}");
-    }
-    let mut jobs = Vec::new();
-    if let Some(name) = cx.line.option("job") {
-        jobs = cx.client.jobs_named(name)?;
-        // The agent takes the name of a group.
-        target += &format!("&job={}", in_path(if let [only] = &jobs[..] { only } else { name }));
-    }
-    let mut targets = vec![target.clone()];
-    if is_for_person {
-        // Only a request that names the resolution gets it.
-        let keys = Vec::from_iter(Execution::keys().filter(|key| *key != "usual_ms"));
-        targets.insert(0, format!("{target}&fields={}", keys.join(",")));
-    }
-    let response = cx.client.open_first(targets)?;
-    match Format::of(cx) {
-        Format::Json => copy(cx, response)?,
-        Format::Name => names(cx, response, |run: Execution<'static>| run.id)?,
-        Format::Columns | Format::Wide => run_table(cx, response)?,
-    }
-    if cx.line.has("failed") {
-        warn_of_dropped_failures(cx, &jobs);
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Says so if the incidents of `jobs`, or else of all, have failures that the list lacks.
-fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
-    let Some(text) = cx.line.option("since") else { return };
-    let Ok(since) = moment::parse(text, cx.now, cx.zone(), Direction::Past) else { return };
-    let time = cron::civil::format_in(since.at.second(), cx.zone());
-    let user = in_path(cx.line.option("user").unwrap_or_default());
-    let job = if let [only] = jobs { in_path(only) } else { String::new() };
-    let target = format!("/v1/incidents?since={}&user={user}&job={job}", in_path(&time));
-    let is_lacking = |it: &IncidentItem| {
-        it.first_execution_dropped
-            && !it.kind.is(IncidentKindName::Missed)
-            && it.scheduled_for.max(it.since) >= since.at
-            && (jobs.is_empty() || jobs.iter().any(|name| name == it.job_name.raw()))
-    };
-    // An older server has no incidents.
-    if cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default().iter().any(is_lacking) {
-        log::warn!("some failed runs are no longer kept; see: bellwether status --since {time}");
-    }
-}
-
-fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
-    let is_wide = Format::of(cx) == Format::Wide;
-    let mut head = vec!["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE"];
-    if cx.is_fitted() {
-        head.insert(0, "STATE");
-        head.push("TRIGGER");
-    } else {
-        head.push("RESULT");
-    }
-    if is_wide {
-        head.extend(["TRIGGER", "EXIT"]);
-    }
-    let is_filtered = ["failed", "since", "until", "node", "user"].iter().any(|it| cx.line.has(it));
-    let empty = match cx.line.option("state") {
-        None if response.total == Some(0) && !is_filtered && is_new(cx) => {
-            "the job has not run yet"
-        }
-        Some("failed") => "there is no such run; --failed also lists timed-out and lost ones",
-        Some(_) | None => "there is no such run",
-    };
-    let mut rows = Rows::new(cx, &head, empty).optional(&["TOOK", "TRIGGER", "STARTED", "NODE"]);
-    each(response, &mut |run: Execution<'_>| {
-        let mut row = vec![
-            run.id.to_string(),
-            run.job_name.to_string(),
-            cx.time(run.scheduled_for),
-            cx.start(&run),
-            took(cx, &run),
-            run.node_name.to_string(),
-        ];
-        let state = word_of_run(cx, &run);
-        let mut rest = after_state(cx, &run);
-        if let Some(resolution) = &run.resolution {
-            rest = format!(": {resolution} since; {}", rest.trim_start_matches([':', ' ']));
-        }
-        let marked = |text: &str| {
-            if run.resolution.is_some() { format!("{CALM} {text}") } else { cx.marked(text) }
-        };
-        if cx.is_fitted() {
-            row.insert(0, marked(&state.replace('_', " ")));
-            row.push(run.trigger.to_string());
-            return rows.push_with_remark(row, rest.trim_start_matches([':', ' ']).into());
-        }
-        row.push(marked(&(state + &rest)));
-        if is_wide {
-            row.push(run.trigger.to_string());
-            row.push(run.exit_code.map_or(String::new(), |code| code.to_string()));
-        }
-        rows.push(row)
-    })?;
-    rows.finish()
-}
-
-/// Whether a person asks for the runs of a job that has never had one.
-fn is_new(cx: &Context<'_>) -> bool {
-    let Some(name) = cx.line.option("job") else { return false };
-    cx.is_terminal && cx.client.job(name).is_ok_and(|job| job.status.to_string().is_empty())
-}
-
-/// What follows the state of a run: since when or how often, its values, and the reason.
-fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
-    let mut result = run.unknown_since.map_or(String::new(), |at| format!(" {}", cx.since(at)));
-    match &run.skipped_count {
-        Some(SkippedCount::Exact(count @ 2..)) => result += &format!(" {count} times"),
-        Some(SkippedCount::Many(count)) => result += &format!(" {count} times"),
-        Some(SkippedCount::Exact(_)) | None => {}
-    }
-    if run.attempt > 1 {
-        result += &format!(" at attempt {}", run.attempt);
-    }
-    if !run.params.is_empty() && !matches!(run.trigger.raw(), "schedule" | "catchup" | "parent") {
-        result += &format!(" with {}", run.params);
-    }
-    if run.reason.is_empty() { result } else { format!("{result}: {}", reason_with_line(run)) }
-}
-
-/// The states that a word of `--state` stands for.
-fn states_of(word: &str) -> String {
-    let open = ExecutionState::WORDS.iter().filter(|(state, _)| state.is_open());
-    if word == "open" {
-        open.map(|(_, word)| *word).collect::<Vec<_>>().join(",")
-    } else {
-        word.into()
-    }
-}
-
-/// Shows the nodes of the cluster.
-pub(crate) fn nodes(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let format = Format::of(cx);
-    let is_sorted = cx.is_terminal && format != Format::Json;
-    let response =
-        cx.client.open(if is_sorted { "/v1/members?_sort=Name" } else { "/v1/members" })?;
-    match format {
-        Format::Json => copy(cx, response)?,
-        Format::Name => names(cx, response, |node: Member<'static>| node.name)?,
-        Format::Columns | Format::Wide => {
-            let is_wide = format == Format::Wide;
-            let more = if is_wide { &["VERSION", "TRACKING", "TAGS"][..] } else { &[] };
-            let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
-            let mut rows = Rows::new(cx, &head, "there is no node");
-            each(response, &mut |node: Member<'_>| {
-                let address = if node.address.is_empty() {
-                    String::new()
-                } else {
-                    format!("{}:{}", node.address, node.port)
-                };
-                let drained = if node.drained { ", drained" } else { "" };
-                let expected = if node.expected_absence { ", as expected" } else { "" };
-                let status = format!(
-                    "{}{drained}{expected}",
-                    commands::cluster::voters::status_of(cx, &node)
-                );
-                let tags = node.tags.iter().map(|(key, value)| format!("{key}={value}"));
-                let tags = tags.collect::<Vec<_>>().join(",");
-                let tracking = node.tracking.map(|method| method.to_string()).unwrap_or_default();
-                let mut row = vec![node.name.to_string(), node.role.to_string(), status, address];
-                if is_wide {
-                    row.extend([node.version.to_string(), tracking, tags]);
-                }
-                rows.push(row)
-            })?;
-            rows.finish()?;
-        }
-    }
-    Ok(ExitCode::SUCCESS)
 }

@@ -8,11 +8,10 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::parse_rfc3339;
 
-use super::list::with_times;
-use super::silence::until;
 use crate::client::failure::Failure;
 use crate::client::read_json;
 use crate::commands::common::selection::user_to_send;
+use crate::commands::common::times::{until, with_times};
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, names};
 

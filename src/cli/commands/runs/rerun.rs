@@ -16,12 +16,13 @@ use bellwether_cron::civil;
 use bellwether_cron::moment::{self, Direction};
 use bellwether_job::Feature;
 
-use super::follow::{conclude_start, confirm_repetition, run_with_id, start, why_twice};
+use super::lookup::run_with_id;
+use super::start::{conclude_start, confirm_repetition, start, why_twice};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, in_path, job_path};
 use crate::commands::common::selection;
-use crate::commands::jobs::list::{foreign_zone, with_times};
+use crate::commands::common::times::{foreign_zone, with_times};
 use crate::context::{Context, confirm};
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);

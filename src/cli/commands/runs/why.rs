@@ -14,13 +14,13 @@ use bellwether_cron::{self as cron, Zones};
 use bellwether_job::fields::value::Word;
 use bellwether_job_files::in_file_syntax;
 
-use super::follow::{run_with_id, runs_of};
+use super::lookup::{run_with_id, runs_of};
 use super::rerun::has_rerun;
 use crate::client::failure::Failure;
 use crate::client::{FileJob, in_path, job_path};
 use crate::commands::common::states::{users, word_of_run};
+use crate::commands::common::times::is_foreign;
 use crate::commands::common::{groups, incidents};
-use crate::commands::jobs::list::is_foreign;
 use crate::context::Context;
 use crate::format::report::difference;
 use crate::format::table::{Format, copy, is_unstarted};

@@ -12,7 +12,7 @@ use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;
 use crate::client::read_json;
 use crate::commands::common::incidents::{ENDED_STATES, clause, end_clause};
-use crate::commands::jobs::list::with_times;
+use crate::commands::common::times::with_times;
 use crate::context::Context;
 
 /// How many jobs are shown without `--all`, and how many incidents of each.

@@ -11,9 +11,9 @@ use super::table::Table;
 use crate::client::failure::Failure;
 use crate::commands::common::selection;
 use crate::commands::common::states::EXPECTED;
-use crate::commands::jobs::define::shell_word;
 use crate::commands::runs::rerun::has_rerun;
 use crate::context::{Context, count_of_jobs};
+use crate::format::shell::shell_word;
 
 /// The lines of a standard terminal, without that of the prompt.
 const LINES: usize = 23;

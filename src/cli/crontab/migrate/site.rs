@@ -29,10 +29,10 @@ use crate::client::failure::Failure;
 use crate::client::http::{NO_RESPONSE, UNKNOWN};
 use crate::client::{Request, in_path, job_path};
 use crate::commands::jobs::apply::parse_file;
-use crate::commands::runs::follow::pause;
 use crate::context::Context;
 use crate::datadir::shown;
 use crate::format::table::each;
+use crate::poll::pause;
 use crate::replace::replace;
 use bellwether_crontab::files::account;
 

@@ -14,8 +14,8 @@ use bellwether_sys::clock;
 use super::LocalNode;
 use crate::client::failure::Failure;
 use crate::client::{Request, read_json};
-use crate::commands::runs::follow::pause;
 use crate::context::Context;
+use crate::poll::pause;
 
 /// How long one state may last. The name of a lost node is free after 60 seconds.
 const STATE_TIMEOUT: Duration = Duration::from_secs(90);

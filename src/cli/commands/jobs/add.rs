@@ -1,0 +1,169 @@
+//! `bellwether add`: creates a job from one command line.
+
+use std::process::ExitCode;
+
+use serde_json::{Map, Value};
+
+use bellwether_api::ErrorCode;
+use bellwether_api::types::Job;
+use bellwether_base::text::escape_control;
+use bellwether_job::format::file;
+
+use crate::client::Request;
+use crate::client::failure::Failure;
+use crate::command::{CommandLine, Kind};
+use crate::commands::common::changes::next_run;
+use crate::commands::common::states::user_of;
+use crate::context::Context;
+use crate::format::shell::shell_word;
+
+pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let job = definition(cx.line).map_err(Failure::usage)?;
+    let name = escape_control(cx.line.arg(0));
+    let exists = || {
+        Failure::refused(format!(
+            "there is a job {name} already; to change it: bellwether job edit {name}"
+        ))
+    };
+    cx.client.require_keys(job.as_object().unwrap_or(&Map::new()))?;
+    // Older agents ignore the precondition.
+    if cx.client.has_job(cx.line.arg(0))? {
+        return Err(exists());
+    }
+    let request = Request::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
+    match cx.client.fetch(request) {
+        Err(failure) if failure.is(ErrorCode::VersionMismatch) => return Err(exists()),
+        stored => report(cx, &stored?, "was added", "add")?,
+    }
+    if !cx.line.is_dry_run()
+        && let Some(user) = user_of(cx, cx.line.arg(0))
+    {
+        log::info!("{name} runs as the user {user}");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The job that the arguments and options of `add` define.
+fn definition(line: &CommandLine) -> Result<Value, String> {
+    let mut keys = Map::new();
+    keys.insert("name".into(), line.arg(0).into());
+    keys.insert("schedule".into(), line.arg(1).into());
+    keys.insert("command".into(), command(line.args.get(2..).unwrap_or_default()).into());
+    for (option, value) in &line.options {
+        let Some(key) = option.job_key else { continue };
+        if key == "processors"
+            && let Some((name, options)) = processor(value)
+        {
+            // This refuses a name that is given twice.
+            file::add(&mut keys, &format!("{key}.{name}"), "{}".into())?;
+            keys[key][name] = options.into();
+            continue;
+        }
+        let is_part = option.kind == Kind::Part && !value.starts_with(['{', '[']);
+        let (key, value) = match value.split_once('=') {
+            _ if option.value.is_none() => (key.to_owned(), "true"),
+            Some((part, value)) if is_part => (format!("{key}.{part}"), value),
+            None if is_part && (key, value.as_str()) != ("notify", "none") => {
+                return Err(format!("--{}: must be KEY=VALUE", option.name));
+            }
+            _ => (key.to_owned(), value.as_str()),
+        };
+        file::add(&mut keys, &key, value.to_owned())?;
+    }
+    if keys.contains_key("unit") {
+        return Ok(keys.into());
+    }
+    if line.args.len() <= 2 {
+        return Err("COMMAND is missing; give it after --, or give --unit".into());
+    }
+    keys.entry("shell").or_insert(true.into());
+    Ok(keys.into())
+}
+
+/// A processor that is given as `NAME`, or as `NAME=OBJECT` with its options.
+fn processor(text: &str) -> Option<(&str, Map<String, Value>)> {
+    let (name, options) = text.split_once('=').unwrap_or((text, "{}"));
+    if name.is_empty() || !name.chars().all(char::is_alphanumeric) {
+        return None;
+    }
+    Some((name, serde_json::from_str(options).ok()?))
+}
+
+/// The words after `--` as one shell command. A single word is the command as it stands.
+fn command(words: &[String]) -> String {
+    match words {
+        [script] => script.clone(),
+        words => words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" "),
+    }
+}
+
+/// Reports a stored job, with the warnings of the agent and the next run.
+fn report(cx: &Context<'_>, job: &Job, done: &str, planned: &str) -> Result<(), Failure> {
+    let name = &job.name;
+    for warning in &job.totals.warnings {
+        log::warn!("{name}: {warning}");
+    }
+    let next = next_run(cx, job);
+    cx.report(&format!("{name} {done}{next}"), &format!("{planned} {name}{next}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use bellwether_job::FIELDS;
+
+    use super::*;
+    use crate::tests::command_line;
+
+    #[test]
+    fn the_words_after_two_dashes_are_one_command() {
+        for (words, wanted) in [
+            (&["pg_dump shop | gzip > /srv/shop.gz"][..], "pg_dump shop | gzip > /srv/shop.gz"),
+            (&["tar", "-czf", "/srv/a b.tgz", "/home"], "tar -czf '/srv/a b.tgz' /home"),
+            (&["echo", "it's", ""], "echo 'it'\\''s' ''"),
+        ] {
+            let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+            assert_eq!(command(&words), wanted);
+        }
+    }
+
+    #[test]
+    fn options_of_add_are_keys_of_the_job() {
+        for (options, key, wanted) in [
+            ("--timeout 5m", "timeout", json!("5m")),
+            ("--retries=3", "retries", json!(3)),
+            ("--disabled", "disabled", json!(true)),
+            ("--user ann", "run_as_user", json!("ann")),
+            ("--run-as-user ann", "run_as_user", json!("ann")),
+            ("--run_on any", "run_on", json!("any")),
+            ("--shell false", "shell", json!(false)),
+            ("--note a=b", "note", json!("a=b")),
+            ("--env A=1=2 --env.B 3 --env.C=", "env", json!({"A": "1=2", "B": "3", "C": ""})),
+            (r#"--tags {"a":"b=c"}"#, "tags", json!({"a": "b=c"})),
+            ("--notify mail=a@b", "notify", json!({"mail": "a@b"})),
+            (
+                "--processors syslog --processors log={}",
+                "processors",
+                json!({"syslog": {}, "log": {}}),
+            ),
+            ("--processors files.log_dir=/a", "processors", json!({"files": {"log_dir": "/a"}})),
+            (
+                r#"--processors files={"log_dir":"/a"}"#,
+                "processors",
+                json!({"files": {"log_dir": "/a"}}),
+            ),
+            ("--notify none", "notify", json!("none")),
+            ("-- df -h --dry-run", "command", json!("df -h --dry-run x")),
+        ] {
+            let job = definition(&command_line(&format!("add a @daily {options} x"))).unwrap();
+            assert_eq!(job[key], wanted, "{options}");
+        }
+        let line = command_line("add a @daily x");
+        let plain = definition(&line).unwrap();
+        let settable = FIELDS.iter().filter(|field| !field.is_set_by_node);
+        for key in settable.map(|field| field.key).filter(|key| plain.get(key).is_none()) {
+            assert!(line.command.options().any(|option| option.job_key == Some(key)), "{key}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! `bellwether job delete`: deletes jobs, each after its child jobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::ExitCode;
+
+use bellwether_api::ErrorCode;
+
+use crate::client::failure::Failure;
+use crate::client::{Request, job_path};
+use crate::commands::common::selection::{self, JobsOfUser, Selected};
+use crate::context::{Context, named_jobs};
+
+pub(crate) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let Some(JobsOfUser { existing, deleted, query }) = selection::all_of_user(cx)? else {
+        delete_jobs(cx, &selection::to_change(cx)?, None)?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    // The next account with this name and ID could read the secrets in the former versions.
+    let mut names = BTreeSet::from_iter(deleted);
+    names.extend(selection::names(&existing));
+    let names = Vec::from_iter(names);
+    let what = format!("{}, with all former versions", named_jobs(&names));
+    delete_jobs(cx, &existing, Some(&what))?;
+    for name in &names {
+        let request = Request::change("DELETE", &format!("{}/versions{query}", job_path(name)));
+        match cx.client.send(request) {
+            // Only the newest deletions are kept.
+            Err(failure) if !failure.is(ErrorCode::NotFound) => return Err(failure.about(name)),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    let what = format!("the former versions of {}", named_jobs(&names));
+    cx.report(&format!("Deleted {what}."), &format!("delete {what}"))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// `what` is for the question at a terminal, if it is more than the jobs.
+fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Result<(), Failure> {
+    let request = |name: &str| Request::change("DELETE", &cx.with_options(&job_path(name)));
+    let names = deletion_order(jobs).map_err(|(parent, why)| {
+        // Deleting its child jobs would not help if a file defines the job.
+        match cx.client.preview(request(parent)) {
+            Err(failure) if failure.is(ErrorCode::Conflict) => failure.about(parent),
+            Err(_) | Ok(_) => Failure::refused(why),
+        }
+    })?;
+    selection::check_all(cx, &names, request)?;
+    let is_named = names.len() == 1 && cx.line.args.contains(&names[0]);
+    if !is_named && cx.must_confirm() {
+        cx.confirm_deletion(what.unwrap_or(&named_jobs(&names)))?;
+    }
+    for name in &names {
+        match cx.client.send(request(name).with_effect()) {
+            Ok(_) => {}
+            // The child jobs would be gone by now.
+            Err(failure) if cx.line.is_dry_run() && failure.is(ErrorCode::HasDependents) => {}
+            Err(failure) => return Err(failure.about(name)),
+        }
+        cx.report(&format!("{name} was deleted"), &format!("delete {name}"))?;
+    }
+    Ok(())
+}
+
+/// The names of `jobs`, each after those of its child jobs.
+///
+/// # Errors
+/// A job with a child job that is not among them, and the message.
+fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, (&str, String)> {
+    let mut unvisited: BTreeMap<_, _> = jobs.iter().map(|job| (&job.name, job)).collect();
+    for Selected { name, children } in jobs {
+        let kept = children.iter().filter(|child| !unvisited.contains_key(child));
+        let kept: Vec<String> = kept.cloned().collect();
+        if !kept.is_empty() {
+            let kept = named_jobs(&kept);
+            let why = format!("{name} is the parent_job of {kept}; delete or change those, too");
+            return Err((name, why));
+        }
+    }
+    // Depth first without recursion, because a chain may be long.
+    let mut stack: Vec<_> = jobs.iter().rev().map(|job| (&job.name, false)).collect();
+    let mut order = Vec::new();
+    while let Some((name, is_expanded)) = stack.pop() {
+        if is_expanded {
+            order.push(name.clone());
+        } else if let Some(job) = unvisited.remove(name) {
+            stack.push((name, true));
+            stack.extend(job.children.iter().rev().map(|child| (child, false)));
+        }
+    }
+    Ok(order)
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn child_jobs_are_deleted_before_their_parents() {
+        for (jobs, wanted) in [
+            ("b a", Some("b a")),
+            ("a>b b", Some("b a")),
+            ("b>c x a>b>d c d", Some("c b x d a")),
+            ("a>b>c b", None),
+        ] {
+            let job = |text: &str| {
+                let mut names = text.split('>').map(str::to_owned);
+                Selected { name: names.next().unwrap(), children: names.collect() }
+            };
+            let selected: Vec<Selected> = jobs.split(' ').map(job).collect();
+            let order = deletion_order(&selected);
+            assert_eq!(order.ok().map(|names| names.join(" ")).as_deref(), wanted, "{jobs}");
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! `bellwether job notify-test`: sends a test notification.
+
+use std::process::ExitCode;
+
+use bellwether_api::types::NotifyResult;
+
+use crate::client::failure::Failure;
+use crate::client::http::REFUSED;
+use crate::client::{Request, job_path};
+use crate::commands::common::selection::{self, Selected};
+use crate::context::Context;
+
+/// Sends a test to each recipient. The exit code is 1 if there is none, or one is not reached.
+pub(crate) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let mut code = 0;
+    for Selected { name, .. } in selection::to_change(cx)? {
+        let results: Vec<NotifyResult<'_>> =
+            cx.client.fetch(Request::post(&(job_path(&name) + "/notify-test")))?;
+        if results.is_empty() {
+            let rest = format!("about {name}; set notify.mail: bellwether job edit {name}");
+            cx.report(
+                &format!("no recipient is notified {rest}"),
+                &format!("notify no recipient {rest}"),
+            )?;
+            code = REFUSED;
+        }
+        for NotifyResult { to, delivered, reason } in results {
+            let outcome = if delivered == Some(true) || cx.line.is_dry_run() {
+                match reason.to_string() {
+                    remark if remark.is_empty() => "delivered".to_owned(),
+                    remark => format!("sent, but {remark}; check that it has arrived"),
+                }
+            } else {
+                code = REFUSED;
+                format!("not delivered: {reason}")
+            };
+            cx.report(&format!("{to}: {outcome}"), &format!("send a test to {to}"))?;
+        }
+    }
+    Ok(ExitCode::from(code))
+}

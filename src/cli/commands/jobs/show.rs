@@ -1,0 +1,90 @@
+//! `bellwether job show` and `job export`: print jobs as a job file has them.
+
+use std::process::ExitCode;
+
+use serde_json::Value;
+
+use bellwether_api::ErrorCode;
+use bellwether_api::types::{Job, JobStateName};
+
+use super::edit::as_file;
+use super::list::{STATE_FIELDS, job_row, last_outcome};
+use crate::client::failure::Failure;
+use crate::client::job_path;
+use crate::commands::common::selection;
+use crate::commands::common::states::{Detail, clause};
+use crate::commands::common::times::{period, until};
+use crate::context::Context;
+use crate::format::table::{Format, copy, each};
+
+/// Shows jobs as a file would have them, and their state in comments.
+pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let names = selection::to_read(cx)?;
+    if names.is_empty() {
+        return Err(selection::missing(cx));
+    }
+    for name in names {
+        if Format::of(cx) == Format::Json {
+            copy(cx, cx.client.open(&job_path(&name))?)?;
+            continue;
+        }
+        let (mut job, definition) = cx.client.job_with_definition(&name)?;
+        match cx.client.get(&format!("{}?fields={STATE_FIELDS}", job_path(&name))) {
+            Ok(Job { states, last_outcome, next_run, .. }) => {
+                job = Job { states, last_outcome, next_run, ..job };
+            }
+            // An older agent does not have these keys.
+            Err(failure) if failure.is(ErrorCode::BadQuery) => {}
+            Err(failure) => return Err(failure),
+        }
+        let [.., next, last] = job_row(cx, &job);
+        let mut lines = as_file(cx, &definition) + &format!("# next run: {next}\n");
+        let mut outcome = last_outcome(&job);
+        let mut states = String::new();
+        for state in job.states.iter().flatten().filter(|it| !it.state.is(JobStateName::Silenced)) {
+            let clause = clause(cx, &name, state, Detail::Reason);
+            let is_last = job.last_outcome.as_ref().is_some_and(|last| {
+                state.state.is(JobStateName::Failing) && last.execution_id == state.execution_id
+            });
+            if is_last {
+                outcome = clause;
+            } else {
+                states += &format!("# state: {clause}\n");
+            }
+        }
+        if !last.is_empty() {
+            lines += &format!("# last run: {last}, {}\n", cx.marked(&outcome));
+        }
+        lines += &states;
+        // An older agent does not have this key.
+        let standing =
+            cx.client.get::<Job>(&format!("{}?fields=standing_problems", job_path(&name)));
+        for problem in standing.unwrap_or_default().standing_problems {
+            lines += &format!("# standing problem: {}\n", problem.message);
+        }
+        if let Some(silence) = &job.totals.silence {
+            lines +=
+                &format!("# silenced{} by {}\n", until(cx, Some(silence.until)), silence.author);
+        }
+        for silence in &job.totals.planned_silences {
+            lines += &format!("# silence planned{} by {}\n", period(cx, silence), silence.author);
+        }
+        lines.extend(job.totals.warnings.iter().map(|warning| format!("# warning: {warning}\n")));
+        cx.print(lines.as_bytes())?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the selected jobs, or all, as a file of jobs.
+pub(crate) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let mut print = |job: Value| cx.print((as_file(cx, &job) + "\n").as_bytes());
+    match selection::to_read(cx)?.as_slice() {
+        [] => each(cx.client.open("/v1/jobs")?, &mut print)?,
+        names => {
+            for name in names {
+                print(cx.client.job_with_definition(name)?.1)?;
+            }
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,68 @@
+//! `bellwether ack`: acknowledges the incidents of jobs.
+
+use std::process::ExitCode;
+
+use serde_json::json;
+
+use bellwether_api::types::Acknowledgement;
+use bellwether_base::english::counted;
+use bellwether_job::Feature;
+
+use crate::client::failure::Failure;
+use crate::client::{Request, job_path};
+use crate::commands::common::changes::change;
+use crate::commands::common::incidents::clause;
+use crate::commands::common::{groups, selection};
+use crate::context::Context;
+
+pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let Some(reason) = cx.line.option("reason").filter(|it| !it.trim().is_empty()) else {
+        return Err(Failure::usage("ack needs --reason TEXT"));
+    };
+    let names = selection::names(&selection::to_change(cx)?);
+    cx.client.require_feature(Feature::Incidents, "ack")?;
+    let body = json!({ "reason": reason });
+    let request = |name: &str| Request::post(&format!("{}/ack", job_path(name))).json(&body);
+    selection::check_all(cx, &names, request)?;
+    let mut unchanged = Vec::new();
+    for name in &names {
+        let (done, is_changed) =
+            change::<Acknowledgement>(cx, request(name)).map_err(|it| it.about(name))?;
+        if done.late_by_parent {
+            log::warn!("{name} is late because its parent is; acknowledge the parent");
+        }
+        if is_changed {
+            report(cx, &done)?;
+        } else {
+            unchanged.push(name);
+        }
+    }
+    let (who, verb) = match unchanged[..] {
+        [] => return Ok(ExitCode::SUCCESS),
+        [name] => (name.to_string(), "has"),
+        _ => (counted(unchanged.len(), "job"), "have"),
+    };
+    cx.report(&format!("{who} {verb} nothing to acknowledge"), &format!("not change {who}"))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn report(cx: &Context<'_>, done: &Acknowledgement) -> Result<(), Failure> {
+    let name = &done.job_name;
+    let what = match done.incident_count {
+        0 => format!("that {name} is late"),
+        count => format!("{} of {name}", counted(count, "incident")),
+    };
+    cx.report(&format!("acknowledged {what}"), &format!("acknowledge {what}"))?;
+    for incident in &done.incidents {
+        log::info!("{name}: {}", clause(cx, incident));
+    }
+    for catchup in &done.cancelled_catchups {
+        let due = cx.time(catchup.scheduled_for);
+        let nodes = groups::hosts(cx, &catchup.nodes);
+        log::info!("{name}: this cancels the catch-up of {due} on {nodes}");
+    }
+    for run in &done.open_runs {
+        log::warn!("{name}: the run {run} stays open; to end it: bellwether kill {run}");
+    }
+    Ok(())
+}

@@ -1,0 +1,67 @@
+//! `bellwether kill`: ends runs, and the processes that ended runs have left.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+use super::leftovers;
+use super::lookup::{Execution, is_open, is_run, run_with_id};
+use crate::client::failure::Failure;
+use crate::client::{Request, in_path, job_path};
+use crate::context::Context;
+
+/// Ends runs, or all open runs of jobs. Where none is open, it ends what ended runs have left.
+pub(crate) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+    let (action, of_process) = if cx.line.has("forget") {
+        ("forget", "; its process goes on until you kill the run")
+    } else {
+        ("kill", "; its process is being killed")
+    };
+    let busy: Vec<Execution> = cx.client.get("/v1/busy?output_size_limit=0")?;
+    let mut runs = Vec::new();
+    let mut idle = Vec::new();
+    let mut left = Vec::new();
+    for word in &cx.line.args {
+        let before = runs.len();
+        let is_meant = |run: &&Execution| run.job_name == word.as_str() || run.id == word.as_str();
+        runs.extend(busy.iter().filter(is_meant).cloned());
+        if runs.len() > before {
+            continue;
+        }
+        let named = run_with_id(cx, word);
+        let subject = if let Ok(Some(run)) = &named { run.id.raw() } else { word };
+        let found =
+            if action == "kill" { leftovers::find(cx, subject, is_run(word))? } else { Vec::new() };
+        match named {
+            // Its retry may still have to be cancelled.
+            Ok(Some(run)) => runs.push(run),
+            // Processes may outlive the history of their run, and their job.
+            _ if !found.is_empty() => {}
+            Ok(None) => idle.push(format!("{} has no open run", cx.client.job(word)?.name)),
+            Err(failure) => return Err(failure),
+        }
+        left.extend(found);
+    }
+    let mut seen = BTreeSet::new();
+    for run in runs.iter().filter(|run| seen.insert(&run.id)) {
+        let job = run.job_name.to_string();
+        let id = run.id.to_string();
+        let request =
+            Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
+        let after: Execution =
+            cx.client.fetch(request.with_effect()).map_err(|failure| failure.about(&id))?;
+        let planned = match action {
+            "forget" if run.still_running => "stop no process for the lost run",
+            _ if is_open(run) => action,
+            _ => "stop no process for the ended run",
+        };
+        let fate = if run.still_running { of_process } else { "" };
+        let done = format!("{id} of {job}: {}{fate}", after.state);
+        cx.report(&done, &format!("{planned} {id} of {job}"))?;
+    }
+    let mut seen = BTreeSet::new();
+    for run in left.iter().filter(|run| seen.insert(&run.id)) {
+        leftovers::kill(cx, run)?;
+    }
+    // A run that has just ended by itself is no reason to let the others continue.
+    if idle.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Failure::refused(idle.join("\n"))) }
+}
