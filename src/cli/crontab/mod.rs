@@ -30,7 +30,7 @@ use bellwether_crontab::read::{FILE_MAX_BYTES, beyond_limits};
 use bellwether_crontab::session::session_env;
 use bellwether_crontab::{Crontab, CrontabKind, Dialect, ImportRules, Remark, read_crontab};
 use host::check_on_host;
-use sources::{STDIN, Source, sources};
+use sources::{ImportFile, STDIN, sources};
 
 /// What `bellwether import crontab` reads, and how.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -97,7 +97,7 @@ impl ImportCommand {
 
 /// Adds the jobs of one file.
 fn import(
-    source: &Source,
+    source: &ImportFile,
     given: &ImportRules,
     root: &Path,
     world: &World,
@@ -167,7 +167,7 @@ fn import(
 ///
 /// # Errors
 /// If the jobs would get a user who may not be the owner.
-fn owner_of(source: &Source, world: &World, has_policy: bool) -> Result<String, String> {
+fn owner_of(source: &ImportFile, world: &World, has_policy: bool) -> Result<String, String> {
     if source.kind == Some(CrontabKind::Spool) {
         return Ok(source.file_name());
     }

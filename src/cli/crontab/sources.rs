@@ -18,7 +18,7 @@ pub(super) const STDIN: &str = "-";
 
 /// A file to import.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Source {
+pub(super) struct ImportFile {
     pub(super) path: PathBuf,
     /// What its place says about it.
     pub(super) kind: Option<CrontabKind>,
@@ -31,10 +31,10 @@ pub(super) struct Source {
 ///
 /// # Errors
 /// If a directory cannot be read, or if nothing says what its files are.
-pub(super) fn sources(path: &Path, is_system: bool) -> Result<Vec<Source>, String> {
+pub(super) fn sources(path: &Path, is_system: bool) -> Result<Vec<ImportFile>, String> {
     let failed = |error: io::Error| format!("{}: {error}", quoted(&path.to_string_lossy()));
     if path == Path::new(STDIN) {
-        return Ok(vec![Source { path: path.into(), kind: None, is_installed: false }]);
+        return Ok(vec![ImportFile { path: path.into(), kind: None, is_installed: false }]);
     }
     // A broken link in a directory of cron is a file that cron ignores.
     fs::symlink_metadata(path).map_err(failed)?;
@@ -47,7 +47,7 @@ pub(super) fn sources(path: &Path, is_system: bool) -> Result<Vec<Source>, Strin
             kind => kind,
         };
         let is_installed = kind.is_some() && is_of_root(&dir);
-        return Ok(vec![Source { path: path.into(), kind, is_installed }]);
+        return Ok(vec![ImportFile { path: path.into(), kind, is_installed }]);
     }
     let path = inner_spool(path).unwrap_or_else(|| path.into());
     let dir = fs::canonicalize(&path).map_err(failed)?;
@@ -63,14 +63,14 @@ pub(super) fn sources(path: &Path, is_system: bool) -> Result<Vec<Source>, Strin
     let mut files = entries.collect::<io::Result<Vec<_>>>().map_err(failed)?;
     files.stable_sort();
     let is_installed = is_of_root(&dir);
-    Ok(files.into_iter().map(|path| Source { path, kind: Some(kind), is_installed }).collect())
+    Ok(files.into_iter().map(|path| ImportFile { path, kind: Some(kind), is_installed }).collect())
 }
 
 fn is_of_root(dir: &Path) -> bool {
     fs::metadata(dir).is_ok_and(|dir| dir.uid() == 0)
 }
 
-impl Source {
+impl ImportFile {
     /// The last part of the path.
     pub(super) fn file_name(&self) -> String {
         self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()

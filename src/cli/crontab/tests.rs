@@ -383,7 +383,7 @@ fn the_owner_of_a_file_is_kept_if_the_launcher_has_a_policy() {
     let root = system(&[("mine", "@daily a\n"), ("etc/bellwether/launcher.conf", "")]);
     check_run(root.path(), "/mine", &[&format!("{caller} a")], &["the jobs run as"]);
 
-    let pipe = Source { path: STDIN.into(), kind: None, is_installed: false };
+    let pipe = ImportFile { path: STDIN.into(), kind: None, is_installed: false };
     let world = |variables| World { variables, ..World::real() };
     assert_eq!(owner_of(&pipe, &world(Vec::new()), true), Ok(caller));
     assert!(owner_of(&pipe, &world(vec![("SUDO_USER".into(), "ann".into())]), true).is_err());

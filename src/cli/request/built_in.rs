@@ -92,10 +92,10 @@ impl Progress {
         let framing = head.framing(!hop.request.has("head"));
         let framing = framing.map_err(|error| self.head_failure(hop, error))?;
         self.framing = Some(framing);
-        let mut source = Source { body: Body::new(reader, framing), error: None };
-        let printed = print_body(&mut source, &encodings, hop, output);
-        self.body_bytes = source.body.received;
-        match source.error {
+        let mut body = FusedBody { inner: Body::new(reader, framing), error: None };
+        let printed = print_body(&mut body, &encodings, hop, output);
+        self.body_bytes = body.inner.received;
+        match body.error {
             Some(error) => Err(self.read_failure(hop, &error)),
             None => printed,
         }
@@ -190,7 +190,7 @@ fn print_body(
         hop.deadline().left().map_err(|_| timed_out(hop, ""))?;
     }
     drop(decoded);
-    // The source keeps its own error.
+    // A `FusedBody` keeps its own error.
     let _ = io::copy(body, &mut io::sink());
     Ok(())
 }
@@ -216,15 +216,15 @@ fn decoder<'a>(
 }
 
 /// A body that ends at its first error, and keeps that apart from those of a decoder.
-struct Source {
-    body: Body<BufReader<Closable>>,
+struct FusedBody {
+    inner: Body<BufReader<Closable>>,
     error: Option<io::Error>,
 }
 
-impl Read for Source {
+impl Read for FusedBody {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.error.is_none() {
-            match self.body.read(buffer) {
+            match self.inner.read(buffer) {
                 Ok(count) => return Ok(count),
                 Err(error) => self.error = Some(error),
             }

@@ -42,7 +42,7 @@ use handover::Site;
 use host::Host;
 use plan::{Direction, JobState, MovedJob, Plan};
 use site::{ListedJob, RealSite};
-use source::Source;
+use source::LocalCrontab;
 
 const STAYS: &str = "stays in the crontab: ";
 
@@ -134,22 +134,23 @@ fn try_user(cx: &Context<'_>, host: &Host, user: &str) -> Result<(), Failure> {
 }
 
 /// The crontabs that the command line selects.
-fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<Source>, Failure> {
+fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<LocalCrontab>, Failure> {
     let own = caller.name.to_string_lossy();
     let mut sources = BTreeSet::new();
     for path in &cx.line.args {
-        sources.insert(Source::named(Path::new(path)).map_err(Failure::usage)?);
+        sources.insert(LocalCrontab::named(Path::new(path)).map_err(Failure::usage)?);
     }
     if cx.line.has("user") || sources.is_empty() && !cx.line.has("all") {
         let name = cx.line.option("user").unwrap_or(&own);
-        sources.insert(Source::User { name: name.to_owned(), is_caller: name == own });
+        sources.insert(LocalCrontab::User { name: name.to_owned(), is_caller: name == own });
     }
-    let is_own = |source: &Source| matches!(source, Source::User { is_caller: true, .. });
+    let is_own =
+        |source: &LocalCrontab| matches!(source, LocalCrontab::User { is_caller: true, .. });
     if caller.uid != 0 && (cx.line.has("all") || !sources.iter().all(is_own)) {
         return Err(Failure::refused("only root can move other crontabs than its own; use sudo"));
     }
     if cx.line.has("all") {
-        for source in Source::all(dialect).map_err(Failure::refused)? {
+        for source in LocalCrontab::all(dialect).map_err(Failure::refused)? {
             let is_moved = !cx.line.has("undo") && !cx.line.has("check");
             if !sources.contains(&source) && is_moved && source.belongs_to_package() {
                 log::info!("{} belongs to a package, and stays unless it is named", source.label());
@@ -242,7 +243,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     /// Prints where `sources` and the jobs disagree. `place` is the name of all of them.
-    fn check(&mut self, sources: Vec<Source>, place: &str) -> Result<ExitCode, Failure> {
+    fn check(&mut self, sources: Vec<LocalCrontab>, place: &str) -> Result<ExitCode, Failure> {
         let mut lines = Vec::new();
         let mut selected = BTreeSet::new();
         for source in sources {
@@ -270,7 +271,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let mut lines = Vec::new();
         for (origin, moved) in &self.moved {
             if self.cx.line.has("all") && !selected.contains(origin) {
-                let label = escape_control(&Source::label_of_key(origin));
+                let label = escape_control(&LocalCrontab::label_of_key(origin));
                 lines.extend(compare(b"", &[], moved, &[]).iter().map(|it| described(&label, it)));
             }
         }
@@ -298,8 +299,8 @@ impl<'a, 'b> Planner<'a, 'b> {
     /// cannot be read must not hide the others.
     fn read(&mut self, site: &mut RealSite<'_, '_>) -> Result<Option<Vec<u8>>, Failure> {
         (self.rules.is_system, self.rules.user) = match &site.source {
-            Source::User { name, .. } => (false, name.clone()),
-            Source::System(_) => (true, String::new()),
+            LocalCrontab::User { name, .. } => (false, name.clone()),
+            LocalCrontab::System(_) => (true, String::new()),
         };
         match site.read() {
             Err(failure) if self.cx.line.has("all") => {
@@ -319,7 +320,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     /// The plans for those of `sources` that have something to do.
     fn prepare_all(
         &mut self,
-        sources: Vec<Source>,
+        sources: Vec<LocalCrontab>,
     ) -> Result<Vec<(RealSite<'a, 'b>, Plan)>, Failure> {
         let mut work = Vec::new();
         let mut selected = BTreeSet::new();

@@ -24,7 +24,7 @@ use super::compare::HostJob;
 use super::handover::Site;
 use super::host::Host;
 use super::plan::{JobState, MovedJob, NewJob};
-use super::source::Source;
+use super::source::LocalCrontab;
 use crate::client::failure::Failure;
 use crate::client::http::{NO_RESPONSE, UNKNOWN};
 use crate::client::{Request, in_path, job_path};
@@ -45,7 +45,7 @@ const TRIES: u32 = 100;
 pub(super) struct RealSite<'a, 'b> {
     cx: &'a Context<'b>,
     host: &'a Host,
-    pub(super) source: Source,
+    pub(super) source: LocalCrontab,
     /// The set of its jobs.
     pub(super) set: String,
     /// The copy of the crontab from before the last change.
@@ -121,7 +121,7 @@ impl ListedJob {
 }
 
 impl<'a, 'b> RealSite<'a, 'b> {
-    pub(super) fn new(cx: &'a Context<'b>, host: &'a Host, source: Source) -> Self {
+    pub(super) fn new(cx: &'a Context<'b>, host: &'a Host, source: LocalCrontab) -> Self {
         let (kind, name) = source.set_name();
         let set = host.qualified(kind, &name);
         Self { cx, host, source, set, saved: None, blocked: None }

@@ -19,16 +19,16 @@ use bellwether_crontab::{CrontabKind, Dialect};
 const SYSTEM_FILE: &str = "/etc/crontab";
 const SYSTEM_DIR: &str = "/etc/cron.d";
 
-/// One crontab.
+/// One crontab of this host.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Source {
+pub(super) enum LocalCrontab {
     /// That of a user, which crontab(1) manages.
     User { name: String, is_caller: bool },
     /// A file whose lines name their users.
     System(PathBuf),
 }
 
-impl Source {
+impl LocalCrontab {
     /// The crontab at `path`.
     ///
     /// # Errors
@@ -77,7 +77,7 @@ impl Source {
         }
     }
 
-    /// The name in messages for a text that ends in a [`Source::key`], after a node and a colon.
+    /// The name in messages for a text that ends in a [`Self::key`], after a node and a colon.
     pub(super) fn label_of_key(origin: &str) -> String {
         let key = origin.split_once(':').map_or(origin, |(_, key)| key);
         match key.strip_prefix("user:") {
