@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod command;
+mod compat;
 mod credentials;
 pub mod files;
 pub mod line;

@@ -69,15 +69,6 @@ impl JobNames {
 }
 
 impl ImportedJob {
-    /// The job with the name that version 0.3.0 gave it.
-    pub fn with_former_name(&self) -> Self {
-        let mut job = self.clone();
-        if !self.is_named {
-            job.name = name_of(self.get("command").unwrap_or_default(), Naming::Former);
-        }
-        job
-    }
-
     /// A name that depends neither on the schedule, nor on the variables or the other lines. If a
     /// comment has given it, it does not depend on the command either.
     pub fn lasting_name(&self) -> String {

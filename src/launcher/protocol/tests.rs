@@ -1,14 +1,17 @@
 use bellwether_base::buffer::KEEP_MAX_BYTES;
 use bellwether_base::exec::ProcessLimits;
 use bellwether_base::exec::order::{
-    EndCause, Exit, ExitStatus, Process, Program, SpawnExtras, SpawnOrder, StartFailure,
-    StartStage, TAIL_MAX_BYTES,
+    AbnormalEnd, EndCause, Exit, ExitStatus, Process, Program, SpawnExtras, SpawnOrder,
+    StartFailure, StartStage, TAIL_MAX_BYTES,
 };
+use bellwether_base::exec::policy::UnitGrants;
+use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::BootId;
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Wall;
 
 use super::*;
+use crate::compat::listed_in_version;
 use crate::testing::{order, run};
 
 const SPAWN: u8 = 2;

@@ -18,7 +18,7 @@ const RUNS_MAX: usize = 1_100;
 
 /// The run that `id` means, whichever job it belongs to; `None` if `id` stands for a job instead.
 /// A run that has moved has another id by now.
-pub(super) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution>, Failure> {
+pub(crate) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution>, Failure> {
     if !is_run(id) {
         return Ok(None);
     }

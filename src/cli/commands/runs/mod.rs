@@ -7,7 +7,7 @@ pub(crate) mod kill;
 pub(crate) mod leftovers;
 pub(crate) mod list;
 pub(crate) mod locks;
-mod lookup;
+pub(crate) mod lookup;
 pub(crate) mod output;
 pub(crate) mod rerun;
 pub(crate) mod start;

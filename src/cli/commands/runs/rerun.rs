@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::process::ExitCode;
 
 use bellwether_api::types::{
-    Backfill, Execution, ExecutionState, FailedDueTime, Job, JobStateName, JsonStr, PauseState,
-    RerunPlan, RerunPreview, UndoneDueTime, UndoneWork,
+    Backfill, Execution, ExecutionState, FailedDueTime, JsonStr, PauseState, RerunPlan,
+    RerunPreview, UndoneDueTime, UndoneWork,
 };
 use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
@@ -23,6 +23,7 @@ use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, in_path, job_path};
 use crate::commands::common::selection;
 use crate::commands::common::times::{foreign_zone, with_times};
+use crate::compat::undone_of_older_agent;
 use crate::context::{Context, confirm};
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
@@ -232,36 +233,6 @@ fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
     let due = shown(cx, run.scheduled_for);
     let target = run_path(name, run.id.raw());
     conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)
-}
-
-/// An agent of version 0.4 or older has only the states: the last failure, or else the misses.
-fn undone_of_older_agent(cx: &Context<'_>, name: &str) -> Result<UndoneWork, Failure> {
-    let path = job_path(name);
-    let job = match cx.client.get(&format!("{path}?fields=states,last_outcome")) {
-        Err(failure) if failure.is(ErrorCode::BadQuery) => Job::default(),
-        job => job?,
-    };
-    let state = |name| job.states.iter().flatten().find(|it| it.state.is(name));
-    let last = job.last_outcome.as_ref().map(|it| it.execution_id.clone());
-    let id = state(JobStateName::Failing).map(|it| it.execution_id.clone()).or(last);
-    let mut undone = UndoneWork::default();
-    if let Some(run) = run_with_id(cx, id.unwrap_or_default().raw())?
-        && let Some(ExecutionState::Ended(FinalState::Failed | FinalState::TimedOut)) =
-            run.state.known()
-    {
-        let Execution { scheduled_for, state, id: execution_id, params, .. } = run;
-        undone.due_times.push(UndoneDueTime { scheduled_for, state, execution_id, params });
-    } else if let Some(first) = state(JobStateName::Missed).and_then(|it| it.first_scheduled_for) {
-        let since = in_path(&civil::format_utc(first));
-        let plan: RerunPlan = cx.client.get(&format!("{path}/rerun?since={since}"))?;
-        undone.more = plan.more;
-        for FailedDueTime { scheduled_for, state, .. } in plan.due_times {
-            if state.is(MISSED) {
-                undone.due_times.push(UndoneDueTime { scheduled_for, state, ..Default::default() });
-            }
-        }
-    }
-    Ok(undone)
 }
 
 /// Warns of what may surprise about a rerun of the job `name`.

@@ -1,11 +1,9 @@
 //! The part of `status` about what needs attention, in sentences: for a pipe, for an older
 //! agent, and for `--all` with more problems than the summary has.
 
-use std::collections::BTreeMap;
-
 use bellwether_api::types::{
-    GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, Keyword,
-    StandingProblemItem, Summary,
+    GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, StandingProblemItem,
+    Summary,
 };
 use bellwether_base::english::counted;
 use bellwether_core::store::ProblemCause;
@@ -16,6 +14,7 @@ use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::commands::common::groups;
 use crate::commands::common::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
+use crate::compat::named_by_older_agent;
 use crate::context::Context;
 use crate::format::table::each;
 
@@ -92,28 +91,6 @@ fn problem_groups(summary: &mut Summary<'_>) -> Vec<JobGroup> {
     }
     let jobs = summary.problems.take().unwrap_or_else(|| named_by_older_agent(summary));
     jobs.into_iter().map(JobGroup::from).collect()
-}
-
-/// An agent of version 0.2 or older has no states, but its lists name the jobs.
-fn named_by_older_agent(summary: &Summary<'_>) -> Vec<JobProblems> {
-    let mut jobs = BTreeMap::new();
-    for run in &summary.unstarted.0 {
-        jobs.insert(run.job_name.to_string(), (run.state.to_string(), run.reason.to_string()));
-    }
-    for job in &summary.attention {
-        let what = if job.failing_since.is_some() { "failed" } else { "late or long" };
-        jobs.insert(job.job_name.to_string(), (what.into(), String::new()));
-    }
-    for job in &summary.blocked {
-        jobs.insert(job.job_name.to_string(), ("blocked".into(), job.reason.to_string()));
-    }
-    let mut problems = Vec::new();
-    for (name, (word, reason)) in jobs {
-        let state = Keyword::Unknown(word.into());
-        let states = vec![JobState { state, reason: reason.into(), ..JobState::default() }];
-        problems.push(JobProblems { job_name: name.into(), states, ..JobProblems::default() });
-    }
-    problems
 }
 
 /// The problems besides the `known` ones, for which the summary has no room.
