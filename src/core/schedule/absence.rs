@@ -6,7 +6,7 @@ use bellwether_base::time::Second;
 use bellwether_cron::JobTraits;
 
 use super::set_back::{SAME_WITHIN, WAIT_MAX};
-use super::{PastTimes, Timeline, earliest, owed};
+use super::{PastTimes, Timeline, earliest, undecided};
 use crate::store::{DueRange, InterruptionCause, Job, JobPut, JobReturn, Record};
 
 impl PastTimes<'_> {
@@ -56,7 +56,7 @@ impl PastTimes<'_> {
             after = after.max(former.mark_after_disabling(former.disabled_until()?));
         }
         let last = self.state.owed_until(now);
-        let range = |after, last| owed::between(timeline, after, last).before(None, timeline);
+        let range = |after, last| undecided::between(timeline, after, last).before(None, timeline);
         let mut ranges = Vec::new();
         for pause in self.state.interruptions() {
             if matches!(pause.cause, InterruptionCause::Pause(_)) && pause.from.second() < last {

@@ -62,7 +62,7 @@ pub struct RecentRuns {
     longest: Duration,
     /// The first due time since the last success that was decided: it has failed, was missed, or
     /// its runs are open.
-    unsettled: Option<Second>,
+    uncovered: Option<Second>,
     /// When that due time was claimed, if it is being caught up.
     caught_up: Option<Second>,
     /// When the first process since the last success started, among those that have ended without
@@ -91,7 +91,7 @@ impl RecentRuns {
         }
         let mut searched_runs = 0;
         let mut counted_runs = 0;
-        let mut unsettled = Vec::new();
+        let mut uncovered = Vec::new();
         let mut success_is_rerun = false;
         for JudgedDueTime { due, verdict } in job.verdicts() {
             if searched_runs >= SEARCHED_MAX {
@@ -114,20 +114,20 @@ impl RecentRuns {
                 None => {}
             }
             if !recent.was_idle && is_expected_in_time(&due) {
-                recent.add_unsettled(&due);
-                unsettled.push(due);
+                recent.add_uncovered(&due);
+                uncovered.push(due);
             }
         }
         recent.is_cut_short =
             recent.last_success.is_none() && !recent.was_idle && job.has_full_history();
         if recent.last_success.is_none() && has_more_results_than(job, counted_runs) {
-            let ran = unsettled.iter().filter(|due| due.skip.is_none() && !due.is_open());
+            let ran = uncovered.iter().filter(|due| due.skip.is_none() && !due.is_open());
             recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
         }
         recent.add_overtaken(job);
-        recent.unsettled = recent.first_unsettled(&unsettled, success_is_rerun);
+        recent.uncovered = recent.first_uncovered(&uncovered, success_is_rerun);
         for fire in job.open_fires() {
-            if fire.kind == FireKind::CaughtUp && fire.due == recent.unsettled {
+            if fire.kind == FireKind::CaughtUp && fire.due == recent.uncovered {
                 recent.caught_up = Some(fire.claimed.second());
                 break;
             }
@@ -163,7 +163,7 @@ impl RecentRuns {
     }
 
     /// Adds the next older due time that lacks a success.
-    fn add_unsettled(&mut self, due: &DueTime<'_>) {
+    fn add_uncovered(&mut self, due: &DueTime<'_>) {
         if let Some((_, ending)) = due.worst()
             && ending.is_killed_on_request()
         {
@@ -198,10 +198,10 @@ impl RecentRuns {
     /// The first of the `newer` due times that the last success has not settled. A success also
     /// settles the due times that passed while it ran. If it `is_rerun`, it may be much later than
     /// its due time, and settles only those that it has displaced.
-    fn first_unsettled(&self, newer: &[DueTime<'_>], is_rerun: bool) -> Option<Second> {
+    fn first_uncovered(&self, newer: &[DueTime<'_>], is_rerun: bool) -> Option<Second> {
         let success = self.last_success.map(Wall::second);
         let is_after_success = |at: Second| success.is_none_or(|success| at > success);
-        let mut first_unsettled = None;
+        let mut first_uncovered = None;
         for due in newer {
             let mut first = due.range().map_or(due.at, |skip| skip.first);
             if let Some(excused) = self.excused.map(Wall::second)
@@ -214,12 +214,12 @@ impl RecentRuns {
             }
             let survives_rerun = is_rerun && due.outcome() != Some(FinalState::Skipped);
             if is_after_success(first) {
-                first_unsettled = earliest(first_unsettled, Some(first));
+                first_uncovered = earliest(first_uncovered, Some(first));
             } else if is_after_success(due.at) || survives_rerun {
-                first_unsettled = earliest(first_unsettled, Some(due.at));
+                first_uncovered = earliest(first_uncovered, Some(due.at));
             }
         }
-        first_unsettled
+        first_uncovered
     }
 
     /// The run of `job` that has been running longest, and the time from which it takes much longer
@@ -247,10 +247,10 @@ impl RecentRuns {
             return warn_after;
         }
         // One success is enough to measure a run that a later one has overtaken.
-        let is_overtaken = self.last.is_some_and(|(last, ending)| {
+        let has_newer_success = self.last.is_some_and(|(last, ending)| {
             last.group > run.group && ending.end == FinalState::Succeeded
         });
-        let is_known = self.successes >= SUCCESSES_MIN || is_overtaken;
+        let is_known = self.successes >= SUCCESSES_MIN || has_newer_success;
         (3 * self.longest).max(if is_known { SPARE_MIN } else { LONG_WITHOUT_HISTORY })
     }
 }
@@ -366,8 +366,8 @@ pub fn deadline_source<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
     let mut source = job;
     for _ in 0..ANCESTORS_MAX {
         if source.timing.parent.is_empty() || !SpecReader::new(&source.spec).expect().is_default() {
-            let is_inherited = source.id != job.id && state.supports(Feature::OwedWork);
-            return if is_inherited { Some(source) } else { None };
+            let is_ancestor = source.id != job.id && state.supports(Feature::OwedWork);
+            return if is_ancestor { Some(source) } else { None };
         }
         if !source.is_enabled_at(now) {
             return None;
@@ -398,7 +398,7 @@ impl Scheduler {
     ) -> Option<Second> {
         let (job, recent) = judged_job(state, job, recent);
         let is_expected =
-            recent.unsettled.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
+            recent.uncovered.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
         if is_expected { self.own_late_from(state, job, &recent, starts, after) } else { None }
     }
 
@@ -470,7 +470,7 @@ impl Scheduler {
             }
             Some(_) | None => None,
         };
-        let first = match earliest(dropped, recent.unsettled) {
+        let first = match earliest(dropped, recent.uncovered) {
             Some(first) => first,
             // Due times during a pause, or while the job was disabled, do not count.
             None => {

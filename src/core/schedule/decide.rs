@@ -7,7 +7,7 @@ use bellwether_job::{Feature, Spec, Spread};
 use super::fire::{FireCause, NodeWait, Reach};
 use super::rules::CatchupLimits;
 use super::targets::{first_nodes, is_node_of, without_node_since};
-use super::{Decision, Scheduler, Timeline, owed, rules, whole_seconds};
+use super::{Decision, Scheduler, Timeline, rules, undecided, whole_seconds};
 use crate::store::{DueRange, Job, Record, Skip, SkipReason, State};
 
 impl Scheduler {
@@ -22,7 +22,7 @@ impl Scheduler {
     ) -> Decision {
         let has_waited = self.waits.remove(&(job.id, Index(0))).is_some();
         let second = now.wall.second();
-        let undecided = owed::owed(timeline, job, state.owed_until(second));
+        let undecided = undecided::of(timeline, job, state.owed_until(second));
         let Some(newest) = undecided.newest() else { return Decision::default() };
         if let Some(record) = self.clock_return(state, job, timeline, second) {
             return Decision { records: vec![record], more: true };
@@ -66,10 +66,10 @@ impl Scheduler {
             && state.supports(Feature::OwedWork);
         for due in claimed {
             let is_overdue = has_stalled && due < second;
-            let is_overtaken = has_waited
+            let is_superseded = has_waited
                 && due < newest
                 && rules::gives_way(spec.catchup, due.max(self.live_since), second);
-            let cause = FireCause::Due { due, after, is_overdue, is_overtaken };
+            let cause = FireCause::Due { due, after, is_overdue, is_superseded };
             match self.fire(state, job, &spec, cause, reach, now) {
                 Ok(record) => records.push(record),
                 Err(for_nodes) => {

@@ -28,7 +28,7 @@ pub(super) enum FireCause {
         /// Whether it has passed while this leader was stalled.
         is_overdue: bool,
         /// Whether it has waited for a node so long that a newer due time takes its place.
-        is_overtaken: bool,
+        is_superseded: bool,
     },
     /// The successful end of the parent job, which is recorded at this journal index.
     End(Index),
@@ -109,7 +109,7 @@ impl Scheduler {
             };
             return Ok(skip(state, job, spec, cause, reason, now));
         }
-        if choice.missing == 0 && matches!(cause, FireCause::Due { is_overtaken: true, .. }) {
+        if choice.missing == 0 && matches!(cause, FireCause::Due { is_superseded: true, .. }) {
             return Ok(skip(state, job, spec, cause, SkipReason::Unreachable, now));
         }
         Ok(Record::Claim(self.claim(state, job, spec, cause, choice.targets)))

@@ -17,12 +17,12 @@ mod forecast;
 mod health;
 mod held;
 mod lacking;
-mod owed;
 mod past;
 mod rerun;
 mod rules;
 mod set_back;
 mod targets;
+mod undecided;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -365,7 +365,7 @@ impl Scheduler {
             let range = match &scheduled.plan {
                 Some(plan) => {
                     let timeline = timeline(plan, job);
-                    owed::owed(&timeline, job, now).before(None, &timeline)
+                    undecided::of(&timeline, job, now).before(None, &timeline)
                 }
                 None if job.decided_until >= now || !job.timing.parent.is_empty() => None,
                 None => Some(DueRange { first: now, last: now, count: 0, more: true }),

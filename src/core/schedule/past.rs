@@ -85,8 +85,8 @@ impl<'a> PastTimes<'a> {
         let pauses = self.pauses_within(skip, from, to);
         let times =
             periods_of(job).filter_map(move |period| self.skipped_in(job, skip, &period, from, to));
-        let is_owed = move |due: &Second| !pauses.iter().any(|pause| pause.contains(due));
-        Box::new(times.flatten().take(SEARCHED_MAX).filter(is_owed))
+        let is_outside_pauses = move |due: &Second| !pauses.iter().any(|pause| pause.contains(due));
+        Box::new(times.flatten().take(SEARCHED_MAX).filter(is_outside_pauses))
     }
 
     /// The due times of `skip` in `period`, between `from` and `to`, regardless of pauses. `None`

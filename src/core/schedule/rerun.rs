@@ -24,7 +24,7 @@ pub struct Rerun {
     is_whole: bool,
     /// The other nodes that have a result. They must not take over the run of another one. `None`
     /// if they are no longer known, so that no node may.
-    settled: Option<BTreeSet<NodeId>>,
+    excluded: Option<BTreeSet<NodeId>>,
 }
 
 impl Rerun {
@@ -46,17 +46,17 @@ impl Rerun {
             {
                 nodes.extend(origin.nodes.iter().map(|&node| state.successor(node)));
             }
-            return Self { nodes, is_whole: false, settled: None };
+            return Self { nodes, is_whole: false, excluded: None };
         }
         if is_whole || repeated.is_skip {
-            return Self { nodes, is_whole: true, settled: Some(BTreeSet::new()) };
+            return Self { nodes, is_whole: true, excluded: Some(BTreeSet::new()) };
         }
         if job.may_lack_runs_of(due) {
-            return Self { nodes, is_whole: false, settled: None };
+            return Self { nodes, is_whole: false, excluded: None };
         }
         let with_result = due.results().map(|(execution, _)| state.successor(execution.run.node));
-        let settled = with_result.filter(|node| !nodes.contains(node)).collect();
-        Self { nodes, is_whole: false, settled: Some(settled) }
+        let excluded = with_result.filter(|node| !nodes.contains(node)).collect();
+        Self { nodes, is_whole: false, excluded: Some(excluded) }
     }
 
     /// Whether it is wanted on as many nodes as the job has now.
@@ -83,8 +83,8 @@ impl Rerun {
         } else {
             self.nodes.len().min(node_count(state, job, spec, is_reachable))
         };
-        if let Some(settled) = &self.settled {
-            let may_substitute = |node| !is_repeated(node) && !settled.contains(&node);
+        if let Some(excluded) = &self.excluded {
+            let may_substitute = |node| !is_repeated(node) && !excluded.contains(&node);
             targets.extend(choose_among(state, job, spec, is_reachable, &may_substitute));
         }
         targets.truncate(wanted);

@@ -64,9 +64,9 @@ pub struct NodeCatchups {
     /// Those that were taken from it, by due time: jobs that share a lock may rely on their order.
     ordered: BTreeSet<(Second, JobId)>,
     /// The jobs with misses under former leaders.
-    inherited: Vec<JobId>,
+    earlier_misses: Vec<JobId>,
     /// When these are examined, because the nodes have had time to connect. `None` without any.
-    inherited_at: Option<Mono>,
+    earlier_misses_at: Option<Mono>,
     /// The jobs that wait for an open fire, an unapplied record, or their file.
     deferred: BTreeSet<JobId>,
     /// The jobs that wait for further returning nodes: see [`GATHER_FOR`].
@@ -89,9 +89,10 @@ impl NodeCatchups {
         let with_misses = state.jobs().filter(|job| {
             job.counts().missed_count > 0 || (job.facts.retries > 0 && job.is_failing())
         });
-        let inherited: Vec<JobId> = with_misses.map(|job| job.id).collect();
-        let inherited_at = if inherited.is_empty() { None } else { Some(now.mono + wait) };
-        Self { inherited, inherited_at, ..Self::default() }
+        let earlier_misses: Vec<JobId> = with_misses.map(|job| job.id).collect();
+        let earlier_misses_at =
+            if earlier_misses.is_empty() { None } else { Some(now.mono + wait) };
+        Self { earlier_misses, earlier_misses_at, ..Self::default() }
     }
 
     /// Notes what the last applied record has missed and ended.
@@ -137,7 +138,7 @@ impl NodeCatchups {
             return Some(now);
         }
         let gathered_at = self.gather_until.front().map(|(at, _)| *at);
-        earliest(self.inherited_at, gathered_at)
+        earliest(self.earlier_misses_at, gathered_at)
     }
 
     /// Examines the next jobs. Returns the claims to append, for about `room` runs at most.
@@ -181,9 +182,9 @@ impl NodeCatchups {
 
     /// Queues the inherited and the gathering jobs whose time has come.
     fn end_waits(&mut self, now: Mono) {
-        if self.inherited_at.is_some_and(|at| at <= now) {
-            self.inherited_at = None;
-            self.queue.extend(std::mem::take(&mut self.inherited));
+        if self.earlier_misses_at.is_some_and(|at| at <= now) {
+            self.earlier_misses_at = None;
+            self.queue.extend(std::mem::take(&mut self.earlier_misses));
         }
         while let Some(&(at, id)) = self.gather_until.front()
             && at <= now

@@ -11,7 +11,7 @@ use bellwether_base::time::Mono;
 use bellwether_cron::Zone;
 use bellwether_job::Concurrency;
 
-use super::owed::newest_up_to;
+use super::undecided::newest_up_to;
 use super::*;
 use crate::store::{
     Claim, Entry, Facts, FireTrigger, Inputs, JobPut, Member, MemberState, Operation, Overlap,

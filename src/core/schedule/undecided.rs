@@ -12,21 +12,21 @@ pub(super) const COUNT_MAX: u32 = 10_000;
 
 /// The undecided due times of a job: those after the last decided one, up to now.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Owed {
+pub(super) struct Undecided {
     mark: Second,
     first: Option<Second>,
     newest: Option<Second>,
 }
 
 /// The undecided due times of `job` at `now`.
-pub(super) fn owed(timeline: &Timeline<'_>, job: &Job, now: Second) -> Owed {
+pub(super) fn of(timeline: &Timeline<'_>, job: &Job, now: Second) -> Undecided {
     let mark = job.decided_until;
     between(timeline, mark, if job.facts.disabled { mark } else { now })
 }
 
 /// The due times after `mark`, up to `now`.
-pub(super) fn between(timeline: &Timeline<'_>, mark: Second, now: Second) -> Owed {
-    let nothing = Owed { mark, first: None, newest: None };
+pub(super) fn between(timeline: &Timeline<'_>, mark: Second, now: Second) -> Undecided {
+    let nothing = Undecided { mark, first: None, newest: None };
     if mark >= now {
         return nothing;
     }
@@ -34,12 +34,12 @@ pub(super) fn between(timeline: &Timeline<'_>, mark: Second, now: Second) -> Owe
         None => nothing,
         Some(first) => {
             let newest = newest_up_to(timeline, first, now);
-            Owed { mark, first: Some(first), newest: Some(newest) }
+            Undecided { mark, first: Some(first), newest: Some(newest) }
         }
     }
 }
 
-impl Owed {
+impl Undecided {
     pub(super) fn newest(&self) -> Option<Second> {
         self.newest
     }
