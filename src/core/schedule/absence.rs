@@ -1,6 +1,7 @@
 //! Continues the schedule of a job whose file was absent.
 //!
-//! The due times in between are missed, and never caught up: the work may have been done elsewhere.
+//! The due times during the absence are recorded as missed. They are never caught up, because the
+//! work may have been done elsewhere.
 
 use bellwether_base::time::Second;
 use bellwether_cron::JobTraits;
@@ -10,7 +11,8 @@ use super::{PastTimes, Timeline, earliest, undecided};
 use crate::store::{DueRange, InterruptionCause, Job, JobPut, JobReturn, Record};
 
 impl PastTimes<'_> {
-    /// The record that creates the job of `put` at `now`, in place of `former`.
+    /// The record that creates the job of `put` at `now`, in place of the job `former`. If both
+    /// have the same schedule and time zone, the new job continues the schedule of `former`.
     pub fn continuation(self, former: &Job, mut put: JobPut, now: Second) -> Record {
         let (Some((schedule, zone)), Some((former_schedule, former_zone))) =
             (self.schedule(&put.timing), self.schedule(&former.timing))
@@ -22,7 +24,8 @@ impl PastTimes<'_> {
         }
         let anchor = former.anchor.min(now);
         put.anchor = Some(anchor);
-        // After a step back of the clock, it waits no longer than `former` would have.
+        // The new job does not repeat the due times that `former` has decided. If the clock was set
+        // back, it waits for them no longer than `former` would have.
         let wait_max = if schedule.follows_elapsed_time() { SAME_WITHIN } else { WAIT_MAX };
         if !former.waits_for_start() && former.decided_until - now <= wait_max {
             put.mark = put.mark.max(Some(former.decided_until));
@@ -42,8 +45,8 @@ impl PastTimes<'_> {
         }
     }
 
-    /// The due times that `former` would have owed since its deletion. One that is not deleted yet
-    /// decides its own.
+    /// The due times that `former` would have run if it had not been deleted. `None` if it is not
+    /// deleted yet, because it then still decides its due times itself.
     fn missed_since(self, former: &Job, timeline: &Timeline<'_>, now: Second) -> Option<DueRange> {
         former.deletion()?;
         // An autoscaler may give a new worker the name of an old one.

@@ -1,8 +1,8 @@
-//! What is due while the nodes can start no more runs.
+//! Lets due times wait while the nodes have no room for more runs.
 //!
 //! These due times were not missed in an outage. They stay undecided, and are claimed if there is
-//! room before their start deadline. A job gets one claim at a time, and its next one only after
-//! the other due jobs. So a job that is due each second does not delay one that is due each night.
+//! room before their start deadline. The due jobs take turns, with one claim each, so that a job
+//! that is due each second does not delay one that is due each night.
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
@@ -17,15 +17,16 @@ use crate::store::{Record, SkipReason, State};
 pub(super) struct Backlog {
     /// The first due time that had to wait.
     pub(super) since: Second,
-    /// The time of the last poll. A job that has had a claim goes on after those that were due by
-    /// then.
+    /// The time of the last poll. After a claim, the alarm of a job is set to this time at the
+    /// earliest, which puts the job behind all jobs that are due already.
     turn: Second,
-    /// The first undecided due times of these jobs, with the tokens of their alarms.
+    /// For each job whose alarm was put off until `turn`: its first undecided due time, and the
+    /// token of its alarm.
     late: TimerQueue<Second, (JobId, u64)>,
 }
 
 impl Scheduler {
-    /// The first time that is not decided yet, whether it has come or not.
+    /// The earliest time, past or future, at which the scheduler has something to decide.
     pub fn first_undecided(&self) -> Option<Second> {
         let late = self.backlog.as_ref().and_then(|backlog| backlog.late.next_deadline());
         self.next_alarm().into_iter().chain(late).min()
@@ -83,7 +84,8 @@ impl Scheduler {
         if self.backlog.is_some() && are_others_due { 1 } else { CLAIMS_PER_DECISION }
     }
 
-    /// Why the due times up to `until` are skipped that are too old to be claimed.
+    /// The reason in the skip of due times that are too old to be claimed. `until` is the last of
+    /// them.
     pub(super) fn why_too_old(&self, state: &State, until: Second) -> SkipReason {
         let waited = self.backlog.as_ref().is_some_and(|backlog| backlog.since <= until);
         if waited && state.supports(Feature::LateSkips) {

@@ -15,7 +15,7 @@ const ENTRIES_PER_UNIT: usize = 16;
 /// The work that is left of one step. The item that exhausts it is still completed.
 #[derive(Debug)]
 pub struct Budget {
-    /// In scanned bytes, so that fractions of a unit add up.
+    /// The work that is left, counted in scanned bytes so that fractions of a unit add up.
     left: usize,
 }
 

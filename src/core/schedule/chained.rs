@@ -16,15 +16,15 @@ impl Scheduler {
         }
     }
 
-    /// Notes that `job` has fires to decide after its parent job, unless all of them wait.
+    /// Adds `job` to `followers` if it has a pending fire that is not waiting for nodes.
     pub(super) fn note_chained(&mut self, state: &State, job: JobId) {
         if state.chained_of(job).any(|end| !self.waits.contains_key(&(job, end))) {
             self.followers.insert(job);
         }
     }
 
-    /// Takes the jobs whose new fires are to be decided now: as many as have [`JOBS_PER_POLL`]
-    /// fires, or `room` if that is less.
+    /// Takes the child jobs whose pending fires are to be decided now. It stops when these jobs
+    /// together have [`JOBS_PER_POLL`] fires, or `room` fires if that is less.
     pub(super) fn take_followers(
         &mut self,
         state: &State,
@@ -35,7 +35,7 @@ impl Scheduler {
         let mut fires = 0;
         while fires < JOBS_PER_POLL.min(room) {
             let Some(id) = self.followers.pop_first() else { break };
-            // A job with other records comes back when they are applied.
+            // A job with unapplied records is added again by `arm`, once they are applied.
             if unapplied.is_settled(id, state) {
                 fires += state.chained_of(id).len();
                 jobs.push(id);

@@ -20,14 +20,14 @@ use crate::store::{
 
 /// How many of the last successful runs say how long a run takes.
 const SUCCESSES: usize = 20;
-/// With fewer of them, nobody knows how long a run usually takes.
+/// With fewer successful runs than this, the usual duration of a run is unknown.
 const SUCCESSES_MIN: usize = 3;
-/// A run is then long after this time.
+/// The time after which a run is long if the usual duration is unknown.
 const LONG_WITHOUT_HISTORY: Duration = Duration::from_secs(6 * 3_600);
-/// How many of the newest runs are searched for them. This is little, because a list shows the
-/// usual duration with each of its runs.
+/// How many of the newest runs [`usual_duration`] searches for successes. The number is small,
+/// because a list of runs calls that function for each row.
 const LISTED_SEARCHED_MAX: usize = 100;
-/// The time that every run has, however short the last ones were.
+/// The least time that is allowed for a run, however short the last ones were.
 const SPARE_MIN: Duration = Duration::from_secs(60);
 /// With this many replaced fires in a row, a job has too little time for its runs.
 const REPLACED_MIN: u32 = 2;
@@ -39,13 +39,14 @@ const SEARCHED_MAX: usize = 1_000;
 /// A function that returns since when an open run has been running, if that is known.
 pub type RunStarts<'a> = &'a dyn Fn(&Execution) -> Option<Wall>;
 
-/// The [`RunStarts`] for those who need the earliest time from which a run can be long.
+/// A [`RunStarts`] that takes every open run as running since its recorded start. It yields the
+/// earliest time from which a run can be long.
 pub fn earliest_start(execution: &Execution) -> Option<Wall> {
     Some(execution.recorded_start())
 }
 
-/// What the due times of a job since its last success say. One that has failed on one of its nodes
-/// counts as failed.
+/// A summary of the due times of a job since its last success. A due time that has failed on one of
+/// its nodes counts as failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RecentRuns {
     /// When the last successful due time ended.
@@ -54,29 +55,30 @@ pub struct RecentRuns {
     pub failures: u32,
     /// When the first of them failed.
     pub failing_since: Option<Wall>,
-    /// The run that says most about [`Job::last_result`].
+    /// The most severe run of the due time that is [`Job::last_result`].
     pub last: Option<(RunId, Ending)>,
     /// The number of the last successful runs, at most [`SUCCESSES`].
     successes: usize,
-    /// The longest of them.
+    /// The duration of the longest of these runs.
     longest: Duration,
-    /// The first due time since the last success that was decided: it has failed, was missed, or
-    /// its runs are open.
+    /// The first decided due time that the last success does not cover: it has failed, was missed,
+    /// or its runs are open.
     uncovered: Option<Second>,
-    /// When that due time was claimed, if it is being caught up.
+    /// When the `uncovered` due time was claimed, if it is being caught up.
     caught_up: Option<Second>,
-    /// When the first process since the last success started, among those that have ended without
-    /// doing their work.
+    /// The earliest start, since the last success, of a run that has ended without doing its work.
     first_start: Option<Wall>,
-    /// Whether the history is full, and has no success. It may then have dropped that start.
+    /// Whether the history is full and has no success. It may then have dropped a run that started
+    /// before `first_start`.
     is_cut_short: bool,
-    /// When somebody last acknowledged the incidents of the job, or killed its run, or a run had
-    /// nothing to do. The due times that had ended by then are not awaited.
+    /// No success is expected of the due times that had ended by this time. It is the latest of: an
+    /// acknowledgement, a kill on request, the end of a run that had nothing to do, and the
+    /// postponement of a missed one-off job.
     excused: Option<Wall>,
-    /// Whether a due time has had nothing to do. The older ones are then not awaited any more.
+    /// Whether a due time has had nothing to do. No success is then expected of older due times.
     was_idle: bool,
-    /// The last success, or the creation of the job, if the history no longer has all runs since
-    /// then. The schedule must then tell the first due time after it.
+    /// Set if the history has dropped runs since the last success: the time of that success, or
+    /// else of the job's creation. The first due time after it is then computed from the schedule.
     pub(super) dropped_since: Option<Wall>,
 }
 
@@ -153,8 +155,8 @@ impl RecentRuns {
         }
     }
 
-    /// Adds a due time that has had nothing to do. Like a success, it settles those that have
-    /// passed while it ran.
+    /// Adds a due time that has had nothing to do. Like a success, it covers the due times that
+    /// have passed while it ran.
     fn add_idle(&mut self, due: &DueTime<'_>) {
         self.was_idle = true;
         if due.reruns() == 0 {
@@ -181,7 +183,8 @@ impl RecentRuns {
         if self.dropped_since.is_some() { None } else { Some(self.failures) }
     }
 
-    /// Takes from the counts what the history has dropped before its `oldest` due time.
+    /// Completes the last success and the failures from the counters of `job`, because the history
+    /// has dropped runs. `oldest` is the oldest due time whose ended runs the history still has.
     fn add_dropped(&mut self, job: &Job, oldest: Option<Wall>) {
         let counts = job.counts();
         self.last_success = match (counts.last_success, oldest) {
@@ -195,9 +198,11 @@ impl RecentRuns {
         }
     }
 
-    /// The first of the `newer` due times that the last success has not settled. A success also
-    /// settles the due times that passed while it ran. If it `is_rerun`, it may be much later than
-    /// its due time, and settles only those that it has displaced.
+    /// The first of the `newer` due times that the last success does not cover. A success covers
+    /// the due times that passed while it ran: a run from 01:00 to 03:30 covers 02:00 and 03:00.
+    ///
+    /// If the success `is_rerun`, it may have run long after its own due time. Of the due times
+    /// before its end, it then covers only the skipped ones.
     fn first_uncovered(&self, newer: &[DueTime<'_>], is_rerun: bool) -> Option<Second> {
         let success = self.last_success.map(Wall::second);
         let is_after_success = |at: Second| success.is_none_or(|success| at > success);
@@ -229,8 +234,9 @@ impl RecentRuns {
         Some(((started + self.time_allowed(job, run)).second(), run))
     }
 
-    /// Until when a live process keeps `job` from being late. The time counts from the first start,
-    /// so that a job is reported whose runs are all cut off.
+    /// Until when a live process keeps `job` from being late. The time counts from the first start
+    /// since the last success. Otherwise a job whose runs are all cut off and started again would
+    /// never be late.
     fn postponed_until(&self, job: &Job, starts: RunStarts<'_>) -> Option<Second> {
         let scheduled = job.open_fires().filter(|fire| fire.kind != FireKind::OtherWork);
         let (started, run) = oldest_process(scheduled, starts)?;
@@ -241,12 +247,12 @@ impl RecentRuns {
         rules::process_postpones_late().then(|| (first + self.time_allowed(job, run)).second())
     }
 
-    /// After which time `run` is long.
+    /// How long `run` may take before it counts as long.
     fn time_allowed(&self, job: &Job, run: RunId) -> Duration {
         if let Some(warn_after) = SpecReader::new(&job.spec).warn_after().get() {
             return warn_after;
         }
-        // One success is enough to measure a run that a later one has overtaken.
+        // If a later run has already succeeded, this one success is enough to judge `run`.
         let has_newer_success = self.last.is_some_and(|(last, ending)| {
             last.group > run.group && ending.end == FinalState::Succeeded
         });
@@ -265,8 +271,9 @@ fn oldest_process<'a>(
     open.filter_map(|execution| Some((starts(&execution)?, execution.id()))).min()
 }
 
-/// Until when the run that has the lock of `job` is on time, if `job` waits for that lock or has
-/// just got it.
+/// Until when a lock keeps `job` from being late: until the run that holds the lock has passed its
+/// start deadline, and is long if it has a process. That run is one for which `job` waits, or else
+/// its own. `None` if `job` neither waits for a lock nor holds one.
 fn lock_deadline(state: &State, job: &Job, starts: RunStarts<'_>) -> Option<Second> {
     let run = match job.lock_waiter() {
         Some(waiter) => state.awaited_lock(waiter)?.1.last()?,
@@ -282,7 +289,7 @@ fn lock_deadline(state: &State, job: &Job, starts: RunStarts<'_>) -> Option<Seco
     Some(deadline.second())
 }
 
-/// When a one-off job that has missed its time has got a later one.
+/// When a one-off job that had missed its time was moved to a later time.
 fn postponed_at(job: &Job) -> Option<Wall> {
     let end = job.incidents().ended().last()?.end.as_ref()?;
     if end.closure == Closure::Gone(Removed::Time) { Some(end.at) } else { None }
@@ -292,14 +299,15 @@ fn acknowledged_at(job: &Job) -> Option<Wall> {
     job.incidents().acknowledged_at().filter(|_| rules::acknowledged_work_is_excused())
 }
 
-/// Whether the run is among the successes or errors of its job, as it is before its fire has ended.
+/// Whether the job's counters of successes and errors include the run. They do as soon as the run
+/// has ended, even if its fire is still open.
 fn is_counted(execution: &Execution) -> bool {
     let Some(ending) = execution.run.outcome() else { return false };
     !execution.run.retried && (ending.end == FinalState::Succeeded || ending.is_error())
 }
 
-/// Whether the schedule expects a success of `due`. One that has only reruns may be a backfill,
-/// which nobody has expected in time.
+/// Whether the schedule expects a success of `due`. A due time that has only reruns does not count:
+/// it may be a backfill, which has no deadline.
 fn is_expected_in_time(due: &DueTime<'_>) -> bool {
     let is_scheduled = matches!(due.trigger(), FireTrigger::Schedule | FireTrigger::Catchup);
     let is_cancelled =
@@ -328,8 +336,8 @@ pub fn usual_duration(job: &Job) -> Option<Duration> {
     Some(Duration::from_millis(durations[durations.len() / 2]))
 }
 
-/// How many of the newest ended fires of `job` were all replaced before they ended. `None` if they
-/// are fewer than two, or if the job no longer replaces its runs.
+/// How many of the newest fires of `job` in a row were cut off by `concurrency = replace`. `None`
+/// if they are fewer than two, or if the job no longer replaces its runs.
 pub fn replaced_in_a_row(job: &Job) -> Option<u32> {
     if job.facts.overlap != Overlap::Replace {
         return None;
@@ -359,8 +367,8 @@ fn active_since(job: &Job) -> Wall {
     since
 }
 
-/// The job above `job` whose deadline it has, because it has none of its own: the nearest one with
-/// `expect`, or else the first of its chain.
+/// The ancestor whose deadline applies to a child job without its own `expect`: the nearest one
+/// with `expect`, or else the first job of the chain.
 pub fn deadline_source<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
     let now = state.newest_wall().second();
     let mut source = job;
@@ -460,8 +468,8 @@ impl Scheduler {
         }
     }
 
-    /// When the `after`-th due time since the last success has passed, and its runs have had time
-    /// to start and to end.
+    /// When `job` becomes late by its schedule: at the `after`-th due time since the last success,
+    /// plus the time that its runs may take to start and to end.
     fn late_by_schedule(&self, job: &Job, recent: &RecentRuns, after: u32) -> Option<Second> {
         let timeline = timeline(self.jobs.get(&job.id)?.plan_of(job)?, job);
         let dropped = match recent.dropped_since {

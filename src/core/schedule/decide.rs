@@ -98,7 +98,8 @@ impl Scheduler {
         if limits.at_least == 0 && is_in_time_for_offset(state, job, spec, newest, now) {
             limits.at_least = 1;
         }
-        // Those that have waited for a node under the former leader were not missed either.
+        // Due times that have waited for a node under the former leader were not missed in an
+        // outage. All of them are claimed, as far as their start deadline allows.
         if let Some(since) = without_node_since(state, spec) {
             let oldest = now.plus(-whole_seconds(spec.start_deadline));
             limits.all_from = limits.all_from.min(since.max(oldest));
@@ -129,7 +130,8 @@ pub(super) fn skip_of(
     })
 }
 
-/// Whether a node can still start `due` within the start deadline, which counts from its offset.
+/// Whether the job has a `spread`, and one of its nodes can still start `due` in time. The start
+/// deadline of each node counts from the end of that node's offset.
 fn is_in_time_for_offset(state: &State, job: &Job, spec: &Spec, due: Second, now: Second) -> bool {
     let Some(spread) = Spread::of(&job.spec) else { return false };
     let mut nodes = state.members().filter(|member| is_node_of(state, member, spec));

@@ -25,9 +25,9 @@ pub(super) enum FireCause {
         due: Second,
         /// The time up to which earlier due times are decided.
         after: Second,
-        /// Whether it has passed while this leader was stalled.
+        /// Whether the due time has passed while this leader was stalled.
         is_overdue: bool,
-        /// Whether it has waited for a node so long that a newer due time takes its place.
+        /// Whether the due time has waited for a node so long that a newer one runs instead.
         is_superseded: bool,
     },
     /// The successful end of the parent job, which is recorded at this journal index.
@@ -222,7 +222,8 @@ fn choose_for_cause(
     }
     let mut choice = choose(state, spec, job.id, cause.salt(), is_reachable);
     if job.facts.per_node && rules::timed_drain_is_owed() {
-        // Their runs are missed at once, and caught up after the drain.
+        // A node whose drain has an end stays a target. Its run is missed at once, and is caught up
+        // after the drain.
         let owing = state.drained_nodes().filter(|&node| !state.is_left_out(node));
         choice.targets.extend(owing.filter(|&node| has_node(state, spec, node)));
         choice.targets.truncate(TARGETS_MAX);
@@ -231,8 +232,12 @@ fn choose_for_cause(
     choice
 }
 
-/// Makes `claim` the rerun of the due time that `job` has missed for the same due time of its
-/// parent, if there is one. Otherwise that would stay owed, and be done a second time.
+/// If `origin` is a rerun of the parent, and `job` has missed its fire after the original, turns
+/// `claim` into the rerun of that missed fire.
+///
+/// For example, the parent succeeds during a pause, so the fire of its child is missed. A rerun of
+/// the parent starts the child. If the child's run were a new fire, the miss would remain, and its
+/// work would later be done a second time.
 fn repeat_missed_follow_up(state: &State, job: &Job, origin: &Origin, claim: &mut Claim) {
     if origin.kind == FireKind::Rerun
         && !origin.is_missed

@@ -1,5 +1,5 @@
-//! What the log and API responses say about schedules. Due times are counted from the fields, and
-//! not found one by one, so that a job that is due each second costs as much as any other.
+//! What the log and API responses say about schedules. Due times are counted from the fields of the
+//! schedule, not found one by one, so that a job that is due each second costs no more than others.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use super::{Scheduler, Timeline, timeline};
 use crate::store::{Job, State};
 
 impl Scheduler {
-    /// The due times of `job` that will run: those that are undecided, and that no suspension
-    /// covers. Every forecast reads this. `None` if a suspension has no end, or the job has no
+    /// The due times of `job` that will run: they are undecided, and no suspension covers them.
+    /// Every forecast is based on this method. `None` if a suspension has no end, or the job has no
     /// readable schedule.
     pub fn coming_runs<'a>(&'a self, state: &State, job: &'a Job) -> Option<Timeline<'a>> {
         let mut times = self.timeline_of(job)?;
@@ -45,9 +45,9 @@ impl Scheduler {
         self.timeline_of(job).map_or(0, |times| times.search_cost())
     }
 
-    /// Returns the jobs that have turned out since the last call to have no time zone on this node,
-    /// or a schedule or definition that can't be read. Their due times stay undecided until this
-    /// changes.
+    /// Returns the jobs that have lost their plan, or failed to get one, since the last call: their
+    /// time zone is missing on this node, or their schedule or definition can't be read. Their due
+    /// times stay undecided until this changes.
     pub fn take_unplanned(&mut self) -> BTreeSet<JobId> {
         std::mem::take(&mut self.unreported)
     }
@@ -58,7 +58,7 @@ impl Scheduler {
         self.unplanned.len() - self.unreadable.len()
     }
 
-    /// Those jobs.
+    /// The jobs that [`Scheduler::waiting_for_zone`] counts.
     pub fn jobs_without_zone(&self) -> impl Iterator<Item = JobId> {
         self.unplanned.difference(&self.unreadable).copied()
     }

@@ -6,10 +6,10 @@ use bellwether_base::time::{Second, Wall};
 use super::{RecentRuns, RunStarts, Scheduler, earliest_start};
 use crate::store::{Job, State};
 
-/// The problems that a job has, or will have unless a record changes it.
+/// The problems that a job has, or will have if no further record changes the job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct JobHealth {
-    /// When its streak of failures began.
+    /// When its failure streak began.
     pub failing_since: Option<Wall>,
     /// The time from which a success is overdue.
     pub late_from: Option<Second>,
@@ -38,8 +38,8 @@ impl JobHealth {
         }
     }
 
-    /// The earliest times from which `job` can have these problems, whichever of its runs have a
-    /// process. They change only with a record, so an index can keep them.
+    /// The earliest times from which `job` can have each problem, whether or not its open runs have
+    /// a process. These times change only when a record is applied, so an index can store them.
     pub fn earliest(state: &State, scheduler: &Scheduler, job: &Job) -> Self {
         let recent = RecentRuns::of(job);
         let long_from = recent.long_run(job, &earliest_start).map(|(from, _)| from);

@@ -1,5 +1,5 @@
-//! Decides which alerts about a job an announced absence holds back: only the misses and the
-//! lateness that it has caused.
+//! Decides which alerts about a job are held back because a node has announced a stop or a drain
+//! with an end. Only the misses and the lateness that this absence has caused are held back.
 
 use std::ops::Range;
 
@@ -25,8 +25,9 @@ enum Absentee {
     Anyone,
 }
 
-/// Whether nobody is told of `incident` at `now`, because its last miss lies in a grace period, and
-/// that is not over or its catch-up is running.
+/// Whether the alert about `incident` is held back at `now`. Its last miss must lie in the grace
+/// period of an absence that explains it. The alert then waits until that period is over and no
+/// catch-up is running.
 pub fn is_miss_held(state: &State, job: &Job, incident: &Incident, now: Wall) -> bool {
     let graces = graces_of(state, job, incident);
     let Some(end) = graces.iter().map(|grace| grace.end).max() else { return false };
@@ -35,7 +36,8 @@ pub fn is_miss_held(state: &State, job: &Job, incident: &Incident, now: Wall) ->
         || !rules::grace_ends()
 }
 
-/// A node that is back catches up only when the other nodes have ended that due time.
+/// Whether `job` has an open catch-up, or is about to get one: the node that missed the run is
+/// back, but can catch up only when the other nodes have ended the same fire.
 fn is_catching_up(state: &State, job: &Job, incident: &Incident) -> bool {
     let is_back = |node| !state.is_stuck(node) && !state.is_drained(node);
     job.open_fires().any(|fire| {
@@ -44,8 +46,9 @@ fn is_catching_up(state: &State, job: &Job, incident: &Incident) -> bool {
     })
 }
 
-/// Whether nobody is told at `now` that `job` is late or has misses: all of these are held, or its
-/// run is open on a node that has announced a stop.
+/// Whether the alerts that `job` is late or has misses are held back at `now`. For a job with open
+/// misses, all of them must be held back. Otherwise a job with a [`deadline_source`] follows that
+/// job, and any other needs an open run on a node within the grace period of its stop.
 pub fn is_job_held(state: &State, job: &Job, now: Wall) -> bool {
     let mut misses = job.incidents().open().iter().filter(|it| it.is_unstarted()).peekable();
     if misses.peek().is_some() {
@@ -57,7 +60,8 @@ pub fn is_job_held(state: &State, job: &Job, now: Wall) -> bool {
     job.open_runs().any(|run| state.grace_of_stop(run.node).is_some_and(|it| it.contains(&now)))
 }
 
-/// The grace periods around the last miss of `incident`, of the nodes whose absence explains it.
+/// The grace periods that contain the last miss of `incident`. Only nodes whose absence explains
+/// that miss count.
 fn graces_of(state: &State, job: &Job, incident: &Incident) -> Vec<Range<Wall>> {
     let mut graces = Vec::new();
     match absentee(incident) {
@@ -108,7 +112,8 @@ fn absentee(incident: &Incident) -> Option<Absentee> {
     }
 }
 
-/// A run that waits for its node, or catches up, can take the place of a due time.
+/// Whose absence explains a miss with this `cause`. An absence can cause a miss indirectly: a run
+/// that waits for its node, or a catch-up, can hold the place that a later due time needs.
 fn behind(cause: Hindrance) -> Option<Absentee> {
     match cause {
         Hindrance::StuckRun | Hindrance::Rerun => Some(Absentee::Node),
@@ -118,7 +123,7 @@ fn behind(cause: Hindrance) -> Option<Absentee> {
     }
 }
 
-/// The nodes of which any could have done the work of `incident`.
+/// The nodes that could have done the work of `incident`.
 fn nodes_of(state: &State, job: &Job, incident: &Incident) -> Vec<NodeId> {
     if let Some(node) = incident.node {
         return vec![node];
@@ -127,7 +132,8 @@ fn nodes_of(state: &State, job: &Job, incident: &Incident) -> Vec<NodeId> {
     state.members().filter(|member| is_selected(state, member, &spec)).map(|it| it.id).collect()
 }
 
-/// Whether children of `job` wait for the node of `incident`, although it has other nodes.
+/// Whether `job` has enabled children and the missed fire of `incident` has runs on other nodes.
+/// The children then wait for the absent node.
 fn holds_up_children(state: &State, job: &Job, incident: &Incident) -> bool {
     let Some(run) = incident.last.run() else { return false };
     state.children(&job.name).any(|child| !child.facts.disabled)

@@ -10,7 +10,7 @@ use bellwether_job::Feature;
 use super::PastTimes;
 use crate::store::{DueTime, Execution, FinalState, Fire, FireTrigger, Job, State};
 
-/// Results of one due time, whose place a rerun takes.
+/// The results of one due time that a rerun replaces.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Repeated {
     /// The runs.
@@ -40,14 +40,15 @@ impl Repeated {
 /// The results of a due time that are no success.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Unsuccessful {
-    /// Those whose work is certainly still wanted.
+    /// The results whose work must certainly be done again, such as a failure or a miss.
     pub lacking: Repeated,
-    /// Those that a user must name. A lost run may have succeeded, and other ends were intended.
+    /// The results that are repeated only if a user names the due time: a lost run may have
+    /// succeeded, and a run may have been skipped or killed on purpose.
     pub doubtful: Repeated,
 }
 
 impl Unsuccessful {
-    /// Those of `due`.
+    /// The unsuccessful results of `due`.
     pub fn of(job: &Job, due: &DueTime<'_>) -> Self {
         let mut found = Self::default();
         if due.success().is_some() {
@@ -74,9 +75,9 @@ impl Unsuccessful {
 }
 
 impl<'a> PastTimes<'a> {
-    /// The due times in `range`, and of each range of skipped ones the first `max`. A manual run
-    /// has one only once it is rerun. Of several in one second, the one counts that is open or has
-    /// not succeeded.
+    /// The due times of `job` in `range`, by their second. A range of skips contributes at most its
+    /// first `max`. A manual run counts as a due time only once it has been rerun. If several are
+    /// in one second, an open one is preferred, and then one that needs a rerun.
     pub fn due_times(
         self,
         job: &'a Job,
@@ -96,7 +97,8 @@ impl<'a> PastTimes<'a> {
         for due in single {
             found.insert(due.at, due);
         }
-        // Not by the count of a range: that also shrinks by a backfill between its due times.
+        // Each range is searched, even if its counter says that all its due times were rerun: a
+        // backfill of a time between them lowers that counter, too.
         let mut skips: Vec<_> = job.skips().collect();
         skips.stable_sort_by_key(|entry| (entry.skip.clock_era, entry.skip.until));
         for entry in skips.into_iter().rev() {
@@ -109,8 +111,8 @@ impl<'a> PastTimes<'a> {
     }
 }
 
-/// The due times that follow one of the parent job, as far as a rerun can tell them apart. Several
-/// may be in one second.
+/// The fires of `job` after its parent job; several may be in one second. While reruns can't name
+/// their original, only the fires that record the parent's due time are returned.
 pub fn after_parent<'a>(
     state: &State,
     job: &'a Job,
@@ -121,14 +123,15 @@ pub fn after_parent<'a>(
     })
 }
 
-/// Whether `due` has an open run, or an open rerun that may be one of it.
+/// Whether `due` has an open run, or the job has an open rerun that may repeat `due`.
 pub fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
     let repeats_it = |fire: &Fire| job.may_repeat(due, fire.due, job.inputs(fire.group));
     due.is_open() || job.open_reruns().any(repeats_it)
 }
 
-/// Of the runs after a parent job at `at` that lack a success, the one with the oldest try.
-/// So a request for each of them repeats each once.
+/// The fire that a rerun of the second `at` repeats, if the child `job` has fires in that second
+/// that need a rerun. It is the one that was tried longest ago, so three requests repeat each of
+/// three such fires once.
 pub fn next_of_second<'a>(state: &State, job: &'a Job, at: Second) -> Option<DueTime<'a>> {
     let ended = after_parent(state, job).filter(|due| due.at == at && !is_open(job, due));
     let lacking = ended.filter(|due| !Unsuccessful::of(job, due).lacking.is_empty());

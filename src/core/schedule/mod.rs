@@ -1,8 +1,8 @@
 //! Decides which due times of a job lead to a run, and which are skipped.
 //!
-//! On the leader, this module keeps the parsed schedule of each job and one alarm per job. It does
-//! not start runs itself. It returns `Claim` and `Skip` records, and checks a job again only after
-//! these records are applied, so each due time is decided exactly once and in order. The node
+//! On the leader, this module keeps one alarm and one *plan*, the parsed schedule, for each job. It
+//! does not start runs itself. It returns `Claim` and `Skip` records, and checks a job again only
+//! after these records are applied, so each due time is decided exactly once and in order. The node
 //! passes in the state, the time, the time zones, and which nodes are reachable.
 
 mod absence;
@@ -91,8 +91,8 @@ pub fn timing(spec: &Spec) -> JobTiming {
 /// The leader's schedule of all jobs.
 #[derive(Debug, Default)]
 pub struct Scheduler {
-    /// The plans by the address of their timing, which each plan keeps in memory. Jobs with the
-    /// same timing share one copy of it, so texts need not be compared.
+    /// The plans, by the address of their timing. Jobs with the same timing share one copy of it,
+    /// so no texts need to be compared. The address stays valid, because the plan owns the timing.
     plans: BTreeMap<*const JobTiming, Rc<ParsedTiming>>,
     jobs: BTreeMap<JobId, Scheduled>,
     alarms: TimerQueue<Second, (JobId, u64)>,
@@ -100,30 +100,32 @@ pub struct Scheduler {
     /// Jobs without a plan, because their time zone is missing or their schedule or definition
     /// can't be read.
     unplanned: BTreeSet<JobId>,
-    /// Those of them whose schedule or definition can't be read.
+    /// The `unplanned` jobs whose schedule or definition can't be read.
     unreadable: BTreeSet<JobId>,
-    /// Those of them that [`Scheduler::take_unplanned`] has not yet returned.
+    /// The `unplanned` jobs that [`Scheduler::take_unplanned`] has not yet returned.
     unreported: BTreeSet<JobId>,
     /// After a restore: the plans of the jobs that this scan has not reached are outdated.
     outdated: JobCursor,
     /// The time since which this leader has checked all due times without interruption.
     live_since: Second,
-    /// Whether jobs may be decided ahead of the clock, because it was set or this node is new as
-    /// leader.
+    /// Whether [`Scheduler::set_back`] must look for jobs that are decided ahead of the clock: the
+    /// clock was set, jobs were restored, or this node has just become leader.
     checks_clock: bool,
-    /// When the last job goes on that waits because the clock was set back.
+    /// After the clock was set back, the time until which some job still waits.
     waits_until: Option<Second>,
-    /// Fires for ends of parent jobs up to this record are ignored; 0 except in tests.
+    /// The ends of parent jobs up to this record start no child. It is 0 unless a test injects a
+    /// fault.
     forgotten: Index,
-    /// Fires that wait for reachable nodes. The first undecided due time of a job has index 0; a
-    /// fire after a parent job has the index of the record that ended the parent job.
+    /// The fires that wait for reachable nodes. The index in the key is 0 for the first undecided
+    /// due time of a job. For the fire of a child, it is that of the record that ended the parent
+    /// job.
     waits: BTreeMap<(JobId, Index), NodeWait>,
-    /// Jobs that may have fires after their parent job which are neither decided nor in `waits`.
+    /// The child jobs that may have pending fires which are not in `waits`.
     followers: BTreeSet<JobId>,
     /// `None` while there is room for everything that is due.
     backlog: Option<Backlog>,
-    /// When the waiting fires are tried again because a node has connected, and when this was last
-    /// done.
+    /// When the waiting fires are to be tried again, because a node has connected. `waits_retried`
+    /// is the time of the last such try.
     retry_waits_at: Option<Second>,
     waits_retried: Second,
 }
@@ -142,7 +144,8 @@ pub struct Decision {
 struct ParsedTiming {
     schedule: Schedule,
     zone: Zone,
-    /// A cached time and the next due time after it. They are valid for all jobs with this plan.
+    /// The last argument and result of [`Timeline::next_after`]. All jobs with this plan share this
+    /// cache.
     gap: Cell<Option<(Second, Second)>>,
     timing: Rc<JobTiming>,
 }
@@ -227,9 +230,11 @@ impl Scheduler {
 
     /// Checks at most [`JOBS_PER_POLL`] due jobs and decides the due times that need not wait for a
     /// node. Returns the records to append, in order. Ignores jobs with records in `unapplied`; the
-    /// caller must call [`Scheduler::arm`] when these records are applied. The next call is due at
-    /// [`Scheduler::next_alarm`], or as soon as there is `room`. That many runs can be claimed now;
-    /// `None` means that nothing may wait for room, because the jobs are about to be replaced.
+    /// caller must call [`Scheduler::arm`] when these records are applied.
+    ///
+    /// `room` is the number of runs that can be claimed now. `None` means that nothing may wait for
+    /// room, because the jobs are about to be replaced. The next call is due at
+    /// [`Scheduler::next_alarm`], or as soon as there is room again.
     pub fn poll(
         &mut self,
         state: &State,
@@ -334,8 +339,8 @@ impl Scheduler {
         earliest(self.alarms.next_deadline(), self.retry_waits_at)
     }
 
-    /// The `catchup_window` of `job` in seconds, or else the default of `latest`; `None` if missed
-    /// due times of the job never run.
+    /// For how many seconds after `due` the job may catch it up: its `catchup_window`, or else the
+    /// default window of `catchup = latest`. `None` if missed due times of the job never run.
     pub fn catchup_window(&self, job: &Job, spec: &Spec, due: Second) -> Option<i64> {
         match (spec.catchup, spec.catchup_window) {
             (Catchup::Skip, _) => None,

@@ -1,5 +1,5 @@
-//! Finds the single due times in a range of skipped ones, which the history only counts, and in a
-//! period for which it has nothing.
+//! Computes past due times from the schedule. The history stores a range of skipped due times only
+//! as its bounds and a count, and has nothing for the period of a backfill.
 
 use std::ops::RangeInclusive;
 
@@ -10,10 +10,10 @@ use crate::store::{DueTime, InterruptionCause, Job, JobTiming, RecordedSkip, Ski
 
 /// Most due times of one skip that are searched.
 const SEARCHED_MAX: usize = 20_000;
-/// Most of them that are passed on the way to the last one, for a list of jobs.
+/// Most due times that [`PastTimes::last_due_time`] visits. A list calls it for each job.
 const LEFT_MAX: usize = 1_000;
 
-/// Finds due times of the past, which takes the pauses in the state, and the time zones.
+/// Finds due times of the past. It needs the state for the pauses, and the time zones.
 #[derive(Clone, Copy)]
 pub struct PastTimes<'a> {
     /// The state of the jobs.
@@ -33,7 +33,7 @@ struct Period<'a> {
 }
 
 impl<'a> PastTimes<'a> {
-    /// The time of `due`; for a range, the last one that was not rerun.
+    /// The time of `due`. If `due` is a range of skips, that is its last due time without a rerun.
     pub fn last_due_time(self, job: &'a Job, due: &DueTime<'a>) -> Second {
         match (due.skip, due.range()) {
             (Some(entry), Some(skip)) if job.was_rerun(skip.until) => {
@@ -56,7 +56,8 @@ impl<'a> PastTimes<'a> {
 
     /// The newest `count` due times of `skip`, oldest first.
     pub(super) fn newest(self, job: &'a Job, skip: &'a Skip, count: usize) -> Vec<Second> {
-        // A schedule is read forwards, and a range may be too long to be read as a whole.
+        // A schedule can only be read forwards, and the range may be too long to read as a whole.
+        // So the search covers a growing span at the end of the range.
         let mut span: i64 = 0;
         loop {
             let from = skip.until.plus(-span).max(skip.first);
@@ -106,7 +107,7 @@ impl<'a> PastTimes<'a> {
             return None;
         }
         let (schedule, zone) = self.schedule(timing)?;
-        // Only `@every` depends on this. It counts from the change of the schedule.
+        // Only `@every` depends on the anchor. Its intervals count from the change of the schedule.
         let anchor = if period.after < skip.first {
             skip.first
         } else if *timing == *job.timing {
@@ -129,7 +130,8 @@ impl<'a> PastTimes<'a> {
             let InterruptionCause::Pause(_) = interruption.cause else { continue };
             let first = interruption.from.second().plus(1);
             let last = interruption.until.second();
-            // A pause cannot contain a due time, unless the clock was set back during it.
+            // A pause can contain the first or last due time of the skip only if the clock was set
+            // back during the pause. Such a pause is ignored.
             let is_inside = skip.first < first && last < skip.until;
             if is_inside && first <= to && from <= last {
                 pauses.push(first..=last);

@@ -20,10 +20,11 @@ pub const RERUNS_MAX: usize = 100;
 pub struct Rerun {
     /// The nodes whose runs are repeated.
     nodes: BTreeSet<NodeId>,
-    /// Whether it is wanted on as many nodes as the job has now, however few runs it repeats.
+    /// Whether the rerun is for as many nodes as the job has now, however few runs it repeats.
     is_whole: bool,
-    /// The other nodes that have a result. They must not take over the run of another one. `None`
-    /// if they are no longer known, so that no node may.
+    /// The nodes that must not substitute for one of `nodes`, because they have a result of their
+    /// own. `None` if no node may substitute: the history may have dropped results, or the job runs
+    /// on the nodes of its parent.
     excluded: Option<BTreeSet<NodeId>>,
 }
 
@@ -59,13 +60,14 @@ impl Rerun {
         Self { nodes, is_whole: false, excluded: Some(excluded) }
     }
 
-    /// Whether it is wanted on as many nodes as the job has now.
+    /// Whether the rerun is for as many nodes as the job has now.
     pub fn is_whole(&self) -> bool {
         self.is_whole
     }
 
-    /// A rerun stays on the nodes that it repeats. Another node takes the place of one that the job
-    /// no longer has or, if the job may choose its nodes, that is not available.
+    /// Chooses the nodes of the rerun. It stays on the nodes whose runs it repeats. Another node
+    /// substitutes for one that the job no longer has. If the job chooses its nodes, another node
+    /// also substitutes for one that is not available.
     pub fn choose(
         &self,
         state: &State,
@@ -93,8 +95,8 @@ impl Rerun {
         TargetChoice { targets, missing }
     }
 
-    /// The drained nodes that owe the work of `due`, and whose place none of the `found` nodes
-    /// takes.
+    /// The drained nodes that should repeat `due`, and for which no other node substitutes. `found`
+    /// is the number of nodes that were chosen for the rerun.
     pub fn drained_nodes(
         &self,
         state: &State,
@@ -114,7 +116,7 @@ impl Rerun {
         drained.map(|it| it.id).take(wanted.saturating_sub(found)).collect()
     }
 
-    /// The nodes on which it is wanted for `due` but will not run, even if all nodes respond.
+    /// The nodes that should repeat `due`, but that the rerun leaves out even if all nodes respond.
     pub fn left_out_nodes(
         &self,
         state: &State,
@@ -141,7 +143,7 @@ fn choose_among(
 ) -> Vec<NodeId> {
     let is_candidate = |node| is_reachable(node) && is_allowed(node);
     let mut targets = choose(state, spec, job.id, salt(state), &is_candidate).targets;
-    // A job that runs on each node has got all of them.
+    // For a job that runs on each node, `choose` ignores `is_candidate`.
     targets.retain(|&node| is_allowed(node));
     targets
 }
@@ -156,8 +158,8 @@ fn salt(state: &State) -> i64 {
     state.applied().0 as i64
 }
 
-/// The inputs of a rerun of `due`: those that it had, the defaults of newer parameters, and its
-/// original.
+/// The inputs of a rerun of `due`: the former values of the parameters, the defaults of parameters
+/// that were added since, and a reference to the original.
 ///
 /// # Errors
 /// If the job no longer takes the values of its parameters.

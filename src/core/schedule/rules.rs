@@ -19,7 +19,7 @@ const DELAY_MAX: i64 = 10;
 /// limits allows it.
 #[derive(Clone, Copy)]
 pub(super) struct CatchupLimits<'a> {
-    /// What this selects at `now` is allowed.
+    /// The due times that this policy selects at `now` are allowed.
     pub(super) policy: CatchupPolicy<'a>,
     pub(super) now: Second,
     /// This number of due times is always allowed.
@@ -56,8 +56,8 @@ impl Scheduler {
     }
 }
 
-/// Whether a due time that has waited for a node since `since` gives way to a newer one, as it
-/// would have without a leader.
+/// Whether a due time that has waited for a node since `since` is dropped in favour of a newer one.
+/// The same would have happened to it in an outage of the leader.
 pub(crate) fn gives_way(catchup: Catchup, since: Second, now: Second) -> bool {
     catchup != Catchup::All && now - since > DELAY_MAX
 }
@@ -82,7 +82,8 @@ pub(super) fn skip_needs_record(claimed: &[Second]) -> bool {
     claimed.is_empty() || !is_injected(InjectedFault::SkipWithoutRecord)
 }
 
-/// Whether due times that were decided before a step back of the clock are not overdue after it.
+/// Whether the leader notices that a clock which was set back has gone forward again. It then does
+/// not decide the due times in between a second time.
 pub(super) fn clock_return_is_noticed() -> bool {
     !is_injected(InjectedFault::CorrectedClockRepeats)
 }
@@ -102,7 +103,7 @@ pub(super) fn acknowledged_work_rests() -> bool {
     !is_injected(InjectedFault::AcknowledgedIsCaughtUp)
 }
 
-/// Whether no success is awaited of acknowledged work.
+/// Whether acknowledged work no longer makes its job late.
 pub(super) fn acknowledged_work_is_excused() -> bool {
     !is_injected(InjectedFault::AcknowledgedIsLate)
 }
@@ -112,12 +113,13 @@ pub(super) fn process_postpones_late() -> bool {
     !is_injected(InjectedFault::LiveRunIsLate)
 }
 
-/// What is still missed at the end of a grace period is notified.
+/// Whether a miss that is still open at the end of a grace period is notified.
 pub(super) fn grace_ends() -> bool {
     !is_injected(InjectedFault::GraceNeverEnds)
 }
 
-/// A node owes its share of a job during a drain with an end.
+/// Whether a node that is drained with an end must later catch up its runs of a job that runs on
+/// each node.
 pub(super) fn timed_drain_is_owed() -> bool {
     !is_injected(InjectedFault::TimedDrainIsWaived)
 }

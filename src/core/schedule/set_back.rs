@@ -1,11 +1,13 @@
-//! Finds the jobs that were decided by a clock that showed a later time.
+//! Decides what each job does after the clock was set back, when its due times are decided up to a
+//! time that is now in the future.
 //!
 //! As in cron(8), a job whose hour field begins with `*` or `?` follows elapsed time, and so does
 //! `@every`: after the clock was set back a little, such a job goes on at once. Fixed times that
 //! were decided are not repeated, so the other jobs wait until the clock has passed them. A job
 //! that was created or changed by the wrong clock has decided nothing, so it does not wait.
 //!
-//! If the clock then goes forward again at once, what was decided before is not overdue.
+//! If the clock then jumps forward again, the due times that were decided before the first step are
+//! not decided a second time.
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
@@ -14,11 +16,11 @@ use bellwether_job::Feature;
 use super::{Scheduler, Timeline, rules, timeline};
 use crate::store::{ClockReturn, Job, RELEASE, Record, State};
 
-/// By how many seconds a job may be decided ahead of the clock without a reason. The clocks of two
-/// leaders may differ by almost as much.
+/// How many seconds a job may be decided ahead of the clock before the clock counts as set back.
+/// The clocks of two leaders may differ by almost as much.
 const AHEAD_MAX: i64 = 10;
-/// If the clock reaches the last decided due time again within this many seconds, and there is no
-/// other before it, that one is not repeated.
+/// Even a job that follows elapsed time does not repeat its last decided due time if that is its
+/// next due time, and at most this many seconds away.
 pub(super) const SAME_WITHIN: i64 = 60;
 /// No job waits longer than this, in seconds. A job may be decided further ahead if it was restored
 /// from the backup of a machine with a wrong clock.
@@ -33,7 +35,7 @@ pub struct SetBackJobs {
     pub waiting: usize,
     /// When the last of them goes on.
     pub until: Option<Second>,
-    /// Whether the current pause of the cluster begins only after this time.
+    /// Whether the start of the current pause is now in the future.
     pub is_pause_ahead: bool,
 }
 
@@ -71,8 +73,8 @@ impl Scheduler {
         if is_new || needs_record { Some(found) } else { None }
     }
 
-    /// The record that lets `job`, which has an undecided due time, continue from where it was
-    /// before the clock was set back. `None` if the clock passes that time in the ordinary way.
+    /// After the clock was set back and has jumped forward again, the record that marks the due
+    /// times of `job` in between as decided. `None` if they are to be decided in the ordinary way.
     pub(super) fn clock_return(
         &self,
         state: &State,
@@ -90,7 +92,8 @@ impl Scheduler {
         } else if let Some(until) = job.decided_before_step(now) {
             until
         } else if job.decided_until < release && release <= now && !timeline.schedule.is_once() {
-            // The job has only known a wrong clock, so it did not exist in between.
+            // The job was last decided at a time before the release of this program, so that clock
+            // was wrong. The job did not exist between that time and the jump.
             self.live_since.min(now).plus(-1)
         } else {
             return None;
@@ -109,7 +112,8 @@ impl Scheduler {
     }
 }
 
-/// The latest time in the records of `state`, if the clock shows an earlier one without a reason.
+/// The latest time in the records of `state`, if `now` is behind it by more than the clocks of two
+/// leaders may differ.
 pub fn clock_behind(state: &State, now: Wall) -> Option<Wall> {
     let latest = state.latest_known_wall();
     if latest.second() - now.second() > AHEAD_MAX { Some(latest) } else { None }

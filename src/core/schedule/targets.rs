@@ -44,11 +44,13 @@ pub struct TargetChoice {
 }
 
 /// Chooses the nodes for a fire of `job`. Candidates are all registered nodes that run jobs, are
-/// not drained and have all tags of `spec`. If the job runs on all candidates, unreachable ones are
-/// chosen, too. Otherwise the requested number of nodes is chosen from those for which
-/// `is_reachable` returns true: those that lack disk space later, and unable ones last. The choice
-/// depends on a hash of the job, `salt` and the node, so that fires are spread over the nodes.
-/// `salt` is the due time or the journal index of the parent job's end.
+/// not drained and have all tags of `spec`.
+///
+/// If the job runs on all candidates, unreachable ones are chosen, too. Otherwise the requested
+/// number is chosen from the reachable candidates: first the healthy ones, then the ones that lack
+/// disk space, and last the ones that are unable to start runs. Among equals, a hash of the job,
+/// `salt` and the node decides, so that fires are spread over the nodes. `salt` is the due time or
+/// the journal index of the parent job's end.
 pub fn choose(
     state: &State,
     spec: &Spec,
@@ -103,7 +105,7 @@ pub fn choose_other(
     free.min_by_key(|&node| preference(state, job, salt, node))
 }
 
-/// The nodes on which a further run of the job would overlap one that it must not.
+/// The nodes that have an open run of the job, if the runs of that job must not overlap.
 fn busy_nodes(state: &State, id: JobId) -> BTreeSet<NodeId> {
     let mut busy = BTreeSet::new();
     let Some(job) = state.job(id) else { return busy };
@@ -138,7 +140,8 @@ pub fn why_no_node(state: &State, spec: &Spec, is_reachable: NodeReach<'_>) -> S
     clauses.join(", ")
 }
 
-/// Since when a job that chooses its nodes has had none that responds, as the journal says.
+/// Since when none of the job's nodes has responded, according to the journal. `None` if one of
+/// them responds, or if the job runs on each node.
 pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
     if spec.runs_on_each() || state.conditions().next().is_none() {
         return None;
@@ -154,8 +157,8 @@ pub(super) fn without_node_since(state: &State, spec: &Spec) -> Option<Second> {
     since
 }
 
-/// The first two nodes of a job, which tell whether it has exactly one. If it has no registered
-/// node, those that have left count.
+/// At most two nodes of a job, which is enough to tell whether it has exactly one. If the job has
+/// no registered node, the nodes that have left the cluster count.
 pub(super) fn first_nodes(state: &State, spec: &Spec) -> Vec<NodeId> {
     let registered = state.members().filter(|member| is_node_of(state, member, spec));
     let nodes: Vec<NodeId> = registered.map(|member| member.id).take(2).collect();
@@ -193,8 +196,8 @@ pub(super) fn is_selected(state: &State, member: &Member, spec: &Spec) -> bool {
     is_named && has_tags(state, member, &spec.tags)
 }
 
-/// The nodes of a job with `run_on = parent`, whose parent has succeeded on `nodes`. The run of a
-/// drained one is missed, so it is among them.
+/// The nodes of a job with `run_on = parent`, whose parent has succeeded on `nodes`. Drained nodes
+/// are included, so that their runs are recorded as missed.
 pub fn nodes_after_parent(state: &State, spec: &Spec, nodes: &[NodeId]) -> Vec<NodeId> {
     let nodes: BTreeSet<NodeId> = nodes.iter().map(|&node| state.successor(node)).collect();
     nodes.into_iter().filter(|&node| has_node(state, spec, node)).take(TARGETS_MAX).collect()
@@ -220,7 +223,7 @@ fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
         })
 }
 
-/// The value of the tag `key` of `member`. That of [`NODE_TAG`] is its name by default.
+/// The value of the tag `key` of `member`. The default of [`NODE_TAG`] is the name of the member.
 fn tag_value<'a>(state: &State, member: &'a Member, key: &str) -> Option<&'a str> {
     let is_node_tag = key == NODE_TAG;
     let mut found = if is_node_tag { Some(member.name.as_str()) } else { None };

@@ -44,7 +44,8 @@ impl Undecided {
         self.newest
     }
 
-    /// The first `count` of the newest due times within the limits.
+    /// The oldest `count` of the due times that the `limits` allow. The limits always select the
+    /// newest due times.
     pub(super) fn wanted(
         &self,
         limits: CatchupLimits<'_>,

@@ -1,7 +1,8 @@
 //! Finds the misses of a job that its nodes have caused, and that its `catchup` selects.
 //!
-//! Each place has its own: a node if the job runs on each, and otherwise the cluster. The misses
-//! that were caught up before still count for `catchup`, so a second search selects no older ones.
+//! Misses are counted for each *place*: each node if the job runs on all, and otherwise the
+//! cluster. A miss that was caught up already still counts towards the limit of `catchup`.
+//! Otherwise each further search would select older misses.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,8 @@ use crate::store::{
     OWED_WAITING_MAX, Reason, Role, RunState, SkipReason, State,
 };
 
-/// A run that has waited for its node can end an incident before the catch-up is claimed.
+/// For how long an ended incident still allows a catch-up. A newer run that has waited for the same
+/// node can succeed, and end the incident, before the catch-up is claimed.
 const ENDED_LATELY: Duration = Duration::from_secs(600);
 
 /// A node, or with `None` the cluster.
@@ -43,7 +45,7 @@ pub(super) struct Miss {
     pub(super) recorded: Wall,
     /// The end of its catch-up window.
     pub(super) until: Second,
-    /// Whether it depends on the end of an open fire if this is caught up.
+    /// Whether an open fire must end before it is known that this miss is to be caught up.
     pub(super) must_wait: bool,
 }
 
@@ -75,7 +77,7 @@ pub(super) fn is_node_skip(reason: SkipReason) -> bool {
     )
 }
 
-/// What the due times after the current one say about a place.
+/// What has happened at a place since the due time that the search has reached.
 #[derive(Default)]
 struct Newer {
     misses: usize,
@@ -102,7 +104,8 @@ pub(super) fn owed<'a>(
     let mut found = Vec::new();
     for due in newest_first(past, job, max, now.second()) {
         let mut misses = Vec::new();
-        // By the number of newer misses, which most places have in common.
+        // A cache of `wanted_until` by the number of newer misses, which is the same at most
+        // places.
         let mut ends = BTreeMap::<usize, Option<Second>>::new();
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();
@@ -141,7 +144,8 @@ pub(super) fn owed<'a>(
     found
 }
 
-/// Until when `due` is caught up at any place with so many `newer` misses.
+/// The end of the catch-up window of `due`, for a place that has `newer` later misses. `None` if
+/// `due` is not to be caught up there.
 fn wanted_until(
     state: &State,
     policy: CatchupPolicy<'_>,
@@ -157,8 +161,9 @@ fn wanted_until(
     if is_outdated || has_other_schedule(policy.job, due) { None } else { Some(until) }
 }
 
-/// Whether the incident of `due` is open, or has just ended. `all` has no window, and must not
-/// reach back to what was over under another `catchup`, or before an upgrade.
+/// Whether the incident of `due` is open, or has just ended. `catchup = all` has no window by
+/// default. Without this check, it would reach back to misses that were over before the job got
+/// that setting, or before an upgrade.
 fn has_current_incident(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
     let is_recent = |end: &IncidentEnd| state.newest_wall() < end.at + ENDED_LATELY;
     job.incidents().all().any(|it| it.due.contains(due.at) && it.end.as_ref().is_none_or(is_recent))
@@ -171,9 +176,11 @@ fn has_other_schedule(job: &Job, due: &DueTime<'_>) -> bool {
         return false;
     }
     let decided = due.skip.map(|entry| entry.index).or(due.first_execution().map(|it| it.group));
-    // Later due times may have joined an entry of skips.
+    // Skips in a row share one entry, so `decided` may be older than `due`. Revisions that had
+    // ended before `due` are therefore left out.
     let mut later = job.revisions().iter().filter(|it| it.until >= due.at.wall());
-    // A fire becomes a skip only when it is missed, which may be after the change.
+    // A fire that was claimed before a change of the job may be missed, and recorded as a skip,
+    // after that change.
     let recorded = due.skip.map(|entry| entry.wall);
     let Some(then) = later.find(|it| Some(it.index) > decided || Some(it.until) <= recorded) else {
         return false;
@@ -196,7 +203,8 @@ fn has_reason(execution: &Execution, reason: Reason) -> bool {
     execution.run.outcome().is_some_and(|ending| ending.reason == Some(reason))
 }
 
-/// The single due times up to `now`, with the newest `max` of each range that nodes have missed.
+/// The due times of `job` up to `now`, newest first. Ranges that nodes have missed are split into
+/// single due times, of which each place gets the newest `max`.
 fn newest_first<'a>(
     past: PastTimes<'a>,
     job: &'a Job,
@@ -222,7 +230,7 @@ fn newest_first<'a>(
             }
         }
     }
-    // A later one was decided by a wrong clock.
+    // A due time after `now` was decided by a clock that was ahead.
     all.retain(|due| due.at <= now);
     all.retain(|due| !job.is_other_work(due));
     all.stable_sort_by_key(|due| Reverse((due.at, job.parent_due_of(due), job.original_of(due))));
@@ -230,7 +238,8 @@ fn newest_first<'a>(
     all
 }
 
-/// Whether a clock that was ahead has missed a due time, which was missed again at its real time.
+/// Whether both are the same due time, which was skipped twice: first by a clock that was ahead,
+/// and again at its real time.
 fn is_missed_twice(older: &DueTime<'_>, newer: &DueTime<'_>) -> bool {
     let (Some(first), Some(second)) = (older.skip, newer.skip) else { return false };
     older.at == newer.at && first.skip.parent.is_none() && first.skip.node == second.skip.node
@@ -242,7 +251,8 @@ fn by_place(state: &State, job: &Job, due: &DueTime<'_>) -> BTreeMap<Place, Vec<
     let place_of = |node| if is_bound { Some(state.successor(node)) } else { None };
     let mut places = BTreeMap::<Place, Vec<DueRun>>::new();
     match due.skip {
-        // Until a rerun has started, it is not known which nodes owe it.
+        // A skip has at most one node. Until a rerun has a result, that node or else the cluster is
+        // the only known place.
         Some(entry) if due.worst().is_none() => {
             places.insert(entry.skip.node.and_then(place_of), due.runs.clone());
         }
@@ -255,8 +265,8 @@ fn by_place(state: &State, job: &Job, due: &DueTime<'_>) -> BTreeMap<Place, Vec<
     places
 }
 
-/// Whether `due` has run nowhere, and none of its nodes is expected back. The nodes that the job
-/// has now then take their place.
+/// Whether `due` has run nowhere, and none of its nodes is expected back. The current nodes of the
+/// job then catch it up instead.
 fn is_for_new_nodes(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
     let is_gone = |node| {
         let node = state.successor(node);
@@ -289,8 +299,8 @@ fn was_missed(state: &State, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     })
 }
 
-/// The miss of `due` at `place`, unless it is acknowledged, a rerun has been tried there, or a
-/// process may have been at work at that time.
+/// The miss of `due` at `place`. `None` if it is acknowledged, if a rerun has been tried there, or
+/// if it was missed behind a stuck run that may have had a process at the due time.
 fn still_owed(
     job: &Job,
     due: &DueTime<'_>,
@@ -310,7 +320,8 @@ fn still_owed(
         is_behind_stuck_run = entry.skip.reason == SkipReason::Hindered(stuck);
     }
     for &DueRun { execution, role } in runs {
-        // The result of a missed retry is the failure before it.
+        // A missed retry is superseded, because the failure before it remains the result. The retry
+        // is still to be caught up, unless the due time is done.
         let stands = role != Role::Superseded || (execution.run.is_retry() && !due.is_done());
         if stands && is_node_miss(&execution) {
             recorded = recorded.max(execution.run.outcome().map(|ending| ending.finished));
@@ -326,7 +337,8 @@ fn still_owed(
     let mut must_wait = false;
     if is_behind_stuck_run {
         match holder_at(job, due.at, place) {
-            // A slow job must not run back to back for ever.
+            // The earlier run may only have been slow. Catch-ups would make such a job run back to
+            // back for ever.
             Holder::MayHaveWorked => return None,
             Holder::StillOpen => must_wait = true,
             Holder::None => {}
@@ -335,8 +347,8 @@ fn still_owed(
     Some(Miss { node: place, runs: missed_runs, recorded: recorded?, until, must_wait })
 }
 
-/// Whether the place with these `runs` has had a rerun of `due` that its nodes did not miss again.
-/// One that the history has dropped counts as such.
+/// Whether `due` was rerun at the place with these `runs`. A rerun that its node has missed does
+/// not count. A rerun that the history has dropped does.
 fn was_rerun(job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     let is_rerun = |run: &DueRun| run.execution.trigger == FireTrigger::Rerun;
     if runs.iter().any(is_rerun) {
@@ -346,13 +358,13 @@ fn was_rerun(job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     }
 }
 
-/// What has become of the runs that had a place at some time.
+/// Whether a run of the job was at work at a given place and time.
 enum Holder {
-    /// None of them had a process then.
+    /// No run had a process then.
     None,
-    /// One has not ended, so that is not known yet.
+    /// A run from that time is still open, so the answer is not known yet.
     StillOpen,
-    /// One may have had a process then.
+    /// A run may have had a process then.
     MayHaveWorked,
 }
 

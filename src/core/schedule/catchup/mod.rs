@@ -1,7 +1,7 @@
 //! Lets a node that can work again catch up what it has missed, as a single node does.
 //!
-//! Such a run was recorded as missed, so the leader reruns it. What is owed follows from the
-//! history alone: see `misses`. This module only remembers which jobs to examine, and when.
+//! The run of such a node was recorded as missed, so the leader claims a rerun. `misses` finds in
+//! the history what is to be caught up. This module only remembers which jobs to examine, and when.
 
 mod misses;
 pub(super) mod policy;
@@ -25,8 +25,8 @@ use crate::store::{
 use misses::{Miss, OwedDueTime, is_node_miss, is_node_skip};
 use policy::CatchupPolicy;
 
-/// After a catch-up of a job for several nodes, further nodes wait so long, and then share one
-/// fire. Each fire adds to the cost of reading its due time.
+/// After a catch-up of a job that runs on several nodes, the job is not examined for this long. The
+/// nodes that return meanwhile share one fire, because each fire makes its due time slower to read.
 const GATHER_FOR: Duration = Duration::from_secs(2);
 
 /// What the leader knows when it examines jobs.
@@ -44,7 +44,7 @@ pub struct CatchupView<'a> {
     pub node_changes: u64,
     /// Whether a job may differ from its file on a node. See [`NodeCatchups::resume`].
     pub awaits_file: &'a dyn Fn(JobId, NodeId) -> bool,
-    /// Whether a process of a run was reported.
+    /// Whether the node of a run has reported that the run has a process.
     pub has_started: &'a dyn Fn(RunId) -> bool,
     /// The time.
     pub now: Now,
@@ -61,21 +61,23 @@ impl CatchupView<'_> {
 pub struct NodeCatchups {
     /// The jobs to examine now.
     queue: BTreeSet<JobId>,
-    /// Those that were taken from it, by due time: jobs that share a lock may rely on their order.
+    /// The jobs that were taken from `queue`, sorted by the newest due time of their open
+    /// incidents. Jobs that share a lock may rely on running in the order of their due times.
     ordered: BTreeSet<(Second, JobId)>,
-    /// The jobs with misses under former leaders.
+    /// The jobs that may have misses from before this leader.
     earlier_misses: Vec<JobId>,
-    /// When these are examined, because the nodes have had time to connect. `None` without any.
+    /// When the `earlier_misses` are examined, which gives the nodes time to connect. `None` if
+    /// there are none.
     earlier_misses_at: Option<Mono>,
     /// The jobs that wait for an open fire, an unapplied record, or their file.
     deferred: BTreeSet<JobId>,
     /// The jobs that wait for further returning nodes: see [`GATHER_FOR`].
     gathering: BTreeSet<JobId>,
-    /// Until when each of them waits, soonest first.
+    /// Until when each `gathering` job waits, soonest first.
     gather_until: VecDeque<(Mono, JobId)>,
     /// The nodes that cannot work, with the jobs that wait for just this node.
     awaited: BTreeMap<NodeId, BTreeSet<JobId>>,
-    /// The jobs that wait for any of their nodes.
+    /// The jobs that wait for whichever of their nodes returns first.
     unbound: BTreeSet<JobId>,
     /// When each awaited node has returned.
     returned: BTreeMap<NodeId, Wall>,
@@ -84,7 +86,7 @@ pub struct NodeCatchups {
 }
 
 impl NodeCatchups {
-    /// For a new leader, which examines the earlier misses after `wait`.
+    /// The catch-ups of a new leader. It examines the misses from before its term after `wait`.
     pub fn new(state: &State, wait: Duration, now: Now) -> Self {
         let with_misses = state.jobs().filter(|job| {
             job.counts().missed_count > 0 || (job.facts.retries > 0 && job.is_failing())
@@ -95,7 +97,8 @@ impl NodeCatchups {
         Self { earlier_misses, earlier_misses_at, ..Self::default() }
     }
 
-    /// Notes what the last applied record has missed and ended.
+    /// Must be called after each applied record. Queues or defers the jobs for which the record may
+    /// have caused a miss or ended a wait.
     pub fn applied(&mut self, state: &State, change: &StateChange) {
         for run in state.ended().iter().filter(|run| is_node_miss(&run.execution)) {
             self.deferred.insert(run.job);
@@ -109,7 +112,7 @@ impl NodeCatchups {
                 self.queue.append(&mut self.deferred);
                 self.queue.append(&mut self.unbound);
             }
-            // Its tags may match other nodes now.
+            // The tags of the job may match other nodes now.
             StateChange::JobPut(job) if self.unbound.contains(&job) => {
                 self.queue.insert(job);
             }
@@ -161,7 +164,8 @@ impl NodeCatchups {
             let Some((_, id)) = self.ordered.pop_first() else { break };
             budget.spend(1);
             let Some(job) = state.job(id) else { continue };
-            // It may be there under two times, and its claims are not appended yet.
+            // `ordered` may have a job twice, with different due times. A second examination would
+            // repeat the claims of the first, which are not appended yet.
             if self.gathering.contains(&id) || !examined.insert(id) {
                 continue;
             }
@@ -180,7 +184,7 @@ impl NodeCatchups {
         claims.into_iter().map(Record::Claim).collect()
     }
 
-    /// Queues the inherited and the gathering jobs whose time has come.
+    /// Queues the jobs in `earlier_misses` and `gathering` whose wait is over.
     fn end_waits(&mut self, now: Mono) {
         if self.earlier_misses_at.is_some_and(|at| at <= now) {
             self.earlier_misses_at = None;
@@ -270,7 +274,7 @@ impl NodeCatchups {
         claims
     }
 
-    /// Since when any of `nodes` has been able to work; `None` if none of them is.
+    /// The earliest return among the `nodes` that can work now; `None` if none of them can.
     fn first_return(&self, view: &CatchupView<'_>, nodes: &[NodeId]) -> Option<Return> {
         let working = nodes.iter().filter(|&&node| view.works(node));
         working
@@ -294,16 +298,16 @@ impl NodeCatchups {
     }
 }
 
-/// A catch-up that will follow when one of some nodes can work again.
+/// A catch-up that waits until one of its nodes can work again.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AwaitedCatchup {
-    /// The nodes.
+    /// The nodes for which it waits.
     pub nodes: Vec<NodeId>,
     /// The end of the catch-up window, or [`NO_END`](policy::NO_END).
     pub until: Second,
 }
 
-/// The catch-up of `due` that waits for nodes for which `works` is false, as things stand at `now`.
+/// The catch-up of `due`, if at `now` it waits for nodes. `works` says whether a node can work.
 pub fn awaited_catchup(
     past: PastTimes<'_>,
     scheduler: &Scheduler,
@@ -319,7 +323,7 @@ pub fn awaited_catchup(
     Some(catchup)
 }
 
-/// All such catch-ups of `job` with their due times, oldest first.
+/// Like [`awaited_catchup`], for all due times of `job`, oldest first.
 #[doc(hidden)]
 pub fn awaited_catchups<'a>(
     past: PastTimes<'a>,
@@ -349,7 +353,8 @@ pub fn awaited_catchups<'a>(
     awaited
 }
 
-/// The nodes that may make up for a miss of `node`, or else of the cluster.
+/// The nodes that may catch up a miss: `node` if the job still has it, or all nodes of the job if
+/// the miss is not bound to a node.
 fn nodes_of_miss(state: &State, spec: &Spec, node: Option<NodeId>) -> Vec<NodeId> {
     match node {
         Some(node) if has_node(state, spec, node) => vec![node],
@@ -371,12 +376,14 @@ const CLAIM_UNITS: usize = 20;
 /// Since when a node has been able to work again. An unknown time counts as the earliest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Return {
-    /// This leader has not waited for it.
+    /// This leader has not waited for the node.
     Unknown,
     At(Wall),
 }
 
-/// Whether `miss` is within the catch-up window, and no suspension has withdrawn it.
+/// Whether `miss` is still to be caught up. The catch-up must have become possible within its
+/// window. The job must not be suspended, and no suspension may have ended since the miss and the
+/// return of the node.
 fn is_wanted(
     view: &CatchupView<'_>,
     job: &Job,
@@ -393,7 +400,7 @@ fn is_wanted(
     let mut possible_since = now;
     if let Return::At(at) = returned {
         away_until = away_until.max(at);
-        // Only an edit of its tags may have given the job this node.
+        // The node may belong to the job only since the last edit of the job's tags.
         possible_since = at.max(miss.recorded).max(job.updated).min(now);
     }
     if last_suspension(state, job).is_some_and(|end| end >= away_until) {
@@ -402,12 +409,12 @@ fn is_wanted(
     possible_since.second() <= miss.until
 }
 
-/// When `job` was last enabled again, or the last pause has ended.
+/// When `job` was last enabled again or the last pause ended, whichever is later.
 fn last_suspension(state: &State, job: &Job) -> Option<Wall> {
     let disabled = job.revisions().iter().rfind(|revision| revision.disabled);
     let pause = state.interruptions().rfind(|it| matches!(it.cause, InterruptionCause::Pause(_)));
     let ends = [disabled.map(|revision| revision.until), pause.map(|pause| pause.until)];
-    // A later one was recorded by a wrong clock.
+    // An end after the newest record was written by a clock that was ahead.
     ends.into_iter().flatten().filter(|end| *end <= state.newest_wall()).max()
 }
 

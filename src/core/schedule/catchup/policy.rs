@@ -6,7 +6,7 @@ use bellwether_job::{Catchup, Spec};
 use crate::schedule::Scheduler;
 use crate::store::Job;
 
-/// The end of a catch-up window that has none.
+/// Stands for the end of a catch-up window that never closes.
 pub const NO_END: Second = Second(i64::MAX);
 
 /// What the keys `catchup`, `catchup_max` and `catchup_window` of a job ask for.
@@ -18,7 +18,7 @@ pub(in crate::schedule) struct CatchupPolicy<'a> {
 }
 
 impl CatchupPolicy<'_> {
-    /// How many due times it selects at most.
+    /// The maximum number of due times that are caught up.
     pub(super) fn count(self) -> usize {
         match self.spec.catchup {
             Catchup::Skip => 0,
@@ -27,8 +27,8 @@ impl CatchupPolicy<'_> {
         }
     }
 
-    /// Until when `due` is caught up, if so many `newer` due times were missed too. `None` if it is
-    /// not.
+    /// The end of the catch-up window of `due`. `newer` is the number of later due times that were
+    /// missed, too. `None` if `due` is not to be caught up at all.
     pub(in crate::schedule) fn selects_until(self, due: Second, newer: usize) -> Option<Second> {
         if newer >= self.count() {
             return None;
