@@ -218,7 +218,7 @@ fn survey_journal(
 }
 
 /// Logs whether a directory is sound, or else what is wrong with it. Returns the exit code.
-pub(super) fn log_verdict(path: &Path, found: &Survey) -> ExitCode {
+pub(super) fn log_conclusion(path: &Path, found: &Survey) -> ExitCode {
     let dir = shown(path);
     for FileSummary { file, .. } in found.parts.iter().filter(|part| part.torn.is_some()) {
         warn!(

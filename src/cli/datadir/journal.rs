@@ -13,7 +13,7 @@ use bellwether_base::text::escape_json;
 use bellwether_consensus::journal::{FileSummary, OpenError, Storage, StorageError};
 use bellwether_cron::civil;
 
-use super::inspect::{Survey, log_verdict, open, shown};
+use super::inspect::{Survey, log_conclusion, open, shown};
 use super::quarantine::Consent;
 use super::{dump, inspect, recover};
 use crate::command::CommandLine;
@@ -70,8 +70,8 @@ fn verify(path: &Path, out: &mut dyn Write) -> Result<ExitCode, String> {
     let found = inspect::survey(&open(path)?)?;
     let lines: Vec<String> = found.parts.iter().map(|part| line(&part_json(part))).collect();
     let printed = print(&lines.concat(), out);
-    let verdict = log_verdict(path, &found);
-    Ok(if verdict == ExitCode::SUCCESS { printed } else { verdict })
+    let code = log_conclusion(path, &found);
+    Ok(if code == ExitCode::SUCCESS { printed } else { code })
 }
 
 fn part_json(part: &FileSummary) -> Value {
@@ -102,7 +102,7 @@ fn stats(path: &Path, out: &mut dyn Write) -> Result<ExitCode, String> {
     if found.is_sound() {
         return Ok(printed);
     }
-    Ok(log_verdict(path, &found))
+    Ok(log_conclusion(path, &found))
 }
 
 fn stats_json(found: &Survey, torn_bytes: u64) -> Value {

@@ -47,14 +47,14 @@ fn send(mut request: HttpRequest, world: &World, out: &mut dyn Write) -> io::Res
         Ok(()) => send_hops(request, world, &mut output)?,
         Err(why) => Failure::new(Code::BadArgument, why).into(),
     };
-    let verdict = match expression {
+    let match_line = match expression {
         Some(_) if end.code != 0 => "",
         Some(expression) if expression.is_match(&output.body.text()) => BODY_MATCHES,
         Some(_) => BODY_DIFFERS,
         None => "",
     };
     // In one piece: with the status, the output counts as complete.
-    output.print([&end.error, &end.status_line, verdict].concat().as_bytes())?;
+    output.print([&end.error, &end.status_line, match_line].concat().as_bytes())?;
     Ok(end.code)
 }
 

@@ -74,7 +74,7 @@ pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Some(jobs) => selection::names(&jobs),
         None if cx.line.args.len() == 1 && selection::only_group(cx, cx.line.arg(0))?.is_none() => {
             let code = rerun_one(cx, cx.line.arg(0))?;
-            return code.map(ExitCode::from).ok_or_else(|| nothing_owed(cx.line.arg(0)));
+            return code.map(ExitCode::from).ok_or_else(|| nothing_to_rerun(cx.line.arg(0)));
         }
         None => checked_words(cx)?,
     };
@@ -129,7 +129,7 @@ fn rerun_one(cx: &Context<'_>, word: &str) -> Result<Option<u8>, Failure> {
     Ok(Some(code))
 }
 
-fn nothing_owed(job: &str) -> Failure {
+fn nothing_to_rerun(job: &str) -> Failure {
     let name = escape_control(job);
     Failure::usage(format!(
         "no present failure of {name} is known, so rerun needs a RUN, --since or --at; see: \

@@ -34,7 +34,7 @@ pub(super) trait Site {
     /// Stores all of `jobs` as staged, or none.
     fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure>;
     fn stage(&mut self, job: &str) -> Result<(), Failure>;
-    /// Enables a job. Its due times after `since` are owed, unless they are decided.
+    /// Enables a job. It runs its due times after `since`, unless they are decided.
     fn enable(&mut self, job: &str, since: Wall) -> Result<(), Failure>;
     fn delete(&mut self, job: &str) -> Result<(), Failure>;
 }

@@ -487,8 +487,8 @@ impl<'a, 'b> Planner<'a, 'b> {
             }
         }
         for remark in found.remarks.into_iter().filter(|remark| !remark.is_comment) {
-            let verdict = if remark.is_left_out { STAYS } else { "" };
-            remarks.push((remark.line, format!("{verdict}{}", remark.text)));
+            let prefix = if remark.is_left_out { STAYS } else { "" };
+            remarks.push((remark.line, format!("{prefix}{}", remark.text)));
         }
         if let Some(number) = managed::first_mark(&crontab) {
             remarks.push((number, format!("a program {}", managed::ADVICE)));
