@@ -4,6 +4,8 @@
 //! quotes. A key that accepts several values may be repeated. Reading continues after an error, so
 //! that all errors are reported at once.
 
+#[allow(deprecated, reason = "it was released")]
+pub use crate::compat::Entry;
 use crate::text::{self, quoted};
 
 /// Maximum size of a file, in bytes.
@@ -36,10 +38,6 @@ pub struct Assignment<'a, K: 'static> {
     /// The column of the value, from 1.
     pub column: usize,
 }
-
-/// The name in version 0.3.0.
-#[deprecated(since = "0.4.0", note = "use `Assignment`")]
-pub type Entry<'a, K> = Assignment<'a, K>;
 
 /// An error in a file.
 #[derive(Debug)]

@@ -4,6 +4,7 @@
 
 pub mod buffer;
 pub mod codec;
+mod compat;
 pub mod english;
 pub mod exec;
 pub mod fault;

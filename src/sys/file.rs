@@ -17,8 +17,10 @@ use rustix::fs::{AtFlags, FallocateFlags, FileType, FlockOperation, MemfdFlags, 
 use rustix::io::{Errno, retry_on_intr};
 use rustix::pipe::PipeFlags;
 
-use super::path::{PathHandle, check_root_file};
+use super::path::PathHandle;
 use super::{check, invalid};
+#[allow(deprecated, reason = "it was released")]
+pub use crate::compat::{check_of_root, lock_exclusive, read_of_root};
 
 /// Permissions of the files made here.
 pub const FILE_MODE: u32 = 0o600;
@@ -298,12 +300,6 @@ impl Dir {
         rustix::fs::fstatfs(&self.fd).ok().map(|stat| stat.f_type as u64)
     }
 
-    /// Whether this directory is on a tmpfs.
-    #[deprecated(since = "0.4.0", note = "use `file_system`")]
-    pub fn is_in_memory(&self) -> bool {
-        self.file_system() == Some(TMPFS_MAGIC)
-    }
-
     /// A short path to this directory, even if its real path is long or has changed. The path is
     /// valid only in this process, and only while the handle is open.
     pub fn magic_path(&self) -> PathBuf {
@@ -369,27 +365,6 @@ pub fn try_lock_exclusive(file: &File) -> io::Result<bool> {
         Err(Errno::ACCESS | Errno::AGAIN) => Ok(false),
         Err(error) => Err(error.into()),
     }
-}
-
-/// The name in version 0.3.0.
-#[deprecated(since = "0.4.0", note = "use `try_lock_exclusive`")]
-pub fn lock_exclusive(file: &File) -> io::Result<bool> {
-    try_lock_exclusive(file)
-}
-
-/// Checks that only root can have written a file. The path to it is not checked.
-#[deprecated(since = "0.4.0", note = "use `PathHandle::of_root_file`")]
-pub fn check_of_root(metadata: &std::fs::Metadata) -> io::Result<()> {
-    check_root_file(metadata)
-}
-
-/// Reads at most `max_bytes` of a file that only root can have written or replaced.
-#[deprecated(since = "0.4.0", note = "use `PathHandle::of_root_file`")]
-pub fn read_of_root(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
-    let file = PathHandle::of_root_file(path)?.open_for_reading(path)?;
-    let mut bytes = Vec::new();
-    file.take(max_bytes).read_to_end(&mut bytes)?;
-    Ok(bytes)
 }
 
 /// Whether this handle is the only open handle to the file, as far as the kernel knows.

@@ -22,6 +22,9 @@ use bellwether_base::time::Mono;
 
 use crate::{clock, file, service};
 
+#[allow(deprecated, reason = "it was released")]
+pub use crate::compat::tell_left_out;
+
 /// The target of lines with the output of runs, whose number the caller limits.
 pub const OUTPUT: &str = "output";
 /// The target of lines about the ends of runs, whose limit is [`RUN_ENDS_MAX`].
@@ -138,12 +141,6 @@ pub fn report_suppressed(now: Mono) -> Option<Mono> {
     }
     let next = Mono(REPORT_AT.load(Ordering::Relaxed));
     if next == NEVER { None } else { Some(next) }
-}
-
-/// The name in version 0.3.0.
-#[deprecated(since = "0.4.0", note = "use `report_suppressed`")]
-pub fn tell_left_out(now: Mono) -> Option<Mono> {
-    report_suppressed(now)
 }
 
 impl Log for DaemonLog {

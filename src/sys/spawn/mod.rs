@@ -19,13 +19,11 @@ use std::ptr::NonNull;
 
 use super::process::Pid;
 use super::{check, direct, file, retry, signal};
+#[allow(deprecated, reason = "it was released")]
+pub use crate::compat::OrRoot;
 pub(crate) use child::close_above;
 use child::{ChildFds, ChildPlan, REPORT_BYTES, child, decode_report};
 pub use image::{DirFallback, FAILED_CODE, Image, SHELL, SpawnStep, StartError};
-
-/// The name in version 0.3.0.
-#[deprecated(since = "0.4.0", note = "use `DirFallback`")]
-pub type OrRoot = DirFallback;
 
 /// How the descendants of a child can be found later.
 #[derive(Clone, Copy, Debug, Default)]
