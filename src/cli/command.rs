@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use bellwether_base::text::quoted;
-use bellwether_job::{FIELDS, JobField};
+use bellwether_job::{ALL_FIELDS, JobField};
 
 /// One command, such as `jobs` or `job delete`.
 #[derive(PartialEq, Eq, Debug)]
@@ -163,9 +163,9 @@ const POSITIONAL_KEYS: [&str; 3] = ["name", "schedule", "command"];
 /// An option for each other key of a job.
 static JOB_KEYS: LazyLock<Vec<Opt>> = LazyLock::new(|| {
     static TEXTS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
-        FIELDS.iter().map(|field| (field.key.replace('_', "-"), field.manual())).collect()
+        ALL_FIELDS.iter().map(|field| (field.key.replace('_', "-"), field.manual())).collect()
     });
-    let all = FIELDS
+    let all = ALL_FIELDS
         .iter()
         .zip(&*TEXTS)
         .filter(|(field, _)| !POSITIONAL_KEYS.contains(&field.key) && !field.is_set_by_node);

@@ -4,7 +4,8 @@
 //! schema: see `State::supports` and `Member::supports` in the module `store`. The schemas of the
 //! keys of a job are in the table of fields.
 
-/// Something that older nodes do not know.
+/// Something that older nodes do not know, up to schema 11. A later feature is a constant of
+/// [`Gate`](crate::Gate).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Feature {
     /// The state keeps the former names of nodes.

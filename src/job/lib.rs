@@ -10,9 +10,12 @@
 //!
 //! [`spec`] has the table of fields, [`fields`] their types, [`format`](mod@format) the forms of a
 //! whole job, and `dkron` the spellings of Dkron's clients. [`node_files`] has the rules for the
-//! jobs that a file on a node defines.
+//! jobs that a file on a node defines. The released types never grow: [`Gate`] and [`AddedKeys`]
+//! take what is added.
 #![forbid(unsafe_code)]
 
+mod added;
+mod compat;
 mod dkron;
 mod error;
 mod feature;
@@ -31,6 +34,9 @@ pub mod warnings;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
+pub use added::Gate;
+#[allow(deprecated, reason = "it was released")]
+pub use compat::FIELDS;
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
 pub use feature::Feature;
@@ -51,6 +57,6 @@ pub use mask::MaskRules;
 pub use mask::command::masked as masked_command;
 pub use new::script;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};
-pub use spec::{FIELDS, JobField, Spec};
+pub use spec::{ALL_FIELDS, AddedKeys, JobField, Spec};
 pub use spread::Spread;
 pub use valid::ValidJob;

@@ -10,7 +10,6 @@ use bellwether_cron::Zone;
 
 use bellwether_base::exec::{ProcessLimits, RunLimits};
 
-use super::dkron::as_sent::SentValues;
 use super::fields::exit_codes::ExitCodes;
 use super::fields::limits::Limits;
 use super::fields::lock::LockScope;
@@ -19,6 +18,7 @@ use super::fields::params::{Param, Params};
 use super::fields::process::Executor;
 use super::fields::secrets::{SecretUse, Secrets};
 use super::fields::value::{TIME_MAX, Word};
+use super::spec::SentValues;
 use super::{
     Catchup, Concurrency, Context, Counts, Processors, RunOn, RunTotals, Shell, Spec, Status,
 };

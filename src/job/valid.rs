@@ -5,11 +5,10 @@ use serde_json::{Map, Value};
 
 use bellwether_base::time::Wall;
 
-use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
 use super::fields::processors::Processors;
 use super::spec::reader::SpecReader;
-use super::spec::{FIELDS, SPEC_MAX_BYTES, Spec};
+use super::spec::{ALL_FIELDS, SPEC_MAX_BYTES, Spec};
 use crate::Feature;
 
 /// The keys that enabling and disabling a job changes. No other key
@@ -44,7 +43,7 @@ impl ValidJob {
         let warnings = clear_disabling(&mut spec, stored);
         let mut canonical = spec.to_bytes();
         if excess_size(&canonical).is_some() && !spec.sent.is_empty() {
-            spec.sent = SentValues::default();
+            spec.sent.values.clear();
             canonical = spec.to_bytes();
         }
         match excess_size(&canonical) {
@@ -75,7 +74,7 @@ impl ValidJob {
         until: Option<Wall>,
     ) -> Result<Self, DefinitionError> {
         let mut spec = stored.clone();
-        for field in FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key)) {
+        for field in ALL_FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key)) {
             if let Some(value) = keys.get(field.key).filter(|value| !value.is_null()) {
                 (field.read)(&mut spec, field.key, value)?;
             }
@@ -122,7 +121,7 @@ impl ValidJob {
     pub fn of_account(&self, uid: u32) -> Self {
         let mut job = self.clone();
         job.spec.run_as_uid = Some(uid);
-        job.spec.sent.0.remove("run_as_uid");
+        job.spec.sent.values.remove("run_as_uid");
         job.canonical = job.spec.to_bytes();
         job
     }
@@ -155,7 +154,7 @@ impl ValidJob {
         }
         if loses_uid {
             older.run_as_uid = None;
-            older.sent.0.remove("run_as_uid");
+            older.sent.values.remove("run_as_uid");
         }
         if has_old_limit {
             older.limits.process.memory = older.limits.mem_limit();
@@ -165,7 +164,7 @@ impl ValidJob {
             older.processors = Processors::default();
         }
         if schema < 2 {
-            older.sent = SentValues::default();
+            older.sent.values.clear();
         }
         older.to_bytes()
     }
@@ -175,7 +174,7 @@ impl Spec {
     /// Sets the end of the suspension. The spelling in which a client sent another one is dropped.
     pub fn set_disabled_until(&mut self, until: Option<Wall>) {
         if self.disabled_until != until {
-            self.sent.0.remove("disabled_until");
+            self.sent.values.remove("disabled_until");
         }
         self.disabled_until = until;
     }
@@ -208,7 +207,7 @@ fn excess_size(canonical: &[u8]) -> Option<usize> {
     }
     let mut size = canonical.len();
     let mut reader = SpecReader::new(canonical);
-    for (at, field) in FIELDS.iter().enumerate() {
+    for (at, field) in ALL_FIELDS.iter().enumerate() {
         let value = reader.json_at(at);
         if ANNOTATIONS.contains(&field.key) && value != field.stored_default.as_bytes() {
             size -= ",".len() + field.label.len() + value.len();

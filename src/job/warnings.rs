@@ -19,7 +19,7 @@ use super::fields::process::{Executor, RUN_VARIABLES};
 use super::fields::value::{MASK, Texts};
 use super::shell_words::command_words;
 use super::spec::reader::SpecReader;
-use super::spec::{FIELDS, NEW_JOB, Spec};
+use super::spec::{ALL_FIELDS, NEW_JOB, Spec};
 
 /// Most warnings about one job. The last one then gives the number of the others.
 pub const WARNINGS_MAX: usize = 32;
@@ -172,8 +172,8 @@ fn about_tags(tags: &Texts) -> String {
 /// The warnings about values that a request sets and that have no effect. `unknown` are the keys of
 /// the request that no job has.
 pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<String> {
-    let known = FIELDS.iter().map(|field| field.key);
-    let dkron = FIELDS.iter().filter_map(|field| field.dkron);
+    let known = ALL_FIELDS.iter().map(|field| field.key);
+    let dkron = ALL_FIELDS.iter().filter_map(|field| field.dkron);
     let suggestion = |key: &str, known: &mut dyn Iterator<Item = &'static str>| {
         let suggestion = nearest(key, known).or_else(|| same_meaning(key));
         suggestion.map_or(String::new(), |suggestion| format!("; do you mean {suggestion}?"))

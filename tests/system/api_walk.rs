@@ -2,7 +2,7 @@
 //! with what its answer must have.
 
 use crate::common::{Agent, Client, DEADLINE, wait_until};
-use bellwether::job::FIELDS;
+use bellwether::job::ALL_FIELDS;
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
@@ -162,7 +162,7 @@ fn every_field_of_a_job_comes_back_as_it_was_sent() {
     let mut export = base.clone();
     export["name"] = "export".into();
     client.post("/v1/jobs", &export).expect(201);
-    let settable = FIELDS.iter().filter(|field| !field.is_set_by_node);
+    let settable = ALL_FIELDS.iter().filter(|field| !field.is_set_by_node);
     for field in settable.filter(|field| !field.example.is_empty() && field.key != "name") {
         let mut job = base.clone();
         job["name"] = field.key.into();

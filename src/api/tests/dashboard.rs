@@ -1,6 +1,6 @@
 //! Tests of how the pages of the dashboard are served.
 
-use bellwether_job::FIELDS;
+use bellwether_job::ALL_FIELDS;
 use bellwether_job::fields::value::Word;
 
 use super::*;
@@ -47,7 +47,7 @@ fn the_editor_has_a_field_for_every_key_of_a_job() {
     let form = FILES.iter().filter(|(name, _)| ["form/view.js", "form/fields.js"].contains(name));
     let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
     let shown: BTreeSet<&str> = form.flat_map(|(_, text)| text.split(is_separator)).collect();
-    for field in FIELDS.iter().filter(|field| field.key != "name" && !field.is_set_by_node) {
+    for field in ALL_FIELDS.iter().filter(|field| field.key != "name" && !field.is_set_by_node) {
         assert!(shown.contains(field.key), "{}", field.key);
     }
 }

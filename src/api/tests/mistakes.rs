@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::rng::Rng;
 use bellwether_job::spec::KEYS_MAX;
-use bellwether_job::{FIELDS, Spec};
+use bellwether_job::{ALL_FIELDS, Spec};
 
 use super::changes::upgraded;
 use super::*;
@@ -236,7 +236,7 @@ fn random_body(rng: &mut Rng, route: &Route, name: &str) -> Value {
         keys["env"] = json!({ "A": "z".repeat(1_200 + rng.below(300) as usize) });
     }
     for _ in 0..rng.below(4) {
-        let field = &FIELDS[1 + rng.below(FIELDS.len() as u64 - 1) as usize];
+        let field = &ALL_FIELDS[1 + rng.below(ALL_FIELDS.len() as u64 - 1) as usize];
         keys[field.key] = random_value(rng, field.example);
     }
     match route.body {

@@ -152,7 +152,7 @@ fn unusual_responses_are_as_the_description_says() {
 fn the_schema_of_a_definition_has_every_field_with_its_bounds() {
     let document = table::document();
     let definition = &document["components"]["schemas"]["JobDefinition"]["properties"];
-    for field in &bellwether_job::FIELDS {
+    for field in bellwether_job::ALL_FIELDS {
         assert!(definition[field.key]["description"].is_string(), "{}", field.key);
     }
     assert_eq!(definition["retries"]["maximum"], 10);

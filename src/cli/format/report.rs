@@ -13,7 +13,7 @@ use bellwether_api::types::RestoredJob;
 use bellwether_base::text::escape_control;
 use bellwether_core::audit::shown_changed_part;
 use bellwether_job::fields::value::{MASK, Word};
-use bellwether_job::{FIELDS, masked_command};
+use bellwether_job::{ALL_FIELDS, masked_command};
 use bellwether_json::object::ToJson;
 use bellwether_json::rfc3339;
 
@@ -183,7 +183,7 @@ pub(crate) fn difference(key: &str, old: &Value, new: &Value) -> String {
 
 /// Whether the values under `key`, which may be that of a part, may be secret.
 fn is_secret(key: &str) -> bool {
-    FIELDS.iter().any(|field| field.is_secret && key.split('.').next() == Some(field.key))
+    ALL_FIELDS.iter().any(|field| field.is_secret && key.split('.').next() == Some(field.key))
 }
 
 /// The value of `key` with masks in the place of the texts that may be secret.

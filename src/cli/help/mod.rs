@@ -230,7 +230,7 @@ pub(super) fn man_keys() -> String {
 /// The keys of a job as a list of mdoc(7), for bellwether-job(5).
 #[cfg(test)]
 pub(super) fn man_job_keys() -> String {
-    let mut fields: Vec<_> = bellwether_job::FIELDS.iter().collect();
+    let mut fields: Vec<_> = bellwether_job::ALL_FIELDS.iter().collect();
     fields.sort_by_key(|field| field.key);
     let mut text = String::from(".Bl -tag -width Ds\n");
     for field in fields {

@@ -10,7 +10,7 @@ use bellwether_config::load;
 use bellwether_core::settings;
 use bellwether_core::settings::types;
 use bellwether_job::testing::context;
-use bellwether_job::{Draft, FIELDS, Mode, RunTotals, render};
+use bellwether_job::{ALL_FIELDS, Draft, Mode, RunTotals, render};
 use bellwether_json as json;
 use std::collections::BTreeSet;
 
@@ -182,7 +182,7 @@ fn the_page_about_jobs_has_valid_examples_and_all_keys() {
 #[test]
 fn the_man_page_has_every_job_key_and_the_chapter_only_real_ones() {
     let page = include_str!("../../../man/bellwether-job.5");
-    for field in &FIELDS {
+    for field in ALL_FIELDS {
         assert!(page.contains(&format!("\n.It Cm {}\n", field.key)), "{}", field.key);
     }
     let chapter = include_str!("../../../docs/jobs.md");
@@ -192,6 +192,6 @@ fn the_man_page_has_every_job_key_and_the_chapter_only_real_ones() {
     let keys: Vec<&str> = cells.flat_map(|cell| cell.split("`, `")).collect();
     assert!(keys.len() >= 10, "{keys:?}");
     for key in keys {
-        assert!(FIELDS.iter().any(|field| field.key == key), "{key}");
+        assert!(ALL_FIELDS.iter().any(|field| field.key == key), "{key}");
     }
 }

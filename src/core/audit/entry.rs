@@ -11,7 +11,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::fields::processors::Processors;
 use bellwether_job::fields::value::MASK;
-use bellwether_job::{FIELDS, MaskRules, Spec};
+use bellwether_job::{ALL_FIELDS, MaskRules, Spec};
 use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 use bellwether_json::string::JsonStr;
@@ -245,7 +245,7 @@ fn masked_changes(before: &[u8], after: &[u8], masks: MaskRules) -> Vec<KeyChang
     let new = object(after);
     let mut masked = None;
     let mut found = Vec::new();
-    for field in FIELDS.iter().filter(|field| field.key != "name") {
+    for field in ALL_FIELDS.iter().filter(|field| field.key != "name") {
         let values = [&old, &new].map(|job| job.get(field.key).unwrap_or(&Value::Null));
         if values[0] == values[1] {
             continue;

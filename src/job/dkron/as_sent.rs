@@ -12,37 +12,25 @@ use bellwether_json::write::push_text;
 
 use crate::fields::part_names::shown_part;
 use crate::fields::value::MASK;
+use crate::spec::SentValues;
 
 /// The key of Dkron's form of the command and its settings.
 pub(crate) const CONFIG: &str = "executor_config";
 
-/// Values as a client sent them, by the key of the job object. `executor_config` has only the keys
-/// that stand for a field of the job, with null for a value in canonical form.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct SentValues(pub(crate) Map<String, Value>);
-
 impl SentValues {
-    /// The values in `json`; `None` if it is not an object with at least one key.
-    pub(crate) fn read(json: Value) -> Option<Self> {
-        match json {
-            Value::Object(values) if !values.is_empty() => Some(Self(values)),
-            _ => None,
-        }
-    }
-
     /// Whether every value is in canonical form.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.values.is_empty()
     }
 
     /// Appends the values as a JSON object.
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        push_object(out, &self.0);
+        push_object(out, &self.values);
     }
 
     /// The value that was sent under `key`, if it is not in canonical form.
     pub(crate) fn get(&self, key: &str) -> Option<&Value> {
-        self.0.get(key)
+        self.values.get(key)
     }
 
     /// Dkron's keys, if the client sent other keys or values than those of the canonical form.
@@ -58,10 +46,10 @@ impl SentValues {
     /// The values without secrets.
     pub(crate) fn masked(&self) -> Self {
         let mut masked = self.clone();
-        if let Some(processors) = masked.0.get_mut("processors") {
+        if let Some(processors) = masked.values.get_mut("processors") {
             mask_texts(processors);
         }
-        if let (Some(env), Some(config)) = (self.env(), masked.0.get_mut(CONFIG)) {
+        if let (Some(env), Some(config)) = (self.env(), masked.values.get_mut(CONFIG)) {
             config["env"] = masked_pairs(env).into();
         }
         masked

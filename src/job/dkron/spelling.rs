@@ -7,12 +7,12 @@ use bellwether_base::text::to_base64;
 use bellwether_cron::civil;
 use bellwether_json::write::push_text;
 
-use super::as_sent::{CONFIG, SentValues, push_json};
+use super::as_sent::{CONFIG, push_json};
 use super::{env_text, is_default_zone, memory_limit, payload, variables};
 use crate::fields::limits::{Limits, TOTAL_MEMORY, show_size};
 use crate::fields::processors::STORED_FILES;
 use crate::fields::value::MASK;
-use crate::spec::{FIELDS, FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
+use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
 
 /// How a request treats keys that its body does not have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,8 +24,8 @@ pub enum Mode {
     Merge,
 }
 
-/// Values by the position of their fields in [`FIELDS`].
-pub(crate) type FieldValues = [Option<Value>; FIELDS_COUNT];
+/// Values by the position of their fields in [`ALL_FIELDS`].
+pub(crate) type FieldValues = [Option<Value>; ALL_FIELDS_COUNT];
 
 /// The values that a request has for the fields of a job.
 pub(crate) struct GivenValues {
@@ -38,7 +38,9 @@ pub(crate) struct GivenValues {
 impl GivenValues {
     /// Whether the request has Dkron's `mem_limit`, and not the limit that this stands for.
     pub(crate) fn has_only_mem_limit(&self) -> bool {
-        let Some(at) = FIELDS.iter().position(|field| field.key == "limits") else { return false };
+        let Some(at) = ALL_FIELDS.iter().position(|field| field.key == "limits") else {
+            return false;
+        };
         let has_own = self.own[at].as_ref().is_some_and(|it| it.get(TOTAL_MEMORY).is_some());
         !has_own && self.in_config.as_ref().is_some_and(|config| config[at].is_some())
     }
@@ -47,9 +49,14 @@ impl GivenValues {
 /// The values in a request that are not in canonical form and have the meaning that `spec` has.
 /// `stored` is the definition that the request changes, or `None` if it replaces the whole
 /// definition.
-pub(crate) fn sent_values(given: GivenValues, stored: Option<&Spec>, spec: &Spec) -> SentValues {
+pub(crate) fn sent_values(
+    given: GivenValues,
+    stored: Option<&Spec>,
+    spec: &Spec,
+) -> Map<String, Value> {
     let mut values = Map::new();
-    for (field, value) in FIELDS.iter().zip(given.own).filter(|(field, _)| field.key != CONFIG) {
+    for (field, value) in ALL_FIELDS.iter().zip(given.own).filter(|(field, _)| field.key != CONFIG)
+    {
         let value = value.filter(|value| may_differ(field, value, stored.is_some()));
         let value = match value.or_else(|| stored?.sent.get(field.key).cloned()) {
             // Who sends no time zone expects none.
@@ -64,7 +71,7 @@ pub(crate) fn sent_values(given: GivenValues, stored: Option<&Spec>, spec: &Spec
     }
     let config = sent_config(given.in_config, stored, spec);
     values.extend(config.map(|config| (CONFIG.to_owned(), config.into())));
-    SentValues(values)
+    values
 }
 
 /// Whether the value of a request may be another spelling of the stored one. In a change, it also
@@ -155,7 +162,7 @@ fn sent_config(
     }
     let mut sent = Vec::new();
     let mut is_canonical = true;
-    for (at, field) in FIELDS.iter().enumerate() {
+    for (at, field) in ALL_FIELDS.iter().enumerate() {
         let Some(key) = field.dkron else { continue };
         let stored_value = |stored: &Spec| match stored.sent.config() {
             Some(config) => config.get(key).cloned(),

@@ -13,6 +13,8 @@ use super::expression;
 use super::process::Executor;
 use super::url::{Url, is_url};
 use super::value;
+#[allow(deprecated, reason = "it was released")]
+pub use crate::compat::needs_more_than_curl;
 use crate::error::DefinitionError;
 use crate::spec::Spec;
 use crate::spec::reader::SpecReader;
@@ -68,13 +70,6 @@ pub fn options(spec: &Spec) -> Result<String, DefinitionError> {
     }
 }
 
-/// Whether curl alone would not treat the response as Dkron does.
-#[deprecated(since = "0.5.0", note = "every request is a process of this program")]
-pub fn needs_more_than_curl(spec: &Spec) -> bool {
-    !get(spec, "expectBody").is_empty()
-        || request(spec).is_ok_and(|options| options.iter().any(|(name, _)| *name == "request"))
-}
-
 /// Whether the leader can judge the end of the response in place of the node.
 pub fn works_with_curl(spec: &Spec) -> bool {
     expression::small(get(spec, "expectBody")).is_some()
@@ -116,7 +111,7 @@ fn invalid(key: &str, detail: impl Into<String>) -> DefinitionError {
 }
 
 /// The options that say what to send.
-fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
+pub(crate) fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     let url = get(spec, URL).trim();
     if !is_url(url) || url.contains(char::is_control) {
         let example = "give one such as \"https://example.com/path\"";

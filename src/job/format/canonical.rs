@@ -17,12 +17,12 @@ use bellwether_json as json;
 use bellwether_json::compact::{CompactObject, text_end, value_len};
 use bellwether_json::write::push_text;
 
-use crate::dkron::as_sent::{CONFIG, SentValues};
+use crate::dkron::as_sent::CONFIG;
 use crate::error::DefinitionError;
 use crate::fields::limits::{MEMORY, TOTAL_MEMORY};
 use crate::mask;
 use crate::spec::reader::SpecReader;
-use crate::spec::{FIELDS, FIELDS_COUNT, STORED_DEFAULTS, Spec};
+use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, STORED_DEFAULTS, Spec};
 
 /// The key of the values as the client sent them. It follows the fields.
 const SENT: &[u8] = b"\"sent\":";
@@ -61,7 +61,7 @@ impl Spec {
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(512 + self.command.len());
         bytes.push(b'{');
-        for field in FIELDS.iter().filter(|field| !(field.is_same)(self, &STORED_DEFAULTS)) {
+        for field in ALL_FIELDS.iter().filter(|field| !(field.is_same)(self, &STORED_DEFAULTS)) {
             if bytes.len() > 1 {
                 bytes.push(b',');
             }
@@ -88,10 +88,11 @@ impl Spec {
         let stored_note = repair_note(&mut object);
         // A definition has few of the many keys.
         for (key, value) in object {
-            if let Some(field) = FIELDS.iter().find(|field| field.key == key) {
+            if let Some(field) = ALL_FIELDS.iter().find(|field| field.key == key) {
                 (field.read)(&mut spec, field.key, &value).map_err(CanonicalError::Value)?;
             } else if key == "sent" {
-                spec.sent = SentValues::read(value).ok_or(CanonicalError::Form)?;
+                let Value::Object(values) = value else { return Err(CanonicalError::Form) };
+                spec.sent.values = values;
             } else {
                 return Err(CanonicalError::UnknownKey(key));
             }
@@ -135,13 +136,13 @@ pub(crate) fn show(stored: &[u8], out: &mut Vec<u8>) {
     // Most fields have their default values, which are copied together.
     let (defaults, starts) = &*SHOWN_DEFAULTS;
     let mut copied = 0;
-    let mut sent_values = [None; FIELDS_COUNT];
+    let mut sent_values = [None; ALL_FIELDS_COUNT];
     for (key, value) in sent.pairs() {
-        if let Some(at) = FIELDS.iter().position(|field| field.key.as_bytes() == key) {
+        if let Some(at) = ALL_FIELDS.iter().position(|field| field.key.as_bytes() == key) {
             sent_values[at] = Some(value);
         }
     }
-    for (at, (field, value)) in FIELDS.iter().zip(values).enumerate() {
+    for (at, (field, value)) in ALL_FIELDS.iter().zip(values).enumerate() {
         let sent_value = sent_values[at];
         if value.is_none() && sent_value.is_none() && field.key != "executor_config" {
             continue;
@@ -166,10 +167,10 @@ pub(crate) fn show(stored: &[u8], out: &mut Vec<u8>) {
 
 /// `,"key":value` for the default value of each field in turn, and where each of them begins. The
 /// last number is the length of the text.
-static SHOWN_DEFAULTS: LazyLock<(Vec<u8>, [usize; FIELDS_COUNT + 1])> = LazyLock::new(|| {
+static SHOWN_DEFAULTS: LazyLock<(Vec<u8>, [usize; ALL_FIELDS_COUNT + 1])> = LazyLock::new(|| {
     let mut text = Vec::new();
-    let mut starts = [0; FIELDS_COUNT + 1];
-    for (at, field) in FIELDS.iter().enumerate() {
+    let mut starts = [0; ALL_FIELDS_COUNT + 1];
+    for (at, field) in ALL_FIELDS.iter().enumerate() {
         text.push(b',');
         text.extend_from_slice(field.label.as_bytes());
         text.extend_from_slice(field.stored_default.as_bytes());
@@ -219,7 +220,7 @@ pub fn disabled_until(stored: &[u8]) -> Option<Second> {
 /// `stored`.
 pub fn schema(stored: &[u8]) -> u16 {
     let (values, rest) = values(stored);
-    let schemas = FIELDS.iter().zip(values).map(|(field, value)| value.map_or(1, field.schema));
+    let schemas = ALL_FIELDS.iter().zip(values).map(|(field, value)| value.map_or(1, field.schema));
     // Schema 1 does not have the values as the client sent them, which follow the fields.
     schemas.max().unwrap_or(1).max(if rest == b"}" { 1 } else { 2 })
 }
@@ -227,10 +228,10 @@ pub fn schema(stored: &[u8]) -> u16 {
 /// Returns the stored JSON value of every field in one pass over `stored`; `None` for a field that
 /// has its default value. The second result is the unread rest: `}`, unless `stored` has keys that
 /// this version does not write.
-fn values(stored: &[u8]) -> ([Option<&[u8]>; FIELDS_COUNT], &[u8]) {
+fn values(stored: &[u8]) -> ([Option<&[u8]>; ALL_FIELDS_COUNT], &[u8]) {
     let mut rest = stored.strip_prefix(b"{").unwrap_or_default();
-    let mut values = [None; FIELDS_COUNT];
-    for (value, field) in values.iter_mut().zip(&FIELDS) {
+    let mut values = [None; ALL_FIELDS_COUNT];
+    for (value, field) in values.iter_mut().zip(ALL_FIELDS) {
         if rest == b"}" {
             break;
         }
@@ -245,7 +246,7 @@ fn values(stored: &[u8]) -> ([Option<&[u8]>; FIELDS_COUNT], &[u8]) {
 fn show_config(values: &[Option<&[u8]>], sent: CompactObject<'_>, rest: &[u8], out: &mut Vec<u8>) {
     let config = sent.get(CONFIG).map(CompactObject);
     out.push(b'{');
-    for (field, value) in FIELDS.iter().zip(values) {
+    for (field, value) in ALL_FIELDS.iter().zip(values) {
         let Some(key) = field.dkron else { continue };
         let value = match value.unwrap_or(field.stored_default.as_bytes()) {
             // Dkron has only one of the limits.
@@ -324,7 +325,7 @@ mod tests {
             let bytes = spec.to_bytes();
             assert_eq!(Spec::from_bytes(&bytes).as_ref(), Ok(&spec), "seed {seed}");
             assert_eq!(spec == other, bytes == other.to_bytes(), "seed {seed}");
-            for (at, field) in FIELDS.iter().enumerate() {
+            for (at, field) in ALL_FIELDS.iter().enumerate() {
                 assert_eq!(SpecReader::new(&bytes).json_at(at), field.json(&spec), "seed {seed}");
             }
             // An API response contains a definition but is not a canonical form.
@@ -404,7 +405,7 @@ mod tests {
         show(br#"{"name":"a"}"#, &mut shown);
         assert_eq!(String::from_utf8(shown).unwrap(), STORED_DEFAULTS);
         let stored = Spec::from_bytes(br#"{"name":"a"}"#).unwrap();
-        for field in FIELDS.iter().filter(|field| field.key != "name") {
+        for field in ALL_FIELDS.iter().filter(|field| field.key != "name") {
             let json = field.json(&stored);
             let is_unsupported = json.is_empty();
             assert!(is_unsupported || json == field.stored_default.as_bytes(), "{}", field.key);

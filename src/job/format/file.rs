@@ -21,7 +21,7 @@ use crate::dkron::is_default_zone;
 use crate::fields::part_names::shown_part;
 use crate::fields::value::{MASK, is_plain_key};
 use crate::warnings::same_meaning;
-use crate::{Context, Draft, FIELDS, JobField, Mode, RunOn, RunTotals, Spec, render};
+use crate::{ALL_FIELDS, Context, Draft, JobField, Mode, RunOn, RunTotals, Spec, render};
 
 /// Largest file, in bytes.
 pub const FILE_MAX_BYTES: usize = 64 << 20;
@@ -316,7 +316,7 @@ fn without_sign(line: &str) -> String {
 /// The key of a job with which `text` begins.
 fn leading_field(text: &str) -> Option<&'static str> {
     let word = text.split(|c: char| !c.is_ascii_lowercase() && c != '_').next()?;
-    FIELDS.iter().map(|field| field.key).find(|key| *key == word)
+    ALL_FIELDS.iter().map(|field| field.key).find(|key| *key == word)
 }
 
 /// The key of an entry for a message, without anything that may be its value.
@@ -348,8 +348,8 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
         return if is_twice { Err(format!("{ZONE}: is given again")) } else { Ok(()) };
     }
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
-    let Some(field) = FIELDS.iter().find(|field| field.key == own) else {
-        let similar = nearest(own, FIELDS.iter().map(|field| field.key));
+    let Some(field) = ALL_FIELDS.iter().find(|field| field.key == own) else {
+        let similar = nearest(own, ALL_FIELDS.iter().map(|field| field.key));
         let similar = similar.or_else(|| same_meaning(own));
         if similar.is_none() && !is_key_like(own) {
             return Err(without_sign(key));
@@ -427,15 +427,15 @@ pub fn write(job: &Value, context: &Context<'_>) -> String {
         |field: &JobField| field.dkron.is_some_and(|key| !job["executor_config"][key].is_null());
     let mut plain = job.clone();
     if let Some(config) = plain["executor_config"].as_object_mut() {
-        config.retain(|key, _| !FIELDS.iter().any(|field| field.dkron == Some(key)));
+        config.retain(|key, _| !ALL_FIELDS.iter().any(|field| field.dkron == Some(key)));
     }
     let mut by_config = job.clone();
     if let Some(keys) = by_config.as_object_mut() {
-        keys.retain(|key, _| !FIELDS.iter().any(|field| field.key == key && in_config(field)));
+        keys.retain(|key, _| !ALL_FIELDS.iter().any(|field| field.key == key && in_config(field)));
     }
     let same = |other: &&Value| {
         let again = shown_again(other, context);
-        again.is_some_and(|again| FIELDS.iter().all(|field| again[field.key] == job[field.key]))
+        again.is_some_and(|again| ALL_FIELDS.iter().all(|field| again[field.key] == job[field.key]))
     };
     if let Some(keys) = [&plain, &by_config].into_iter().find(same) {
         return text_of(keys, context.default_run_on);
@@ -452,7 +452,7 @@ fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
     let name = job["name"].as_str()?.to_owned();
     // A mask stays a mask.
     let mut known = Spec { name: name.clone(), ..Spec::default() };
-    for field in FIELDS.iter().filter(|field| field.is_secret || field.key == "executor") {
+    for field in ALL_FIELDS.iter().filter(|field| field.is_secret || field.key == "executor") {
         let _ = (field.read)(&mut known, field.key, &job[field.key]);
     }
     let keys = changed(job, context.default_run_on);
@@ -466,7 +466,7 @@ fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
 
 /// The keys that a file must have, with their values.
 fn changed(job: &Value, run_on: RunOn) -> impl Iterator<Item = (&'static JobField, &Value)> {
-    let fields = FIELDS.iter().filter(|field| field.key != "name");
+    let fields = ALL_FIELDS.iter().filter(|field| field.key != "name");
     fields.map(|field| (field, &job[field.key])).filter(move |(field, value)| {
         let default: Value = serde_json::from_str(field.stored_default).unwrap_or_default();
         // The agent may choose another one for new jobs.

@@ -6,7 +6,7 @@ use bellwether_json::object::{KeyRow, described, object_schema};
 use bellwether_json::string::JsonStr;
 
 use super::render::{NamedKeys, RunTotals};
-use crate::spec::{FIELDS, JobField};
+use crate::spec::{ALL_FIELDS, JobField};
 
 /// The keys of a job object that requests can't set. They are ignored, so that a client can send
 /// back a job object that it received.
@@ -24,7 +24,7 @@ pub fn definition_schema() -> Value {
         }
         (field.key.to_owned(), schema)
     };
-    let properties: Map<String, Value> = FIELDS.iter().map(property).collect();
+    let properties: Map<String, Value> = ALL_FIELDS.iter().map(property).collect();
     json!({
         "type": "object",
         "properties": properties,
@@ -33,7 +33,7 @@ pub fn definition_schema() -> Value {
 
 /// The schema of the job object in a response.
 pub fn job_schema() -> Value {
-    let fields = FIELDS.iter().map(|field| KeyRow {
+    let fields = ALL_FIELDS.iter().map(|field| KeyRow {
         key: field.key,
         // A definition of a newer version is shown with its name only.
         is_optional: field.key != "name",

@@ -9,7 +9,7 @@ use bellwether_cron::moment::{self, Direction};
 use bellwether_cron::{Zone, civil};
 
 use crate::error::DefinitionError;
-use crate::spec::{FIELDS, JobField, Spec};
+use crate::spec::{ALL_FIELDS, JobField, Spec};
 
 const KEYS: [&str; 3] = ["starts_at", "expires_at", "disabled_until"];
 
@@ -29,7 +29,7 @@ impl LocalTimes {
             if moment::parse(text, now, &Zone::utc(), Direction::Future).is_err() {
                 continue;
             }
-            let Some(field) = FIELDS.iter().find(|field| field.key == key) else { continue };
+            let Some(field) = ALL_FIELDS.iter().find(|field| field.key == key) else { continue };
             let is_read = (field.read)(&mut Spec::default(), key, &object[key]).is_ok();
             times.push((field, text.to_owned(), is_read));
             if !is_read {

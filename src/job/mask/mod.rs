@@ -1,20 +1,20 @@
 //! Hides the secrets of a definition from clients that may only read it.
 
 pub(super) mod command;
-mod former;
 mod harmless;
 mod names;
 mod passwords;
 
 use serde_json::{Map, Value};
 
+use super::compat;
 use super::error::DefinitionError;
 use super::fields::config::URL;
 use super::fields::http::get;
 use super::fields::part_names::{CONFIG, ENV, is_mixed, shown_part};
 use super::fields::url::Url;
 use super::fields::value::{MASK, check_text};
-use super::spec::{FIELDS, PAYLOAD_MAX_BYTES, Spec};
+use super::spec::{ALL_FIELDS, PAYLOAD_MAX_BYTES, Spec};
 
 /// How the versions of bellwether mask a definition, oldest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -60,7 +60,7 @@ impl Spec {
             }
             *text = with_masked_query(text, rules);
         }
-        shown.sent = self.sent.masked();
+        shown.sent.values = self.sent.masked().values;
         shown
     }
 
@@ -68,15 +68,15 @@ impl Spec {
     #[doc(hidden)]
     pub fn masked_by(&self, rules: MaskRules) -> Self {
         match rules {
-            MaskRules::ByExecutor => former::by_executor(self),
-            MaskRules::ByKey => former::by_key(self),
+            MaskRules::ByExecutor => compat::masks::by_executor(self),
+            MaskRules::ByKey => compat::masks::by_key(self),
             MaskRules::ByType | MaskRules::Narrow => self.masked_by_type(rules),
         }
     }
 
-    fn with_masked_values(&self) -> Self {
+    pub(super) fn with_masked_values(&self) -> Self {
         let mut shown = self.clone();
-        for field in FIELDS.iter().filter(|field| field.is_secret) {
+        for field in ALL_FIELDS.iter().filter(|field| field.is_secret) {
             for (_, text) in (field.texts)(&mut shown) {
                 *text = MASK.into();
             }

@@ -14,7 +14,6 @@ use serde::Deserialize;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 
-use super::dkron::as_sent::SentValues;
 use super::fields::recipient::{Recipient, recipients};
 use super::fields::value::Texts;
 use super::spec::NEW_JOB;
@@ -110,7 +109,7 @@ impl Source {
         spec.run_on = RunOn::All;
         spec.source_file.clone_from(&self.path);
         spec.source_disabled = spec.disabled;
-        spec.sent = SentValues::default();
+        spec.sent.values.clear();
         spec.check().map_err(|mut error| {
             error.detail = format!("with the name of the node, it {}", error.detail);
             error

@@ -8,14 +8,13 @@ pub(super) mod reader;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use bellwether_base::exec::unit;
 use bellwether_base::ident::{JOB_NAME_MAX_CHARS, check_job_name};
 use bellwether_base::text::{Diagnostic, shown_name};
 use bellwether_base::time::Wall;
 
-use super::dkron::as_sent::SentValues;
 use super::error::DefinitionError;
 use super::fields::config::secret_texts;
 use super::fields::exit_codes::{Empty, ExitCodes, ExitMeanings};
@@ -32,6 +31,8 @@ use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
 use super::shell_words::command_words;
 use crate::Feature;
+#[allow(deprecated, reason = "they were released")]
+pub use crate::compat::{FIELDS, FIELDS_COUNT};
 use reader::{SpecReader, StoredValue};
 
 /// Largest stored form of a definition without `note` and the keys that disable it, in bytes.
@@ -74,6 +75,16 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = Duration::from_secs(86_400);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
+/// The part of a [`Spec`] whose fields no other crate can see, and which can therefore grow.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
+pub struct SentValues {
+    /// Values as a client sent them, by the key of the job object. `executor_config` has only the
+    /// keys that stand for a field of the job, with null for a value in canonical form.
+    pub(crate) values: Map<String, Value>,
+    pub(crate) added: AddedKeys,
+}
+
 /// One field of a job: a row of the table.
 pub struct JobField {
     /// The field's key in JSON.
@@ -114,29 +125,46 @@ pub struct JobField {
     pub(super) json_schema: fn() -> Value,
     /// The strings of the value, with their names.
     pub(super) texts: fn(&mut Spec) -> Vec<(&str, &mut String)>,
-    describe: fn() -> String,
+    pub(super) describe: fn() -> String,
 }
 
-/// Generates the type [`Spec`], the table [`FIELDS`] and the accessors of [`SpecReader`] from the
-/// same rows. A row is:
+/// Generates the types [`Spec`] and [`AddedKeys`], the table [`ALL_FIELDS`] and the accessors of
+/// [`SpecReader`] from the same rows. A row is:
 ///
 /// `key: type = default of new jobs, bounds, JSON omitted from stored bytes, more columns;`
 ///
 /// "More columns" are the fields `dkron`, `example`, `schema` and the flags of [`JobField`], if
-/// they differ from `None`, an empty string, 1 and `false`.
+/// they differ from `None`, an empty string, 1 and `false`. The rows after `[added]` are the fields
+/// of [`AddedKeys`].
 macro_rules! job_fields {
-    ($(
-        $(#[doc = $meaning:literal])+
-        $key:ident: $type:ty = $default:expr, $bounds:expr, $stored_default:expr
-        $(, $column:ident = $value:expr)*;
-    )+) => {
+    (
+        $(
+            $(#[doc = $meaning:literal])+
+            $key:ident: $type:ty = $default:expr, $bounds:expr, $stored:expr
+            $(, $column:ident = $value:expr)*;
+        )+
+        [added]
+        $(
+            $(#[doc = $added_meaning:literal])+
+            $added_key:ident: $added_type:ty = $added_default:expr, $added_bounds:expr,
+            $added_stored:expr $(, $added_column:ident = $added_value:expr)*;
+        )*
+    ) => {
         /// The definition of a job: everything that a user can set. Two definitions are equal
         /// exactly when their stored bytes are equal.
         #[derive(Clone, PartialEq, Eq, Debug)]
         pub struct Spec {
             $($(#[doc = $meaning])+ pub $key: $type,)+
-            /// The values of these fields as the client sent them, where that differs.
+            /// The values of the keys as the client sent them, where that differs. It also holds
+            /// the [added keys](Spec::added).
             pub sent: SentValues,
+        }
+
+        /// The keys of a job that are not fields of [`Spec`], which never gets another field.
+        #[derive(Clone, PartialEq, Eq, Debug)]
+        #[non_exhaustive]
+        pub struct AddedKeys {
+            $($(#[doc = $added_meaning])+ pub $added_key: $added_type,)*
         }
 
         impl Default for Spec {
@@ -146,14 +174,34 @@ macro_rules! job_fields {
             }
         }
 
-        impl Spec {
-            /// A definition with empty values instead of the defaults of new jobs.
-            fn blank() -> Self {
-                Self { $($key: Default::default(),)+ sent: SentValues::default() }
+        impl Default for AddedKeys {
+            /// The defaults of a new job.
+            fn default() -> Self {
+                Self { $($added_key: $added_default,)* }
             }
         }
 
-        /// The position of each field in [`FIELDS`].
+        impl Spec {
+            /// A definition with empty values instead of the defaults of new jobs.
+            fn blank() -> Self {
+                let added = AddedKeys { $($added_key: Default::default(),)* };
+                let sent = SentValues { values: Map::new(), added };
+                Self { $($key: Default::default(),)+ sent }
+            }
+        }
+
+        job_fields!(@table
+            $([$key] $key, $type, $default, $bounds, $stored, [$($meaning)+] $($column $value),*;)+
+            $([sent.added.$added_key] $added_key, $added_type, $added_default, $added_bounds,
+                $added_stored, [$($added_meaning)+] $($added_column $added_value),*;)*
+        );
+    };
+    // Each row now begins with the place of its value in a `Spec`.
+    (@table $(
+        [$($place:ident).+] $key:ident, $type:ty, $default:expr, $bounds:expr, $stored:expr,
+        [$($meaning:literal)+] $($column:ident $value:expr),*;
+    )+) => {
+        /// The position of each field in [`ALL_FIELDS`].
         #[expect(non_camel_case_types, reason = "the variants are the keys")]
         enum Position {
             $($key,)+
@@ -161,7 +209,7 @@ macro_rules! job_fields {
 
         impl<'s> SpecReader<'s> {
             $(
-                #[doc = concat!("Finds [`Spec::", stringify!($key), "`].")]
+                #[doc = concat!("Finds the key `", stringify!($key), "`.")]
                 pub fn $key(&mut self) -> StoredValue<'s, $type> {
                     self.value_at(Position::$key as usize)
                 }
@@ -169,14 +217,14 @@ macro_rules! job_fields {
         }
 
         /// The number of fields of a job.
-        pub const FIELDS_COUNT: usize = [$(stringify!($key)),+].len();
+        pub(crate) const ALL_FIELDS_COUNT: usize = [$(stringify!($key)),+].len();
 
         /// Every field of a job, in the order in which they are stored and shown.
-        pub static FIELDS: [JobField; FIELDS_COUNT] = [$({
+        pub static ALL_FIELDS: &[JobField] = &[$({
             let mut field = JobField {
                 key: "",
                 meaning: concat!($($meaning),+),
-                stored_default: $stored_default,
+                stored_default: $stored,
                 dkron: None,
                 example: "",
                 is_secret: false,
@@ -184,12 +232,12 @@ macro_rules! job_fields {
                 is_strict: false,
                 schema: |_| 1,
                 label: concat!("\"", stringify!($key), "\":"),
-                write: |spec, out| spec.$key.write(out),
-                reset: |spec| spec.$key = $default,
-                is_same: |spec, other| spec.$key == other.$key,
-                swap: |spec, other| std::mem::swap(&mut spec.$key, &mut other.$key),
-                read: |spec, key, json| value::read(&mut spec.$key, key, json, &$bounds),
-                texts: |spec| spec.$key.texts(),
+                write: |spec, out| spec.$($place).+.write(out),
+                reset: |spec| spec.$($place).+ = $default,
+                is_same: |spec, other| spec.$($place).+ == other.$($place).+,
+                swap: |spec, other| std::mem::swap(&mut spec.$($place).+, &mut other.$($place).+),
+                read: |spec, key, json| value::read(&mut spec.$($place).+, key, json, &$bounds),
+                texts: |spec| spec.$($place).+.texts(),
                 describe: || <$type as FieldType>::describe(&$bounds),
                 json_schema: || <$type as FieldType>::json_schema(&$bounds),
             };
@@ -396,13 +444,16 @@ job_fields! {
     /// process gets their values as `BELLWETHER_PARAM_NAME`.
     params: Params = Params::default(), (), "{}", schema = |_| Feature::Inputs.schema(),
         example = r#"{"DAY": {"default": "yesterday", "pattern": "[0-9a-z-]+"}}"#;
+
+    // A new row goes to the end.
+    [added]
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
 /// jobs, so those defaults can change.
 pub(super) static STORED_DEFAULTS: LazyLock<Spec> = LazyLock::new(|| {
     let mut spec = Spec::blank();
-    for field in &FIELDS {
+    for field in ALL_FIELDS {
         if let Ok(json) = serde_json::from_str(field.stored_default) {
             let _ = (field.read)(&mut spec, field.key, &json);
         }
@@ -466,6 +517,16 @@ impl JobField {
 }
 
 impl Spec {
+    /// The keys that are not fields of this type.
+    pub fn added(&self) -> &AddedKeys {
+        &self.sent.added
+    }
+
+    /// The same, to change them.
+    pub fn added_mut(&mut self) -> &mut AddedKeys {
+        &mut self.sent.added
+    }
+
     /// Checks the rules that go beyond the type of a single field and depend only on the
     /// definition.
     ///
@@ -494,7 +555,7 @@ impl Spec {
         let config = &self.executor_config;
         let is_doubled =
             |field: &&JobField| field.dkron.is_some_and(|key| config.contains_key(key));
-        if let Some(JobField { key, .. }) = FIELDS.iter().find(is_doubled) {
+        if let Some(JobField { key, .. }) = ALL_FIELDS.iter().find(is_doubled) {
             let why = format!("belongs under the key {key}");
             return Err(DefinitionError::new(format!("executor_config.{key}"), why));
         }
@@ -567,7 +628,7 @@ mod tests {
 
     #[test]
     fn each_available_field_has_a_valid_example() {
-        for field in &FIELDS {
+        for field in ALL_FIELDS {
             let key = field.key;
             let meaning = field.meaning.trim();
             assert!(meaning.ends_with('.') && meaning.len() > 10, "{key}: {meaning}");
@@ -593,7 +654,7 @@ mod tests {
                     .map(|(key, _)| key),
             );
         }
-        for field in FIELDS.iter().filter(|field| !field.is_set_by_node) {
+        for field in ALL_FIELDS.iter().filter(|field| !field.is_set_by_node) {
             let is_stored = !field.json(&Spec::default()).is_empty();
             assert_eq!(stored.contains(field.key), is_stored, "{}", field.key);
         }

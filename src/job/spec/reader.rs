@@ -8,20 +8,20 @@ use bellwether_base::time::Wall;
 use bellwether_cron::{civil, duration};
 use bellwether_json::compact::value_len;
 
-use super::{FIELDS, JobField};
+use super::{ALL_FIELDS, JobField};
 use crate::fields::notify::{NotificationRule, stored_rules};
 use crate::fields::policy::RunOn;
 use crate::fields::value::{FieldType, Texts, Word};
 
 /// Finds fields in the canonical form of a definition. It has a method for each key of a job.
 ///
-/// Fields may be read in any order. In that of [`FIELDS`], they take one pass together, which ends
-/// at the last of them.
+/// Fields may be read in any order. In that of [`ALL_FIELDS`], they take one pass together, which
+/// ends at the last of them.
 #[derive(Clone, Debug)]
 pub struct SpecReader<'s> {
     /// The canonical form after its opening brace.
     fields: &'s [u8],
-    /// The position in [`FIELDS`] of the first field that was not passed yet.
+    /// The position in [`ALL_FIELDS`] of the first field that was not passed yet.
     next: usize,
     /// The part of `fields` that was not passed yet.
     rest: &'s [u8],
@@ -50,23 +50,23 @@ impl<'s> SpecReader<'s> {
         Self { fields, next: 0, rest: fields }
     }
 
-    /// The JSON value, stored or default, of the field at this position in [`FIELDS`].
+    /// The JSON value, stored or default, of the field at this position in [`ALL_FIELDS`].
     pub(crate) fn json_at(&mut self, position: usize) -> &'s [u8] {
         if position < self.next {
             self.next = 0;
             self.rest = self.fields;
         }
-        for field in &FIELDS[self.next..position] {
+        for field in &ALL_FIELDS[self.next..position] {
             field.take_value(&mut self.rest);
         }
         self.next = position + 1;
-        let field = &FIELDS[position];
+        let field = &ALL_FIELDS[position];
         field.take_value(&mut self.rest).unwrap_or(field.stored_default.as_bytes())
     }
 
     pub(super) fn value_at<T>(&mut self, position: usize) -> StoredValue<'s, T> {
         let json = self.json_at(position);
-        StoredValue { json, default: FIELDS[position].stored_default, of_type: PhantomData }
+        StoredValue { json, default: ALL_FIELDS[position].stored_default, of_type: PhantomData }
     }
 }
 
@@ -177,7 +177,7 @@ mod tests {
     use bellwether_base::rng::Rng;
 
     use super::*;
-    use crate::spec::FIELDS_COUNT;
+    use crate::spec::ALL_FIELDS_COUNT;
     use crate::testing::random_spec;
 
     #[test]
@@ -188,8 +188,12 @@ mod tests {
             let stored = spec.to_bytes();
             let mut reader = SpecReader::new(&stored);
             for _ in 0..20 {
-                let position = rng.below(FIELDS_COUNT as u64) as usize;
-                assert_eq!(reader.json_at(position), FIELDS[position].json(&spec), "seed {seed}");
+                let position = rng.below(ALL_FIELDS_COUNT as u64) as usize;
+                assert_eq!(
+                    reader.json_at(position),
+                    ALL_FIELDS[position].json(&spec),
+                    "seed {seed}"
+                );
             }
         }
     }

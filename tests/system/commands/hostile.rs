@@ -4,7 +4,7 @@ use std::fs;
 
 use bellwether::cli::command::{Command, Effect};
 use bellwether::cli::commands;
-use bellwether::job::FIELDS;
+use bellwether::job::ALL_FIELDS;
 use regex_lite::Regex;
 use serde_json::{Value, json};
 
@@ -47,7 +47,7 @@ fn stage() -> Agent {
     let job = json!({"name": "a", "schedule": "0 0 1 1 *", "command": script, "shell": true});
     client.post("/v1/jobs", job).expect(201);
     let mut taken = Vec::new();
-    for field in FIELDS.iter().filter(|field| !["command", "tags"].contains(&field.key)) {
+    for field in ALL_FIELDS.iter().filter(|field| !["command", "tags"].contains(&field.key)) {
         let rule = json!({ "command": format!("/bin/sh -c 'echo \"{HOSTILE}\"; exit 1'") });
         for value in [json!(HOSTILE), json!({ HOSTILE: HOSTILE }), json!([rule])] {
             if client.patch("/v1/jobs/a", json!({ field.key: value })).status == 201 {

@@ -111,7 +111,7 @@ fn report(cx: &Context<'_>, job: &Job, done: &str, planned: &str) -> Result<(), 
 mod tests {
     use serde_json::json;
 
-    use bellwether_job::FIELDS;
+    use bellwether_job::ALL_FIELDS;
 
     use super::*;
     use crate::tests::command_line;
@@ -161,7 +161,7 @@ mod tests {
         }
         let line = command_line("add a @daily x");
         let plain = definition(&line).unwrap();
-        let settable = FIELDS.iter().filter(|field| !field.is_set_by_node);
+        let settable = ALL_FIELDS.iter().filter(|field| !field.is_set_by_node);
         for key in settable.map(|field| field.key).filter(|key| plain.get(key).is_none()) {
             assert!(line.command.options().any(|option| option.job_key == Some(key)), "{key}");
         }

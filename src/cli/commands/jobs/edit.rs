@@ -15,7 +15,7 @@ use bellwether_base::text::escape_control;
 use bellwether_job as job;
 use bellwether_job::format::file;
 use bellwether_job::node_files::{Source, SourceKeys};
-use bellwether_job::{FIELDS, RunOn};
+use bellwether_job::{ALL_FIELDS, RunOn};
 
 use super::apply::{parse_file, place};
 use crate::client::failure::Failure;
@@ -157,7 +157,7 @@ fn keep(file: NamedTempFile, path: &str) -> String {
 
 /// The keys of a definition that differ, with their values. `executor_config` repeats others.
 pub(super) fn changes(old: &Value, new: &Value) -> Vec<JobDifference> {
-    let keys = FIELDS.iter().map(|field| field.key).filter(|key| old[*key] != new[*key]);
+    let keys = ALL_FIELDS.iter().map(|field| field.key).filter(|key| old[*key] != new[*key]);
     let mut all: Vec<_> =
         keys.map(|key| JobDifference::new(key, old[key].clone(), new[key].clone())).collect();
     if all.len() > 1 {

@@ -17,8 +17,8 @@ use bellwether_base::codec::{
 };
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::Wall;
-use bellwether_job::Feature;
 use bellwether_job::format::canonical;
+use bellwether_job::{Feature, Gate};
 
 use super::added::Added;
 use super::inputs::IfAny;
@@ -97,15 +97,15 @@ impl State {
     }
 
     /// Whether every server has `feature`.
-    pub fn supports(&self, feature: Feature) -> bool {
-        feature.is_in(self.schema())
+    pub fn supports(&self, feature: impl Into<Gate>) -> bool {
+        feature.into().is_in(self.schema())
     }
 }
 
 impl Member {
     /// Whether this node has `feature`.
-    pub fn supports(&self, feature: Feature) -> bool {
-        feature.is_in(self.schema)
+    pub fn supports(&self, feature: impl Into<Gate>) -> bool {
+        feature.into().is_in(self.schema)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::dkron::spelling::Mode;
 use crate::fields::config::URL;
 use crate::fields::limits::TOTAL_MEMORY;
 use crate::format::canonical;
-use crate::spec::{FIELDS, Spec, split_tag};
+use crate::spec::{ALL_FIELDS, Spec, split_tag};
 
 /// The job objects that a client may have read: with secrets, and with masks.
 struct Shown([Value; 2]);
@@ -55,7 +55,7 @@ impl Draft {
         let config_mode = if has_config { mode } else { Mode::Merge };
         let shown = Shown::of(read);
         let mut body = Value::Object(std::mem::take(&mut self.object));
-        for field in &FIELDS {
+        for field in ALL_FIELDS {
             let Some(key) = field.dkron else { continue };
             let own = own_path(field.key, read);
             let in_config = format!("/{CONFIG}/{key}");

@@ -31,7 +31,7 @@ use crate::fields::request::check_secrets;
 use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
 use crate::mask::unmask_password;
-use crate::spec::{FIELDS, FIELDS_COUNT, JobField, NEW_JOB, Spec};
+use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::valid::ValidJob;
 use crate::warnings::limited;
 use crate::{dkron, spread, warnings};
@@ -136,7 +136,7 @@ impl Draft {
     pub fn key_beyond(&self, schema: u16) -> Option<&'static str> {
         let is_set = |key: &&str| self.object.get(*key).is_some_and(|it| !requests_nothing(it));
         let is_new =
-            |key: &&str| FIELDS.iter().any(|it| it.key == *key && (it.schema)(b"") > schema);
+            |key: &&str| ALL_FIELDS.iter().any(|it| it.key == *key && (it.schema)(b"") > schema);
         let keys =
             ["disabled_until", "lock", "kill_leftovers", "unit", "spread", "skip_codes", "params"];
         keys.into_iter().filter(is_set).find(is_new)
@@ -254,7 +254,7 @@ impl Draft {
         }
         let changed = if mode == Mode::Merge { stored } else { None };
         let has_mem_limit = given.has_only_mem_limit();
-        spec.sent = sent_values(given, changed, &spec);
+        spec.sent.values = sent_values(given, changed, &spec);
         let mut job = ValidJob { has_mem_limit, ..ValidJob::new(spec, stored)? };
         job.ignored = object.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect();
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
@@ -273,7 +273,7 @@ fn drop_former_uid(spec: &mut Spec, stored: &Spec, is_chosen: bool) {
 
 /// All keys of a job object.
 pub fn known_keys() -> impl Iterator<Item = &'static str> + Clone {
-    FIELDS.iter().map(|field| field.key).chain(read_only_keys()).chain([ZONE])
+    ALL_FIELDS.iter().map(|field| field.key).chain(read_only_keys()).chain([ZONE])
 }
 
 /// Removes the time zone that a job object shows beside an empty `timezone`. Returns `None` if the
@@ -310,13 +310,13 @@ fn read_fields(
             return Err(DefinitionError::new("executor_config", detail));
         }
     };
-    let dkron_keys = FIELDS.iter().filter_map(|field| field.dkron);
+    let dkron_keys = ALL_FIELDS.iter().filter_map(|field| field.dkron);
     match_keys(&mut config, dkron_keys);
     let own = take_fields(object, |field| Some(field.key));
     object.retain(|key, _| !read_only_keys().any(|known| known == key));
     let in_config =
         if has_config { Some(take_fields(&mut config, |field| field.dkron)) } else { None };
-    for (at, field) in FIELDS.iter().enumerate() {
+    for (at, field) in ALL_FIELDS.iter().enumerate() {
         let zone = if field.key == "timezone" { zone.as_ref() } else { None };
         let in_config = in_config.as_ref().and_then(|values| values[at].as_ref());
         let values = (zone.or(own[at].as_ref()), in_config);
@@ -329,7 +329,7 @@ fn read_fields(
             *value = Value::String(value.to_string());
         }
     }
-    if let Some(rest) = FIELDS.iter().find(|field| field.key == "executor_config") {
+    if let Some(rest) = ALL_FIELDS.iter().find(|field| field.key == "executor_config") {
         (rest.read)(spec, rest.key, &Value::Object(config))?;
         rest.unmask(spec, base.0)?;
     }
@@ -341,9 +341,9 @@ fn take_fields(
     object: &mut Map<String, Value>,
     key: impl Fn(&JobField) -> Option<&'static str>,
 ) -> FieldValues {
-    let mut values = [const { None }; FIELDS_COUNT];
+    let mut values = [const { None }; ALL_FIELDS_COUNT];
     for (name, value) in std::mem::take(object) {
-        match FIELDS.iter().position(|field| key(field) == Some(&*name)) {
+        match ALL_FIELDS.iter().position(|field| key(field) == Some(&*name)) {
             Some(at) => values[at] = Some(value),
             None => {
                 object.insert(name, value);

@@ -4,10 +4,10 @@ use bellwether_base::rng::Rng;
 use bellwether_json::pretty::{Pretty, pretty};
 
 use super::*;
-use crate::dkron::as_sent::SentValues;
 use crate::fields::process::Shell;
 use crate::fields::processors::Processors;
 use crate::spec::SPEC_MAX_BYTES;
+use crate::spec::SentValues;
 use crate::testing::{context, random_spec, random_text, random_totals};
 use crate::{RunTotals, render, spec};
 

@@ -9,13 +9,13 @@ use crate::fields::url::{ENDS, host_and_port, is_port, password_in};
 use crate::fields::value::MASK;
 use crate::spec::Spec;
 
-pub(super) fn by_key(spec: &Spec) -> Spec {
+pub(crate) fn by_key(spec: &Spec) -> Spec {
     let mut shown = spec.with_masked_values();
     mask_password(&mut shown, password);
     shown
 }
 
-pub(super) fn by_executor(spec: &Spec) -> Spec {
+pub(crate) fn by_executor(spec: &Spec) -> Spec {
     let executor_config = spec.executor_config.clone();
     let mut shown = Spec { executor_config, ..spec.with_masked_values() };
     if spec.executor == Executor::Http {
