@@ -15,7 +15,9 @@ use bellwether_core::store::{
 use bellwether_cron::would_repeat;
 use bellwether_job::fields::recipient::{Recipient, recipients};
 use bellwether_job::node_files::Source;
-use bellwether_job::{Concurrency, Draft, Mode, NotificationRule, Spec, ValidJob, differences};
+use bellwether_job::{
+    Concurrency, Draft, JobField, Mode, NotificationRule, Spec, ValidJob, differences,
+};
 
 use super::ApiView;
 use super::error::{ApiError, ErrorCode};
@@ -24,9 +26,6 @@ use super::{Caller, Role, Scope};
 
 /// How a message names a child job outside the scope.
 pub(super) const HIDDEN_CHILD: &str = "a job that is not yours";
-
-/// The keys that suspend a job.
-pub(super) const SUSPENSION_KEYS: [&str; 3] = ["disabled", "disabled_reason", "disabled_until"];
 
 /// What a request may commit.
 #[derive(Debug)]
@@ -331,7 +330,8 @@ fn check_source(view: &ApiView<'_>, stored: Option<&Job>, job: &ValidJob) -> Res
         && let Some(source) = stored.source()
     {
         let changed = differences(&stored.spec, job.canonical());
-        let is_edited = changed.iter().any(|(key, ..)| !SUSPENSION_KEYS.contains(&key.as_str()));
+        let suspends = |key| JobField::named(key).is_some_and(|field| field.is_suspension);
+        let is_edited = changed.iter().any(|(key, ..)| !suspends(key));
         let is_resumed = !spec.disabled || spec.disabled_until.is_some();
         if is_edited {
             defined_by(&source, "change it there")

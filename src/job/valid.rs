@@ -8,12 +8,8 @@ use bellwether_base::time::Wall;
 use super::error::DefinitionError;
 use super::fields::processors::Processors;
 use super::spec::reader::SpecReader;
-use super::spec::{ALL_FIELDS, SPEC_MAX_BYTES, Spec};
+use super::spec::{ALL_FIELDS, JobField, SPEC_MAX_BYTES, Spec};
 use crate::Feature;
-
-/// The keys that enabling and disabling a job changes. No other key
-/// depends on them, and they do not count towards [`SPEC_MAX_BYTES`]. So every job can be disabled.
-const ANNOTATIONS: [&str; 4] = ["disabled", "note", "disabled_reason", "disabled_until"];
 
 /// A valid definition, with the remarks for the response.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -74,7 +70,7 @@ impl ValidJob {
         until: Option<Wall>,
     ) -> Result<Self, DefinitionError> {
         let mut spec = stored.clone();
-        for field in ALL_FIELDS.iter().filter(|field| ANNOTATIONS.contains(&field.key)) {
+        for field in ALL_FIELDS.iter().filter(|field| is_annotation(field)) {
             if let Some(value) = keys.get(field.key).filter(|value| !value.is_null()) {
                 (field.read)(&mut spec, field.key, value)?;
             }
@@ -200,7 +196,13 @@ fn clear_disabling(spec: &mut Spec, stored: Option<&Spec>) -> Vec<String> {
     warnings
 }
 
-/// The size of a definition without its [`ANNOTATIONS`], if that exceeds [`SPEC_MAX_BYTES`].
+/// Whether enabling and disabling a job may change the field. No other key depends on these, and
+/// they do not count towards [`SPEC_MAX_BYTES`]. So every job can be disabled.
+fn is_annotation(field: &JobField) -> bool {
+    field.is_suspension || field.key == "note"
+}
+
+/// The size of a definition without its annotations, if that exceeds [`SPEC_MAX_BYTES`].
 fn excess_size(canonical: &[u8]) -> Option<usize> {
     if canonical.len() <= SPEC_MAX_BYTES {
         return None;
@@ -209,7 +211,7 @@ fn excess_size(canonical: &[u8]) -> Option<usize> {
     let mut reader = SpecReader::new(canonical);
     for (at, field) in ALL_FIELDS.iter().enumerate() {
         let value = reader.json_at(at);
-        if ANNOTATIONS.contains(&field.key) && value != field.stored_default.as_bytes() {
+        if is_annotation(field) && value != field.stored_default.as_bytes() {
             size -= ",".len() + field.label.len() + value.len();
         }
     }

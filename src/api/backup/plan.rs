@@ -15,7 +15,7 @@ use bellwether_base::text::quoted;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, RestorePart, SET_KEY, set_of};
 use bellwether_job::warnings::limited;
-use bellwether_job::{Draft, RunOn, Spec, SpecReader, differences};
+use bellwether_job::{ALL_FIELDS, Draft, RunOn, Spec, SpecReader, differences};
 use bellwether_json::object::ToJson;
 
 use super::locks::RestoredLocks;
@@ -23,7 +23,7 @@ use super::report::{UnchangedJob, UnchangedJobs};
 use super::settle::{
     Link, LinkCheck, Links, Pruned, PrunedJob, SetMembers, SparedJob, check_unchanged,
 };
-use crate::change::{Editor, SUSPENSION_KEYS};
+use crate::change::Editor;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::definition::invalid;
 use crate::jobs::dry_run::next_of;
@@ -184,8 +184,8 @@ impl RestorePlan {
             return false;
         }
         let mut stored: Map<String, Value> = serde_json::from_slice(&job.spec).unwrap_or_default();
-        for key in SUSPENSION_KEYS {
-            object.insert(key.into(), stored.remove(key).unwrap_or_default());
+        for field in ALL_FIELDS.iter().filter(|field| field.is_suspension) {
+            object.insert(field.key.into(), stored.remove(field.key).unwrap_or_default());
         }
         true
     }

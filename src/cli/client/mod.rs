@@ -25,9 +25,9 @@ use bellwether_api::types::{
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
 use bellwether_core::store::{Feature, ProblemCause};
-use bellwether_job::Draft;
 use bellwether_job::fields::value::Word;
 use bellwether_job::node_files::SourceKeys;
+use bellwether_job::{Draft, Gate};
 
 use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;
@@ -278,36 +278,39 @@ impl<'a> ApiClient<'a> {
     }
 
     /// The same for something that came with another `feature`.
-    pub(super) fn require_feature(&self, feature: Feature, what: &str) -> Result<(), Failure> {
-        if self.has_feature(feature)? {
-            return Ok(());
-        }
-        Err(Failure::refused(format!(
-            "a server of an older version does not know {what}; upgrade all servers first"
-        )))
+    pub(super) fn require_feature(
+        &self,
+        feature: impl Into<Gate>,
+        what: &str,
+    ) -> Result<(), Failure> {
+        if self.has_feature(feature)? { Ok(()) } else { Err(not_upgraded(what)) }
     }
 
     /// The same for the `keys` of a job, if it has any that such a server must not ignore.
     pub(super) fn require_keys(&self, keys: &Map<String, Value>) -> Result<(), Failure> {
         let draft = Draft::of(keys.clone());
-        for feature in [Feature::Controls, Feature::Leftovers] {
-            if let Some(key) = draft.key_beyond(feature.schema() - 1) {
-                self.require_feature(feature, key)?;
-            }
+        // Most jobs need no request for the schema.
+        if draft.key_beyond(0).is_none() {
+            return Ok(());
         }
-        Ok(())
+        match draft.key_beyond(self.schema()?) {
+            Some(key) => Err(not_upgraded(key)),
+            None => Ok(()),
+        }
     }
 
     /// Whether all servers know `feature`.
-    pub(super) fn has_feature(&self, feature: Feature) -> Result<bool, Failure> {
-        let schema = match self.schema.get() {
-            Some(known) => *known,
-            None => {
-                let members: Vec<Member<'_>> = self.get("/v1/members?_end=1")?;
-                *self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current))
-            }
-        };
-        Ok(feature.is_in(schema))
+    pub(super) fn has_feature(&self, feature: impl Into<Gate>) -> Result<bool, Failure> {
+        Ok(feature.into().is_in(self.schema()?))
+    }
+
+    /// The newest schema of records that all servers read.
+    fn schema(&self) -> Result<u16, Failure> {
+        if let Some(known) = self.schema.get() {
+            return Ok(*known);
+        }
+        let members: Vec<Member<'_>> = self.get("/v1/members?_end=1")?;
+        Ok(*self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current)))
     }
 
     fn has_dry_runs(&self) -> Result<bool, Failure> {
@@ -513,6 +516,12 @@ pub(super) fn with_definition(json: Value) -> Result<(Job, Value), Failure> {
 
 pub(super) fn incomplete(error: serde_json::Error) -> Failure {
     Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}"))
+}
+
+fn not_upgraded(what: &str) -> Failure {
+    Failure::refused(format!(
+        "a server of an older version does not know {what}; upgrade all servers first"
+    ))
 }
 
 #[cfg(test)]

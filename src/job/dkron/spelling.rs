@@ -84,9 +84,7 @@ fn may_differ(field: &JobField, value: &Value, is_change: bool) -> bool {
         Value::Bool(_) | Value::Number(_) | Value::Array(_) => return false,
     };
     match field.key {
-        // These strings are stored unchanged.
-        "command" | "disabled_reason" | "displayname" | "env" | "note" | "owner"
-        | "owner_email" | "payload" => false,
+        _ if field.is_verbatim => false,
         "timezone" => true,
         _ if is_change => true,
         "schedule" => text.trim() != text,

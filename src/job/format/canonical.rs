@@ -22,7 +22,7 @@ use crate::error::DefinitionError;
 use crate::fields::limits::{MEMORY, TOTAL_MEMORY};
 use crate::mask;
 use crate::spec::reader::SpecReader;
-use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, STORED_DEFAULTS, Spec};
+use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
 
 /// The key of the values as the client sent them. It follows the fields.
 const SENT: &[u8] = b"\"sent\":";
@@ -88,7 +88,7 @@ impl Spec {
         let stored_note = repair_note(&mut object);
         // A definition has few of the many keys.
         for (key, value) in object {
-            if let Some(field) = ALL_FIELDS.iter().find(|field| field.key == key) {
+            if let Some(field) = JobField::named(&key) {
                 (field.read)(&mut spec, field.key, &value).map_err(CanonicalError::Value)?;
             } else if key == "sent" {
                 let Value::Object(values) = value else { return Err(CanonicalError::Form) };
@@ -311,7 +311,7 @@ fn push_pairs(texts: &[u8], out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{random_spec, random_totals};
+    use crate::testing::{added_defaults, random_spec, random_totals};
     use crate::{RunOn, Shell, render};
     use bellwether_base::rng::Rng;
     use std::time::Duration;
@@ -382,7 +382,8 @@ mod tests {
         }
     }
 
-    /// The values that stored definitions omit. They must never change.
+    /// The values that stored definitions omit. They must never change. Those of the added keys are
+    /// in the responses that `tests/testdata/golden` has of each release.
     const STORED_DEFAULTS: &str = concat!(
         r#"{"id":"a","name":"a","displayname":"","timezone":"","schedule":"","command":"","#,
         r#""shell":false,"owner":"","owner_email":"","run_as_user":"","disabled":false,"tags":{},"#,
@@ -403,7 +404,10 @@ mod tests {
     fn a_changed_default_of_new_jobs_does_not_change_stored_jobs() {
         let mut shown = Vec::new();
         show(br#"{"name":"a"}"#, &mut shown);
-        assert_eq!(String::from_utf8(shown).unwrap(), STORED_DEFAULTS);
+        assert_eq!(
+            String::from_utf8(shown).unwrap(),
+            STORED_DEFAULTS.to_owned() + &added_defaults()
+        );
         let stored = Spec::from_bytes(br#"{"name":"a"}"#).unwrap();
         for field in ALL_FIELDS.iter().filter(|field| field.key != "name") {
             let json = field.json(&stored);

@@ -348,7 +348,7 @@ pub fn add(keys: &mut Map<String, Value>, key: &str, value: String) -> Result<()
         return if is_twice { Err(format!("{ZONE}: is given again")) } else { Ok(()) };
     }
     let (own, part) = key.split_once('.').map_or((key, None), |(own, part)| (own, Some(part)));
-    let Some(field) = ALL_FIELDS.iter().find(|field| field.key == own) else {
+    let Some(field) = JobField::named(own) else {
         let similar = nearest(own, ALL_FIELDS.iter().map(|field| field.key));
         let similar = similar.or_else(|| same_meaning(own));
         if similar.is_none() && !is_key_like(own) {

@@ -217,7 +217,7 @@ mod tests {
     use super::*;
     use crate::Spec;
     use crate::dkron::env_text;
-    use crate::testing::{random_spec, random_totals};
+    use crate::testing::{added_defaults, random_spec, random_totals};
     use bellwether_json as json;
     use bellwether_json::pretty::{Pretty, pretty};
 
@@ -241,7 +241,7 @@ mod tests {
         };
         let mut out = Vec::new();
         render(&spec.to_bytes(), &totals, &mut out);
-        let wanted = concat!(
+        let keys = concat!(
             r#"{"id":"a","name":"a","displayname":"","timezone":"","schedule":"","#,
             r#""command":"echo \"x\"","shell":false,"owner":"","owner_email":"","#,
             r#""run_as_user":"","disabled":false,"tags":{},"metadata":{},"retries":0,"#,
@@ -256,14 +256,16 @@ mod tests {
             r#""disabled_until":null,"lock":"","lock_slots":1,"lock_scope":"cluster","#,
             r#""lock_timeout":"24h0m0s","kill_leftovers":false,"run_as_uid":null,"#,
             r#""source_file":"","source_disabled":false,"#,
-            r#""unit":"","spread":"","skip_codes":[],"params":{},"#,
-            r#""success_count":3,"error_count":0,"#,
+            r#""unit":"","spread":"","skip_codes":[],"params":{}"#,
+        );
+        let totals = concat!(
+            r#","success_count":3,"error_count":0,"#,
             r#""missed_count":0,"last_success":"1970-01-01T00:00:01.500Z","last_error":null,"#,
             r#""status":"partially_failed","next":null,"dependent_jobs":[],"version":7,"#,
             r#""created_at":"1970-01-01T00:00:00Z","updated_at":"1970-01-01T00:00:00Z","#,
             r#""recent":"","failures_in_a_row":0}"#,
         );
-        assert_eq!(String::from_utf8(out).unwrap(), wanted);
+        assert_eq!(String::from_utf8(out).unwrap(), format!("{keys}{}{totals}", added_defaults()));
     }
 
     #[test]

@@ -11,8 +11,6 @@ use bellwether_cron::{Zone, civil};
 use crate::error::DefinitionError;
 use crate::spec::{ALL_FIELDS, JobField, Spec};
 
-const KEYS: [&str; 3] = ["starts_at", "expires_at", "disabled_until"];
-
 /// The times of a request that are read when the time zone of the job is known.
 pub(super) struct LocalTimes {
     /// Each time with its field, and whether the field can read it.
@@ -24,12 +22,12 @@ impl LocalTimes {
     /// Finds the times in `object`, and removes those that their fields would refuse.
     pub(super) fn take(object: &mut Map<String, Value>, now: Wall) -> Self {
         let mut times = Vec::new();
-        for key in KEYS {
+        for field in ALL_FIELDS.iter().filter(|field| field.is_time) {
+            let key = field.key;
             let Some(text) = object.get(key).and_then(Value::as_str) else { continue };
             if moment::parse(text, now, &Zone::utc(), Direction::Future).is_err() {
                 continue;
             }
-            let Some(field) = ALL_FIELDS.iter().find(|field| field.key == key) else { continue };
             let is_read = (field.read)(&mut Spec::default(), key, &object[key]).is_ok();
             times.push((field, text.to_owned(), is_read));
             if !is_read {

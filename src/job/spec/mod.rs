@@ -103,6 +103,22 @@ pub struct JobField {
     pub is_secret: bool,
     /// Whether no client and no file may set the field.
     pub is_set_by_node: bool,
+    /// Whether disabling or enabling a job sets the field.
+    #[doc(hidden)]
+    pub is_suspension: bool,
+    /// Whether the field has no effect on a run that starts, so that it cannot make one fail.
+    #[doc(hidden)]
+    pub is_descriptive: bool,
+    /// Whether the field may keep its value when the job gets another user: it neither changes what
+    /// a run does, nor sends its output anywhere.
+    #[doc(hidden)]
+    pub is_inheritable: bool,
+    /// Whether a request with the field may reach a server that does not know it, and ignores it.
+    pub(super) is_ignorable: bool,
+    /// Whether a string is stored unchanged, so that it has no other spelling.
+    pub(super) is_verbatim: bool,
+    /// Whether the value is a time, which a request may give in the time zone of the job.
+    pub(super) is_time: bool,
     /// Whether a value such as 0 or `false` is checked like any other. In other fields that version
     /// 0.1.0 did not have, it stands for a missing value.
     pub(super) is_strict: bool,
@@ -229,6 +245,12 @@ macro_rules! job_fields {
                 example: "",
                 is_secret: false,
                 is_set_by_node: false,
+                is_suspension: false,
+                is_descriptive: false,
+                is_inheritable: false,
+                is_ignorable: false,
+                is_verbatim: false,
+                is_time: false,
                 is_strict: false,
                 schema: |_| 1,
                 label: concat!("\"", stringify!($key), "\":"),
@@ -254,39 +276,47 @@ const EMPTY: &str = "\"\"";
 job_fields! {
     /// The name of the job, unique in the cluster: 1-128 letters and digits of any language, `_`,
     /// `.` and `-`. It must not start with `.` or `-`.
-    name: String = String::new(), NAME_MAX_BYTES, "", example = r#""nightly-backup""#;
+    name: String = String::new(), NAME_MAX_BYTES, "", example = r#""nightly-backup""#,
+        is_inheritable = true;
     /// A readable name of the job.
     displayname: String = String::new(), LABEL_MAX_BYTES, EMPTY,
-        example = r#""Backup of the shop""#;
+        example = r#""Backup of the shop""#, is_descriptive = true, is_inheritable = true,
+        is_verbatim = true;
     /// The time zone of the schedule; by default that of the agent that creates the job. It is
     /// stored when the job is created.
-    timezone: String = String::new(), 256, EMPTY, example = r#""Europe/Paris""#;
+    timezone: String = String::new(), 256, EMPTY, example = r#""Europe/Paris""#,
+        is_inheritable = true;
     /// When the job is due, see bellwether-schedule(5).
     schedule: String = String::new(), 1_024, EMPTY, example = r#""30 4 * * *""#,
-        schema = |json| if bellwether_cron::is_after(json) { Feature::After.schema() } else { 1 };
+        schema = |json| if bellwether_cron::is_after(json) { Feature::After.schema() } else { 1 },
+        is_inheritable = true;
     /// The program to run with its arguments, or with `shell` a script for that shell.
     command: String = String::new(), 32_000, EMPTY, dkron = Some("command"),
-        example = r#""/usr/local/bin/backup --all""#;
+        example = r#""/usr/local/bin/backup --all""#, is_verbatim = true;
     /// Whether a shell runs `command`: `true` means `/bin/sh`, a path another one. Pipes,
     /// redirections, variables, `*` and `$(...)` need a shell.
     shell: Shell = Shell::None, (), "false", dkron = Some("shell"),
         schema = |json| if json.starts_with(b"\"") { 2 } else { 1 }, example = r#""/bin/bash""#;
     /// The person or team responsible for the job; for information only.
-    owner: String = String::new(), LABEL_MAX_BYTES, EMPTY, example = r#""Shop team""#;
+    owner: String = String::new(), LABEL_MAX_BYTES, EMPTY, example = r#""Shop team""#,
+        is_descriptive = true, is_verbatim = true;
     /// The mail addresses of the owner. They get the notifications about a job without `notify`,
     /// if the agent has the setting `mail-host` and no `notify-mail`.
-    owner_email: String = String::new(), 1_024, EMPTY, example = r#""shop@example.com""#;
+    owner_email: String = String::new(), 1_024, EMPTY, example = r#""shop@example.com""#,
+        is_descriptive = true, is_verbatim = true;
     /// The user that the job runs as. For another user than its own, the launcher must run as root
     /// and have a policy file that names the user, see bellwether(8).
     run_as_user: String = String::new(), LABEL_MAX_BYTES, EMPTY, dkron = Some("su"),
         schema = |_| 3, example = r#""www-data""#;
     /// Whether the job is disabled; a disabled job has no due times, and none are caught up when
     /// it is enabled, except with `POST /v1/jobs/JOB/enable?since=TIME`.
-    disabled: bool = false, (), "false", example = "true";
+    disabled: bool = false, (), "false", example = "true", is_suspension = true,
+        is_descriptive = true, is_inheritable = true;
     /// The tags that a node must have to run the job; `"value:2"` chooses two of these nodes.
     tags: Texts = Texts::new(), LABELS, "{}", example = r#"{"role": "web:2"}"#;
     /// Labels of the job, which clients can use to filter the list of jobs.
-    metadata: Texts = Texts::new(), LABELS, "{}", example = r#"{"team": "shop"}"#;
+    metadata: Texts = Texts::new(), LABELS, "{}", example = r#"{"team": "shop"}"#,
+        is_descriptive = true, is_inheritable = true;
     /// How many times a failed run is retried.
     retries: u64 = 0, 0..=10, "0", example = "3";
     /// The parent job: this job runs each time that the parent job succeeds.
@@ -313,16 +343,18 @@ job_fields! {
     /// it has got another time with @at or @after since that run began.
     ephemeral: bool = false, (), "false", schema = |_| 2, example = "true";
     /// The job is not due before this time.
-    starts_at: Option<Wall> = None, (), "null", example = r#""2030-01-31T08:00:00Z""#;
+    starts_at: Option<Wall> = None, (), "null", example = r#""2030-01-31T08:00:00Z""#,
+        is_time = true;
     /// The job is not due after this time.
-    expires_at: Option<Wall> = None, (), "null", example = r#""2030-12-31T00:00:00Z""#;
+    expires_at: Option<Wall> = None, (), "null", example = r#""2030-12-31T00:00:00Z""#,
+        is_time = true;
     /// Environment variables of the process, added to those that every job gets; only clients that
     /// may change jobs can see the values.
     env: Texts = Texts::new(), VARIABLES, "{}", dkron = Some("env"), is_secret = true,
-        example = r#"{"DB_HOST": "db1"}"#;
+        example = r#"{"DB_HOST": "db1"}"#, is_verbatim = true;
     /// The standard input of the process; by default it is empty.
     payload: String = String::new(), PAYLOAD_MAX_BYTES, EMPTY, dkron = Some("payload"),
-        schema = |_| 2, example = r#""SELECT 1;\n""#;
+        schema = |_| 2, example = r#""SELECT 1;\n""#, is_verbatim = true;
     /// The working directory, an absolute path; by default the user's home.
     cwd: String = String::new(), PATH_MAX_BYTES, EMPTY, dkron = Some("cwd"),
         example = r#""/srv/shop""#;
@@ -349,7 +381,8 @@ job_fields! {
     /// job has succeeded. If a new job sets neither this key nor `tags`, the setting
     /// `default-run-on` of the agent decides.
     run_on: RunOn = RunOn::All, (), "\"all\"", example = r#""any""#,
-        schema = |json| if json == b"\"parent\"" { Feature::Inputs.schema() } else { 1 };
+        schema = |json| if json == b"\"parent\"" { Feature::Inputs.schema() } else { 1 },
+        is_inheritable = true;
     /// How many due times may wait with `"concurrency": "queue"`; 0 stands for 1.
     queue_max: u64 = 0, 0..=100, "0", schema = |_| 3, example = "5";
     /// Limits of each process: `memory` for its own data, `cpu_seconds` of processor time,
@@ -368,7 +401,8 @@ job_fields! {
     /// The recipients of notifications about the job; by default those in the configuration of the
     /// agent.
     notify: Vec<NotificationRule> = Vec::new(), (), "[]", is_secret = true,
-        schema = notify::schema, example = r#"[{"mail": "ops@example.org", "after": 2}]"#;
+        schema = notify::schema, example = r#"[{"mail": "ops@example.org", "after": 2}]"#,
+        is_descriptive = true;
     /// The longest time from one success to the next, after which the job is late; by default this
     /// depends on the schedule.
     expect: Option<Duration> = None,
@@ -380,10 +414,12 @@ job_fields! {
         OptionalDuration { range: SECOND..=YEAR, zero_is_none: true }, EMPTY, schema = |_| 5,
         example = r#""45m""#;
     /// Any text about the job; for information only.
-    note: String = String::new(), NOTE_MAX_BYTES, EMPTY, example = r#""See the wiki""#;
+    note: String = String::new(), NOTE_MAX_BYTES, EMPTY, example = r#""See the wiki""#,
+        is_descriptive = true, is_inheritable = true, is_verbatim = true;
     /// Why the job is disabled; it is removed when the job is enabled.
     disabled_reason: String = String::new(), REASON_MAX_BYTES, EMPTY,
-        schema = |_| Feature::DisabledReason.schema(), example = r#""Until the disk is replaced""#;
+        schema = |_| Feature::DisabledReason.schema(), example = r#""Until the disk is replaced""#,
+        is_suspension = true, is_descriptive = true, is_inheritable = true, is_verbatim = true;
     /// The exit codes with which a run has succeeded. 0 counts only if it is listed. An HTTP job
     /// cannot have this key.
     success_codes: ExitCodes = ExitCodes::ZERO, Empty::Refused, "[0]", schema = |_| 7,
@@ -395,21 +431,22 @@ job_fields! {
         example = r#"{"db-password": "env:PGPASSWORD"}"#;
     /// When a disabled job is enabled again; it is removed when the job is enabled.
     disabled_until: Option<Wall> = None, (), "null", schema = |_| 8,
-        example = r#""2030-01-31T08:00:00Z""#;
+        example = r#""2030-01-31T08:00:00Z""#, is_suspension = true, is_descriptive = true,
+        is_inheritable = true, is_time = true;
     /// The name of a lock that each run must hold. Runs of all jobs with this lock wait for each
     /// other, in order.
     lock: String = String::new(), NAME_MAX_BYTES, EMPTY, schema = |_| 8, example = r#""database""#;
     /// How many runs may hold the lock at once. All jobs with the lock must agree.
     lock_slots: u64 = 1, 1..=SLOTS_MAX, "1", schema = |_| 8, example = "2",
         // Whoever gives a lock no slots does not want it to have one.
-        is_strict = true;
+        is_strict = true, is_ignorable = true;
     /// Whether the cluster has one such lock, or each node its own. All jobs with the lock must
     /// agree.
     lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,
-        example = r#""node""#;
+        example = r#""node""#, is_ignorable = true;
     /// How long a run may wait for the lock; after that it is recorded as missed.
     lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
-        example = r#""2h""#;
+        example = r#""2h""#, is_ignorable = true;
     /// Whether the other processes of a run are ended when its first process has exited. By default
     /// they continue, so that a job can start a service.
     kill_leftovers: bool = false, (), "false", schema = |_| Feature::Leftovers.schema(),
@@ -418,15 +455,15 @@ job_fields! {
     /// name with another ID, or if the account has expired. It is removed when the job gets another
     /// user.
     run_as_uid: Option<u32> = None, (), "null", schema = |_| Feature::Accounts.schema(),
-        example = "1000", is_strict = true;
+        example = "1000", is_strict = true, is_ignorable = true;
     /// The file in `jobs-dir` or `cron-dir` that defines the job, on the node in its tag `node`.
     /// Only that node sets this key, and only the file can change the job.
     source_file: String = String::new(), SOURCE_MAX_BYTES, EMPTY,
         schema = |_| Feature::NodeFiles.schema(), is_set_by_node = true,
-        example = r#""/etc/bellwether/jobs.d/backup.conf""#;
+        example = r#""/etc/bellwether/jobs.d/backup.conf""#, is_ignorable = true;
     /// Whether the file in `source_file` disables the job. Only its node sets this key.
     source_disabled: bool = false, (), "false", schema = |_| Feature::NodeFiles.schema(),
-        is_set_by_node = true, example = "true";
+        is_set_by_node = true, example = "true", is_descriptive = true, is_ignorable = true;
     /// The systemd service that a run starts, in place of `command`. The policy of the launcher
     /// must list it.
     unit: String = String::new(), unit::NAME_MAX_BYTES, EMPTY,
@@ -465,6 +502,11 @@ pub(super) static STORED_DEFAULTS: LazyLock<Spec> = LazyLock::new(|| {
 pub(super) static NEW_JOB: LazyLock<Spec> = LazyLock::new(Spec::default);
 
 impl JobField {
+    /// The field with this key.
+    pub fn named(key: &str) -> Option<&'static Self> {
+        ALL_FIELDS.iter().find(|field| field.key == key)
+    }
+
     /// The value as JSON.
     pub(super) fn json(&self, spec: &Spec) -> Vec<u8> {
         let mut out = Vec::new();

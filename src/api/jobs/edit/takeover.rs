@@ -4,25 +4,10 @@
 //! client that defines a job may not even know that its name is taken.
 
 use bellwether_base::text::quoted;
-use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, differences};
+use bellwether_job::{Context, Draft, JobField, Mode, Spec, ValidJob, differences};
 
 use crate::error::ApiError;
 use crate::{Call, conflict};
-
-/// The keys that neither change what a run does, nor send its output anywhere.
-const HARMLESS: [&str; 11] = [
-    "name",
-    "schedule",
-    "timezone",
-    "zone",
-    "run_on",
-    "disabled",
-    "disabled_reason",
-    "disabled_until",
-    "displayname",
-    "note",
-    "metadata",
-];
 
 /// Whether `sent` may change the user of a job.
 pub(super) fn names_user(sent: &Draft) -> bool {
@@ -58,7 +43,8 @@ pub(super) fn check(
     let own = own.map_or_else(|_| blank.to_bytes(), |job| job.canonical().to_vec());
     let mut kept: Vec<String> =
         differences(&own, new.canonical()).into_iter().map(|(key, ..)| key).collect();
-    kept.retain(|key| !HARMLESS.contains(&key.as_str()));
+    // `zone` shows the value of `timezone`.
+    kept.retain(|key| key != "zone" && !JobField::named(key).is_some_and(|it| it.is_inheritable));
     if kept.is_empty() {
         return Ok(None);
     }

@@ -14,7 +14,7 @@ use bellwether_core::store::{DELETED_MAX, Job, Operation, Revision, VERSIONS_MAX
 use bellwether_http::Response;
 use bellwether_job::fields::processors;
 use bellwether_job::format::canonical::masked;
-use bellwether_job::{Spec, SpecReader, ValidJob};
+use bellwether_job::{JobField, Spec, SpecReader, ValidJob};
 use bellwether_json::object::ToJson;
 
 use super::takeover::user_of;
@@ -34,10 +34,6 @@ use crate::{
 
 /// Most items in one response.
 const SHOWN_MAX: usize = VERSIONS_MAX + 2;
-
-/// How the keys begin whose change cannot make a run fail.
-const HARMLESS: [&str; 7] =
-    ["disabled", "source_disabled", "note", "owner", "displayname", "metadata", "notify"];
 
 /// One step in the history of a name.
 enum Step<'a> {
@@ -92,7 +88,10 @@ pub(in crate::jobs) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<Ch
         return None;
     }
     let mut found = changes(&versions[0].spec, &job.spec);
-    found.retain(|change| !HARMLESS.iter().any(|start| change.key.raw().starts_with(start)));
+    found.retain(|change| {
+        let field = change.key.raw().split('.').next().and_then(JobField::named);
+        !field.is_some_and(|field| field.is_descriptive)
+    });
     if found.is_empty() {
         return None;
     }

@@ -22,6 +22,7 @@ use bellwether_json::kind;
 use super::canonical::repair_note;
 use super::schema::read_only_keys;
 use super::times::LocalTimes;
+use crate::Feature;
 use crate::dkron::spelling::{FieldValues, GivenValues, Mode, is_config_text, sent_values};
 use crate::dkron::{is_default_zone, match_keys, memory_limit, payload, variables};
 use crate::error::DefinitionError;
@@ -131,15 +132,17 @@ impl Draft {
         self.object.contains_key(key)
     }
 
-    /// The first key with a value that decides when the job runs, and that servers of `schema`
-    /// would ignore.
+    /// The first key with a value that servers of `schema` do not know, and must not ignore.
     pub fn key_beyond(&self, schema: u16) -> Option<&'static str> {
-        let is_set = |key: &&str| self.object.get(*key).is_some_and(|it| !requests_nothing(it));
-        let is_new =
-            |key: &&str| ALL_FIELDS.iter().any(|it| it.key == *key && (it.schema)(b"") > schema);
-        let keys =
-            ["disabled_until", "lock", "kill_leftovers", "unit", "spread", "skip_codes", "params"];
-        keys.into_iter().filter(is_set).find(is_new)
+        // Requests with the keys from before that feature have always been passed on.
+        let schema = schema.max(Feature::Controls.schema() - 1);
+        for field in ALL_FIELDS {
+            let is_set = self.object.get(field.key).is_some_and(|it| !requests_nothing(it));
+            if is_set && !field.is_ignorable && (field.schema)(b"") > schema {
+                return Some(field.key);
+            }
+        }
+        None
     }
 
     /// Sets `key`, or this `part` of the object under `key`, to `value` unless it has a value.
@@ -329,7 +332,7 @@ fn read_fields(
             *value = Value::String(value.to_string());
         }
     }
-    if let Some(rest) = ALL_FIELDS.iter().find(|field| field.key == "executor_config") {
+    if let Some(rest) = JobField::named("executor_config") {
         (rest.read)(spec, rest.key, &Value::Object(config))?;
         rest.unmask(spec, base.0)?;
     }

@@ -6,9 +6,8 @@ use bellwether_json::pretty::{Pretty, pretty};
 use super::*;
 use crate::fields::process::Shell;
 use crate::fields::processors::Processors;
-use crate::spec::SPEC_MAX_BYTES;
-use crate::spec::SentValues;
-use crate::testing::{context, random_spec, random_text, random_totals};
+use crate::spec::{FIELDS_COUNT, SPEC_MAX_BYTES};
+use crate::testing::{added_fields, context, random_spec, random_text, random_totals};
 use crate::{RunTotals, render, spec};
 
 /// Reads and checks a definition in one step.
@@ -55,7 +54,30 @@ fn received(spec: &Spec) -> Map<String, Value> {
 
 /// The job object with every value in canonical form.
 fn shown(spec: &Spec) -> Map<String, Value> {
-    received(&Spec { sent: SentValues::default(), ..spec.clone() })
+    let mut spec = spec.clone();
+    spec.sent.values.clear();
+    received(&spec)
+}
+
+#[test]
+fn a_key_that_an_older_server_must_not_ignore_is_found() {
+    let of_schema_8 = ["disabled_until", "lock"];
+    let of_schema_9 = ["kill_leftovers", "unit", "spread", "skip_codes", "params"];
+    for field in &ALL_FIELDS[..FIELDS_COUNT] {
+        let key = field.key;
+        let draft = Draft::parse(format!(r#"{{"{key}":{}}}"#, field.example).as_bytes()).unwrap();
+        for (schema, wanted) in [
+            (1, of_schema_8.contains(&key) || of_schema_9.contains(&key)),
+            (7, of_schema_8.contains(&key) || of_schema_9.contains(&key)),
+            (8, of_schema_9.contains(&key)),
+            (9, false),
+        ] {
+            assert_eq!(draft.key_beyond(schema), wanted.then_some(key), "{key} in {schema}");
+        }
+    }
+    for field in added_fields() {
+        assert!((field.schema)(b"") > 11, "{} needs the column schema", field.key);
+    }
 }
 
 /// The keys of the job object whose values differ from those of a job with only the three required
