@@ -2,9 +2,13 @@
 //!
 //! # Use as a library
 //! The parsers are what is meant for outside use: [`cron`] for schedules, [`job`] for definitions,
-//! [`crontab`] and [`timers`]. The other modules are public because the crates of the program use
-//! each other. A released path stays, as a deprecated alias if its item is renamed. Items that are
-//! hidden from this documentation may change at any time.
+//! [`crontab`] and [`timers`]. A program that uses them keeps compiling with later versions, even
+//! if it names every field of a struct or every variant of an enum.
+//!
+//! The other modules are public because the crates of the program use each other. Their released
+//! paths, fields, variants and signatures stay, but their types may get further fields and
+//! variants. A renamed item keeps a deprecated alias. Items that are hidden from this documentation
+//! may change at any time.
 //!
 //! # Design
 //! All decisions are made by pure state machines; thin modules around them handle sockets, files,

@@ -5,15 +5,11 @@
 # its parsers, as a program from outside would.
 set -eu
 
-if ! git cat-file -e "$1^{commit}" 2>/dev/null; then
-    echo "compat needs the released commit $1: run it in a clone with the whole history" >&2
-    exit 1
-fi
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 
-git archive "$1" tests/parsers/fuzz/targets tests/testdata/fuzz | tar -x -C "$dir"
-echo 'mod targets;' >"$dir/tests/parsers/fuzz/lib.rs"
+sh tests/compat/source.sh "$1" "$dir/source" tests/parsers/fuzz/targets tests/testdata/fuzz
+echo 'mod targets;' >"$dir/source/tests/parsers/fuzz/lib.rs"
 
 # A package of its own would compile all crates again, so take the libraries of the tests.
 "${CARGO:-cargo}" test --locked --no-run --test system --message-format=json-render-diagnostics \
@@ -23,5 +19,5 @@ library() { grep -o "[^\"]*/lib$1-[0-9a-f]*\.rlib" "$dir/messages"; }
 "${RUSTC:-rustc}" --edition 2024 --crate-type lib --emit metadata --cap-lints allow \
     --extern "bellwether=$(library bellwether)" --extern "serde_json=$(library serde_json)" \
     -L "dependency=$(dirname "$(library bellwether)")" \
-    --out-dir "$dir" "$dir/tests/parsers/fuzz/lib.rs"
+    --out-dir "$dir" "$dir/source/tests/parsers/fuzz/lib.rs"
 echo "compat: the fuzz targets of $1 compile"

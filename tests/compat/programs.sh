@@ -11,13 +11,10 @@ dir=$1
 shift
 cache=${XDG_CACHE_HOME:-${HOME:-$dir}/.cache}/bellwether/released-$(uname -m)
 
-# The builds share their dependencies. Cargo cannot tell the two sources apart except by the times
-# of their files, so tar must not restore these.
+# The builds share their dependencies.
 build() {
-    rm -rf "$dir/source"
-    mkdir -p "$dir/source" "$cache"
-    git archive --output "$dir/source.tar" "$1"
-    tar -x -m -f "$dir/source.tar" -C "$dir/source"
+    mkdir -p "$cache"
+    sh tests/compat/source.sh "$1" "$dir/source"
     # Otherwise Cargo takes a package below this directory for a member of our workspace.
     grep -qx '\[workspace]' "$dir/source/Cargo.toml" || printf '\n[workspace]\n' >>"$dir/source/Cargo.toml"
     RUSTFLAGS=-Copt-level=0 CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 "$cargo" build --locked \
