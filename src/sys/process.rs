@@ -644,6 +644,10 @@ mod tests {
             (attr.policy, attr.nice, attr.flags, attr.runtime_ns)
         };
         let asked = std::thread::spawn(move || {
+            if of(0).1 < 0 {
+                // SAFETY: all arguments are numbers. In Linux, this changes only the thread.
+                assert_eq!(unsafe { libc::setpriority(libc::PRIO_PROCESS, 0, 0) }, 0);
+            }
             let before = of(0);
             ask_for_short_slices().unwrap();
             let after = of(0);

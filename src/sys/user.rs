@@ -337,13 +337,16 @@ unsafe fn copy_string(string: *const libc::c_char) -> OsString {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
 
     #[test]
     fn root_is_known_and_a_stranger_is_not() {
         let root = look_up(0).unwrap().unwrap();
         assert_eq!((root.uid, root.gid, root.name.to_str()), (0, 0, Some("root")));
-        assert_eq!(root.home, "/root");
+        let shell = Command::new("sh").args(["-c", "printf %s ~root"]).output().unwrap();
+        assert_eq!(root.home, String::from_utf8(shell.stdout).unwrap().as_str());
         assert_eq!(look_up(0x7fff_fff0).unwrap(), None);
         assert!(look_up(uid()).is_ok());
         assert_eq!(look_up_name(c"root").unwrap(), Some(root));

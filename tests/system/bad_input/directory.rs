@@ -2,8 +2,8 @@
 
 use super::programs::finished_run;
 use super::{Calm, names};
-use crate::common::{Agent, Client, DEADLINE, is_root, wait_until};
-use bellwether_needs::{Need, has};
+use crate::common::{Agent, Client, DEADLINE, wait_until};
+use bellwether_needs::{Need, has, is_root};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -2,7 +2,7 @@
 //! (<https://chromedevtools.github.io/devtools-protocol/>): JSON texts, each followed by a zero
 //! byte.
 
-use crate::common::{DEADLINE, Keeper, is_root, wait_until};
+use crate::common::{DEADLINE, Keeper, wait_until};
 use bellwether::text::from_base64;
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
@@ -117,9 +117,8 @@ impl Chromium {
         let (messages, output) = io::pipe().expect("a pipe");
         let mut command = Command::new("sh");
         command.args(["-c", START, "chromium"]).args(FLAGS).args(LEAN_FLAGS);
-        if is_root() {
-            command.arg("--no-sandbox");
-        }
+        // The sandbox refuses root, and needs user namespaces. The only pages are ours.
+        command.arg("--no-sandbox");
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         command.env("HOME", profile.path()).stdin(input).stdout(output).stderr(Stdio::null());
         let keeper = Keeper::start(command).expect("the browser starts");

@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
+use bellwether_needs::is_root;
 use regex_lite::Regex;
 use serde_json::json;
 
@@ -150,7 +151,9 @@ fn a_suggested_command_reaches_no_job_of_another_row() {
         run(&agents[0], name);
     }
     succeed(&agents[0], "silence cert-renew.n4 --for 1h", &[], &[]);
-    check_seen(&agents[0], "status", 80, &[r"bellwether ack cert-renew\.n[23] --reason"]);
+    // A line names who has silenced the job, and is cut if that is long.
+    let columns = if is_root() { 80 } else { 120 };
+    check_seen(&agents[0], "status", columns, &[r"bellwether ack cert-renew\.n[23] --reason"]);
 }
 
 #[test]

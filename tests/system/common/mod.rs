@@ -28,7 +28,7 @@ pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};
 pub(crate) use net::{Net, leader_of, make_key};
 pub(crate) use process::{Pid, alive, leftovers, raise_descriptors, send};
 pub(crate) use terminal::{at_terminal, typing_at_terminal};
-pub(crate) use user::{NOBODY, as_user, is_root};
+pub(crate) use user::{NOBODY, OPEN_HOME_OF_ROOT, as_user};
 
 use std::io::Write;
 use std::time::{Duration, Instant};

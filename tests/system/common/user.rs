@@ -1,4 +1,4 @@
-//! Lets tests that run as root act as another user.
+//! Lets tests that run as root act as another user, and those of another user act as root.
 
 use std::io;
 use std::thread;
@@ -6,11 +6,9 @@ use std::thread;
 /// A user that owns nothing.
 pub(crate) const NOBODY: u32 = 65_534;
 
-/// Whether the tests run as root. A test that needs this asks for `Need::Root`.
-pub(crate) fn is_root() -> bool {
-    // SAFETY: geteuid takes nothing and cannot fail.
-    unsafe { libc::geteuid() == 0 }
-}
+/// A shell command for a mount namespace. Jobs start in the home of their user, and root of a user
+/// namespace may be unable to enter that of the real root. Then this puts an empty one there.
+pub(crate) const OPEN_HOME_OF_ROOT: &str = "(cd ~root 2>/dev/null) || mount -t tmpfs home ~root";
 
 /// Runs `what` as the user `uid`, without supplementary groups. Call this only as root.
 ///

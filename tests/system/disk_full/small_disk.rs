@@ -1,8 +1,8 @@
 //! A small file system in memory, in a mount namespace of its own, which an agent's data directory
 //! is on. It goes when the last process in its namespace has ended.
 
-use crate::common::{Agent, Builder, is_root};
-use bellwether_needs::skip;
+use crate::common::{Agent, Builder, OPEN_HOME_OF_ROOT};
+use bellwether_needs::{Need, has, is_root, unshare_mounts};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::MetadataExt;
@@ -33,20 +33,18 @@ pub(crate) struct SmallDisk {
 impl SmallDisk {
     /// A disk of so many KiB; `None` skips the test where no namespace can be made.
     pub(crate) fn new(kib: u64) -> Option<Self> {
-        match Self::mount(kib) {
-            Ok(disk) => Some(disk),
-            Err(_) => {
-                skip("mount namespaces");
-                None
-            }
+        if !has(&[Need::MountNamespaces]) {
+            return None;
         }
+        Some(Self::mount(kib).expect("a disk can be mounted"))
     }
 
     fn mount(kib: u64) -> io::Result<Self> {
         let dir = tempfile::Builder::new().prefix("bellwether-disk-").tempdir()?;
-        let mut command = Command::new("unshare");
-        command.args(if is_root() { &["-m"][..] } else { &["-Urm"][..] });
-        command.args(["/bin/sh", "-c", HOLDER, "holder"]).arg(dir.path());
+        let script = format!("{OPEN_HOME_OF_ROOT}\n{HOLDER}");
+        let mut command = Command::new("env");
+        command.args(unshare_mounts().split(' '));
+        command.args(["/bin/sh", "-c", &script, "holder"]).arg(dir.path());
         command.arg(format!("size={kib}k,mode=700"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut holder = command.spawn()?;

@@ -2,6 +2,7 @@
 
 use super::{run_to_end, text};
 use crate::common::Agent;
+use bellwether_needs::{NICENESS_MAX, Need, has, niceness};
 use serde_json::{Value, json};
 
 /// Runs a job with these keys, and returns its execution.
@@ -74,8 +75,10 @@ fn a_job_chooses_its_shell() {
 #[test]
 fn a_process_has_the_limits_of_its_job_and_no_other_ones() {
     let agent = Agent::start();
+    // Only root can raise a priority.
+    let nice = (niceness() + 7).clamp(0, NICENESS_MAX);
     let limits = json!({"memory": "64MiB", "cpu_seconds": 60, "open_files": 32, "processes": 5_000,
-        "nice": 7});
+        "nice": nice});
     let shown = |limits: &Value| {
         let keys =
             json!({"shell": true, "command": "cat /proc/self/limits; nice", "limits": limits});
@@ -90,16 +93,17 @@ fn a_process_has_the_limits_of_its_job_and_no_other_ones() {
         .filter(|line| !without.lines().any(|other| other == *line))
         .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
         .collect();
-    assert_eq!(
-        changed,
-        [
-            "Max cpu time 60 65 seconds",
-            "Max data size 67108864 67108864 bytes",
-            "Max processes 5000 5000 processes",
-            "Max open files 32 32 files",
-            "7",
-        ]
-    );
+    let nice = nice.to_string();
+    let mut wanted = vec![
+        "Max cpu time 60 65 seconds",
+        "Max data size 67108864 67108864 bytes",
+        "Max processes 5000 5000 processes",
+        "Max open files 32 32 files",
+    ];
+    if has(&[Need::LowerPriority]) {
+        wanted.push(&nice);
+    }
+    assert_eq!(changed, wanted);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::text;
 use super::users::{PASSWD, POLICY, output_as, run_as, start, start_with};
 use crate::common::{Agent, DEADLINE, as_user, wait_until};
+use bellwether_needs::is_root;
 use serde_json::json;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -236,14 +237,14 @@ fn check_config_reports_each_error_of_a_policy_file() {
     }
     fs::write(&file, valid).expect("written");
     let (exit_code, said) = bellwether(&["check-config"], file.path());
-    assert_eq!(exit_code == Some(0), crate::common::is_root(), "{said}");
+    assert_eq!(exit_code == Some(0), is_root(), "{said}");
     let dir = tempfile::tempdir().expect("a directory");
     fs::write(&file, format!("{valid}spool-dir = {}/spool", dir.path().display()))
         .expect("written");
     for (mode, is_safe) in [(0o755, true), (0o777, false)] {
         fs::set_permissions(&dir, Permissions::from_mode(mode)).expect("it is ours");
         let (_, said) = bellwether(&["check-config"], file.path());
-        assert_eq!(said.contains("is not safe"), !is_safe && crate::common::is_root(), "{said}");
+        assert_eq!(said.contains("is not safe"), !is_safe && is_root(), "{said}");
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::{output, run_to_end, text, wait_until_alone};
 use crate::common::{Agent, DEADLINE, wait_until, write_program};
-use bellwether_needs::{Need, has};
+use bellwether_needs::{NICENESS_MAX, Need, has, niceness};
 use serde_json::json;
 use std::fs;
 
@@ -12,14 +12,20 @@ use std::fs;
 fn jobs_run_whatever_the_agent_has_inherited() {
     let no_sys = "exec unshare -m sh -c 'mount -t proc -o subset=pid proc /proc && exec \"$@\"' sh \
                   \"$@\"";
+    let ignoring = "trap '' CHLD HUP INT QUIT TERM USR1; exec \"$@\"";
+    let own = niceness();
+    let with_niceness = |wanted: i32| format!("exec nice -n {} \"$@\"", wanted - own);
+    let high = NICENESS_MAX.min(own + 5);
+    let high_line = format!("{high}\n");
+    let root = Some(Need::Privileges);
     let rows = [
-        ("ignored signals", "trap '' CHLD HUP INT QUIT TERM USR1; exec \"$@\"", "echo x", "x\n"),
-        ("a niceness", "exec nice -n 5 \"$@\"", "nice", "5\n"),
-        ("root: a low niceness", "exec nice -n -5 \"$@\"", "nice", "-5\n"),
-        ("root: a /proc that shows only processes", no_sys, "ls -d /proc/sys /proc/self", ""),
+        ("ignored signals", None, ignoring, "echo x", "x\n"),
+        ("a niceness", Some(Need::LowerPriority), &with_niceness(high), "nice", &high_line),
+        ("a low niceness", root, &with_niceness(-5), "nice", "-5\n"),
+        ("a /proc that shows only processes", root, no_sys, "ls -d /proc/sys /proc/self", ""),
     ];
-    for (what, through, command, wanted) in rows {
-        if what.starts_with("root") && !has(&[Need::Privileges]) {
+    for (what, need, through, command, wanted) in rows {
+        if !has(need.as_slice()) {
             continue;
         }
         let mut agent = Agent::builder().through(through).start();

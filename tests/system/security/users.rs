@@ -1,8 +1,8 @@
 //! Other users of the machine, over TCP and the Unix socket.
 
 use super::{Route, jobs, may, routes, with_job};
-use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, copy_program, is_root, wait_until};
-use bellwether_needs::{Need, has};
+use crate::common::{Agent, Client, DEADLINE, NOBODY, as_user, copy_program, wait_until};
+use bellwether_needs::{Need, has, is_root};
 use serde_json::json;
 use std::fs;
 use std::io::ErrorKind;

@@ -20,7 +20,7 @@ use crate::common::{
 use crate::survival::audit;
 use crate::survival::jobs::{BY_HAND, by_hand, every_second, is_busy, testify};
 use bellwether::rng::Rng;
-use bellwether_needs::skip;
+use bellwether_needs::{Need, has, skip};
 use commands::Commands;
 use ledger::Ledger;
 use locks::SharedLock;
@@ -65,10 +65,13 @@ fn no_due_time_starts_twice_or_is_lost_while_nodes_disks_and_launchers_fail() {
     let given = std::env::var("SOAK_SECONDS").ok();
     let seconds =
         given.as_ref().map_or(SECONDS, |text| text.parse().expect("SOAK_SECONDS: a number"));
+    if given.is_none() && !has(&[Need::Program("ip"), Need::UserNamespaces]) {
+        return;
+    }
     let data = tempfile::tempdir().expect("a directory can be made");
     let network = match Network::new(NODES, data.path(), DISK_KIB + seconds * DISK_KIB_PER_SECOND) {
         Ok(network) => network,
-        Err(_) if given.is_none() => return skip("ip and user namespaces"),
+        Err(_) if given.is_none() => return skip("bridges and veth devices"),
         Err(why) => panic!("there are no namespaces: {why}"),
     };
     let mut seed = Seed::new("soak");

@@ -7,6 +7,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use crate::common::OPEN_HOME_OF_ROOT;
+
 /// The namespaces of the nodes, and the one with the bridges.
 pub(crate) struct Network {
     switch: Namespace,
@@ -35,8 +37,7 @@ impl Network {
             ))?;
             let options = format!("size={disk_kib}k,mode=700");
             node.run(&format!("mount -t tmpfs -o {options} soak '{}'", data.display()))?;
-            // Jobs start in the home of root, which another user cannot enter even from here.
-            node.run("cd ~root || mount -t tmpfs soak ~root")?;
+            node.run(OPEN_HOME_OF_ROOT)?;
             nodes.push(node);
         }
         Ok(Self { switch, nodes, data: data.into() })
