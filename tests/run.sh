@@ -6,62 +6,17 @@
 # tests, and say what the skipped ones need.
 set -eu
 cd "$(dirname "$0")/.."
+. tests/runner.sh
+hide_package
+open_logs
 
-# The program reads the configuration of an installed package, and talks to its agent. So the tests
-# get a mount namespace in which these directories are empty.
-for dir in /etc/bellwether /run/bellwether /var/lib/bellwether; do
-    if [ -n "$(ls -A "$dir" 2>/dev/null)" ] || { [ -d "$dir" ] && [ ! -r "$dir" ]; }; then
-        exec sh tests/hide.sh "$dir" sh tests/run.sh
-    fi
-done
-# The program refuses files that others can write, and some tests act as other users.
-umask 022
-
-root=$PWD
-cores=$(nproc)
-logs=$(mktemp -d)
-
-finish() {
-    for log in "$logs"/*.log; do
-        [ ! -e "$log" ] || { echo "interrupted: $(basename "$log" .log)" && cat "$log"; }
-    done
-    rm -rf "$logs"
-}
-trap finish EXIT
-trap 'exit 1' INT TERM HUP
-
+rm -rf "$record"
 build_began=$(date +%s)
 "${CARGO:-cargo}" test --locked --no-run --message-format=json-render-diagnostics >"$logs/messages"
 build_ended=$(date +%s)
-grep '"profile":{[^}]*"test":true' "$logs/messages" >"$logs/build"
-mkdir "$logs/taken"
-
-# values KEY: the value of this key in each message of Cargo on standard input.
-values() { sed -n "s/.*\"$1\":\"\([^\"]*\)\".*/\1/p"; }
-
-# built PROGRAM KEY: what Cargo has said about a test program.
-built() { grep -F "\"name\":\"$1\"" "$logs/build" | values "$2"; }
-
-programs=$(values name <"$logs/build")
-
-# run TITLE NICENESS PROGRAM ARGUMENT...: runs it in the directory of its package, as Cargo does.
-run() (
-    title=$1 niceness=$2 program=$3
-    shift 3
-    log=$logs/$title.log
-    began=$(date +%s)
-    cd "$(dirname "$(built "$program" manifest_path)")"
-    export TEST_SKIPS="$logs/$title.skips"
-    : >"$TEST_SKIPS"
-    result=ok
-    nice -n "$niceness" "$(built "$program" executable)" "$@" </dev/null >"$log" 2>&1 ||
-        result=FAILED
-    printf '%5d s  %-6s  %s\n' "$(($(date +%s) - began))" "$result" "$title" |
-        tee -a "$logs/times" >>"$log"
-    awk -f "$root/tests/results/mark-skips.awk" "$TEST_SKIPS" "$log" >"$logs/$title.out"
-    flock "$logs" cat "$logs/$title.out" >&3
-    rm "$log"
-)
+mkdir -p "$record" "$logs/taken"
+cp "$logs/messages" "$record"
+programs=$(test_messages | values name)
 
 # run_each NICENESS PROGRAM...: runs those in turn that no other call has taken.
 run_each() {
@@ -74,10 +29,8 @@ run_each() {
     done
 }
 
-# A leader that gets no processor for a second loses its office, so the trials of clusters come first,
-# with little beside them. So does completion, which gives up after half a second. The tests that
-# queue for a browser get a process of their own. The rest is all that these filters do not match.
-trials="cluster:: soak:: survival:: processes::faults:: commands::completion::"
+# The trials come first. The tests that queue for a browser get a process of their own. The rest is
+# all that these filters do not match.
 browser=browser::
 # Ten tabs need a processor for 20 seconds, and starve beside the rest.
 tabs=browser::much::ten_pages
@@ -114,4 +67,4 @@ sort -rn "$logs/times"
 echo "$((build_ended - build_began)) s to build, $(($(date +%s) - build_ended)) s to run"
 awk -f tests/results/count.awk "$logs"/*.out
 # `system` runs in four parts.
-[ "$(grep -c ' ok ' "$logs/times")" -eq $(($(echo "$programs" | wc -l) + 3)) ]
+have_passed $(($(echo "$programs" | wc -l) + 3))
