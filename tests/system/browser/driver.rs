@@ -3,6 +3,7 @@
 //! byte.
 
 use crate::common::{DEADLINE, Keeper, wait_until};
+use bellwether::sys::user;
 use bellwether::text::from_base64;
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
@@ -117,8 +118,10 @@ impl Chromium {
         let (messages, output) = io::pipe().expect("a pipe");
         let mut command = Command::new("sh");
         command.args(["-c", START, "chromium"]).args(FLAGS).args(LEAN_FLAGS);
-        // The sandbox refuses root, and needs user namespaces. The only pages are ours.
-        command.arg("--no-sandbox");
+        // The sandbox refuses root.
+        if user::uid() == 0 {
+            command.arg("--no-sandbox");
+        }
         command.arg(format!("--user-data-dir={}", profile.path().display()));
         command.env("HOME", profile.path()).stdin(input).stdout(output).stderr(Stdio::null());
         let keeper = Keeper::start(command).expect("the browser starts");
@@ -166,6 +169,10 @@ impl Browser {
     /// before it starts its agents, which would otherwise wait too.
     pub(crate) fn start() -> Option<Self> {
         if !has(&[Need::Program("chromium")]) {
+            return None;
+        }
+        // The sandbox of Chromium needs them.
+        if user::uid() != 0 && !has(&[Need::UserNamespaces]) {
             return None;
         }
         let (permit, idle) = Permit::take();
