@@ -1,8 +1,9 @@
 #!/bin/bash
-# The rpm package and its scripts, from the last release to a new installation after an erase. The
+# The rpm package and its scripts, from a released version to a new installation after an erase. The
 # machine is a Debian, so rpm ignores the dependencies, and neither dnf nor Red Hat's systemd is
 # tried. Runs in the machine of machine.sh, whose argument is the number of reboots so far.
-# needs: PACKAGE=rpm RELEASED=f2510e77 MACHINE_PACKAGES=rpm
+# f2510e77 is the last release whose package has bellwether.conf, which its erase renames.
+# needs: PACKAGE=rpm RELEASED=4e9bcdd8,f2510e77 MACHINE_PACKAGES=rpm
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
@@ -59,7 +60,7 @@ first_installation() {
 }
 
 saved_settings() {
-    step "settings that an erase of the last release has renamed come back"
+    step "the settings outlast an erase of the released version, even if it has renamed them"
     install_package released.rpm
     echo '# changed' >>$etc/bellwether.conf
     settings >/root/settings
@@ -71,7 +72,7 @@ saved_settings() {
 }
 
 upgrade() {
-    step "an upgrade from the last release keeps the jobs that run, and misses no due time"
+    step "an upgrade from the released version keeps the jobs that run, and misses no due time"
     local launcher
     install_package released.rpm
     echo 'http-addr = 127.0.0.1:4445' >>$etc/bellwether.conf

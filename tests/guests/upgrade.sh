@@ -1,7 +1,7 @@
 #!/bin/bash
 # An upgrade from an earlier version while jobs run, in the machine of machine.sh. The directory has
 # released.deb and new.deb.
-# needs: RELEASED=f2510e77,343e8b73,24e6d28
+# needs: RELEASED=4e9bcdd8,f2510e77,343e8b73,24e6d28
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
@@ -72,7 +72,8 @@ until_true 20 "the agent is ready" bellwether status --quiet
 step "idle: agent $(pss bellwether) KiB, launcher $(pss bellwether-launcher) KiB"
 check "a job" timeout 30 bellwether run -f long
 
-step "the former conffile outlasts another upgrade and a removal, but not a purge"
+# Up to 0.4.0 they were a conffile.
+step "the settings outlast another upgrade and a removal, but not a purge"
 check "upgrade" dpkg -i new.deb
 check "remove" dpkg -r bellwether
 check "install" dpkg -i new.deb
