@@ -102,7 +102,7 @@ pub(crate) fn told(baseline: &Baseline, path: &str, reply: &Reply, without: &[&s
 }
 
 /// `text` without what stands between each `start` and the next of `ends`.
-fn masked(text: &str, start: &str, ends: &[char]) -> String {
+pub(crate) fn masked(text: &str, start: &str, ends: &[char]) -> String {
     let mut parts = text.split(start);
     let mut out = parts.next().unwrap_or_default().to_owned();
     for part in parts {

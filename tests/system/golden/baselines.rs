@@ -13,7 +13,7 @@ pub(crate) struct Baseline {
     pub(crate) rewrite_reason: fn(&str) -> &str,
     /// Strings in the responses about restored Dkron jobs, and what it gave instead.
     pub(crate) rewrite_dkron: &'static [(&'static str, &'static str)],
-    /// The data directories of single nodes that were stopped.
+    /// The data directories of stopped servers that were the only one of their cluster.
     pub(crate) stopped: &'static [&'static str],
     /// Further flags of the agent on the directory of the single node.
     pub(crate) flags: &'static [&'static str],
@@ -25,6 +25,8 @@ pub(crate) struct Baseline {
     pub(crate) forwarded_restore: u16,
     /// Whether its launcher can execute a new program while it has runs.
     pub(crate) upgrades_launcher: bool,
+    /// How the `User-Agent` of a request begins that its launcher sends.
+    pub(crate) user_agent: &'static str,
     /// Whether it has record schema 8: locks, versions, reruns, silences and timed suspensions.
     pub(crate) has_controls: bool,
     /// Whether it has record schema 9, with the jobs of files.
@@ -33,6 +35,8 @@ pub(crate) struct Baseline {
     pub(crate) has_outcomes: bool,
     /// Whether it has record schema 10, with no password in the name of a crontab's job.
     pub(crate) has_safe_names: bool,
+    /// Whether it has record schema 11, with incidents.
+    pub(crate) has_incidents: bool,
     /// Command lines, each with its exit code and a part of its output, in order.
     pub(crate) commands: &'static [(&'static str, i32, &'static str)],
 }
@@ -49,10 +53,12 @@ pub(crate) const FIRST: Baseline = Baseline {
     not_restored: &["version"],
     forwarded_restore: 503,
     upgrades_launcher: false,
+    user_agent: "curl/",
     has_controls: false,
     has_job_files: false,
     has_outcomes: false,
     has_safe_names: false,
+    has_incidents: false,
     // It has no command that sends a request.
     commands: &[],
 };
@@ -86,10 +92,12 @@ pub(crate) const SECOND: Baseline = Baseline {
     not_restored: &["version", "recent"],
     forwarded_restore: 200,
     upgrades_launcher: true,
+    user_agent: "curl/",
     has_controls: false,
     has_job_files: false,
     has_outcomes: false,
     has_safe_names: false,
+    has_incidents: false,
     commands: &[
         ("add greet @manually -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -155,10 +163,12 @@ pub(crate) const THIRD: Baseline = Baseline {
     not_restored: &["version", "recent"],
     forwarded_restore: 200,
     upgrades_launcher: true,
+    user_agent: "curl/",
     has_controls: true,
     has_job_files: false,
     has_outcomes: false,
     has_safe_names: false,
+    has_incidents: false,
     commands: &[
         ("add greet @manually --lock disk -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -211,10 +221,12 @@ pub(crate) const FOURTH: Baseline = Baseline {
     not_restored: &["version", "recent"],
     forwarded_restore: 200,
     upgrades_launcher: true,
+    user_agent: "curl/",
     has_controls: true,
     has_job_files: true,
     has_outcomes: true,
     has_safe_names: false,
+    has_incidents: false,
     commands: THIRD.commands,
 };
 
@@ -239,17 +251,47 @@ pub(crate) const FIFTH: Baseline = Baseline {
     not_restored: &["version", "recent"],
     forwarded_restore: 200,
     upgrades_launcher: true,
+    user_agent: "curl/",
     has_controls: true,
     has_job_files: true,
     has_outcomes: true,
     has_safe_names: true,
+    has_incidents: false,
+    commands: THIRD.commands,
+};
+
+/// Version 0.5.0: record schema 11 and launcher protocol 7.
+pub(crate) const SIXTH: Baseline = Baseline {
+    commit: "4e9bcdd8",
+    rewrite_body: |body| body,
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single", "alerts"],
+    flags: THIRD.flags,
+    paths: &[
+        "/v1/audit",
+        "/v1/audit/changes",
+        "/v1/audit/runs",
+        "/v1/deleted-jobs",
+        "/v1/jobs/once-early/versions",
+        "/v1/suspensions",
+    ],
+    not_restored: &["version", "recent"],
+    forwarded_restore: 200,
+    upgrades_launcher: true,
+    user_agent: "bellwether/",
+    has_controls: true,
+    has_job_files: true,
+    has_outcomes: true,
+    has_safe_names: true,
+    has_incidents: true,
     commands: THIRD.commands,
 };
 
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.
 pub(crate) fn selected() -> Vec<&'static Baseline> {
     let named = std::env::var("GOLDEN_BASELINE").ok();
-    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH];
+    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH, &SIXTH];
     all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
     assert!(!all.is_empty(), "{named:?} is not a baseline");
     all

@@ -4,6 +4,7 @@ use super::answers::{MASKED, answers, entries};
 use super::baselines::{Baseline, selected};
 use super::compare::{check, check_answers};
 use super::directory::{copy, journal};
+use super::incidents::check_incidents;
 use super::outcomes::check_outcomes;
 use super::{agent, program};
 use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
@@ -88,6 +89,7 @@ fn check_cluster(baseline: &Baseline) {
     let without = [&MASKED[..], &["Addr"]].concat();
     check_answers(baseline, "cluster.answers", &answers(baseline, &client, &TOGETHER, &without));
     check_outcomes(baseline, "cluster.outcomes", &client);
+    check_incidents(baseline, "cluster.incidents", &client);
 
     client.post("/v1/members/n3/undrain", "").expect(200);
     let count = || client.get("/v1/jobs/on-each").expect(200).json()["success_count"].as_u64();

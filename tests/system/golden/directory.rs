@@ -3,6 +3,7 @@
 use super::answers::{ALONE, MASKED, answers, entries, path_of};
 use super::baselines::{Baseline, selected};
 use super::compare::{check, check_answers};
+use super::incidents::check_incidents;
 use super::outcomes::check_outcomes;
 use super::{agent, program};
 use crate::common::{DEADLINE, wait_until};
@@ -92,6 +93,7 @@ fn check_agent(baseline: &Baseline, dir: &TempDir) {
     let got = answers(baseline, &client, &paths, &masked).replace(r#""Port":,"#, r#""Port":0,"#);
     check_answers(baseline, "single.answers", &got);
     check_outcomes(baseline, "single.outcomes", &client);
+    check_incidents(baseline, "single.incidents", &client);
 
     client.post("/v1/unpause", "").expect(200);
     client.post("/v1/members/golden/undrain", "").expect(200);

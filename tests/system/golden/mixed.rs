@@ -166,10 +166,15 @@ fn servers_of_two_versions_run_each_due_time_once() {
 /// The last release without incidents.
 const BEFORE_INCIDENTS: &str = "f2510e77";
 
+/// Whether the released version sends the messages that [`Alerts`] expects.
+fn has_same_alerts() -> bool {
+    baseline().has_incidents || baseline().commit == BEFORE_INCIDENTS
+}
+
 #[test]
 #[ignore = "needs the released program: make compat"]
 fn an_upgrade_of_a_single_node_neither_repeats_nor_raises_alerts() {
-    if baseline().commit != BEFORE_INCIDENTS {
+    if !has_same_alerts() {
         return;
     }
     let home = tempfile::tempdir().expect("a directory can be made");
@@ -188,7 +193,7 @@ fn an_upgrade_of_a_single_node_neither_repeats_nor_raises_alerts() {
 #[test]
 #[ignore = "needs the released program: make compat"]
 fn a_rolling_upgrade_neither_repeats_nor_raises_alerts() {
-    if baseline().commit != BEFORE_INCIDENTS {
+    if !has_same_alerts() {
         return;
     }
     let mut cluster = Cluster::found();
@@ -200,9 +205,14 @@ fn a_rolling_upgrade_neither_repeats_nor_raises_alerts() {
             cluster.transfer_to(leader);
             alerts.check(&cluster.agents[leader]);
             cluster.agents[at].wait_until_ready_again();
-            let refusal = cluster.agents[at].post("/v1/jobs/by-hand/ack", json!({"reason": "x"}));
-            let refusal = refusal.expect(503).text();
-            assert!(refusal.contains("upgrade all servers first"), "{refusal}");
+            let agent = &cluster.agents[at];
+            let reason = json!({"reason": "x"});
+            if baseline().has_incidents {
+                agent.post("/v1/jobs/by-hand/ack?dry-run", reason).expect(200);
+            } else {
+                let refusal = agent.post("/v1/jobs/by-hand/ack", reason).expect(503).text();
+                assert!(refusal.contains("upgrade all servers first"), "{refusal}");
+            }
         }
     }
     cluster.replace(2, Version::This, false);
@@ -504,7 +514,7 @@ fn a_run_of_the_released_launcher_outlives_an_upgrade() {
 
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn the_released_launcher_sends_requests_with_curl() {
+fn the_released_launcher_sends_requests_with_the_client_that_it_has() {
     // The first one has no standard input for them.
     if !baseline().upgrades_launcher {
         return;
@@ -520,7 +530,7 @@ fn the_released_launcher_sends_requests_with_curl() {
     let receivers = Receivers::start();
     let flags = receivers.flags().chain(["--own-launcher=false"]);
     let agent = Agent::builder().through(deleted).data_dir(old.data_dir()).args(flags).start();
-    receivers.check(&agent, "curl/");
+    receivers.check(&agent, baseline().user_agent);
 }
 
 #[test]

@@ -7,6 +7,7 @@
 //! `GOLDEN_PROGRAM` names another program than the one that was built with the tests, and
 //! `GOLDEN_BASELINE` limits the tests to one baseline.
 
+mod alerts;
 mod answers;
 mod audit_log;
 mod baselines;
@@ -17,6 +18,7 @@ mod directory;
 mod first_release;
 mod frames;
 mod groups;
+mod incidents;
 mod meaning;
 mod mixed;
 mod names;

@@ -1,6 +1,6 @@
 //! What has become of each due time in a recorded history. Later rules must not change that.
 
-use super::answers::{MASKED, entries, path_of, told};
+use super::answers::{MASKED, entries, masked, path_of, told};
 use super::baselines::Baseline;
 use super::compare::check_answers;
 use crate::common::Client;
@@ -25,5 +25,7 @@ pub(crate) fn check_outcomes(baseline: &Baseline, name: &str, client: &Client) {
         }
     }
     let answers = paths.iter().map(|path| told(baseline, path, &client.get(path), &MASKED));
-    check_answers(baseline, name, &answers.collect::<String>());
+    // A job without a user of its own has that of the agent.
+    let answers = masked(&answers.collect::<String>(), "\"users\":[", &[']']);
+    check_answers(baseline, name, &answers);
 }

@@ -1,9 +1,12 @@
-//! The files `voter-addresses`, `node-name` and `disk-budget`, as f2510e77 wrote them.
+//! The files `voter-addresses`, `node-name` and `disk-budget`, as f2510e77 wrote them, and the file
+//! `outages` of 4e9bcdd8.
 
-use super::baselines::FIFTH;
+use super::alerts::Recipient;
+use super::baselines::{FIFTH, SIXTH};
+use super::compare::check;
 use super::directory::copy;
 use super::{agent, program};
-use crate::common::{Net, make_key};
+use crate::common::{DEADLINE, Net, make_key, wait_until};
 use std::fs;
 
 #[test]
@@ -51,4 +54,22 @@ fn the_disk_budget_grows_on_a_larger_disk() {
     let mut agent = agent().data_dir(dir.path()).start();
     assert!(agent.stop().success());
     assert!(budget() > recorded);
+}
+
+/// The worker has reported that it has no leader, and then that it cannot start.
+#[test]
+fn a_node_ends_the_outage_that_is_over_and_keeps_the_other() {
+    let dir = copy(&SIXTH, "leaderless");
+    let outages = || fs::read(dir.path().join("outages")).expect("it was recorded");
+    let recorded = outages();
+    let recipient = Recipient::new();
+    let unused = Net::draw().address(1);
+    let worker = recipient.agent().flag("--join", &unused).args(["--notify-no-leader"]);
+    let _worker = worker.data_dir(dir.path()).launch();
+    let left = wait_until(DEADLINE, "one outage is forgotten", || {
+        Some(outages()).filter(|left| left[0] == 1)
+    });
+    // The file begins with the number of outages, in four bytes.
+    assert!(recorded[4..].starts_with(&left[4..]), "{left:?}");
+    check(&SIXTH, "leaderless.messages", &String::from_iter(recipient.received()));
 }
