@@ -7,7 +7,7 @@ use super::incidents::check_incidents;
 use super::outcomes::check_outcomes;
 use super::{agent, program};
 use crate::common::{DEADLINE, wait_until};
-use bellwether_needs::{Need, has};
+use bellwether_needs::{Need, has, niceness};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -109,6 +109,12 @@ fn check_agent(baseline: &Baseline, dir: &TempDir) {
         };
         assert_eq!(without(&changed), without(&job));
         assert_eq!(changed["owner"], "nobody");
+    }
+    // The recorded job has the niceness 1, and only root can raise a priority.
+    let nice = niceness();
+    if nice > 1 {
+        let limits = json!({"limits": {"nice": nice, "open_files": 64}});
+        client.patch("/v1/jobs/ends-well", limits).expect(201);
     }
     let before = client.get("/v1/jobs/ends-well").json()["success_count"].clone();
     client.post("/v1/jobs/ends-well/run", "").expect(200);
