@@ -2,7 +2,7 @@
 
 use bellwether_core::store::Record;
 
-use super::history::{Fire, History, Part, Run, id_of};
+use super::history::{Fire, History, Run, id_of};
 use super::jobs::{PINNED, SHORT};
 use super::live::{NO_PROCESS_IS_NOT_LONG, is_long};
 use super::trial::{SKEW_MS, Trial};
@@ -68,11 +68,10 @@ impl Trial {
         match new.event {
             "failure" => {
                 let mut parts = history.fires.iter().flat_map(|fire| fire.parts.values());
-                let has_failed = |it: &Part| {
-                    it.has_failed() && !it.is("killed") && it.run.finished <= new.at + SKEW_MS
+                let has_failed = |it: &Run| {
+                    it.has_failed() && !it.is("killed") && it.finished <= new.at + SKEW_MS
                 };
-                let is_true =
-                    parts.any(|it| new.is_about(it) && (it.run.was_lost || has_failed(it)));
+                let is_true = parts.any(|it| new.is_about(it) && (it.was_lost || has_failed(it)));
                 let known = case.alert().filter(|alert| alert.event == "failure");
                 let is_news = known.is_none_or(|known| self.was_suspended_since(case, known));
                 vec![(FAILURE_IS_TRUE, is_true), (ONE_FAILURE, is_news)]
@@ -119,7 +118,7 @@ impl Trial {
         let is_like = |it: &&Notification| is_of_miss(it) && it.node() == case.new.node();
         let Some(last) = case.before.iter().rfind(is_like) else { return true };
         let is_later =
-            |part: &Part| self.known_by.get(&part.run.id).is_none_or(|at| *at + SKEW_MS >= last.at);
+            |part: &Run| self.known_by.get(&part.id).is_none_or(|at| *at + SKEW_MS >= last.at);
         let is_end = |fire: &Fire| {
             fire.parts.values().all(|it| it.is("succeeded")) && fire.parts.values().any(is_later)
         };
@@ -170,8 +169,7 @@ impl Case<'_> {
 
     /// The fires whose processes had ended.
     fn ended_fires(&self) -> impl Iterator<Item = &Fire> {
-        let has_ended =
-            |part: &Part| part.run.finished <= self.new.at + SKEW_MS || part.run.was_lost;
+        let has_ended = |part: &Run| part.finished <= self.new.at + SKEW_MS || part.was_lost;
         self.history.fires.iter().filter(move |fire| fire.parts.values().all(has_ended))
     }
 
@@ -183,10 +181,10 @@ impl Case<'_> {
         let by = self.new.at + SKEW_MS;
         for fire in self.history.fires.iter().filter(|fire| fire.due * 1_000 <= by) {
             for part in fire.parts.values() {
-                if part.run.was_lost {
+                if part.was_lost {
                     losses += 1;
-                } else if part.has_failed_by_itself() && part.run.finished <= by {
-                    results.push((part.run.ended, false));
+                } else if part.has_failed_by_itself() && part.finished <= by {
+                    results.push((part.ended, false));
                 }
             }
         }
@@ -237,7 +235,7 @@ impl Notification {
         self.run.as_ref()?.split('-').nth(1)
     }
 
-    fn is_about(&self, part: &Part) -> bool {
-        self.run.as_ref() == Some(&part.run.id)
+    fn is_about(&self, part: &Run) -> bool {
+        self.run.as_ref() == Some(&part.id)
     }
 }

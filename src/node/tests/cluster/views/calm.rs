@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
-use super::history::{DueTime, History, Part};
+use super::history::{DueTime, History, Run};
 use super::jobs::{CHILD, JOBS, Job, SHORT, STEADY, WARN_AFTER_MS, env};
 use super::trial::{NODES, SERVERS, SKEW_MS, Suspension, Trial, items, number};
 use super::trial::{ms_of, second_of, states_of, text, time_of};
@@ -107,7 +107,7 @@ impl Trial {
         let has_succeeded = outcomes.contains("succeeded");
         let parts = || due.parts.values();
         self.count("due times", true);
-        self.count("successes of a retry", has_succeeded && parts().any(|it| it.run.attempt > 1));
+        self.count("successes of a retry", has_succeeded && parts().any(|it| it.attempt > 1));
         self.count("successes of a rerun", has_succeeded && due.groups.len() > 1);
         self.count("misses that were made up", has_succeeded && due.is_made_up);
         self.count("partial successes", !has_succeeded && parts().any(|it| it.is("succeeded")));
@@ -121,7 +121,7 @@ impl Trial {
         for due in &history.due_times {
             let is_plain = due.groups.len() == 1
                 && !due.is_made_up
-                && due.parts.values().all(|part| part.run.attempt == 1);
+                && due.parts.values().all(|part| part.attempt == 1);
             let is_alone = history.due_times.iter().filter(|it| it.second == due.second).count()
                 == 1
                 && !(due.is_manual && history.ranges.iter().any(|it| it.covers(due.second)));
@@ -151,7 +151,7 @@ impl Trial {
         self.check(FAILING_IS_TRUE, failures.contains(&number(object, "failures_in_a_row")), case);
         let parts = || history.fires.iter().flat_map(|fire| fire.parts.values());
         let successes = parts().filter(|part| part.is("succeeded")).count();
-        let errors = parts().filter(|part| part.has_failed() || part.run.was_lost).count();
+        let errors = parts().filter(|part| part.has_failed() || part.was_lost).count();
         let holds = object["success_count"] == successes && object["error_count"] == errors;
         self.check(COUNTS_ARE_TRUE, holds, || format!("{object}: {successes} and {errors}"));
         for (word, rule, counted) in [
@@ -348,7 +348,7 @@ impl Trial {
 fn is_outcome_of(item: &Value, due: &DueTime) -> bool {
     let succeeded = due.parts.values().filter(|part| part.is("succeeded")).count();
     let outcome = text(item, "outcome");
-    let is_named = |part: &&Part| item["execution_id"] == part.run.id;
+    let is_named = |part: &&Run| item["execution_id"] == part.id;
     let named = due.parts.values().find(is_named);
     due.outcomes().contains(outcome)
         && second_of(text(item, "scheduled_for")) == due.second
@@ -356,21 +356,19 @@ fn is_outcome_of(item: &Value, due: &DueTime) -> bool {
         && item["nodes"] == due.parts.len()
         && item["succeeded_nodes"] == succeeded
         && named.is_some_and(|part| {
-            part.is(outcome)
-                && item["node_name"] == part.run.node
-                && item["attempt"] == part.run.attempt
+            part.is(outcome) && item["node_name"] == part.node && item["attempt"] == part.attempt
         })
 }
 
 /// The letters in `recent` for an item of the outcomes: one for each node, the last attempts first.
 /// Skipped runs have none.
 fn letters(history: &History, item: &Value) -> Vec<char> {
-    let is_it = |due: &&DueTime| due.parts.values().any(|it| item["execution_id"] == it.run.id);
+    let is_it = |due: &&DueTime| due.parts.values().any(|it| item["execution_id"] == it.id);
     let mut words = vec![text(item, "outcome")];
     if let Some(due) = history.due_times.iter().find(is_it) {
-        let mut parts: Vec<&Part> = due.parts.values().collect();
-        parts.sort_by_key(|part| (Reverse(part.run.attempt), part.run.group));
-        words = parts.iter().map(|part| part.run.state.as_str()).collect();
+        let mut parts: Vec<&Run> = due.parts.values().collect();
+        parts.sort_by_key(|part| (Reverse(part.attempt), part.group));
+        words = parts.iter().map(|part| part.state.as_str()).collect();
     }
     words.iter().filter(|word| **word != "skipped").filter_map(|word| word.chars().next()).collect()
 }

@@ -38,18 +38,13 @@ pub(super) struct Run {
     parent_due: String,
 }
 
-/// The work of a due time on one node, or all its work if any node may do it.
-#[derive(Clone, Debug)]
-pub(super) struct Part {
-    /// The last attempt. A retry that never started only adds the time of its end.
-    pub(super) run: Run,
-}
-
 /// One claim: the first one of a due time, or a rerun.
 #[derive(Clone, Debug)]
 pub(super) struct Fire {
     pub(super) due: i64,
-    pub(super) parts: BTreeMap<String, Part>,
+    /// The last attempt on each node, or under an empty name if any node may do the work. A retry
+    /// that never started only adds the time of its end.
+    pub(super) parts: BTreeMap<String, Run>,
 }
 
 #[derive(Clone, Debug)]
@@ -57,7 +52,7 @@ pub(super) struct DueTime {
     pub(super) second: i64,
     pub(super) is_manual: bool,
     pub(super) groups: Vec<u64>,
-    pub(super) parts: BTreeMap<String, Part>,
+    pub(super) parts: BTreeMap<String, Run>,
     /// Whether it was skipped or missed as a whole before a rerun started.
     pub(super) is_made_up: bool,
 }
@@ -77,6 +72,15 @@ pub(super) struct Removal {
     node: String,
     record: u64,
     pub(super) at: i64,
+}
+
+/// What the API does not show: the order of the records.
+#[derive(Default)]
+struct Journal {
+    /// The record that has ended a run, by its id and the time of its end.
+    ends: BTreeMap<(String, i64), u64>,
+    first_by_time: BTreeMap<i64, u64>,
+    removals: Vec<Removal>,
 }
 
 pub(super) struct History {
@@ -99,10 +103,11 @@ impl Trial {
             items(&list).iter().rev().partition(|item| is_range(item));
         self.compare_with_witnesses(job, &shown);
         let mut runs: Vec<Run> = shown.into_iter().map(Run::of).collect();
-        self.note_ends(&mut runs);
+        let journal = self.read_journal();
+        journal.note_ends(&mut runs);
         runs.sort_by_key(|run| (run.group, run.attempt));
         let ranges = skips.into_iter().map(Range::of).collect();
-        let removals = if job.is_per_node() { self.removals() } else { Vec::new() };
+        let removals = if job.is_per_node() { journal.removals } else { Vec::new() };
         let mut history = History {
             job,
             runs: runs.clone(),
@@ -119,35 +124,27 @@ impl Trial {
         history
     }
 
-    fn removals(&self) -> Vec<Removal> {
-        let mut removals = Vec::new();
+    fn read_journal(&self) -> Journal {
+        let mut journal = Journal::default();
         for entry in self.world.watch.committed.iter().map(decode) {
+            let index = entry.index.0;
+            journal.first_by_time.entry(entry.wall.0).or_insert(index);
             let record = match entry.record {
                 Record::Keyed(keyed) => keyed.record,
                 record => record,
             };
-            if let Record::Operation(Operation::Remove(node)) = record {
-                let node = format!("n{}", node.get());
-                removals.push(Removal { node, record: entry.index.0, at: entry.wall.0 });
+            match record {
+                Record::Finished(Finished { run, ending, .. }) => {
+                    journal.ends.entry((id_of(run), ending.finished.0)).or_insert(index);
+                }
+                Record::Operation(Operation::Remove(node)) => {
+                    let node = format!("n{}", node.get());
+                    journal.removals.push(Removal { node, record: index, at: entry.wall.0 });
+                }
+                _ => {}
             }
         }
-        removals
-    }
-
-    /// A run without a record of its own was ended by the one at its time.
-    fn note_ends(&self, runs: &mut [Run]) {
-        let mut own = BTreeMap::new();
-        let mut by_time = BTreeMap::new();
-        for entry in self.world.watch.committed.iter().map(decode) {
-            by_time.entry(entry.wall.0).or_insert(entry.index.0);
-            if let Record::Finished(Finished { run, ending, .. }) = entry.record {
-                own.entry((id_of(run), ending.finished.0)).or_insert(entry.index.0);
-            }
-        }
-        for run in runs.iter_mut().filter(|run| run.state != "lost") {
-            let ended = own.get(&(run.id.clone(), run.finished)).or(by_time.get(&run.finished));
-            run.ended = ended.copied().unwrap_or(0);
-        }
+        journal
     }
 
     fn compare_with_witnesses(&mut self, job: Job, shown: &[&Value]) {
@@ -203,21 +200,31 @@ fn agrees(run: &Value, witness: Option<&Witness>) -> bool {
         && second_of(text(run, "scheduled_for")) == second_of(&witness.scheduled_for)
 }
 
+impl Journal {
+    /// A run without a record of its own was ended by the one at its time.
+    fn note_ends(&self, runs: &mut [Run]) {
+        for run in runs.iter_mut().filter(|run| run.state != "lost") {
+            let own = self.ends.get(&(run.id.clone(), run.finished));
+            run.ended = own.or(self.first_by_time.get(&run.finished)).copied().unwrap_or(0);
+        }
+    }
+}
+
 impl History {
     /// Adds the runs of a claim. Returns false for the rerun of an unknown due time.
     fn add(&mut self, runs: &[Run]) -> bool {
         let first = &runs[0];
         let is_per_node = self.job.is_per_node();
-        let mut parts = BTreeMap::<String, Part>::new();
+        let mut parts = BTreeMap::<String, Run>::new();
         for run in runs {
             let key = if is_per_node { run.node.clone() } else { String::new() };
             let run = match parts.get(&key) {
                 Some(before) if !run.may_have_started() => {
-                    Run { finished: run.finished, ended: run.ended, ..before.run.clone() }
+                    Run { finished: run.finished, ended: run.ended, ..before.clone() }
                 }
                 Some(_) | None => run.clone(),
             };
-            parts.insert(key, Part { run });
+            parts.insert(key, run);
         }
         self.fires.push(Fire { due: first.due, parts: parts.clone() });
         let is_manual = first.trigger == "manual";
@@ -232,7 +239,7 @@ impl History {
             self.due_times.iter_mut().filter(|due| due.second == first.due && !due.is_manual);
         // Several fires after a parent job may share a second.
         let follows_same =
-            |due: &DueTime| due.parts.values().any(|it| it.run.parent_due == first.parent_due);
+            |due: &DueTime| due.parts.values().any(|it| it.parent_due == first.parent_due);
         let is_in_range = self.ranges.iter().any(|it| it.count > 0 && it.covers(first.due));
         let same = same.filter(|due| follows_same(due) || !is_in_range);
         if let Some(due) = same.max_by_key(|due| (follows_same(due), !due.missing(job).is_empty()))
@@ -275,26 +282,26 @@ impl History {
     }
 
     pub(super) fn has_failure_after_newer_success(&self) -> bool {
-        let all: Vec<&Part> = self.undone("failing").map(|(_, part)| part).collect();
+        let all: Vec<&Run> = self.undone("failing").map(|(_, part)| part).collect();
         self.failures(&all)[1] > 0
     }
 
     /// The failures of due times after the last success, and those of older ones that ended later.
     /// A success does not count without a node that has one of the `standing` failures.
-    fn failures(&self, standing: &[&Part]) -> [u64; 2] {
+    fn failures(&self, standing: &[&Run]) -> [u64; 2] {
         let mut succeeded = None;
         let mut failures = [0, 0];
         for due in self.due_times.iter().rev().filter(|due| due.has_started()) {
-            let ended = due.parts.values().map(|part| part.run.ended).max();
-            let mut older = standing.iter().filter(|part| part.run.due <= due.second);
-            if !due.parts.values().any(Part::has_failed) {
-                if !older.any(|part| due.leaves_out(&part.run.node)) {
+            let ended = due.parts.values().map(|part| part.ended).max();
+            let mut older = standing.iter().filter(|part| part.due <= due.second);
+            if !due.parts.values().any(Run::has_failed) {
+                if !older.any(|part| due.leaves_out(&part.node)) {
                     succeeded = succeeded.max(ended);
                 }
             } else if succeeded.is_none() {
                 failures[0] += 1;
             } else if ended > succeeded && older.next().is_some() {
-                failures[1] += u64::from(due.parts.values().any(Part::has_failed_by_itself));
+                failures[1] += u64::from(due.parts.values().any(Run::has_failed_by_itself));
             }
         }
         failures
@@ -323,31 +330,30 @@ impl History {
             || self.in_ranges(state) > 0
     }
 
-    fn must_stand(&self, key: &str, part: &Part) -> bool {
-        let is_removed =
-            self.removals.iter().any(|it| it.node == key && it.record > part.run.group);
-        let is_older = |it: &Run| it.due < part.run.due && it.group < part.run.group;
+    fn must_stand(&self, key: &str, part: &Run) -> bool {
+        let is_removed = self.removals.iter().any(|it| it.node == key && it.record > part.group);
+        let is_older = |it: &Run| it.due < part.due && it.group < part.group;
         let was_over = |it: &Run| {
             let mut fire = self.runs.iter().filter(|run| run.group == it.group);
-            fire.all(|run| (1..part.run.group).contains(&run.ended))
+            fire.all(|run| (1..part.group).contains(&run.ended))
         };
         let is_before = |it: &Run| is_older(it) || part.has_failed_by_itself() && was_over(it);
         !is_removed && self.successes(key).all(is_before)
     }
 
-    fn may_stand(&self, state: &str, key: &str, part: &Part) -> bool {
+    fn may_stand(&self, state: &str, key: &str, part: &Run) -> bool {
         let owes_each = state == "missed" && self.job.catches_all_up();
-        let fire = self.runs.iter().filter(|it| it.group == part.run.group);
+        let fire = self.runs.iter().filter(|it| it.group == part.group);
         let ended = fire.map(|it| it.ended.max(it.group)).max().unwrap_or(0);
-        let is_known = part.run.ended > 0;
+        let is_known = part.ended > 0;
         !self.successes(key).filter(|it| it.group > ended).any(|it| {
-            let is_rerun = it.trigger == "rerun" && it.due == part.run.due;
-            is_rerun || is_known && !owes_each && it.due > part.run.due
+            let is_rerun = it.trigger == "rerun" && it.due == part.due;
+            is_rerun || is_known && !owes_each && it.due > part.due
         })
     }
 
     /// The last attempts that have given the job `state`.
-    fn undone(&self, state: &str) -> impl Iterator<Item = (&String, &Part)> {
+    fn undone(&self, state: &str) -> impl Iterator<Item = (&String, &Run)> {
         self.fires.iter().flat_map(|fire| &fire.parts).filter(move |(_, part)| match state {
             "failing" => part.has_failed_by_itself(),
             _ => part.is(state),
@@ -385,14 +391,8 @@ impl Run {
         }
     }
 
-    pub(super) fn may_have_started(&self) -> bool {
-        self.state != "missed" && self.state != "skipped"
-    }
-}
-
-impl Part {
     pub(super) fn is(&self, word: &str) -> bool {
-        self.run.state == word
+        self.state == word
     }
 
     pub(super) fn may_have_started(&self) -> bool {
@@ -411,7 +411,7 @@ impl Part {
 impl Fire {
     /// The place of its end in the journal.
     pub(super) fn ended(&self) -> u64 {
-        self.parts.values().map(|part| part.run.ended).max().unwrap_or(0)
+        self.parts.values().map(|part| part.ended).max().unwrap_or(0)
     }
 
     /// Whether it has succeeded somewhere, and failed nowhere. A kill opens no incident.
@@ -428,24 +428,24 @@ impl DueTime {
     }
 
     fn has_started(&self) -> bool {
-        self.parts.values().any(Part::may_have_started)
+        self.parts.values().any(Run::may_have_started)
     }
 
     /// The words that may stand for it. Any failure is worse than a miss, and that than a skip.
     pub(super) fn outcomes(&self) -> BTreeSet<&str> {
-        let rank = |part: &Part| (part.has_failed(), part.is("missed"), part.is("skipped"));
+        let rank = |part: &Run| (part.has_failed(), part.is("missed"), part.is("skipped"));
         let worst = self.parts.values().map(rank).max();
         let parts = self.parts.values().filter(|part| Some(rank(part)) == worst);
-        parts.map(|part| part.run.state.as_str()).collect()
+        parts.map(|part| part.state.as_str()).collect()
     }
 
     /// The parts that a rerun must do. A lost run may have done its work, and a user has wanted the
     /// end of a killed one.
     pub(super) fn missing(&self, job: Job) -> Vec<&str> {
-        let is_missing = |part: &Part| {
+        let is_missing = |part: &Run| {
             part.has_failed_by_itself()
                 || part.is("missed")
-                || part.is("lost") && job.is_idempotent() && part.run.exit_code != Some(0)
+                || part.is("lost") && job.is_idempotent() && part.exit_code != Some(0)
         };
         let parts = self.parts.iter().filter(|(_, part)| !self.is_manual && is_missing(part));
         parts.map(|(key, _)| key.as_str()).collect()
