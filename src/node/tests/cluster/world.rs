@@ -9,15 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_api::HostRule;
 use bellwether_base::exec::is_delivery;
 use bellwether_base::exec::order::{LauncherCommand, LauncherEvent, ListedRun as Ended};
-use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId};
+use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId, RunId};
 use bellwether_base::rng::{Rng, mix, stable_hash};
 use bellwether_base::time::{Now, Wall};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::transcript::{self, Transcript};
 use bellwether_core::run::session::SessionBody;
-use bellwether_core::schedule::RecentRuns;
 use bellwether_core::settings::Settings;
-use bellwether_core::store::{Feature, FinalState, Record, Servers};
+use bellwether_core::store::{Feature, Record, Servers};
 use bellwether_http::Method;
 use bellwether_notification::NotificationSettings;
 
@@ -849,13 +848,14 @@ impl World {
         }
         // The very last record may have enabled a failing job, or ended its last run.
         self.pass(200 * MS);
-        for job in self.untold_failures() {
-            assert!(!untold.contains(&job), "nobody hears that {job} fails");
+        for (job, run) in self.untold_failures() {
+            let is_new = untold.iter().all(|(name, _)| *name != job);
+            assert!(is_new, "nobody hears that {job} fails: {run}");
         }
     }
 
-    /// The names of the jobs that have been failing for some time without an alert.
-    fn untold_failures(&self) -> Vec<String> {
+    /// The jobs that have been failing for some time without an alert, each with a failed run.
+    fn untold_failures(&self) -> Vec<(String, RunId)> {
         let state = &self.watch.oracle.state;
         let mut untold = Vec::new();
         if self.notifications.rules.is_empty() || state.schema() < Feature::Notifications.schema() {
@@ -863,19 +863,13 @@ impl World {
         }
         let before = Wall(self.now(0).wall.0 - 5_000);
         for job in state.jobs().filter(|job| !job.facts.disabled) {
-            let recent = RecentRuns::of(job);
-            if self.watch.oracle.failures.needs_no_alert(job, recent.last.map(|(run, _)| run)) {
-                continue;
-            }
-            // Whoever kills a run knows of it.
-            let is_killed = match recent.last {
-                Some((_, ending)) => ending.end == FinalState::Killed,
-                None => self.watch.oracle.has_kill_at(job.counts().last_error),
-            };
-            let failing = recent.failing_since.filter(|since| *since < before && !is_killed);
-            let failing = failing.filter(|_| job.silences().end().is_none_or(|end| end < before));
-            if failing.is_some() && state.notifications().notified(job.id).next().is_none() {
-                untold.push(job.name.to_string());
+            let was_silenced = job.silences().end().is_some_and(|end| end >= before);
+            let has_alert = state.notifications().notified(job.id).next().is_some();
+            if !was_silenced
+                && !has_alert
+                && let Some(run) = self.watch.oracle.failure_of(job.id, before)
+            {
+                untold.push((job.name.to_string(), run));
             }
         }
         untold

@@ -19,11 +19,6 @@ impl Oracle {
         self.ended.get(&run)
     }
 
-    /// Whether a run was killed at this time. The history may have dropped it.
-    pub(crate) fn has_kill_at(&self, time: Option<bellwether_base::time::Wall>) -> bool {
-        self.ended.values().any(|it| it.end == FinalState::Killed && Some(it.finished) == time)
-    }
-
     /// Checks a late report about a run that was given up: it must be correct.
     pub(super) fn told_late(&mut self, finished: &Finished, launchers: &dyn Launchers) {
         let counts = self.counts;

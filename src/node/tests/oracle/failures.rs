@@ -1,70 +1,130 @@
-//! Finds the failures that stay in a history although they need no alert.
+//! Finds, from the journal alone, the failures for which a job must have an open alert.
 //!
-//! An open fire outlasts a clearing of the history, and newer fires that a short history drops.
-//! When it ends, its old failure looks like the last result of the job.
+//! A failure needs one until a later fire of its job has succeeded, as `docs/incidents.md` says.
+//! In doubt, a success counts here; the model of due times tells all nodes and values apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_base::ident::{Index, JobId, RunId};
-use bellwether_core::store::{FinalState, Job, Notification};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
+use bellwether_base::time::{Second, Wall};
+use bellwether_core::store::{Claim, Ending, FinalState, FireTrigger, Notification, Reason};
 use bellwether_job::NotificationKind;
 
-#[derive(Default)]
-pub(crate) struct Failures {
-    jobs: BTreeMap<JobId, Results>,
-    /// The lost and missed runs that have had a message of their own.
-    notified: BTreeSet<RunId>,
-}
+use super::Oracle;
 
 #[derive(Default)]
-struct Results {
-    failures: Vec<End>,
-    successes: Vec<End>,
-    cleared: Option<Index>,
+pub(super) struct Failures {
+    fires: BTreeMap<Index, Fire>,
+    /// The failed and lost runs that nothing has made up for.
+    open: BTreeMap<RunId, Failure>,
+    /// The fires that have succeeded on a node, and are not over yet.
+    succeeding: BTreeSet<Index>,
 }
 
-struct End {
-    run: RunId,
-    record: Index,
+struct Fire {
+    job: JobId,
+    due: Second,
+    is_rerun: bool,
+    /// Its targets on which no run has succeeded.
+    without_success: Vec<NodeId>,
+}
+
+struct Failure {
+    at: Wall,
+    /// Whether no other node can do its work, because its job runs on each.
+    is_of_node: bool,
 }
 
 impl Failures {
-    pub(super) fn ended(&mut self, job: JobId, run: RunId, end: FinalState, record: Index) {
-        let results = self.jobs.entry(job).or_default();
-        match end {
-            FinalState::Succeeded => results.successes.push(End { run, record }),
+    pub(super) fn claimed(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
+        let due = claim.due.unwrap_or(wall.second());
+        let is_rerun = claim.trigger == FireTrigger::Rerun;
+        let without_success = claim.targets.clone();
+        self.fires.insert(index, Fire { job: claim.job, due, is_rerun, without_success });
+    }
+
+    /// Handles a success, also that of a run which was given up as lost.
+    pub(super) fn succeeded(&mut self, run: RunId) {
+        self.open.remove(&run);
+        self.succeeding.insert(run.group);
+        let fire = self.fires.get_mut(&run.group).expect("it was claimed");
+        fire.without_success.retain(|node| *node != run.node);
+    }
+
+    /// A lost run may get a message of its own instead of an alert.
+    pub(super) fn notified(&mut self, notifications: &[Notification]) {
+        for notification in notifications {
+            if notification.kind == NotificationKind::Missed
+                && let Some(run) = notification.run
+            {
+                self.open.remove(&run);
+            }
+        }
+    }
+
+    /// A user has acknowledged the failures of `job`, or cleared its history.
+    pub(super) fn dismissed(&mut self, job: JobId) {
+        self.open.retain(|run, _| self.fires[&run.group].job != job);
+    }
+
+    pub(super) fn node_removed(&mut self, node: NodeId) {
+        self.open.retain(|run, failure| run.node != node || !failure.is_of_node);
+    }
+
+    /// Forgets the failures that the success of the fire `group` makes up for.
+    fn recovered(&mut self, group: Index, now: Second) {
+        let success = &self.fires[&group];
+        self.open.retain(|run, failure| {
+            let failed = &self.fires[&run.group];
+            let is_later = if success.is_rerun {
+                // A clock that was ahead gives no order.
+                success.due >= failed.due || failed.due > now
+            } else {
+                group > run.group || success.due > failed.due
+            };
+            let is_left_out = failure.is_of_node && success.without_success.contains(&run.node);
+            failed.job != success.job || run.group == group || !is_later || is_left_out
+        });
+    }
+}
+
+impl Oracle {
+    /// A last attempt of `job` that has failed before `before`, and still needs an alert.
+    pub(crate) fn failure_of(&self, job: JobId, before: Wall) -> Option<RunId> {
+        for (&run, failure) in &self.failures.open {
+            let is_retried = self.owed.contains_key(&run)
+                || self.retried.get(&run).is_some_and(|next| self.state.open_run(*next).is_some());
+            if self.failures.fires[&run.group].job == job && failure.at < before && !is_retried {
+                return Some(run);
+            }
+        }
+        None
+    }
+
+    /// Notes the end of `run`. A retry takes the place of the attempt before it, unless it has
+    /// never started. Whoever kills a run knows of it.
+    pub(super) fn note_result(&mut self, job: JobId, run: RunId, ending: &Ending) {
+        let has_started = ending.end.may_have_started() || ending.reason == Some(Reason::SkipCode);
+        if has_started && let Some(before) = self.attempt_before(run) {
+            self.failures.open.remove(&before);
+        }
+        match ending.end {
+            FinalState::Succeeded => self.failures.succeeded(run),
             FinalState::Failed | FinalState::TimedOut | FinalState::Lost => {
-                results.failures.push(End { run, record });
+                let is_of_node = self.state.job(job).is_some_and(|job| job.facts.per_node);
+                self.failures.open.insert(run, Failure { at: ending.finished, is_of_node });
             }
             FinalState::Killed | FinalState::Skipped | FinalState::Missed => {}
         }
     }
 
-    pub(super) fn cleared(&mut self, job: JobId, record: Index) {
-        self.jobs.entry(job).or_default().cleared = Some(record);
-    }
-
-    pub(super) fn notified(&mut self, notifications: &[Notification]) {
-        for notification in notifications {
-            if notification.kind == NotificationKind::Missed {
-                self.notified.extend(notification.run);
+    /// A success counts when its fire is over.
+    pub(super) fn note_recoveries(&mut self, wall: Wall) {
+        for group in self.failures.succeeding.clone() {
+            if self.state.fire(self.failures.fires[&group].job, group).is_none() {
+                self.failures.succeeding.remove(&group);
+                self.failures.recovered(group, wall.second());
             }
         }
-    }
-
-    /// Whether `run`, or else the last failure of `job`, was notified by itself, or came before a
-    /// clearing or a success that the history does not show.
-    pub(crate) fn needs_no_alert(&self, job: &Job, run: Option<RunId>) -> bool {
-        let Some(results) = self.jobs.get(&job.id) else { return false };
-        let failure = results.failures.iter().rfind(|it| run.is_none_or(|run| it.run == run));
-        let Some(failure) = failure else { return false };
-        let is_hidden_recovery = |success: &End| {
-            success.record > failure.record
-                && success.run.group > failure.run.group
-                && job.execution(success.run).is_none()
-        };
-        self.notified.contains(&failure.run)
-            || results.cleared > Some(failure.record)
-            || results.successes.iter().any(is_hidden_recovery)
     }
 }

@@ -32,10 +32,10 @@ impl Oracle {
     }
 
     /// Notes whether the run that has ended must be retried, according to its definition.
-    pub(super) fn owe(&mut self, (job, run): (JobId, RunId), end: FinalState, wall: Wall) {
-        self.failures.ended(job, run, end, self.state.applied());
+    pub(super) fn owe(&mut self, (job, run): (JobId, RunId), ending: &Ending, wall: Wall) {
+        self.note_result(job, run, ending);
         let spec = &self.claimed[&run.group];
-        let failed = match end {
+        let failed = match ending.end {
             FinalState::Failed | FinalState::TimedOut => true,
             FinalState::Lost => spec.idempotent,
             FinalState::Succeeded

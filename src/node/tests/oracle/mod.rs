@@ -43,7 +43,7 @@ pub(super) struct Oracle {
     /// The reruns that the leader has claimed by itself.
     catch_ups: BTreeSet<Index>,
     ended: BTreeMap<RunId, Ending>,
-    pub(super) failures: Failures,
+    failures: Failures,
     /// Runs that were given up as lost, and whose node has reported the end later.
     told_late: BTreeSet<RunId>,
     /// The definition that each fire was claimed with, and how many attempts each target had left.
@@ -214,8 +214,9 @@ impl Oracle {
         let lost: Vec<_> = meant.iter().copied().filter(|&(run, _)| is_lost(run)).collect();
         for (run, job) in lost {
             self.counts.lost += 1;
-            self.ended.insert(run, Ending::decided(FinalState::Lost, Reason::StoreReplaced, wall));
-            self.owe((job, run), FinalState::Lost, wall);
+            let ending = Ending::decided(FinalState::Lost, Reason::StoreReplaced, wall);
+            self.ended.insert(run, ending);
+            self.owe((job, run), &ending, wall);
         }
         match (&record, before) {
             (Record::Claim(claim), Some(job)) => {
@@ -226,6 +227,7 @@ impl Oracle {
                 if claim.trigger == FireTrigger::Rerun && actor == "scheduler" {
                     self.catch_ups.insert(index);
                 }
+                self.failures.claimed(claim, (index, wall));
                 self.note_due_time(claim, (index, wall));
                 self.claim(claim, &job, wall);
                 self.check_origin(claim, (index, wall));
@@ -242,10 +244,13 @@ impl Oracle {
                 };
                 if self.ended.get(&run).is_some_and(is_given_up) {
                     self.told_late(finished, launchers);
+                    if finished.ending.end == FinalState::Succeeded {
+                        self.failures.succeeded(run);
+                    }
                     self.accept_late_success(job, run, (index, wall));
                 } else {
                     self.finished(finished, launchers);
-                    self.owe((job, run), finished.ending.end, wall);
+                    self.owe((job, run), &finished.ending, wall);
                     let has_succeeded = self.has_succeeded(finished.run.group, index, &change);
                     let is_completed = has_succeeded && is_ephemeral;
                     let what = "an ephemeral job is deleted when it succeeds, and no other one";
@@ -275,6 +280,7 @@ impl Oracle {
             let is_over = gone == Some(run.node) && claimed[&run.group].runs_on_each();
             self.state.job(*job).is_some() && !is_over
         });
+        self.note_recoveries(wall);
         self.check_offsets(&record, wall);
         self.take_turns(&change, wall);
         self.chained.retain(|(id, _), _| {
@@ -334,7 +340,7 @@ impl Oracle {
     /// Checks that the job is like one that has never run, apart from what may be alive.
     fn cleared(&mut self, id: JobId) {
         self.counts.cleared += 1;
-        self.failures.cleared(id, self.state.applied());
+        self.failures.dismissed(id);
         let job = self.state.job(id).expect("it is there");
         let counts = job.counts();
         assert_eq!((counts.success_count, counts.error_count, counts.missed_count), (0, 0, 0));
@@ -358,6 +364,7 @@ impl Oracle {
             Operation::Remove(node) => {
                 assert_eq!(self.state.member(*node), None);
                 self.has_removed_node = true;
+                self.failures.node_removed(*node);
                 for &(run, job) in meant {
                     let is_queued = self.was_queued(run);
                     let end = if is_queued { FinalState::Missed } else { FinalState::Lost };
@@ -365,10 +372,11 @@ impl Oracle {
                     let ending = Ending::decided(end, Reason::NodeRemoved, wall);
                     let before = self.ended.insert(run, ending);
                     assert_eq!(before, None, "{run} has ended before");
-                    self.owe((job, run), end, wall);
+                    self.owe((job, run), &ending, wall);
                 }
             }
-            Operation::Acknowledge(..) => {
+            Operation::Acknowledge(job, ..) => {
+                self.failures.dismissed(*job);
                 let ending = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
                 self.ended.extend(meant.iter().map(|&(run, _)| (run, ending)));
             }
