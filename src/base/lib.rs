@@ -11,6 +11,9 @@ pub mod fault;
 pub mod ident;
 pub mod key_value;
 pub mod rng;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod seeds;
 #[doc(hidden)]
 pub mod sort;
 pub mod text;

@@ -2,6 +2,7 @@
 
 use bellwether_base::ident::{Boot, Epoch, Index, Lineage, StoreId};
 use bellwether_base::rng::Rng;
+use bellwether_base::seeds::Seeds;
 use bellwether_base::time::Wall;
 
 use super::link::UNSENT_MAX_BYTES;
@@ -451,12 +452,8 @@ fn founders_wait_for_each_other_and_report_who_is_missing() {
 /// Founders that lose their power, a network that breaks: in the end there is one cluster.
 #[test]
 fn crashing_founders_still_found_one_cluster() {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let seeds = match number("MESH_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("MESH_SEEDS").unwrap_or(20),
-    };
-    for seed in seeds {
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "MESH", 20, 10);
+    for seed in seeds.iter() {
         let mut world = World::new(seed);
         (world.loss, world.breaks) = (2 + world.rng.below(9), 5 + world.rng.below(50));
         let count = 2 + world.rng.below(4) as usize;

@@ -19,28 +19,30 @@ mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use bellwether_base::seeds::Seeds;
 use oracle::Counts;
 use world::World;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 30;
+/// Further ones in CI.
+const FRESH_SEEDS: u64 = 12;
 /// Steps with faults in each simulation.
 const STEPS: u64 = 300;
 
 #[test]
 fn a_node_keeps_its_promises_whatever_dies() {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let seeds = match number("NODE_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("NODE_SEEDS").unwrap_or(SEEDS),
-    };
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "NODE", SEEDS, FRESH_SEEDS);
     let mut counts = Counts::default();
-    for seed in seeds {
-        counts.add(life(seed).1);
+    for seed in seeds.iter() {
+        let (_, of_seed) = life(seed);
+        if !seeds.is_fresh(seed) {
+            counts.add(of_seed);
+        }
     }
     println!("{counts:?}");
     let has_all = counts.restored > 0 && counts.set_back > 0;
-    assert!(has_all || number("NODE_SEED").is_some(), "no restore was in force, or no step back");
+    assert!(has_all || !seeds.has_all_fixed(), "no restore was in force, or no step back");
 }
 
 #[test]

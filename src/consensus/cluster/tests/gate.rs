@@ -8,10 +8,11 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bellwether_base::fault::{InjectedFault, Injection};
+use bellwether_base::seeds::number;
 
 use super::plan::{Kind, Outcome, Plan};
+use super::scenarios;
 use super::world::World;
-use super::{number, scenarios};
 
 /// Each fault must be detected within this many seeds.
 const SEEDS_MAX: u64 = 60;

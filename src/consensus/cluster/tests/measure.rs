@@ -2,8 +2,10 @@
 //!
 //! `SIM_FAILOVERS=n` measures n failovers of each size.
 
+use bellwether_base::seeds::number;
+
+use super::node;
 use super::world::{MS, SECOND, World};
-use super::{node, number};
 
 /// Number of failovers in an ordinary test run.
 const FAILOVERS: u64 = 60;

@@ -23,18 +23,17 @@ use narrate::note;
 use std::time::Instant;
 
 use bellwether_base::ident::NodeId;
+use bellwether_base::seeds::Seeds;
 use checks::Counts;
 use plan::Plan;
 
 /// How many worlds an ordinary test run simulates.
 const SEEDS: u64 = 150;
+/// Further ones in CI.
+const FRESH_SEEDS: u64 = 50;
 
 fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()
-}
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
 
 /// Prints how to repeat a failure and which faults cause it, and fails.
@@ -60,16 +59,10 @@ fn report(plan: &Plan, broken: &str) -> ! {
 
 #[test]
 fn no_faults_break_an_invariant() {
-    let seeds = match number("SIM_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => {
-            let from = number("SIM_FROM").unwrap_or(0);
-            from..from + number("SIM_SEEDS").unwrap_or(SEEDS)
-        }
-    };
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "SIM", SEEDS, FRESH_SEEDS);
     let began = Instant::now();
     let mut counts = Counts::default();
-    for seed in seeds {
+    for seed in seeds.iter() {
         let plan = Plan::drawn(seed);
         let outcome = plan.outcome();
         if let Some(broken) = outcome.broken {

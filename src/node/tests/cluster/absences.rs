@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
+use bellwether_base::seeds::Seeds;
 use bellwether_core::store::{FinalState, Subject};
 use bellwether_http::Method;
 use bellwether_job::NotificationKind::{Failure, Missed, Recovery};
@@ -28,6 +29,8 @@ use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS, 
 use crate::tests::world::BEGIN;
 
 const SEEDS: u64 = 12;
+/// Further ones in CI.
+const FRESH_SEEDS: u64 = 4;
 const IS_QUIET: &str = "nobody is woken";
 const RUNS_ONCE: &str = "each daily job runs once";
 const IS_REPORTED: &str = "what outlasts its grace is reported";
@@ -169,11 +172,9 @@ fn rolling_reboot(seed: u64) {
 
 #[test]
 fn a_rolling_reboot_wakes_nobody_and_loses_no_daily_run() {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let first = number("ABSENCE_FROM").unwrap_or(0);
-    let seeds = first..first + number("ABSENCE_SEEDS").unwrap_or(SEEDS);
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "ABSENCE", SEEDS, FRESH_SEEDS);
     let failed =
-        Vec::from_iter(seeds.filter(|&seed| catch_unwind(|| rolling_reboot(seed)).is_err()));
+        Vec::from_iter(seeds.iter().filter(|&seed| catch_unwind(|| rolling_reboot(seed)).is_err()));
     assert!(failed.is_empty(), "the seeds {failed:?} fail");
 }
 

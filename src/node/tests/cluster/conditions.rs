@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::Rng;
+use bellwether_base::seeds::Seeds;
 use bellwether_core::store::{FinalState, Impairment, MemberState, Reason, SkipReason};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
@@ -167,8 +168,8 @@ fn live_through_troubles(seed: u64) -> i64 {
 
 #[test]
 fn no_due_time_is_missed_while_a_node_that_may_run_it_is_able() {
-    let seeds = std::env::var("CONDITION_SEEDS").map_or(6, |text| text.parse().expect("a number"));
-    for seed in 0..seeds {
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CONDITION", 6, 2);
+    for seed in seeds.iter() {
         let longest = live_through_troubles(seed);
         println!("seed {seed}: the latest start is {longest} ms late");
         assert!(longest <= 3_000, "seed {seed}");

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use bellwether_base::rng::Rng;
+use bellwether_base::seeds::Seeds;
 use bellwether_core::store::{Job, State};
 use bellwether_http::Method;
 use bellwether_job::Spec;
@@ -388,8 +389,8 @@ fn a_restart_with_the_same_files_changes_no_job() {
 
 #[test]
 fn reloads_during_partitions_and_failovers_end_with_the_jobs_of_the_files() {
-    let seeds = std::env::var("FILE_SEEDS").ok().and_then(|text| text.parse().ok());
-    for seed in 0..seeds.unwrap_or(4) {
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "FILE", 4, 2);
+    for seed in seeds.iter() {
         println!("seed {seed}");
         live_through_reloads(seed);
     }

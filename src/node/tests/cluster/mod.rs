@@ -38,22 +38,27 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bellwether_base::fault::Injection;
+use bellwether_base::seeds::Seeds;
 use bellwether_job::NotificationRule;
 use world::World;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 40;
+/// Further ones in CI.
+const FRESH_SEEDS: u64 = 12;
 
 #[test]
 fn a_cluster_keeps_its_promises_whatever_dies() {
-    if let Some(seen) = simulate(SEEDS, with_recipient) {
+    if let Some(seen) = simulate(SEEDS, FRESH_SEEDS, with_recipient) {
         seen.assert_enough();
     }
 }
 
 #[test]
 fn a_cluster_keeps_its_promises_whatever_dies_with_offsets_and_bound_children() {
-    let Some(Seen { counts, .. }) = simulate(SEEDS / 2, with_starts) else { return };
+    let Some(Seen { counts, .. }) = simulate(SEEDS / 2, FRESH_SEEDS / 2, with_starts) else {
+        return;
+    };
     for (what, count, minimum) in [
         ("released runs", counts.released, 200),
         ("cancelled offsets", counts.cancelled, 5),
@@ -64,22 +69,14 @@ fn a_cluster_keeps_its_promises_whatever_dies_with_offsets_and_bound_children() 
     }
 }
 
-/// Runs the first `usual` seeds, or those in the variables. Returns the counts of the usual ones.
-fn simulate(usual: u64, world_of: fn(u64) -> World) -> Option<Seen> {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let seeds = match number("CLUSTER_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => {
-            let first = number("CLUSTER_FROM").unwrap_or(0);
-            first..first + number("CLUSTER_SEEDS").unwrap_or(usual)
-        }
-    };
+/// Runs the simulations. Returns the counts, if the fixed seeds were among them.
+fn simulate(fixed_count: u64, fresh_count: u64, world_of: fn(u64) -> World) -> Option<Seen> {
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", fixed_count, fresh_count);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong = wrong.map(|name| injected_faults::named(&name).expect("a mistake of that name"));
     let _making = Injection::new(wrong);
-    let has_usual_seeds = seeds.start == 0 && seeds.end >= usual;
     let mut seen = Seen::default();
-    for seed in seeds {
+    for seed in seeds.iter() {
         let mut world = world_of(seed);
         world.told = std::env::var_os("CLUSTER_TELL").is_some();
         world.watch.told = world.told;
@@ -91,10 +88,12 @@ fn simulate(usual: u64, world_of: fn(u64) -> World) -> Option<Seen> {
             }
             resume_unwind(panic);
         }
-        seen.add(&world);
+        if !seeds.is_fresh(seed) {
+            seen.add(&world);
+        }
     }
     println!("{seen:?}");
-    has_usual_seeds.then_some(seen)
+    seeds.has_all_fixed().then_some(seen)
 }
 
 #[test]
@@ -176,7 +175,7 @@ impl Seen {
         self.counts.add(world.watch.oracle.counts);
     }
 
-    /// Checks that the usual seeds have exercised each feature. The minimums are below what a third
+    /// Checks that the fixed seeds have exercised each feature. The minimums are below what a third
     /// of them gives, so that a harmless change of the random choices does not fail here.
     fn assert_enough(&self) {
         let counts = &self.counts;

@@ -10,6 +10,7 @@ use bellwether_base::exec::crontab::moved_line;
 use bellwether_base::exec::policy::{PolicyStatus, UserState};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::Rng;
+use bellwether_base::seeds::Seeds;
 use bellwether_core::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
 use bellwether_core::store::{
     Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, Subject,
@@ -480,8 +481,8 @@ fn live_through_changes(seed: u64) {
 
 #[test]
 fn the_list_has_exactly_the_refusals_that_the_policies_imply() {
-    let seeds = std::env::var("PROBLEM_SEEDS").map_or(4, |text| text.parse().expect("a number"));
-    for seed in 0..seeds {
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "PROBLEM", 4, 2);
+    for seed in seeds.iter() {
         live_through_changes(seed);
     }
 }

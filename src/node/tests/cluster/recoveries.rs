@@ -9,6 +9,7 @@ use std::panic::catch_unwind;
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::ident::{ClusterId, Index, JobId, Lineage, StoreId};
 use bellwether_base::rng::Rng;
+use bellwether_base::seeds::Seeds;
 use bellwether_base::time::{Second, Wall};
 use bellwether_consensus::journal::{Hard, RawRecord};
 use bellwether_core::store::{Entry, Reason, Record};
@@ -25,6 +26,8 @@ use crate::{Input, Recovery};
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 24;
+/// Further ones in CI.
+const FRESH_SEEDS: u64 = 6;
 const TWICE: &str = "starts before and after the recovery";
 
 /// What a fire is for. A record is known by its index and time, because both clusters use the
@@ -38,16 +41,20 @@ enum Cause {
 
 #[test]
 fn no_due_time_starts_twice_across_a_recovery() {
-    let seeds = std::env::var("CLUSTER_SEEDS").ok().and_then(|text| text.parse().ok());
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", SEEDS, FRESH_SEEDS);
     let mut lost_runs = 0;
     let mut lost_records = 0;
-    for seed in 0..seeds.unwrap_or(SEEDS) {
+    for seed in seeds.iter() {
         println!("seed {seed}");
         let (runs, records) = lose_and_recover(seed);
-        (lost_runs, lost_records) = (lost_runs + runs, lost_records + records);
+        if !seeds.is_fresh(seed) {
+            lost_runs += runs;
+            lost_records += records;
+        }
     }
     println!("{lost_runs} runs and {lost_records} records were lost");
-    assert!(lost_runs > 0 && lost_records > 0, "the survivors have lost nothing");
+    let has_lost = lost_runs > 0 && lost_records > 0;
+    assert!(has_lost || !seeds.has_all_fixed(), "the survivors have lost nothing");
 }
 
 #[test]

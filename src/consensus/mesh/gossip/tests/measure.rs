@@ -3,8 +3,9 @@
 //! `GOSSIP_MINUTES=n` for so long, `GOSSIP_LOST=n` with so many of a thousand datagrams lost; best
 //! in a release build.
 
-use super::sim::{Net, World, number, seeds};
+use super::sim::{Net, World};
 use super::*;
+use bellwether_base::seeds::{Seeds, number};
 use std::time::Duration;
 
 /// Most deaths in each world, and the time between them.
@@ -33,9 +34,12 @@ fn losses() -> Vec<u64> {
 #[test]
 fn all_members_learn_of_a_death_in_time() {
     let count = nodes();
+    // The bound is for a percentile, which the few deaths of a fresh seed may exceed by chance.
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "GOSSIP", 1, 0);
     let mut slowest = Vec::new();
     for lost in losses() {
-        let deaths: Vec<[u64; 5]> = seeds(1).flat_map(|seed| deaths(count, lost, seed)).collect();
+        let deaths: Vec<[u64; 5]> =
+            seeds.iter().flat_map(|seed| deaths(count, lost, seed)).collect();
         let stage = |at: usize| deaths.iter().map(|ms| ms[at]).collect::<Vec<u64>>();
         let stages = STAGES.iter().enumerate().map(|(at, what)| {
             let ms = stage(at);

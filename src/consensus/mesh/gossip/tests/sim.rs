@@ -334,15 +334,3 @@ impl World {
         self.now + Duration::from_micros(us)
     }
 }
-
-/// The seeds to try: the one that `GOSSIP_SEED` names, or as many as `GOSSIP_SEEDS` says.
-pub(super) fn seeds(unless_said: u64) -> std::ops::Range<u64> {
-    match number("GOSSIP_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("GOSSIP_SEEDS").unwrap_or(unless_said),
-    }
-}
-
-pub(super) fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|value| value.parse().ok())
-}

@@ -1,8 +1,13 @@
 //! What a whole cluster achieves, also on a bad network.
 
-use super::sim::{Net, World, seeds};
+use super::sim::{Net, World};
 use super::*;
+use bellwether_base::seeds::Seeds;
 use std::time::Duration;
+
+fn seeds(fixed_count: u64) -> Seeds {
+    Seeds::choose(env!("CARGO_PKG_NAME"), "GOSSIP", fixed_count, 1)
+}
 
 fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -14,7 +19,7 @@ fn rough(lost: u64) -> Net {
 
 #[test]
 fn nodes_that_know_one_address_find_all_others() {
-    for seed in seeds(4) {
+    for seed in seeds(4).iter() {
         for count in [1, 2, 3, 40] {
             let mut world = World::new(count, rough(20), seed);
             let took = world.run_until(seconds(60), World::is_converged);
@@ -25,7 +30,7 @@ fn nodes_that_know_one_address_find_all_others() {
 
 #[test]
 fn all_members_learn_who_died_and_who_left() {
-    for seed in seeds(4) {
+    for seed in seeds(4).iter() {
         let mut world = World::acquainted(30, rough(50), seed);
         world.run_for(seconds(5));
         world.crash(3);
@@ -45,7 +50,7 @@ fn all_members_learn_who_died_and_who_left() {
 
 #[test]
 fn false_deaths_are_refuted_on_a_bad_network() {
-    for seed in seeds(3) {
+    for seed in seeds(3).iter() {
         for lost in [50, 200] {
             let mut world = World::acquainted(30, rough(lost), seed);
             world.run_for(seconds(120));
@@ -69,7 +74,7 @@ fn false_deaths_are_refuted_on_a_bad_network() {
 
 #[test]
 fn the_two_sides_of_a_partition_find_each_other_again() {
-    for seed in seeds(3) {
+    for seed in seeds(3).iter() {
         let mut world = World::acquainted(20, Net::lan(0), seed);
         world.run_for(seconds(5));
         (0..7).for_each(|at| world.nodes[at].side = 1);
@@ -93,7 +98,7 @@ fn the_two_sides_of_a_partition_find_each_other_again() {
 
 #[test]
 fn replayed_datagrams_change_nothing() {
-    for seed in seeds(3) {
+    for seed in seeds(3).iter() {
         let mut world = World::acquainted(12, rough(20), seed);
         world.run_for(seconds(20));
         let recorded = world.old.len();
@@ -121,7 +126,7 @@ fn replayed_datagrams_change_nothing() {
 
 #[test]
 fn suspended_nodes_return_and_suspect_nobody() {
-    for seed in seeds(3) {
+    for seed in seeds(3).iter() {
         let mut world = World::acquainted(20, rough(20), seed);
         world.run_for(seconds(5));
         for at in 0..3 {
@@ -141,7 +146,7 @@ fn suspended_nodes_return_and_suspect_nobody() {
 /// it to each other again and again, and never forgot it.
 #[test]
 fn after_random_crashes_all_nodes_agree_again() {
-    for seed in seeds(3).chain([60]) {
+    for seed in [60].into_iter().chain(seeds(3).iter()) {
         let mut world = World::new(25, rough(100), seed);
         for _ in 0..40 {
             let at = world.below(25);

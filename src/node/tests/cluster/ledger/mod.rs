@@ -33,6 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bellwether_base::fault::Injection;
+use bellwether_base::seeds::Seeds;
 
 pub(super) use attention::{LATE_IS_OVERDUE, SHOWN_IS_UNDONE, UNDONE_IS_SHOWN};
 use attention::{NEEDLESS, UNTOLD};
@@ -50,7 +51,9 @@ use work::Work;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 90;
-/// The least that these must have exercised: about a third of what they do.
+/// Further ones in CI.
+const FRESH_SEEDS: u64 = 18;
+/// The least that the fixed seeds must have exercised: about a third of what they do.
 const MINIMUMS: [(&str, u64); 28] = [
     ("due times", 1_000),
     ("Waived(Overlap)", 8),
@@ -113,12 +116,7 @@ fn the_books_balance_in_rare_cases() {
 
 #[test]
 fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let first = number("LEDGER_FROM").unwrap_or(0);
-    let seeds = match number("LEDGER_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => first..first + number("LEDGER_SEEDS").unwrap_or(SEEDS),
-    };
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "LEDGER", SEEDS, FRESH_SEEDS);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong =
         wrong.map(|name| super::injected_faults::named(&name).expect("a mistake of that name"));
@@ -126,7 +124,7 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
     let mut counts = BTreeMap::<String, u64>::new();
     let mut coverage = Coverage::default();
     let mut failed = Vec::new();
-    for seed in seeds.clone() {
+    for seed in seeds.iter() {
         let Ok(audit) = catch_unwind(AssertUnwindSafe(|| Audit::of(Trial::new(seed)))) else {
             println!("LEDGER_SEED={seed} panics");
             failed.push(seed);
@@ -136,8 +134,11 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
             audit.print_complaints(seed);
             failed.push(seed);
         }
-        if number("LEDGER_SEED").is_some() {
+        if seeds.is_replay() {
             audit.print_story();
+        }
+        if seeds.is_fresh(seed) {
+            continue;
         }
         coverage.add(&audit.story, &audit.works, &audit.trial.happenings);
         for (what, count) in audit.balance.counts {
@@ -147,14 +148,14 @@ fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
     let count = |what: &str| counts.get(what).copied().unwrap_or(0);
     let doubts = count("due times with two answers");
     let unstarted = count("due times without a process");
-    if seeds.end - seeds.start > 1 {
+    if !seeds.is_replay() {
         println!("{counts:#?}\n{}", coverage.report());
         let all = count("due times");
         println!("two answers for {doubts} of {all} due times, {unstarted} without a process");
     }
     println!("{UNTOLD}: {}\n{NEEDLESS}: {}", count(UNTOLD), count(NEEDLESS));
     assert!(failed.is_empty(), "the books do not balance with the seeds {failed:?}");
-    if seeds.start == 0 && seeds.end >= SEEDS {
+    if seeds.has_all_fixed() {
         for (what, minimum) in MINIMUMS {
             assert!(count(what) >= minimum, "only {} {what}, and not {minimum}", count(what));
         }

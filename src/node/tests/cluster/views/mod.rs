@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bellwether_base::fault::Injection;
+use bellwether_base::seeds::Seeds;
 
 use super::machine::{MS, SECOND};
 pub(super) use calm::{MISSED_IS_TRUE, OUTCOME_IS_TRUE};
@@ -29,6 +30,8 @@ use trial::Trial;
 
 /// Number of simulations in an ordinary test run.
 const SEEDS: u64 = 8;
+/// Further ones in CI.
+const FRESH_SEEDS: u64 = 3;
 
 const STAGES: [fn(&mut Trial); 9] = [
     Trial::create_jobs,
@@ -42,7 +45,7 @@ const STAGES: [fn(&mut Trial); 9] = [
     check_the_past,
 ];
 
-/// The least that the usual seeds must have exercised: about a third of what they do. A single word
+/// The least that the fixed seeds must have exercised: about a third of what they do. A single word
 /// is the event of a notification.
 const MINIMUMS: [(&str, u64); 26] = [
     ("due times", 600),
@@ -75,20 +78,14 @@ const MINIMUMS: [(&str, u64); 26] = [
 
 #[test]
 fn each_view_tells_what_the_processes_have_done() {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let first = number("VIEW_FROM").unwrap_or(0);
-    let seeds = match number("VIEW_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => first..first + number("VIEW_SEEDS").unwrap_or(SEEDS),
-    };
+    let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "VIEW", SEEDS, FRESH_SEEDS);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
     let wrong =
         wrong.map(|name| super::injected_faults::named(&name).expect("a mistake of that name"));
     let _making = Injection::new(wrong);
-    let has_usual_seeds = seeds.start == 0 && seeds.end >= SEEDS;
     let mut seen = BTreeMap::<&str, u64>::new();
     let mut failed = Vec::new();
-    for seed in seeds {
+    for seed in seeds.iter() {
         let mut trial = Trial::new(seed);
         for stage in STAGES {
             if let Err(panic) = catch_unwind(AssertUnwindSafe(|| stage(&mut trial))) {
@@ -100,6 +97,9 @@ fn each_view_tells_what_the_processes_have_done() {
             println!("VIEW_SEED={seed} fails:\n{}", trial.report());
             failed.push(seed);
         }
+        if seeds.is_fresh(seed) {
+            continue;
+        }
         for (what, count) in trial.seen {
             *seen.entry(what).or_default() += count;
         }
@@ -108,7 +108,7 @@ fn each_view_tells_what_the_processes_have_done() {
     assert!(failed.is_empty(), "the views are wrong with the seeds {failed:?}");
     for (what, minimum) in MINIMUMS {
         let count = seen.get(what).copied().unwrap_or(0);
-        let is_enough = count >= minimum || !has_usual_seeds;
+        let is_enough = count >= minimum || !seeds.has_all_fixed();
         assert!(is_enough, "only {count} {what}, and {minimum} are expected");
     }
 }
