@@ -15,7 +15,7 @@ use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_core::schedule::Scheduler;
 use bellwether_core::store::{
     AuditAction, AuditCounts, Ending, Entry, FinalState, Finished, Member, MemberState, Operation,
-    Reason, Record, Retry, RunState, SCHEMA, Servers, Skip, SkipReason, State,
+    Reason, Record, Retry, RunState, SCHEMA, Servers, SkipReason, State,
 };
 use bellwether_cron::Zones;
 
@@ -65,22 +65,10 @@ impl Recovery {
     pub fn give_up(&mut self, why: Reason, runs_log: &[RunsRecord], zones: &dyn Zones) {
         self.end_runs(why, runs_log);
         // The ends above may have added such fires.
-        let now = self.now.wall.second();
-        let clock_era = self.state.clock_era();
         for (job, end) in self.state.chained().collect::<Vec<_>>() {
             self.lost_runs += 1;
-            self.add(Record::Skip(Skip {
-                job,
-                clock_era,
-                after: now,
-                until: now,
-                first: now,
-                count: 1,
-                more: false,
-                reason: SkipReason::Lost,
-                node: None,
-                parent: Some(end),
-            }));
+            let skip = self.state.child_skip(job, SkipReason::Lost, end, self.now.wall);
+            self.add(Record::Skip(skip));
         }
         if is_injected(InjectedFault::RecoveryCatchesUp) {
             return;
@@ -88,7 +76,7 @@ impl Recovery {
         let mut scheduler = Scheduler::default();
         scheduler.become_leader(&self.state, zones, self.now);
         // Due times in a pause never run, and a skip that includes one has no effect.
-        let until = self.state.owed_until(now);
+        let until = self.state.owed_until(self.now.wall.second());
         for record in scheduler.give_up(&self.state, until, SkipReason::Lost) {
             if let Record::Skip(skip) = &record {
                 self.lost_due_times += u64::from(skip.count);

@@ -282,16 +282,6 @@ fn skip(
         Some(origin) if spec.run_on == RunOn::Parent => origin.nodes.clone(),
         Some(_) | None => first_nodes(state, spec),
     };
-    Record::Skip(Skip {
-        job: job.id,
-        clock_era: state.clock_era(),
-        after,
-        until,
-        first: until,
-        count: 1,
-        more: false,
-        reason,
-        parent,
-        node: state.missing_node(job, &nodes, reason),
-    })
+    let node = state.missing_node(job, &nodes, reason);
+    Record::Skip(Skip { after, parent, node, ..state.single_skip(job.id, until, reason) })
 }

@@ -361,20 +361,9 @@ impl State {
     }
 
     /// The skip of the fire of a child for `end`.
-    fn child_skip(&self, job: JobId, reason: SkipReason, end: Index, wall: Wall) -> Skip {
-        let now = wall.second();
-        Skip {
-            job,
-            clock_era: self.clock_era,
-            after: now,
-            until: now,
-            first: now,
-            count: 1,
-            more: false,
-            reason,
-            parent: Some(end),
-            node: None,
-        }
+    #[doc(hidden)]
+    pub fn child_skip(&self, job: JobId, reason: SkipReason, end: Index, wall: Wall) -> Skip {
+        Skip { parent: Some(end), ..self.single_skip(job, wall.second(), reason) }
     }
 
     /// Adds every job of a loaded snapshot to the children of its parent. Returns false if a parent

@@ -3,8 +3,8 @@
 //! Consecutive ones share one entry, so that the last real runs stay in the history while a job
 //! cannot run. A fire of which no run has started becomes such an entry, too.
 
-use bellwether_base::ident::{Index, NodeId};
-use bellwether_base::time::Wall;
+use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::time::{Second, Wall};
 use bellwether_job::node_files::NODE_TAG;
 use bellwether_job::{Feature, SpecReader};
 
@@ -58,16 +58,10 @@ impl State {
         }
         let until = claim.due.unwrap_or(wall.second());
         Some(Skip {
-            job: job.id,
-            clock_era: self.clock_era,
             after: if claim.due.is_some() { job.decided_until } else { until },
-            until,
-            first: until,
-            count: 1,
-            more: false,
-            reason,
             parent: claim.parent,
             node: self.missing_node(job, &claim.targets, reason),
+            ..self.single_skip(job.id, until, reason)
         })
     }
 
@@ -139,17 +133,27 @@ impl State {
         }
         let until = fire.due_second();
         Some(Skip {
-            job: job.id,
-            clock_era: self.clock_era,
             after: until.plus(-1),
-            until,
-            first: until,
+            parent: if fire.due.is_none() { Some(index) } else { None },
+            node: self.missing_node(job, &nodes, reason),
+            ..self.single_skip(job.id, until, reason)
+        })
+    }
+
+    /// The skip of one fire of `job` at `at`. For a due time, the caller sets `after`.
+    pub(crate) fn single_skip(&self, job: JobId, at: Second, reason: SkipReason) -> Skip {
+        Skip {
+            job,
+            clock_era: self.clock_era,
+            after: at,
+            until: at,
+            first: at,
             count: 1,
             more: false,
             reason,
-            parent: if fire.due.is_none() { Some(index) } else { None },
-            node: self.missing_node(job, &nodes, reason),
-        })
+            parent: None,
+            node: None,
+        }
     }
 
     /// The node to name in a skip of `job` that was meant for `nodes`: the only one, if the due
