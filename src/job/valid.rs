@@ -37,23 +37,28 @@ impl ValidJob {
     /// If the definition is too large.
     pub(super) fn new(mut spec: Spec, stored: Option<&Spec>) -> Result<Self, DefinitionError> {
         let warnings = clear_disabling(&mut spec, stored);
-        let mut canonical = spec.to_bytes();
-        if excess_size(&canonical).is_some() && !spec.sent.is_empty() {
-            spec.sent.values.clear();
-            canonical = spec.to_bytes();
+        let mut job = Self::unchecked(spec, warnings);
+        if excess_size(&job.canonical).is_some() && !job.spec.sent.is_empty() {
+            job.spec.sent.values.clear();
+            job.canonical = job.spec.to_bytes();
         }
-        match excess_size(&canonical) {
-            None => Ok(Self {
-                spec,
-                canonical,
-                has_mem_limit: false,
-                has_default_run_on: None,
-                ignored: Vec::new(),
-                warnings,
-            }),
+        match excess_size(&job.canonical) {
+            None => Ok(job),
             Some(size) => Err(DefinitionError::of_whole(format!(
                 "the job is {size} bytes long as it is stored, at most {SPEC_MAX_BYTES} are allowed"
             ))),
+        }
+    }
+
+    /// Takes `spec` as valid, without a check of its size.
+    pub(super) fn unchecked(spec: Spec, warnings: Vec<String>) -> Self {
+        Self {
+            canonical: spec.to_bytes(),
+            spec,
+            has_mem_limit: false,
+            has_default_run_on: None,
+            ignored: Vec::new(),
+            warnings,
         }
     }
 
@@ -77,14 +82,7 @@ impl ValidJob {
         }
         spec.set_disabled_until(until);
         let warnings = clear_disabling(&mut spec, Some(stored));
-        Ok(Self {
-            canonical: spec.to_bytes(),
-            spec,
-            has_mem_limit: false,
-            has_default_run_on: None,
-            ignored: Vec::new(),
-            warnings,
-        })
+        Ok(Self::unchecked(spec, warnings))
     }
 
     /// The earlier definition `spec`, to replace `stored` at `now`. It is not checked again. An
@@ -103,14 +101,7 @@ impl ValidJob {
         if spec.disabled {
             warnings.push("disabled: the job stays disabled".into());
         }
-        Self {
-            canonical: spec.to_bytes(),
-            spec,
-            has_mem_limit: false,
-            has_default_run_on: None,
-            ignored: Vec::new(),
-            warnings,
-        }
+        Self::unchecked(spec, warnings)
     }
 
     /// The same job for the account `uid` of its user.

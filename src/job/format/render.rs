@@ -5,7 +5,7 @@
 //! cheap.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use bellwether_base::time::Wall;
 use bellwether_json::object::{JsonSchema, ToJson, json_struct};
@@ -13,7 +13,7 @@ use bellwether_json::rfc3339;
 use bellwether_json::string::JsonStr;
 
 use super::canonical;
-use crate::fields::value::Word;
+use crate::fields::value::{FieldType, Word};
 
 json_struct! {
     /// The values of a job object that the cluster sets. A time is null if there is no such event.
@@ -170,8 +170,7 @@ impl<'de> Deserialize<'de> for Status {
 
 impl JsonSchema for Status {
     fn schema() -> Value {
-        let words: Vec<&str> = Self::WORDS.iter().map(|(_, word)| *word).collect();
-        json!({ "type": "string", "enum": words })
+        Self::json_schema(&())
     }
 }
 

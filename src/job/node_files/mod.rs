@@ -141,15 +141,7 @@ impl ValidJob {
     pub fn retired(stored: &Spec) -> Self {
         let mut spec = Spec { disabled: true, source_disabled: true, ..stored.clone() };
         spec.set_disabled_until(None);
-        let canonical = spec.to_bytes();
-        Self {
-            has_default_run_on: None,
-            spec,
-            canonical,
-            has_mem_limit: false,
-            ignored: Vec::new(),
-            warnings: Vec::new(),
-        }
+        Self::unchecked(spec, Vec::new())
     }
 }
 
