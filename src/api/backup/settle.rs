@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
+use bellwether_base::text::abridged;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{ChainError, Job, check_chain};
 use bellwether_job::SpecReader;
@@ -140,7 +141,8 @@ impl SetMembers {
         let is_most = links.is_empty() || 2 * count > all;
         let allowed_by_default = if is_most { 0 } else { PRUNED_MAX };
         if count > allowed.unwrap_or(allowed_by_default) {
-            let names = named(jobs.iter().map(|job| &*job.name));
+            let names: Vec<&str> = jobs.iter().map(|job| &*job.name).collect();
+            let names = abridged(&names, NAMED_MAX);
             let detail =
                 format!("{count} of the {all} jobs in the set \"{set}\" would be deleted: {names}");
             return Err(conflict(&detail).with_remedy(Remedy::DeleteUpTo(count)));
@@ -289,11 +291,4 @@ pub fn unlinked(error: &ChainError) -> ApiError {
 fn orphaned(child: &str) -> ApiError {
     let detail = format!("the parent_job of \"{child}\" would be deleted; change that job first");
     ApiError::new(ErrorCode::HasDependents, detail)
-}
-
-/// The first of `names`, and the number of the others.
-fn named<'n>(names: impl ExactSizeIterator<Item = &'n str>) -> String {
-    let more = names.len().saturating_sub(NAMED_MAX);
-    let shown = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
-    if more > 0 { format!("{shown} and {more} more") } else { shown }
 }

@@ -2,23 +2,20 @@
 
 use std::time::Duration;
 
-use bellwether_base::time::{Mono, Second, Wall};
+use bellwether_base::time::{Mono, Second};
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{JobCursor, StateChange};
-use bellwether_cron::moment::Direction;
 
 use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::ended_runs::{is_frequent, wanted};
 use crate::error::ApiError;
-use crate::router::params::{FROM, REACHES, STEP};
+use crate::router::params::{FROM, STEP};
 use crate::{ApiView, Call};
 
 /// Most steps of a timeline, and its shortest and usual step, in seconds.
 const STEPS_MAX: i64 = 1_000;
 const STEP_MIN: i64 = 60;
 const STEP_DEFAULT: i64 = 900;
-/// How far a timeline reaches back without `from`, and ahead without `until`, in seconds.
-const REACH: i64 = 12 * 3_600;
 /// How long the counts are used for further requests: if jobs have changed since, and if not.
 const CHANGED_USED: Duration = Duration::from_secs(2);
 const UNCHANGED_USED: Duration = Duration::from_secs(60);
@@ -39,7 +36,6 @@ impl Steps {
     /// # Errors
     /// 400 for an invalid value, and for too many steps.
     pub(crate) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
-        let now = call.view.now.wall.second();
         let step = match call.duration(&STEP)? {
             None => STEP_DEFAULT,
             Some(step) => {
@@ -50,10 +46,7 @@ impl Steps {
                 seconds
             }
         };
-        let start = call.time(&FROM, Direction::Past)?;
-        let end = call.end_time(&REACHES, Direction::Future, start)?;
-        let from = start.map_or(now.plus(-REACH), Wall::second);
-        let until = end.map_or(now.plus(REACH), Wall::second);
+        let (from, until) = call.timeline_range()?;
         let first = from.0.div_euclid(step);
         let last = until.0.saturating_sub(1).div_euclid(step);
         let count = last.saturating_sub(first).saturating_add(1);

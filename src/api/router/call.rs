@@ -7,18 +7,21 @@ use std::time::Duration;
 
 use bellwether_base::english::any_of;
 use bellwether_base::text::quoted;
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{Claim, Job};
 use bellwether_cron::moment::{self, Direction, Form, Moment};
 use bellwether_cron::{Zone, duration};
 use bellwether_http::{Headers, Request};
 
 use super::idempotency::has_own_key;
-use super::params::{CONSISTENT, LOCAL_ZONE, MASKED, PRETTY, Param, ParamKind};
+use super::params::{CONSISTENT, FROM, LOCAL_ZONE, MASKED, PRETTY, Param, ParamKind, REACHES};
 use crate::auth::caller::Caller;
 use crate::change::{Change, Editor};
 use crate::error::{ApiError, ErrorCode};
 use crate::{ApiAction, ApiView, ChangeKey, ChangeRequest, JobStyle, OnApplied, wants_pretty};
+
+/// How far a timeline reaches back without `from`, and ahead without `until`, in seconds.
+const REACH: i64 = 12 * 3_600;
 
 /// A request whose route is known.
 pub(crate) struct Call<'a> {
@@ -167,6 +170,16 @@ impl<'a> Call<'a> {
         start: Option<Wall>,
     ) -> Result<Option<Wall>, ApiError> {
         Ok(self.end_moment(param, direction, start)?.map(|moment| moment.at))
+    }
+
+    /// The `from` and the `until` of a timeline.
+    pub(crate) fn timeline_range(&self) -> Result<(Second, Second), ApiError> {
+        let now = self.view.now.wall.second();
+        let start = self.time(&FROM, Direction::Past)?;
+        let end = self.end_time(&REACHES, Direction::Future, start)?;
+        let from = start.map_or(now.plus(-REACH), Wall::second);
+        let until = end.map_or(now.plus(REACH), Wall::second);
+        Ok((from, until))
     }
 
     /// Like [`Call::end_time`], with the form of the text.

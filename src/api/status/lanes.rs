@@ -12,9 +12,7 @@ use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Job, SKIPS_MAX};
 use bellwether_json::object::ToJson;
 
-use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::Snapshot;
 use crate::response::etag::Responder;
 use crate::response::incremental::{self, next_within, once};
 use crate::response::paging::Page;
@@ -22,6 +20,7 @@ use crate::router::params::{GROUPED, JOB};
 use crate::runs::render::HistoryEntry;
 use crate::status::attention::JobAlerts;
 use crate::status::period::{Period, Severity};
+use crate::status::problems::needing_attention;
 use crate::types::{DueSpan, Lane, Lanes, RunSpan};
 use crate::{ApiView, Call, Handled};
 
@@ -85,14 +84,6 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         };
         Ok(responder.json(shown.to_json(), None))
     }))
-}
-
-/// The jobs that need attention, the newest problem first.
-fn needing_attention(view: &ApiView<'_>) -> Result<Snapshot, Pending> {
-    let is_paused = view.state.paused().is_some();
-    let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
-    let count = jobs.count_before(view.now.wall.second().0.saturating_add(1));
-    Ok(jobs.snapshot(0..count).reversed())
 }
 
 fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Lane {

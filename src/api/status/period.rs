@@ -5,10 +5,9 @@ use std::rc::Rc;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{FinalState, Job};
-use bellwether_cron::moment::Direction;
 
 use crate::index::order::Rank;
-use crate::router::params::{FROM, REACHES};
+use crate::router::params::FROM;
 use crate::runs::activity::unknown_since;
 use crate::runs::history::{id_of, newest_first};
 use crate::runs::outcomes::Selection;
@@ -20,8 +19,6 @@ use crate::{ApiError, ApiView, Call};
 const SLOTS: i64 = 96;
 /// The longest period, in seconds.
 const PERIOD_MAX: i64 = 31 * 86_400;
-/// How far the period reaches back and ahead by default, in seconds.
-const REACH: i64 = 12 * 3_600;
 /// All periods that begin and end in the same hours share one list of jobs.
 const HOUR: i64 = 3_600;
 
@@ -50,11 +47,7 @@ impl Period {
     /// # Errors
     /// 400 for an invalid time, and for a period that is empty or too long.
     pub(super) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
-        let now = call.view.now.wall.second();
-        let start = call.time(&FROM, Direction::Past)?;
-        let end = call.end_time(&REACHES, Direction::Future, start)?;
-        let from = start.map_or(now.plus(-REACH), Wall::second);
-        let until = end.map_or(now.plus(REACH), Wall::second);
+        let (from, until) = call.timeline_range()?;
         if !(1..=PERIOD_MAX).contains(&(until - from)) {
             return Err(FROM.invalid("must be before until, by at most 31 days"));
         }

@@ -44,18 +44,21 @@ pub(crate) struct CandidateLists<'a> {
 
 impl Candidates {
     pub(crate) fn lists(&mut self, view: &ApiView<'_>) -> Result<CandidateLists<'_>, Pending> {
-        let newest = |query: ListQuery, before: i64| {
-            let jobs = view.overview.list(view, query)?;
-            Ok(jobs.snapshot(0..jobs.count_before(before)).reversed())
-        };
-        let is_paused = view.state.paused().is_some();
-        let now = view.now.wall.second().0.saturating_add(1);
-        let of_health =
-            once(&mut self.of_health, || newest(ListQuery::Attention { is_paused }, now))?;
-        let of_incidents =
-            once(&mut self.of_incidents, || newest(ListQuery::OtherIncidents, i64::MAX))?;
+        let of_health = once(&mut self.of_health, || needing_attention(view))?;
+        let of_incidents = once(&mut self.of_incidents, || {
+            let jobs = view.overview.list(view, ListQuery::OtherIncidents)?;
+            Ok(jobs.snapshot(0..jobs.count_before(i64::MAX)).reversed())
+        })?;
         Ok(CandidateLists { of_health, of_incidents })
     }
+}
+
+/// The jobs that may be failing, late or long, the newest problem first.
+pub(super) fn needing_attention(view: &ApiView<'_>) -> Result<Snapshot, Pending> {
+    let is_paused = view.state.paused().is_some();
+    let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
+    let count = jobs.count_before(view.now.wall.second().0.saturating_add(1));
+    Ok(jobs.snapshot(0..count).reversed())
 }
 
 /// The jobs that need attention.

@@ -10,6 +10,7 @@ use bellwether_json::object::ToJson;
 
 use super::attention::JobAlerts;
 use super::groups::{Row, Rows};
+use super::problems::needing_attention;
 use crate::index::due_counter::{DueCounter, TooMuchWork, add};
 use crate::index::due_times::{DueCounts, Steps};
 use crate::index::ended_runs::{EndedRuns, RETRIED};
@@ -239,12 +240,7 @@ impl AlertList {
         view: &ApiView<'_>,
         budget: &mut Budget,
     ) -> Result<Window<JobAlerts>, Pending> {
-        let now = view.now.wall.second();
-        let is_paused = view.state.paused().is_some();
-        let jobs = once(&mut self.jobs, || {
-            let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
-            Ok(jobs.snapshot(0..jobs.count_before(now.0.saturating_add(1))).reversed())
-        })?;
+        let jobs = once(&mut self.jobs, || needing_attention(view))?;
         while self.found.len() < self.page.items_needed() {
             let Some(RankedJob { id, .. }) = next_within(budget, jobs)? else { break };
             budget.spend(1);
