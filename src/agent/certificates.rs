@@ -6,12 +6,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bellwether_base::text::escape_control;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_cron::civil::format_utc;
 use bellwether_sys::file::read_limited;
 
-use super::secrets::{self, Reader};
+use super::secrets::{self, Reader, shown};
 use bellwether_tls::{self as tls, Identity, Lifetime, Pem, Server, Validity};
 
 /// Maximum size of a file with certificates, in bytes. The trust store of a system fits.
@@ -197,10 +196,6 @@ fn check_access(path: &Path, reader: Reader) -> Result<(), String> {
     } else {
         Ok(())
     }
-}
-
-fn shown(path: &Path) -> String {
-    escape_control(&path.to_string_lossy())
 }
 
 #[cfg(test)]

@@ -149,7 +149,8 @@ pub(crate) fn read_password(path: &Path, reader: Reader) -> Result<String, Strin
     Ok(read_private(path, reader)?.trim_end_matches(['\r', '\n']).to_owned())
 }
 
-fn shown(path: &Path) -> String {
+/// The path as text that can be printed.
+pub(crate) fn shown(path: &Path) -> String {
     escape_control(&path.to_string_lossy())
 }
 

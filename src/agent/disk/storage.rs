@@ -139,8 +139,7 @@ impl Storage for FileStorage {
     fn append(&mut self, file: &str, bytes: &[u8]) -> Stored<()> {
         // Get the length by name, not from the open handle, to notice a file that was deleted.
         let end = self.length(file).map_err(|error| gone("write", file, error))?;
-        let written = self.writable(file).and_then(|to| to.write_all_at(bytes, end));
-        written.map_err(|error| failed("write", file, &error))
+        self.write_at(file, end, bytes)
     }
 
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Stored<()> {
