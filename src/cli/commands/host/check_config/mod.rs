@@ -14,12 +14,12 @@ use log::warn;
 use bellwether_api::Role;
 use bellwether_base::exec::policy::{GROUP_PREFIX, UserState};
 use bellwether_base::key_value;
-use bellwether_base::text::escape_control;
 use bellwether_core::settings;
 use bellwether_launcher::{POLICY_KEYS, PolicyFile, parse_policy};
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 
+use crate::datadir::shown;
 use crate::{UsageError, print};
 use bellwether_agent::secrets::{self, Reader};
 use bellwether_agent::{Account, AgentSettings, check};
@@ -225,10 +225,6 @@ impl Report {
         let code = print(&valid, out);
         if errors.is_empty() { code } else { UsageError { errors, see }.report(err) }
     }
-}
-
-fn shown(path: &Path) -> String {
-    escape_control(&path.to_string_lossy())
 }
 
 fn is_same_file(path: &Path, installed: &str) -> bool {
