@@ -45,8 +45,8 @@ export function triageList() {
       const all = [...open, ...silenced, ...ended];
       const detailed = all.filter((row) => opened.has(keyOf(row)));
       const quoted = all.filter((row) => hasOutput(row) && !row.author).slice(0, OUTPUTS_MAX);
-      // The buttons of a row depend on the role. If the user has several, the job decides which one
-      // applies.
+      // The buttons of a row depend on the role. If the user has several, their scopes decide which
+      // one applies, so each job is fetched.
       const jobs = hasSeveralRoles() ? all : detailed;
       read.poll([
         ...detailed.map(runOf), ...detailed.map(versionsAddress),

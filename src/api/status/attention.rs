@@ -1,5 +1,5 @@
-//! Finds the jobs that need attention: those that fail, that are late, or that have a run which
-//! takes much longer than usual.
+//! Finds the jobs that need attention: those that fail, are late, have another open incident, or
+//! have a run which takes much longer than usual.
 //!
 //! Nobody has to set a limit for late or long: [`JobHealth`] derives both from the schedule and the
 //! history of the job.

@@ -21,8 +21,7 @@ use crate::types::{JobGroup, JobProblems, JobStateName};
 /// Most jobs and job groups that are examined for each [`CandidateKind`]. Further candidates are
 /// only counted.
 const EXAMINED_MAX: usize = 100;
-/// How many entries of `problem_groups` a client is assumed to show, even if it shows only the
-/// first few.
+/// The number of entries of `problem_groups` that every client shows.
 const LEADING: usize = 5;
 
 /// The jobs that may have a problem according to the indexes, in two lists. Each list has the

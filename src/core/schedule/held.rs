@@ -21,7 +21,7 @@ enum Absentee {
     Node,
     /// A voter, without which there was no leader.
     Voter,
-    /// Any node, for which a run of the parent has waited beyond the next due time.
+    /// Any node: a run of the parent has waited for it until after the next due time.
     Anyone,
 }
 
@@ -46,9 +46,12 @@ fn is_catching_up(state: &State, job: &Job, incident: &Incident) -> bool {
     })
 }
 
-/// Whether the alerts that `job` is late or has misses are held back at `now`. For a job with open
-/// misses, all of them must be held back. Otherwise a job with a [`deadline_source`] follows that
-/// job, and any other needs an open run on a node within the grace period of its stop.
+/// Whether the alerts that `job` is late or has misses are held back at `now`. The first case that
+/// applies decides:
+///
+/// 1. The job has open misses: whether all of them are held back.
+/// 2. It has a [`deadline_source`]: whether that job is held.
+/// 3. Whether it has an open run on a node that is within the grace period of its stop.
 pub fn is_job_held(state: &State, job: &Job, now: Wall) -> bool {
     let mut misses = job.incidents().open().iter().filter(|it| it.is_unstarted()).peekable();
     if misses.peek().is_some() {

@@ -15,7 +15,7 @@ use crate::store::{DueTime, Execution, FinalState, Fire, FireTrigger, Job, State
 pub struct Repeated {
     /// The runs.
     pub runs: Vec<Execution>,
-    /// Whether the due time was skipped, and has no result on any node.
+    /// Whether the due time has only a skip, and no result on any node.
     pub is_skip: bool,
 }
 
@@ -42,8 +42,8 @@ impl Repeated {
 pub struct Unsuccessful {
     /// The results whose work must certainly be done again, such as a failure or a miss.
     pub lacking: Repeated,
-    /// The results that are repeated only if a user names the due time: a lost run may have
-    /// succeeded, and a run may have been skipped or killed on purpose.
+    /// The results that are repeated only if a user names the due time: a lost run of a job that is
+    /// not idempotent, and a run that was skipped or killed on purpose.
     pub doubtful: Repeated,
 }
 
@@ -76,8 +76,8 @@ impl Unsuccessful {
 
 impl<'a> PastTimes<'a> {
     /// The due times of `job` in `range`, by their second. A range of skips contributes at most its
-    /// first `max`. A manual run counts as a due time only once it has been rerun. If several are
-    /// in one second, an open one is preferred, and then one that needs a rerun.
+    /// first `max` due times. A manual run counts as a due time only once it has been rerun. If
+    /// several are in one second, an open one is preferred, and then one that needs a rerun.
     pub fn due_times(
         self,
         job: &'a Job,

@@ -39,13 +39,13 @@ pub(super) struct OwedDueTime<'a> {
 pub(super) struct Miss {
     /// The node that owes it; `None` if any node of the job may do it.
     pub(super) node: Place,
-    /// The missed runs; none if the due time was skipped.
+    /// The missed runs; none if the due time has only a skip.
     pub(super) runs: Vec<Execution>,
     /// When it was recorded as missed.
     pub(super) recorded: Wall,
     /// The end of its catch-up window.
     pub(super) until: Second,
-    /// Whether an open fire must end before it is known that this miss is to be caught up.
+    /// Whether the decision to catch it up waits for the end of an open fire.
     pub(super) must_wait: bool,
 }
 

@@ -1,4 +1,7 @@
 //! Decides what the results of runs mean for the incidents of their job.
+//!
+//! A failed, lost or missed run opens an incident for its node and its parameters, or extends one.
+//! A later success of the same work closes it. `docs/incidents.md` has the rules.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -61,7 +64,7 @@ pub(in crate::store) struct Context<'a> {
     pub(in crate::store) record: Index,
     pub(in crate::store) wall: Wall,
     pub(in crate::store) last_success: Option<Wall>,
-    /// Whether all jobs together may have a further open incident.
+    /// Whether the cluster is below its limit of open incidents.
     pub(in crate::store) has_room: bool,
     /// Whether the incidents are part of the replicated state; false while a history is replayed.
     pub(in crate::store) is_stored: bool,
@@ -72,7 +75,8 @@ impl Context<'_> {
         IncidentEnd { record: self.record, at: self.wall, closure }
     }
 
-    /// Whether each due time of such work needs a success of its own.
+    /// Whether a later success leaves such an incident open, as it does a miss with
+    /// `catchup = all`: each due time then needs a success of its own.
     fn owes_each(&self, kind: IncidentKind, values: &WorkValues) -> bool {
         kind == IncidentKind::Missed
             && *values == WorkValues::Defaults

@@ -1,8 +1,9 @@
 //! The success of a parent job that a fire of its child follows.
 //!
-//! A child runs when its parent has succeeded on all nodes, except removed ones. If the parent has
-//! failed or was missed on a node, the child waits for a rerun there. If the parent's run there was
-//! skipped or replaced on purpose, no alert asks for a rerun, so the child is recorded as missed.
+//! A child runs when its parent has succeeded on all nodes, except removed and idle ones. If the
+//! parent has failed or was missed on a node, the child waits for a rerun there. If the parent's
+//! run there was skipped or replaced on purpose, no alert asks for a rerun, so the child is
+//! recorded as missed.
 
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
@@ -17,11 +18,10 @@ use crate::store::record::{Ending, FinalState, Reason, SkipReason};
 use crate::store::runs::due_times::DueTime;
 use crate::store::runs::fires::{Fire, FireKind};
 
-/// A due time of a parent job that has succeeded.
+/// The due time of a parent job that a fire of its child follows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Origin {
-    /// The due time. A parent that is itself a child has none, and passes on that of its own
-    /// parent.
+    /// The due time of the first job in the chain of parents.
     pub due: Wall,
     /// The nodes on which it has succeeded, in order.
     pub nodes: Vec<NodeId>,
@@ -31,7 +31,7 @@ pub struct Origin {
     pub is_missed: bool,
 }
 
-// Older schemas lack the other fields, so they have an entry of their own in a snapshot.
+// A snapshot stores `kind` and `is_missed` apart, because older schemas lack them.
 fields!(Origin { due, nodes, ..Self::default() } check Origin::check);
 
 impl Origin {
@@ -62,9 +62,8 @@ pub(in crate::store) struct FollowUp {
     /// The nodes that had succeeded when the children were recorded as missed, because the runs on
     /// the other nodes were skipped or replaced.
     pub(in crate::store) missed_on: Vec<NodeId>,
-    /// The first claim of the due time, if a rerun has given a node its first success. The children
-    /// may already have followed the due time since that claim, because the node was removed
-    /// meanwhile.
+    /// Set if a rerun has given a node its first success: the first claim of the due time. A child
+    /// may have run since that claim, because the node was removed for a while.
     completed_since: Option<Index>,
     /// Whether the late report of a lost run has completed the due time. Unlike a rerun, that does
     /// not repeat a child that has already followed and failed.

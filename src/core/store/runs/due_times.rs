@@ -21,7 +21,7 @@ use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::inputs::Original;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 
-/// One due time, or a range of skipped ones.
+/// One due time, or the range of a skip.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DueTime<'a> {
     /// The due time, or the last one of the range.

@@ -19,7 +19,7 @@ impl State {
         due.wall() + spread.offset(&job.name, node_name)
     }
 
-    /// The runs of a claim that applies, if they wait for their offsets.
+    /// The queued runs for `claim`; `None` unless it is for a due time of a job with `spread`.
     pub(super) fn offset_runs(&self, claim: &Claim, wall: Wall) -> Option<Vec<Run>> {
         let due = claim.decides()?;
         let job = self.job(claim.job)?;
@@ -58,7 +58,7 @@ impl State {
 
     /// The state of a run whose offset has passed, before its lock is requested.
     fn admit_released(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) -> RunState {
-        // A pause cancels runs only at its start, but an earlier due time can be claimed later.
+        // A run that was claimed in the pause, for a time before it, is not cancelled yet.
         if self.paused().is_some() {
             return RunState::Ended(self.cancellation(wall));
         }
@@ -72,6 +72,7 @@ impl State {
 
     /// The end of a run that a suspension cancels before its offset. A suspension excuses only the
     /// due times within it. This run was due before the suspension began, so it is missed.
+    /// Before [`Feature::OwedWork`], it is skipped.
     fn cancellation(&self, wall: Wall) -> Ending {
         let end =
             if self.supports(Feature::OwedWork) { FinalState::Missed } else { FinalState::Skipped };

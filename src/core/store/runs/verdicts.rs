@@ -20,7 +20,8 @@ pub struct JudgedDueTime<'a> {
 }
 
 impl Job {
-    /// The due times since the last success that counts, and that success; newest first.
+    /// The due times since the last success that counts, and that success; newest first. Stops
+    /// early if the newest verdict is that of a rerun of an older due time.
     pub fn verdicts(&self) -> impl Iterator<Item = JudgedDueTime<'_>> {
         let mut due_times = self.due_times();
         let mut has_result = false;
@@ -67,8 +68,8 @@ impl Job {
         failures
     }
 
-    /// The newest due time with a verdict. If that has no error, but an older due time has failed
-    /// after it and the job is still failing, the older one. `None` if the history has dropped the
+    /// The newest due time with a verdict. If it has no error, an older due time takes its place
+    /// that failed later and still makes the job fail. `None` if the history has dropped the
     /// result.
     pub fn last_result(&self) -> Option<DueTime<'_>> {
         let newest = self.ended_due_times().find(|due| self.verdict_of(due).is_some());
