@@ -2,7 +2,7 @@
 //!
 //! To add a command, add a row. A row that changes something has `--dry-run`, and needs an example
 //! in `tests/system/commands/dry_run.rs`. To update bellwether(1), run
-//! `BELLWETHER_TEST_REWRITE=1 cargo test -p bellwether-cli --lib pages`.
+//! `BELLWETHER_TEST_REWRITE=1 cargo test -p bellwether-cli --lib man_pages_are`.
 
 mod admin;
 mod audit;

@@ -1,7 +1,8 @@
 //! Decides what the results of runs mean for the incidents of their job.
 //!
-//! A failed, lost or missed run opens an incident for its node and its parameters, or extends one.
-//! A later success of the same work closes it. `docs/incidents.md` has the rules.
+//! A failed, lost or missed run opens or extends the incident of its work: of its parameters, and
+//! of its node if the job runs on each. A later success of the same work closes it.
+//! `docs/incidents.md` has the rules.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
