@@ -75,6 +75,11 @@ impl Seeds {
         self.chosen.start == 0 && self.chosen.end >= self.fixed_count
     }
 
+    /// Whether the variables repeat a single seed, or later ones than the first.
+    pub fn is_excerpt(&self) -> bool {
+        self.is_replay || self.chosen.start > 0
+    }
+
     /// Whether a variable names a single seed.
     pub fn is_replay(&self) -> bool {
         self.is_replay
