@@ -28,7 +28,7 @@ released=$cache/library-$commit-rust-$("$rustc" --version | cut -d ' ' -f 2)
 current=$dir/current
 mkdir -p "$dir" "$cache"
 
-# With its own settings, it would take three times as long to build.
+# Its own settings, with link-time optimisation, make the build longer.
 if [ ! -x "$tool/bin/cargo-semver-checks" ]; then
     CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_LTO=off \
         CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \

@@ -317,9 +317,7 @@ fields!(Claim {
 } check Claim::check);
 
 /// Schema 1 has booleans as the second and the last byte. To stay compatible, `overlap` encodes
-/// `Allow` and `Forbid` as 0 and 1, and later schemas use further bits of the last byte. So
-/// `overlap` begins with 0 or 1 if runs are not queued, and later schemas use further bits of the
-/// last byte.
+/// `Allow` and `Forbid` as 0 and 1, and later schemas use further bits of the last byte.
 impl Codec for Facts {
     fn encode(&self, out: &mut Encoder) {
         let Self { disabled, overlap, per_node, keep, retries, ends } = self;

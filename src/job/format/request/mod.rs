@@ -134,7 +134,7 @@ impl Draft {
 
     /// The first key with a value that servers of `schema` do not know, and must not ignore.
     pub fn key_beyond(&self, schema: u16) -> Option<&'static str> {
-        // Requests with the keys from before that feature have always been passed on.
+        // The keys that are older than `Feature::Controls` are passed on to any server.
         let schema = schema.max(Feature::Controls.schema() - 1);
         for field in ALL_FIELDS {
             let is_set = self.object.get(field.key).is_some_and(|it| !requests_nothing(it));
