@@ -1,12 +1,11 @@
 //! The place for what would otherwise extend a released type of this crate.
 //!
-//! A program for a released version may name every variant of [`Feature`], and every field of
-//! [`Spec`](crate::Spec). So these types never grow. A new feature is a constant of [`Gate`], and a
-//! new key of a job is a field of [`AddedKeys`](crate::AddedKeys).
+//! A program for a released version may name every variant of [`Feature`](crate::Feature), and
+//! every field of [`Spec`](crate::Spec). So these types never grow. A new feature is a constant of
+//! [`Gate`], and a new key of a job is a field of [`AddedKeys`](crate::AddedKeys).
 
-use crate::Feature;
-
-/// Something that older nodes do not know: a [`Feature`], or one of the constants here.
+/// Something that older nodes do not know: a [`Feature`](crate::Feature), or one of the constants
+/// here.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Gate {
@@ -14,6 +13,10 @@ pub struct Gate {
 }
 
 impl Gate {
+    pub(crate) const fn from_schema(schema: u16) -> Self {
+        Self { schema }
+    }
+
     /// The oldest schema of records with this feature. It must never change.
     pub const fn schema(self) -> u16 {
         self.schema
@@ -22,11 +25,5 @@ impl Gate {
     /// Whether a node that reads records of `schema` has this feature.
     pub const fn is_in(self, schema: u16) -> bool {
         schema >= self.schema
-    }
-}
-
-impl From<Feature> for Gate {
-    fn from(feature: Feature) -> Self {
-        Self { schema: feature.schema() }
     }
 }

@@ -4,8 +4,10 @@
 //! schema: see `State::supports` and `Member::supports` in the module `store`. The schemas of the
 //! keys of a job are in the table of fields.
 
+use crate::added::Gate;
+
 /// Something that older nodes do not know, up to schema 11. A later feature is a constant of
-/// [`Gate`](crate::Gate).
+/// [`Gate`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Feature {
     /// The state keeps the former names of nodes.
@@ -163,6 +165,12 @@ impl Feature {
 
     /// Whether a node that reads records of `schema` has this feature.
     pub const fn is_in(self, schema: u16) -> bool {
-        schema >= self.schema()
+        Gate::from_schema(self.schema()).is_in(schema)
+    }
+}
+
+impl From<Feature> for Gate {
+    fn from(feature: Feature) -> Self {
+        Self::from_schema(feature.schema())
     }
 }

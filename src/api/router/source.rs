@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use bellwether_job::Feature;
+use bellwether_job::{Feature, Gate};
 
 use super::route::{ReplyBody, Route, ServedBy};
 use crate::error::{ApiError, ErrorCode};
@@ -95,7 +95,7 @@ fn obstacle(view: &ApiView<'_>) -> Option<ErrorCode> {
 pub(crate) fn require_of_leader(
     view: &ApiView<'_>,
     route: &Route,
-    (feature, what): (Feature, &str),
+    (feature, what): (impl Into<Gate>, &str),
 ) -> Result<(), ApiError> {
     let leader = view.leader.and_then(|(leader, _)| view.state.member(leader));
     if !is_forwarded(view, route) || leader.is_none_or(|leader| leader.supports(feature)) {

@@ -59,7 +59,7 @@ impl Default for NotificationRule {
             mail: String::new(),
             command: String::new(),
             webhook: String::new(),
-            on: default_events(),
+            on: default_events().collect(),
             after: 1,
             remind: None,
             each_run: false,
@@ -136,7 +136,7 @@ impl NotificationRule {
                 object.text(key, text);
             }
         }
-        if *on != default_events() {
+        if !on.iter().copied().eq(default_events()) {
             let words: Vec<String> = on.iter().map(|kind| kind.as_str().to_owned()).collect();
             object.list("on", &words);
         }
@@ -170,9 +170,9 @@ pub(crate) fn schema(json: &[u8]) -> u16 {
 }
 
 /// The events of a rule without `on`.
-fn default_events() -> Vec<NotificationKind> {
+fn default_events() -> impl Iterator<Item = NotificationKind> {
     let choices = NotificationKind::WORDS.iter().map(|(kind, _)| *kind);
-    choices.filter(|kind| kind.traits().is_default).collect()
+    choices.filter(|kind| kind.traits().is_default)
 }
 
 /// Mail addresses or names of local users, separated by `, `. Display names are left out.
