@@ -6,8 +6,9 @@ use bellwether_job::{Feature, Spec, Spread};
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::rules::CatchupLimits;
-use super::targets::{first_nodes, is_node_of, without_node_since};
+use super::targets::{first_nodes, without_node_since};
 use super::{Decision, Scheduler, Timeline, rules, undecided, whole_seconds};
+use crate::store::selection::is_node_of;
 use crate::store::{DueRange, Job, Record, Skip, SkipReason, State};
 
 impl Scheduler {

@@ -4,10 +4,9 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Now, Second};
 use bellwether_job::{Feature, RunOn, Spec};
 
-use super::targets::{
-    NodeReach, TargetChoice, choose, first_nodes, has_node, is_node_of, nodes_after_parent,
-};
+use super::targets::{NodeReach, TargetChoice, choose, first_nodes, nodes_after_parent};
 use super::{Scheduler, rules, whole_seconds};
+use crate::store::selection::{has_node, is_node_of};
 use crate::store::{
     Claim, FireKind, FireTrigger, Inputs, Job, Origin, Record, Repeat, Skip, SkipReason, State,
     TARGETS_MAX,

@@ -7,8 +7,8 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::time::Wall;
 use bellwether_job::Spec;
 
-use super::targets::is_selected;
 use super::{deadline_source, rules};
+use crate::store::selection::is_selected;
 use crate::store::{
     ABSENCE_GRACE, FireKind, Hindrance, Impairment, Incident, IncidentKind, Job, Reason,
     SkipReason, State,

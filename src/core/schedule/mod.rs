@@ -37,6 +37,7 @@ use bellwether_job::{Catchup, Spec};
 
 use crate::store::{DueRange, Job, JobCursor, JobTiming, Record, SkipReason, State, Unapplied};
 
+pub use crate::store::selection::{any_node_fits, fits, is_common_tag, is_node_of, tags_of};
 use backlog::{Backlog, runs_in};
 pub use budget::Budget;
 pub use catchup::policy::NO_END;
@@ -54,9 +55,8 @@ pub use rerun::{RERUNS_MAX, Rerun, rerun_inputs};
 pub(crate) use rules::gives_way;
 pub use set_back::{SetBackJobs, clock_behind};
 pub use targets::{
-    NODE_TAG, NodeReach, TargetChoice, any_node_fits, choose as choose_targets, choose_other,
-    departed_nodes, fits, is_common_tag, is_node_of, nodes_after_parent, tags_of, wanted_nodes,
-    why_no_node,
+    NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, departed_nodes,
+    nodes_after_parent, wanted_nodes, why_no_node,
 };
 
 /// Most jobs that one call of [`Scheduler::poll`] checks. The next call checks the others, so that

@@ -9,7 +9,8 @@ use bellwether_base::time::Second;
 use bellwether_job::{DefinitionError, Feature, Spec};
 
 use super::Repeated;
-use super::targets::{NodeReach, TargetChoice, choose, has_node, is_node_of, wanted_nodes};
+use super::targets::{NodeReach, TargetChoice, choose, wanted_nodes};
+use crate::store::selection::{has_node, is_node_of};
 use crate::store::{DueTime, Inputs, Job, Repeat, State, TARGETS_MAX};
 
 /// Most open reruns of one job.

@@ -27,6 +27,7 @@ mod record;
 mod replay;
 mod rules;
 mod runs;
+pub(crate) mod selection;
 mod snapshot;
 mod transient;
 mod unapplied;

@@ -14,10 +14,11 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Mono, Now, Second, Wall};
 use bellwether_job::{Feature, Spec};
 
-use super::targets::{NODE_TAG, NodeReach, has_node, is_node_of};
+use super::targets::{NODE_TAG, NodeReach};
 use super::{
     Budget, PastTimes, RERUNS_MAX, Repeated, Rerun, Scheduler, earliest, rerun_inputs, rules,
 };
+use crate::store::selection::{has_node, is_node_of};
 use crate::store::{
     Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Record, State, StateChange,
     TARGETS_MAX, Unapplied,
