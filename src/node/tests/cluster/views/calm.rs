@@ -10,7 +10,7 @@ use super::super::machine::SECOND;
 use super::super::plan::Fault;
 use super::history::{DueTime, History, Run};
 use super::jobs::{CHILD, JOBS, Job, SHORT, STEADY, WARN_AFTER_MS, env};
-use super::trial::{NODES, SERVERS, SKEW_MS, Suspension, Trial, items, number};
+use super::trial::{NODES, SERVERS, SKEW_MS, Trial, items, number};
 use super::trial::{ms_of, second_of, states_of, text, time_of};
 
 const DONE_IS_NOT_OFFERED: &str = "no plan has a due time whose work has succeeded";
@@ -303,11 +303,9 @@ impl Trial {
             (format!("{}/disable", job.path()), format!("{}/enable", job.path())),
             ("/v1/pause".to_owned(), "/v1/unpause".to_owned()),
         ] {
-            let from = self.now();
             self.change(Method::Post, &path, "");
             self.check_shown(job, "suspended");
             self.change(Method::Post, &end, "");
-            self.suspensions.push(Suspension { job: job.name, from, until: self.now() });
         }
     }
 

@@ -41,7 +41,6 @@ pub(super) struct Run {
 /// One claim: the first one of a due time, or a rerun.
 #[derive(Clone, Debug)]
 pub(super) struct Fire {
-    pub(super) due: i64,
     /// The last attempt on each node, or under an empty name if any node may do the work. A retry
     /// that never started only adds the time of its end.
     pub(super) parts: BTreeMap<String, Run>,
@@ -71,7 +70,6 @@ pub(super) struct Range {
 pub(super) struct Removal {
     node: String,
     record: u64,
-    pub(super) at: i64,
 }
 
 /// What the API does not show: the order of the records.
@@ -139,7 +137,7 @@ impl Trial {
                 }
                 Record::Operation(Operation::Remove(node)) => {
                     let node = format!("n{}", node.get());
-                    journal.removals.push(Removal { node, record: index, at: entry.wall.0 });
+                    journal.removals.push(Removal { node, record: index });
                 }
                 _ => {}
             }
@@ -226,7 +224,7 @@ impl History {
             };
             parts.insert(key, run);
         }
-        self.fires.push(Fire { due: first.due, parts: parts.clone() });
+        self.fires.push(Fire { parts: parts.clone() });
         let is_manual = first.trigger == "manual";
         let groups = vec![first.group];
         let mut new = DueTime { second: first.due, is_manual, groups, parts, is_made_up: false };
@@ -405,20 +403,6 @@ impl Run {
 
     pub(super) fn has_failed_by_itself(&self) -> bool {
         self.is("failed") || self.is("timed_out")
-    }
-}
-
-impl Fire {
-    /// The place of its end in the journal.
-    pub(super) fn ended(&self) -> u64 {
-        self.parts.values().map(|part| part.ended).max().unwrap_or(0)
-    }
-
-    /// Whether it has succeeded somewhere, and failed nowhere. A kill opens no incident.
-    pub(super) fn has_succeeded(&self) -> bool {
-        let parts = || self.parts.values();
-        parts().any(|part| part.is("succeeded"))
-            && !parts().any(|part| part.has_failed() && !part.is("killed"))
     }
 }
 

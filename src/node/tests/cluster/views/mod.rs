@@ -1,15 +1,13 @@
 //! Compares what the cluster says about due times with what the processes have really done.
 //!
 //! Users work with a few jobs while nodes fail. The oracle knows their requests and the witness of
-//! each process. It learns everything else from HTTP responses and notifications, and uses none of
-//! the code that derives these. `live` checks during the faults, `calm` after them on each server,
-//! and `alerts` checks the notifications. `ledger` checks which due times must run, be caught up or
-//! be repeated.
+//! each process. It learns everything else from HTTP responses, and uses none of the code that
+//! derives these. `live` checks during the faults, and `calm` after them on each server. `ledger`
+//! checks the notifications, and which due times must run, be caught up or be repeated.
 //!
 //! `VIEW_SEEDS=n` runs n simulations, from the seed `VIEW_FROM`, and `VIEW_SEED=n` repeats one.
 //! `CLUSTER_TELL` and `CLUSTER_MISTAKE` work as for the other simulations.
 
-mod alerts;
 mod calm;
 mod history;
 mod jobs;
@@ -45,9 +43,8 @@ const STAGES: [fn(&mut Trial); 9] = [
     check_the_past,
 ];
 
-/// The least that the fixed seeds must have exercised: about a third of what they do. A single word
-/// is the event of a notification.
-const MINIMUMS: [(&str, u64); 26] = [
+/// The least that the fixed seeds must have exercised: about a third of what they do.
+const MINIMUMS: [(&str, u64); 22] = [
     ("due times", 600),
     ("failed due times", 40),
     ("lost due times", 10),
@@ -70,10 +67,6 @@ const MINIMUMS: [(&str, u64); 26] = [
     ("queued jobs", 80),
     ("edits", 10),
     ("suspensions", 6),
-    ("failure", 12),
-    ("recovery", 15),
-    ("missed", 8),
-    ("long", 5),
 ];
 
 #[test]
@@ -146,6 +139,5 @@ fn work_during_faults(trial: &mut Trial) {
 fn check_the_past(trial: &mut Trial) {
     let histories = trial.compare_on_leader();
     trial.check_plans(&histories);
-    trial.check_alerts(&histories);
     trial.world.heal();
 }

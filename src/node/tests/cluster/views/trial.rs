@@ -33,8 +33,6 @@ pub(super) struct Trial {
     /// How often each thing was exercised.
     pub(super) seen: BTreeMap<&'static str, u64>,
     pub(super) edition: u64,
-    /// When a user has asked to suspend a job; an empty name stands for all jobs.
-    pub(super) suspensions: Vec<Suspension>,
     /// By which time the cluster knew the end of each process, by the id of its run.
     pub(super) known_by: BTreeMap<String, i64>,
     /// Each ended run as it was shown first.
@@ -44,13 +42,6 @@ pub(super) struct Trial {
     /// The number of leaderships so far. The last one has begun between the two times.
     pub(super) leadership: (u64, i64, i64),
     pub(super) leadership_checked: i64,
-}
-
-pub(super) struct Suspension {
-    pub(super) job: &'static str,
-    pub(super) from: i64,
-    /// The latest time at which it may have ended.
-    pub(super) until: i64,
 }
 
 impl Trial {
@@ -92,7 +83,6 @@ impl Trial {
             complaints: BTreeMap::new(),
             seen: BTreeMap::new(),
             edition: 0,
-            suspensions: Vec::new(),
             known_by: BTreeMap::new(),
             first_shown: BTreeMap::new(),
             offered: Vec::new(),

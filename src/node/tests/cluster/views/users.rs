@@ -6,10 +6,7 @@ use serde_json::{Value, json};
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
 use super::jobs::{CHILD, JOBS, Job, PINNED, STEADY};
-use super::trial::{NODES, SERVERS, Suspension, Trial, WORKER, items, second_of, text, time_of};
-
-/// How long a request may be under way.
-const UNDER_WAY_MS: i64 = 12_000;
+use super::trial::{NODES, SERVERS, Trial, WORKER, items, second_of, text, time_of};
 
 impl Trial {
     pub(super) fn create_jobs(&mut self) {
@@ -49,9 +46,9 @@ impl Trial {
                 let schedule = format!("*/{} * * * * *", 5 + 5 * self.rng.below(2));
                 self.edit(job, &json!({ "schedule": schedule }));
             }
-            17 | 18 => self.suspend(job.name, &format!("{path}/disable")),
-            19 => self.suspend(job.name, &format!("{path}/silence")),
-            20 if self.rng.chance(1, 3) => self.suspend("", "/v1/pause"),
+            17 | 18 => self.suspend(&format!("{path}/disable")),
+            19 => self.suspend(&format!("{path}/silence")),
+            20 if self.rng.chance(1, 3) => self.suspend("/v1/pause"),
             21 | 22 => self.end_a_run(),
             23 if self.rng.chance(1, 2) => {
                 self.send(Method::Delete, &format!("/v1/members/n{}", WORKER + 1), "");
@@ -65,15 +62,9 @@ impl Trial {
         self.send(Method::Patch, &job.path(), &keys.to_string());
     }
 
-    fn suspend(&mut self, job: &'static str, path: &str) {
+    fn suspend(&mut self, path: &str) {
         self.count("suspensions", true);
         let seconds = 2 + self.rng.below(10) as i64;
-        let from = self.now();
-        self.suspensions.push(Suspension {
-            job,
-            from,
-            until: from + 1_000 * seconds + UNDER_WAY_MS,
-        });
         self.send(Method::Post, path, &format!(r#"{{"for":"{seconds}s"}}"#));
     }
 
