@@ -142,6 +142,26 @@ pub enum InjectedFault {
     GraceNeverEnds,
     /// A job for each node leaves out a node during a drain with an end.
     TimedDrainIsWaived,
+    /// A success on the other nodes ends the incident of a drained one.
+    DrainedNodeRecovers,
+    /// The failure of a node stays open after its work has moved to another one.
+    MovedWorkStaysFailed,
+    /// An incident no longer matches its values when a default has changed.
+    NewDefaultIsOtherWork,
+    /// The acknowledgement for one node covers the same due times of the others.
+    AckCoversOtherNodes,
+    /// An acknowledgement also covers the due times between its incidents.
+    AckJoinsIncidents,
+    /// Nobody hears of a node that begins to fail while the alert of its job is open.
+    FurtherNodeIsSilent,
+    /// A lost run is notified although it is retried.
+    RetriedLossIsSent,
+    /// A job is late for the work of a removed node.
+    RemovedWorkIsLate,
+    /// The catch-up of any node holds back the misses of the others.
+    AnyCatchupHoldsMiss,
+    /// A rerun is recommended without asking whether it would start.
+    RemedyIsUnchecked,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

@@ -13,6 +13,10 @@ pub struct Gate {
 }
 
 impl Gate {
+    /// The rules by which each node of a job keeps its own incidents, and their acknowledgement for
+    /// one node.
+    pub const NODE_INCIDENTS: Self = Self { schema: 12 };
+
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }
     }

@@ -99,6 +99,11 @@ pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
         ProblemCause::LockNotShared => {
             format!("{jobs} would overlap with a job of a file{on}: {message}")
         }
+        // Its due time has succeeded wherever it had a run, so it lacks nothing that a rerun knows.
+        ProblemCause::NodeLeftOut if matches!(finding.subject, ProblemSubject::Job(_)) => format!(
+            "{jobs} did not run{on}: {message}; only \"bellwether rerun {jobs} --all --at TIME\" \
+             makes up for it, and runs on the other nodes again"
+        ),
         ProblemCause::NodeLeftOut => format!("{jobs} did not run{on}: {message}"),
         _ if place.is_empty() => message.clone(),
         _ => format!("on {place}, {message}"),

@@ -72,8 +72,8 @@ pub struct RecentRuns {
     /// before `first_start`.
     is_cut_short: bool,
     /// No success is expected of the due times that had ended by this time. It is the latest of: an
-    /// acknowledgement, a kill on request, the end of a run that had nothing to do, and the
-    /// postponement of a missed one-off job.
+    /// acknowledgement, the removal of a node with an incident, a kill on request, the end of a run
+    /// that had nothing to do, and the postponement of a missed one-off job.
     excused: Option<Wall>,
     /// Whether a due time has had nothing to do. No success is then expected of older due times.
     was_idle: bool,
@@ -85,8 +85,8 @@ pub struct RecentRuns {
 impl RecentRuns {
     /// Reads the due times of `job`, newest first, as far as needed.
     pub fn of(job: &Job) -> Self {
-        let mut recent =
-            Self { excused: acknowledged_at(job).max(postponed_at(job)), ..Self::default() };
+        let excused = dismissed_at(job).max(last_removal(job, Removed::Time));
+        let mut recent = Self { excused, ..Self::default() };
         for duration_ms in job.success_durations().take(SEARCHED_MAX).flatten().take(SUCCESSES) {
             recent.successes += 1;
             recent.longest = recent.longest.max(Duration::from_millis(duration_ms));
@@ -289,14 +289,18 @@ fn lock_deadline(state: &State, job: &Job, starts: RunStarts<'_>) -> Option<Seco
     Some(deadline.second())
 }
 
-/// When a one-off job that had missed its time was moved to a later time.
-fn postponed_at(job: &Job) -> Option<Wall> {
-    let end = job.incidents().ended().last()?.end.as_ref()?;
-    if end.closure == Closure::Gone(Removed::Time) { Some(end.at) } else { None }
+/// When undone work of `job` was last acknowledged, or went with its node.
+fn dismissed_at(job: &Job) -> Option<Wall> {
+    let acknowledged = job.incidents().acknowledged_at();
+    let removed = last_removal(job, Removed::Node);
+    let acknowledged = acknowledged.filter(|_| rules::acknowledged_work_is_excused());
+    acknowledged.max(removed.filter(|_| rules::removed_work_is_excused()))
 }
 
-fn acknowledged_at(job: &Job) -> Option<Wall> {
-    job.incidents().acknowledged_at().filter(|_| rules::acknowledged_work_is_excused())
+/// When such a removal last ended an incident of `job`.
+fn last_removal(job: &Job, removed: Removed) -> Option<Wall> {
+    let mut ends = job.incidents().ended().iter().filter_map(|incident| incident.end.as_ref());
+    ends.rfind(|end| end.closure == Closure::Gone(removed)).map(|end| end.at)
 }
 
 /// Whether the job's counters of successes and errors include the run. They do as soon as the run
@@ -447,7 +451,7 @@ impl Scheduler {
         if job.facts.disabled {
             return None;
         }
-        let last_done = recent.last_success.max(acknowledged_at(job));
+        let last_done = recent.last_success.max(dismissed_at(job));
         match (SpecReader::new(&job.spec).expect().get(), last_done) {
             (None, _) => {
                 let mut late_from = Some(self.late_by_schedule(job, recent, after)?);

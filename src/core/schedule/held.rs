@@ -10,8 +10,8 @@ use bellwether_job::Spec;
 use super::{deadline_source, rules};
 use crate::store::selection::is_selected;
 use crate::store::{
-    ABSENCE_GRACE, FireKind, Hindrance, Impairment, Incident, IncidentKind, Job, Reason,
-    SkipReason, State,
+    ABSENCE_GRACE, Execution, FinalState, FireKind, Hindrance, Impairment, Incident, IncidentKind,
+    Job, Reason, SkipReason, State,
 };
 
 /// Whose absence can have caused a miss.
@@ -36,12 +36,18 @@ pub fn is_miss_held(state: &State, job: &Job, incident: &Incident, now: Wall) ->
         || !rules::grace_ends()
 }
 
-/// Whether `job` has an open catch-up, or is about to get one: the node that missed the run is
+/// Whether `incident` has an open catch-up, or is about to get one: the node that missed the run is
 /// back, but can catch up only when the other nodes have ended the same fire.
 fn is_catching_up(state: &State, job: &Job, incident: &Incident) -> bool {
     let is_back = |node| !state.is_stuck(node) && !state.is_drained(node);
+    let node = incident.node.filter(|_| rules::catchup_holds_own_miss());
+    let is_own = |it: Execution| {
+        node.is_none_or(|node| state.is_same_node(it.run.node, node))
+            && it.run.outcome().is_none_or(|ending| ending.end != FinalState::Missed)
+    };
     job.open_fires().any(|fire| {
-        matches!(fire.kind, FireKind::CaughtUp | FireKind::NodeCatchup)
+        let is_catchup = matches!(fire.kind, FireKind::CaughtUp | FireKind::NodeCatchup);
+        (is_catchup && fire.executions().any(is_own))
             || incident.last.run().is_some_and(|run| run.group == fire.group && is_back(run.node))
     })
 }

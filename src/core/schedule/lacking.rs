@@ -40,7 +40,8 @@ impl Repeated {
 /// The results of a due time that are no success.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Unsuccessful {
-    /// The results whose work must certainly be done again, such as a failure or a miss.
+    /// The results whose work must certainly be done again, such as a failure or a miss. Those
+    /// that are acknowledged are left out if there are others.
     pub lacking: Repeated,
     /// The results that are repeated only if a user names the due time: a lost run of a job that is
     /// not idempotent, and a run that was skipped or killed on purpose.
@@ -60,6 +61,9 @@ impl Unsuccessful {
             } else if ending.end != FinalState::Succeeded {
                 found.doubtful.runs.push(*execution);
             }
+        }
+        if found.lacking.runs.iter().any(|run| !job.is_run_acknowledged(run)) {
+            found.lacking.runs.retain(|run| !job.is_run_acknowledged(run));
         }
         if due.worst().is_none()
             && let Some(entry) = due.skip

@@ -108,6 +108,16 @@ pub(super) fn acknowledged_work_is_excused() -> bool {
     !is_injected(InjectedFault::AcknowledgedIsLate)
 }
 
+/// Whether the work of a removed node no longer makes its job late.
+pub(super) fn removed_work_is_excused() -> bool {
+    !is_injected(InjectedFault::RemovedWorkIsLate)
+}
+
+/// Whether only the catch-up of a node holds back the alert about its misses.
+pub(super) fn catchup_holds_own_miss() -> bool {
+    !is_injected(InjectedFault::AnyCatchupHoldsMiss)
+}
+
 /// Whether a live process keeps its job from being late until it is long.
 pub(super) fn process_postpones_late() -> bool {
     !is_injected(InjectedFault::LiveRunIsLate)

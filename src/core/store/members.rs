@@ -75,6 +75,12 @@ impl State {
         node
     }
 
+    /// Whether users take both for one node: they are, or one has had the name of the other.
+    #[doc(hidden)]
+    pub fn is_same_node(&self, one: NodeId, other: NodeId) -> bool {
+        one == other || self.last_name(one).is_some_and(|name| self.last_name(other) == Some(name))
+    }
+
     /// Whether another node has taken over the name of `node`, which therefore will not return.
     pub fn is_replaced(&self, node: NodeId) -> bool {
         let Some(old) = self.member(node) else { return false };
@@ -107,10 +113,12 @@ impl State {
 
     /// Remembers that `node` had this `name` until the record at `until`.
     pub(super) fn keep_name(&mut self, node: NodeId, name: String, until: Index) {
+        // The name comes first, because it tells `schema` that a server is removed.
+        self.former.insert((node, until), name);
         if !self.supports(Feature::FormerNames) {
+            self.former.remove(&(node, until));
             return;
         }
-        self.former.insert((node, until), name);
         if self.former.len() > FORMER_NAMES_MAX {
             let oldest = self.former.keys().min_by_key(|(_, until)| *until).copied();
             if let Some(key) = oldest {

@@ -95,7 +95,12 @@ impl State {
                 self.silence(job, Some(start), until, note, wall)
             }
             Operation::Unsilence(job) => self.unsilence(job, wall),
-            Operation::Acknowledge(job, seen, reason) => self.acknowledge(job, seen, &reason, wall),
+            Operation::Acknowledge(job, seen, reason) => {
+                self.acknowledge(job, None, seen, &reason, wall)
+            }
+            Operation::AcknowledgeNode(job, node, seen, reason) => {
+                self.acknowledge(job, Some(node), seen, &reason, wall)
+            }
             Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
         }
     }

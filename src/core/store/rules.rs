@@ -142,6 +142,31 @@ pub(super) fn nodes_are_apart() -> bool {
     !is_injected(InjectedFault::OtherNodeEndsIncident)
 }
 
+/// Whether a node keeps its incident while the job succeeds without it.
+pub(super) fn absent_node_keeps_incident() -> bool {
+    !is_injected(InjectedFault::DrainedNodeRecovers)
+}
+
+/// Whether the failure of a node ends when its work has moved to another one.
+pub(super) fn moved_work_ends_failure() -> bool {
+    !is_injected(InjectedFault::MovedWorkStaysFailed)
+}
+
+/// Whether a success can have the values of an incident after a default has changed.
+pub(super) fn values_outlast_defaults() -> bool {
+    !is_injected(InjectedFault::NewDefaultIsOtherWork)
+}
+
+/// Whether an acknowledgement covers only the work of the incidents that it has ended.
+pub(super) fn acknowledgement_is_of_incidents() -> bool {
+    !is_injected(InjectedFault::AckCoversOtherNodes)
+}
+
+/// Whether an acknowledgement leaves out the due times between its incidents.
+pub(super) fn acknowledged_ranges_are_apart() -> bool {
+    !is_injected(InjectedFault::AckJoinsIncidents)
+}
+
 /// Whether each missed due time needs its own success under `catchup = all`.
 pub(super) fn each_miss_is_owed() -> bool {
     !is_injected(InjectedFault::SuccessEndsOwedMisses)

@@ -40,9 +40,10 @@ impl Record {
             Self::JobPut(put) => Affected::JobNamed(&put.name),
             Self::Rollback(rollback) => Affected::JobNamed(&rollback.put.name),
             Self::JobReturn(returned) => Affected::JobNamed(&returned.put.name),
-            Self::JobDelete { job, .. } | Self::Operation(Operation::Acknowledge(job, ..)) => {
-                Affected::Job(*job)
-            }
+            Self::JobDelete { job, .. }
+            | Self::Operation(
+                Operation::Acknowledge(job, ..) | Operation::AcknowledgeNode(job, ..),
+            ) => Affected::Job(*job),
             Self::ClockCorrected { .. }
             | Self::ClockSetBack(_)
             | Self::RestoreCommit(RestoreCommit { jobs: Some(_), .. })

@@ -97,6 +97,16 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::TransientShareIsOwed
         | InjectedFault::GraceNeverEnds
         | InjectedFault::TimedDrainIsWaived
+        | InjectedFault::DrainedNodeRecovers
+        | InjectedFault::MovedWorkStaysFailed
+        | InjectedFault::NewDefaultIsOtherWork
+        | InjectedFault::AckCoversOtherNodes
+        | InjectedFault::AckJoinsIncidents
+        | InjectedFault::FurtherNodeIsSilent
+        | InjectedFault::RetriedLossIsSent
+        | InjectedFault::RemovedWorkIsLate
+        | InjectedFault::AnyCatchupHoldsMiss
+        | InjectedFault::RemedyIsUnchecked
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

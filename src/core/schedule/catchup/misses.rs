@@ -329,9 +329,12 @@ fn still_owed(
             missed_runs.push(execution);
         }
     }
-    let ends = missed_runs.iter().map(Execution::end_record);
-    let record = ends.min().or(due.skip.map(|entry| entry.index))?;
-    if job.incidents().is_acknowledged(due.at, record) && rules::acknowledged_work_rests() {
+    let (node, record) = match missed_runs.iter().min_by_key(|it| it.end_record()) {
+        Some(first) => (Some(first.run.node), first.end_record()),
+        None => due.skip.map(|entry| (entry.skip.node, entry.index))?,
+    };
+    if job.incidents().is_acknowledged_on(node, due.at, record) && rules::acknowledged_work_rests()
+    {
         return None;
     }
     let mut must_wait = false;

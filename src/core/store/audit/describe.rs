@@ -44,6 +44,10 @@ impl State {
             Record::Node(member) if action != AuditAction::Leave => {
                 audited.details.note = member_text(member);
             }
+            Record::Operation(Operation::AcknowledgeNode(_, node, _, reason)) => {
+                let name = self.last_name(*node).map_or_else(|| node.to_string(), str::to_owned);
+                audited.details.note = format!("only on {name}: {reason}");
+            }
             _ => {}
         }
         let mut all = vec![audited];
@@ -160,7 +164,7 @@ impl State {
                 self.about_to(AuditAction::Silence, self.job_text(*job))
             }
             Operation::Unsilence(job) => self.about_to(AuditAction::Unsilence, self.job_text(*job)),
-            Operation::Acknowledge(job, ..) => {
+            Operation::Acknowledge(job, ..) | Operation::AcknowledgeNode(job, ..) => {
                 self.about_to(AuditAction::Acknowledge, self.job_text(*job))
             }
             Operation::ClearVersions(jobs) => {

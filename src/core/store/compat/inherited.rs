@@ -14,7 +14,7 @@ use bellwether_job::Status;
 
 use crate::store::State;
 use crate::store::incidents::list::{Incidents, Undone};
-use crate::store::incidents::results::{Context, undone_run};
+use crate::store::incidents::results::{Context, IncidentNodes, undone_run};
 use crate::store::incidents::{
     Cause, Closure, Incident, IncidentKind, Occurrence, Removed, WorkValues,
 };
@@ -61,7 +61,7 @@ fn from_history(cx: &Context<'_>, has_miss_alert: bool) -> Incidents {
     due_times.reverse();
     due_times.stable_sort_by_cached_key(newest_record);
     let mut list = Incidents::default();
-    let mut past = Context { last_success: None, is_stored: false, ..*cx };
+    let mut past = Context { last_success: None, is_stored: false, has_node_rules: false, ..*cx };
     for due in &due_times {
         past.record = newest_record(due);
         past.wall = due.finished().unwrap_or(cx.wall);
@@ -119,7 +119,7 @@ fn note(list: &mut Incidents, due: &DueTime<'_>, cx: &Context<'_>) {
         list.note_run(execution, cx);
     }
     for group in fires {
-        list.note_successes(due, group, cx);
+        list.note_successes(due, group, &IncidentNodes::new(), cx);
     }
 }
 
@@ -147,6 +147,7 @@ fn dropped_failure(cx: &Context<'_>) -> Undone {
         values: WorkValues::Defaults,
         node: None,
         occurrence: Occurrence { record, at, due: at.second(), cause: Cause::Unknown },
+        since: at,
         due: DueRange { more: true, ..DueRange::single(at.second()) },
         claim: record,
         is_rerun: false,

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::one_off_time;
-use bellwether_job::{Feature, SpecReader};
+use bellwether_job::{Feature, Gate, RunOn, Spec, SpecReader};
 
 use super::list::{Incidents, JobIncidents};
-use super::results::{Context, undone_run};
+use super::results::{Context, IncidentNode, IncidentNodes, undone_run};
 use super::{
     Closure, ENDED_INCIDENTS_MAX, Incident, IncidentKind, OPEN_INCIDENTS_MAX, Removed, WorkValues,
 };
@@ -20,6 +20,7 @@ use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::{Ending, FinalState, Reason, Skip};
 use crate::store::runs::due_times::DueTime;
 use crate::store::runs::fires::{Execution, FireKind};
+use crate::store::selection::has_node;
 use crate::store::{State, StateChange, rules};
 
 /// Counts the stored incidents of all jobs.
@@ -78,15 +79,26 @@ impl Job {
         })
     }
 
-    /// Whether somebody has acknowledged `due` since its last result.
+    /// Whether somebody has acknowledged all that a rerun of `due` would repeat, or else all that
+    /// it has left undone.
     pub fn is_acknowledged(&self, due: &DueTime<'_>) -> bool {
-        let mut last = due.skip.map(|entry| entry.index);
-        for (execution, ending) in due.results() {
-            if IncidentKind::of(&ending).is_some() {
-                last = last.max(Some(execution.end_record()));
-            }
+        let has_lacking = due.results().any(|(_, ending)| self.needs_rerun(&ending));
+        let counts = |ending: &Ending| {
+            if has_lacking { self.needs_rerun(ending) } else { IncidentKind::of(ending).is_some() }
+        };
+        let mut undone = due.results().filter(|(_, ending)| counts(ending)).peekable();
+        if undone.peek().is_some() {
+            return undone.all(|(execution, _)| self.is_run_acknowledged(execution));
         }
-        last.is_some_and(|record| self.incidents().is_acknowledged(due.at, record))
+        due.skip.is_some_and(|entry| {
+            self.incidents().is_acknowledged_on(entry.skip.node, due.at, entry.index)
+        })
+    }
+
+    /// Whether somebody has acknowledged the work that `execution` has left undone.
+    pub(crate) fn is_run_acknowledged(&self, execution: &Execution) -> bool {
+        let node = Some(execution.run.node);
+        self.incidents().is_acknowledged_on(node, execution.due_second(), execution.end_record())
     }
 
     /// The runs that wait in a queue to catch up what a node has missed. An acknowledgement cancels
@@ -132,11 +144,37 @@ impl State {
     /// Ends the incidents whose work the fire `group` has done, if that fire is over and still in
     /// the history.
     pub(in crate::store) fn note_successes(&mut self, id: JobId, group: Index, wall: Wall) {
+        let nodes = self.incident_nodes(id);
         self.change_incidents(id, wall, |list, cx| {
             if let Some(due) = cx.job.ended_due_time_of(group) {
-                list.note_successes(&due, group, cx);
+                list.note_successes(&due, group, &nodes, cx);
             }
         });
+    }
+
+    /// What has become of the nodes of the open incidents. The older rules know none of this.
+    fn incident_nodes(&self, id: JobId) -> IncidentNodes {
+        let mut nodes = IncidentNodes::new();
+        let Some(job) = self.job_or_deleted(id) else { return nodes };
+        if !job.facts.per_node || !self.has_node_rules() {
+            return nodes;
+        }
+        let Ok(spec) = Spec::from_bytes(&job.spec) else { return nodes };
+        for node in job.incidents().open().iter().filter_map(|incident| incident.node) {
+            let successor = self.successor(node);
+            // A child goes where its parent has succeeded, so only a drain says that it comes back.
+            let is_wanted = spec.run_on != RunOn::Parent || self.is_drained(successor);
+            let owes_work = is_wanted
+                && has_node(self, &spec, successor)
+                && rules::absent_node_keeps_incident();
+            let is_transient = self.is_transient(successor);
+            nodes.insert(node, IncidentNode { successor, owes_work, is_transient });
+        }
+        nodes
+    }
+
+    fn has_node_rules(&self) -> bool {
+        self.stores_incidents && self.supports(Gate::NODE_INCIDENTS)
     }
 
     /// Ends the open incidents of the job for which `is_gone` is true.
@@ -210,10 +248,18 @@ impl State {
         });
     }
 
-    /// Applies [`Operation::Acknowledge`](crate::store::Operation::Acknowledge).
+    /// Whether an acknowledgement for the node `only`, or else for all, concerns `node`.
+    #[doc(hidden)]
+    pub fn is_acknowledged_node(&self, only: Option<NodeId>, node: Option<NodeId>) -> bool {
+        only.is_none_or(|only| node.is_some_and(|node| self.is_same_node(node, only)))
+    }
+
+    /// Ends the incidents that the job had after the record `seen`: those of the node `only`, or
+    /// else all.
     pub(in crate::store) fn acknowledge(
         &mut self,
         id: JobId,
+        only: Option<NodeId>,
         seen: Index,
         reason: &str,
         wall: Wall,
@@ -221,9 +267,16 @@ impl State {
         let Some(job) = self.job(id).filter(|_| self.stores_incidents) else {
             return StateChange::Void(Some(id));
         };
-        let cancelled: Vec<RunId> = job.queued_catchups().map(|it| it.id()).collect();
+        let mut cancelled: Vec<RunId> = job.queued_catchups().map(|it| it.id()).collect();
+        cancelled.retain(|run| self.is_acknowledged_node(only, Some(run.node)));
+        let mut nodes = BTreeSet::from_iter(job.incidents().open().iter().map(|it| it.node));
+        nodes.retain(|node| self.is_acknowledged_node(only, *node));
         let closure = Closure::Acknowledged { author: self.events.actor(), reason: reason.into() };
-        self.change_incidents(id, wall, |list, cx| list.acknowledge(seen, &cx.end(closure)));
+        self.change_incidents(id, wall, |list, cx| {
+            let keeps_gaps = cx.has_node_rules && rules::acknowledged_ranges_are_apart();
+            let is_meant = |it: &Incident| it.opened <= seen && nodes.contains(&it.node);
+            list.acknowledge(&cx.end(closure), keeps_gaps, is_meant);
+        });
         let skipped = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
         self.end_queued(cancelled, skipped, self.applying(), wall);
         StateChange::Silenced(id)
@@ -254,13 +307,14 @@ impl State {
         self.save_before(id);
         let record = self.applying();
         let is_stored = self.stores_incidents;
+        let has_node_rules = self.has_node_rules();
         let has_room = self.incident_totals.open < OPEN_INCIDENTS_MAX;
         let is_deleted = !self.jobs.contains_key(&id);
         let Some(job) = self.jobs.get_mut(&id).or(self.deleted.get_mut(&id)) else { return };
         self.incident_totals.remove(job);
         let mut list = job.past_mut().incidents.take();
         let last_success = job.counts().last_success;
-        let cx = Context { job, record, wall, last_success, has_room, is_stored };
+        let cx = Context { job, record, wall, last_success, has_room, is_stored, has_node_rules };
         change(&mut list, &cx);
         if is_deleted {
             list.end(&cx.end(Closure::Gone(Removed::Job)), |_| true);

@@ -1,13 +1,15 @@
 //! The incidents of one job: opens them, adds to them and ends them.
 
 use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 
 use super::{
-    FailureStreak, Incident, IncidentEnd, IncidentKind, JOB_ENDED_INCIDENTS_MAX,
+    Closure, FailureStreak, Incident, IncidentEnd, IncidentKind, JOB_ENDED_INCIDENTS_MAX,
     JOB_OPEN_INCIDENTS_MAX, Occurrence, WorkValues,
 };
 use crate::store::record::DueRange;
+use crate::store::rules;
 use crate::store::runs::fires::Execution;
 
 /// Most ranges of due times in one incident, and most acknowledged ones of a job. Beyond it, the
@@ -79,6 +81,8 @@ pub(in crate::store) struct Undone {
     pub(in crate::store) values: WorkValues,
     pub(in crate::store) node: Option<NodeId>,
     pub(in crate::store) occurrence: Occurrence,
+    /// When an incident begins that it opens.
+    pub(in crate::store) since: Wall,
     pub(in crate::store) due: DueRange,
     /// The record that has claimed or skipped it.
     pub(in crate::store) claim: Index,
@@ -162,9 +166,36 @@ impl Incidents {
         self.acknowledged_at
     }
 
-    /// Whether the due time `due`, which `record` has ended or skipped, was acknowledged since.
+    /// Whether the due time `due`, which `record` has ended or skipped, was acknowledged since, for
+    /// any node.
     pub fn is_acknowledged(&self, due: Second, record: Index) -> bool {
         self.acknowledged.iter().any(|(at, range)| record <= *at && range.contains(due))
+    }
+
+    /// Whether that acknowledgement was for the work of `node`. The incidents of that work say so,
+    /// until they are forgotten.
+    pub(crate) fn is_acknowledged_on(
+        &self,
+        node: Option<NodeId>,
+        due: Second,
+        record: Index,
+    ) -> bool {
+        if !self.is_acknowledged(due, record) {
+            return false;
+        }
+        let mut has_incident = false;
+        for incident in self.all() {
+            let is_own = incident.values == WorkValues::Defaults
+                && incident.due.contains(due)
+                && (incident.node.is_none() || incident.node == node);
+            match &incident.end {
+                _ if !is_own => {}
+                Some(end) if end.record < record => {}
+                Some(IncidentEnd { closure: Closure::Acknowledged { .. }, .. }) => return true,
+                Some(_) | None => has_incident = true,
+            }
+        }
+        !has_incident || !rules::acknowledgement_is_of_incidents()
     }
 
     /// Adds `new`. `has_room` is whether all jobs together may have a further open incident.
@@ -245,19 +276,28 @@ impl Incidents {
         self.end_streak_if_over(end);
     }
 
-    /// Ends the incidents that were opened by the record `seen` or earlier, and remembers their due
-    /// times.
-    pub(super) fn acknowledge(&mut self, seen: Index, end: &IncidentEnd) {
-        let mut due: Option<DueRange> = None;
-        for incident in &self.open {
-            if incident.opened <= seen && incident.values == WorkValues::Defaults {
-                due = Some(due.map_or(incident.due, |due| due.joined(incident.due)));
+    /// Ends the incidents for which `is_meant` is true, and remembers their due times. Unless
+    /// `keeps_gaps`, the times between them count as acknowledged too.
+    pub(super) fn acknowledge(
+        &mut self,
+        end: &IncidentEnd,
+        keeps_gaps: bool,
+        is_meant: impl Fn(&Incident) -> bool,
+    ) {
+        let meant = self.open.iter().filter(|it| is_meant(it) && it.values == WorkValues::Defaults);
+        let mut ranges: Vec<DueRange> = meant.map(|incident| incident.due).collect();
+        ranges.stable_sort_by_key(|range| range.first);
+        for range in ranges {
+            match self.acknowledged.last_mut() {
+                Some((at, last))
+                    if *at == end.record && (!keeps_gaps || range.first <= last.last) =>
+                {
+                    *last = last.joined(range);
+                }
+                Some(_) | None => self.acknowledged.push((end.record, range)),
             }
         }
-        if let Some(due) = due {
-            self.acknowledged.push((end.record, due));
-        }
-        if self.acknowledged.len() > RANGES_MAX {
+        while self.acknowledged.len() > RANGES_MAX {
             let (_, oldest) = self.acknowledged.remove(0);
             let (_, next) = &mut self.acknowledged[0];
             *next = next.joined(oldest);
@@ -265,7 +305,7 @@ impl Incidents {
         self.acknowledged_at = Some(end.at);
         // Forget the ended streaks, so that the job does not count as unstable at its next failure.
         self.streaks.retain(|streak| streak.end.is_none());
-        self.end(end, |incident| incident.opened <= seen);
+        self.end(end, is_meant);
     }
 
     /// Moves the incidents that have an `end` from `open` to `ended`.
@@ -317,7 +357,7 @@ impl Incident {
             values: new.values.clone(),
             node: new.node,
             opened: new.occurrence.record,
-            since: new.occurrence.at,
+            since: new.since,
             first_run: new.occurrence.run(),
             due: DueRange { count: 0, ..new.due },
             last: new.occurrence.clone(),

@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::fields::value::Texts;
 use bellwether_job::{SpecReader, Status};
 
 use super::list::{Incidents, Undone};
@@ -69,6 +70,21 @@ pub(in crate::store) struct Context<'a> {
     pub(in crate::store) has_room: bool,
     /// Whether the incidents are part of the replicated state; false while a history is replayed.
     pub(in crate::store) is_stored: bool,
+    /// Whether they are, and the rules of [`Gate::NODE_INCIDENTS`](bellwether_job::Gate) apply.
+    pub(in crate::store) has_node_rules: bool,
+}
+
+/// The nodes of the open incidents of a job, by their ids in these incidents.
+pub(in crate::store) type IncidentNodes = BTreeMap<NodeId, IncidentNode>;
+
+#[derive(Clone, Copy)]
+pub(in crate::store) struct IncidentNode {
+    /// The node that has its name now: itself, or another one after a reinstall.
+    pub(super) successor: NodeId,
+    /// Whether it still owes work of its own, which no success on other nodes replaces.
+    pub(super) owes_work: bool,
+    /// Whether it is not expected to return, so that any node may make up for its misses.
+    pub(super) is_transient: bool,
 }
 
 impl Context<'_> {
@@ -111,6 +127,7 @@ impl Incidents {
             values: WorkValues::Defaults,
             node: if cx.job.facts.per_node { skip.node } else { None },
             occurrence: Occurrence { record: cx.record, at: cx.wall, due: skip.until, cause },
+            since: cx.wall,
             due: range_of(skip),
             claim: cx.record,
             is_rerun: false,
@@ -127,6 +144,9 @@ impl Incidents {
         let last = Execution { run: Run { retried: false, ..execution.run }, ..*execution };
         let cause = Cause::Run(Summary::new(&last, &ending));
         let at = if kind == IncidentKind::Missed { cx.wall } else { ending.finished };
+        // A node may report late. Its incident must not seem older than the last message about the
+        // alert, which could not name it.
+        let is_further = cx.has_node_rules && cx.job.facts.per_node && self.streak().is_some();
         let due = execution.due_second();
         let values = WorkValues::of(cx.job, execution);
         let undone = Undone {
@@ -135,6 +155,7 @@ impl Incidents {
             values,
             node: if cx.job.facts.per_node { Some(execution.run.node) } else { None },
             occurrence: Occurrence { record: cx.record, at, due, cause },
+            since: if is_further { cx.wall } else { at },
             due: DueRange::single(due),
             claim: execution.group,
             is_rerun: execution.trigger == FireTrigger::Rerun,
@@ -149,9 +170,10 @@ impl Incidents {
         &mut self,
         due: &DueTime<'_>,
         group: Index,
+        nodes: &IncidentNodes,
         cx: &Context<'_>,
     ) {
-        let Some(done) = DoneWork::of(cx.job, due, group) else { return };
+        let Some(done) = DoneWork::of(due, group, nodes, cx) else { return };
         for incident in &mut self.open {
             if let Some(run) = done.run_for(incident) {
                 let is_each_owed = cx.owes_each(incident.kind, &incident.values);
@@ -170,7 +192,9 @@ impl Incidents {
             }
         }
         self.move_ended();
-        self.end_streak_if_over(&cx.end(Closure::Recovered(done.last.id())));
+        self.end_streak_if_over(
+            &cx.end(Closure::Recovered(done.moved_work.unwrap_or(done.last.id()))),
+        );
     }
 }
 
@@ -198,6 +222,8 @@ fn range_of(skip: &Skip) -> DueRange {
 
 /// A fire that has succeeded, or had nothing to do, on at least one node.
 struct DoneWork<'a> {
+    cx: &'a Context<'a>,
+    nodes: &'a IncidentNodes,
     due: &'a DueTime<'a>,
     /// The results of its due time, including those of other fires.
     results: BTreeMap<NodeId, (&'a Execution, Ending)>,
@@ -208,39 +234,102 @@ struct DoneWork<'a> {
     is_success: bool,
     /// Whether its due time has a missed run, unless the job has separate incidents for each node.
     has_miss: bool,
+    /// The last success of its due time, if that has failed nowhere. It has done the work of the
+    /// nodes that have found nothing to do.
+    moved_work: Option<RunId>,
 }
 
 impl<'a> DoneWork<'a> {
-    fn of(job: &Job, due: &'a DueTime<'a>, group: Index) -> Option<Self> {
+    fn of(
+        due: &'a DueTime<'a>,
+        group: Index,
+        nodes: &'a IncidentNodes,
+        cx: &'a Context<'a>,
+    ) -> Option<Self> {
         let done = due.results().filter(|(it, ending)| it.group == group && ending.is_done());
         let (last, ending) = done.max_by_key(|(it, ending)| (!ending.is_idle(), it.run.record))?;
         let has_miss = due.results().any(|(_, ending)| ending.end == FinalState::Missed);
+        let mut moved_work = None;
+        if cx.has_node_rules && !due.has_error() && rules::moved_work_ends_failure() {
+            let successes = due.results().filter(|(_, it)| it.end == FinalState::Succeeded);
+            let newest = successes.max_by_key(|(it, _)| (it.group == group, it.run.record));
+            moved_work = newest.map(|(execution, _)| execution.id());
+        }
         Some(Self {
+            cx,
+            nodes,
             due,
             results: due.results().map(|(it, ending)| (it.run.node, (it, ending))).collect(),
             last,
-            values: WorkValues::of(job, last),
+            values: WorkValues::of(cx.job, last),
             is_success: ends_failure(&ending) && !due.has_error(),
-            has_miss: has_miss && !job.facts.per_node,
+            has_miss: has_miss && !cx.job.facts.per_node,
+            moved_work,
         })
     }
 
-    /// The run of this fire that has done the kind of work that `incident` lacks.
+    /// The run that has done the kind of work that `incident` lacks.
     fn run_for(&self, incident: &Incident) -> Option<RunId> {
-        if incident.values != self.values && rules::values_are_apart() {
+        if !self.has_values_of(incident) {
             return None;
         }
         let is_miss = incident.is_unstarted();
         if let Some(node) = incident.node
-            && let Some((execution, ending)) = self.results.get(&node)
             && rules::nodes_are_apart()
         {
-            let is_done = if is_miss { ending.is_done() } else { ends_failure(ending) };
-            return (is_done && execution.group == self.last.group).then(|| execution.id());
+            if let Some((execution, ending)) = self.results.get(&self.node_for(node)) {
+                let is_done = if is_miss { ending.is_done() } else { ends_failure(ending) };
+                if is_done {
+                    return (execution.group == self.last.group).then(|| execution.id());
+                }
+                // A waived run has not looked whether there is work.
+                let has_no_work = ending.is_idle() && ending.reason != Some(Reason::Transient);
+                return if has_no_work { self.moved_work } else { None };
+            }
+            if self.nodes.get(&node).is_some_and(|it| it.owes_work && !(is_miss && it.is_transient))
+            {
+                return None;
+            }
         }
-        // The incident has no node, or the due time has no result on that node.
+        // The incident has no node, or the job has gone on without that node.
         let is_done = if is_miss { !self.has_miss } else { self.is_success };
         is_done.then(|| self.last.id())
+    }
+
+    /// The node whose result counts for an incident of `node`.
+    fn node_for(&self, node: NodeId) -> NodeId {
+        match self.nodes.get(&node) {
+            Some(known) if self.results.contains_key(&known.successor) => known.successor,
+            Some(_) | None => node,
+        }
+    }
+
+    /// Whether this fire has the values of `incident`. That keeps only those that differed from the
+    /// defaults, and these may have changed since.
+    fn has_values_of(&self, incident: &Incident) -> bool {
+        if incident.values == self.values || !rules::values_are_apart() {
+            return true;
+        }
+        if !self.cx.has_node_rules || !rules::values_outlast_defaults() {
+            return false;
+        }
+        let is_its_rerun = self.due.executions().any(|it| Some(it.id()) == incident.last.run());
+        match &incident.values {
+            WorkValues::Defaults => is_its_rerun,
+            WorkValues::Other(wanted) => is_its_rerun || self.has_defaults_except(wanted),
+            WorkValues::Various => false,
+        }
+    }
+
+    /// Whether this fire has the `wanted` values, and the defaults for all other parameters.
+    fn has_defaults_except(&self, wanted: &Texts) -> bool {
+        if let WorkValues::Other(own) = &self.values
+            && own.keys().any(|name| !wanted.contains_key(name))
+        {
+            return false;
+        }
+        let Some(inputs) = self.cx.job.inputs(self.last.group) else { return false };
+        wanted.iter().all(|(name, value)| inputs.params().get(name) == Some(value))
     }
 
     /// Whether this fire is newer than all due times of `incident`, or is a rerun of the newest.
@@ -264,6 +353,7 @@ impl<'a> DoneWork<'a> {
         if self.last.trigger != FireTrigger::Rerun {
             return None;
         }
+        let node = node.map(|node| self.node_for(node));
         // By node: whether an earlier fire has done the work.
         let mut earlier = BTreeMap::<NodeId, bool>::new();
         for execution in self.due.executions().filter(|it| it.group < self.last.group) {

@@ -46,8 +46,8 @@ use crate::store::runs::lost::Lost;
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
-/// [`Feature::Incidents`] and [`Feature::Absences`].
-pub const SCHEMA: u16 = 11;
+/// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Gate::NODE_INCIDENTS`].
+pub const SCHEMA: u16 = 12;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 
@@ -90,10 +90,22 @@ impl State {
     /// one, so servers can be upgraded one by one.
     pub fn schema(&self) -> u16 {
         let Servers { voters, learners, wanted, .. } = &self.servers;
-        let servers = voters.iter().chain(learners).chain(wanted);
-        // A server that has not registered yet may only support the oldest schema.
-        let read = servers.map(|&node| self.member(node).map_or(1, |member| member.schema));
-        read.min().unwrap_or(1).min(SCHEMA)
+        let mut schema = None;
+        let mut has_removed = false;
+        for &node in voters.iter().chain(learners).chain(wanted) {
+            match self.member(node) {
+                Some(member) => schema = Some(member.schema.min(schema.unwrap_or(SCHEMA))),
+                None if self.last_name(node).is_some() => has_removed = true,
+                // A server that has not registered yet may only support the oldest schema.
+                None => return 1,
+            }
+        }
+        // A removed server stays a learner until the next configuration. The older schemas take it
+        // for one that has not registered.
+        match schema {
+            Some(schema) if !has_removed || Gate::NODE_INCIDENTS.is_in(schema) => schema,
+            Some(_) | None => 1,
+        }
     }
 
     /// Whether every server has `feature`.
@@ -141,6 +153,7 @@ impl Record {
             ) => Feature::Controls.schema(),
             Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
             Self::Operation(Operation::Acknowledge(..)) => Feature::Incidents.schema(),
+            Self::Operation(Operation::AcknowledgeNode(..)) => Gate::NODE_INCIDENTS.schema(),
             Self::Stop { .. } | Self::Operation(Operation::DrainUntil(..)) => {
                 Feature::Absences.schema()
             }
@@ -429,6 +442,8 @@ variants!(Operation "operation" {
     KillLeftovers = 10 "kill_leftovers" (job, run),
     Acknowledge = 11 "acknowledge" (job as "job_id", seen, reason: PauseNote as (reason.show())),
     DrainUntil = 12 "node_drain_until" (node, until),
+    AcknowledgeNode = 13 "acknowledge_node"
+        (job as "job_id", node, seen, reason: PauseNote as (reason.show())),
 });
 
 // The formats below are only used in snapshots.

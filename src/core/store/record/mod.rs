@@ -242,6 +242,8 @@ pub enum Operation {
     /// Drain the node until this second, when the leader ends that. Unlike in a drain without an
     /// end, jobs with `run_on = all` still expect the node.
     DrainUntil(NodeId, Second),
+    /// Like [`Operation::Acknowledge`], but only for the incidents of the node.
+    AcknowledgeNode(JobId, NodeId, Index, String),
 }
 
 /// A change with the idempotency key of the request for it.

@@ -2,15 +2,17 @@
 
 use super::outcomes::world;
 use super::*;
+use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_job::fields::params::Param;
 use bellwether_job::{Catchup, Spec};
 
 const JOB: JobId = JobId(3);
 
 /// Stores the job `a` with the parameter `N`. Beside those of `put`, the options are `all` for
-/// `catchup`, and `plain` for no parameter.
+/// `catchup`, `plain` for no parameter, and `N=1` or `M=1` for a parameter with that default.
 fn put(world: &mut World, options: &str) {
-    let words: Vec<&str> = ["put", "a"].into_iter().chain(options.split(' ')).collect();
+    let mut words: Vec<&str> = ["put", "a"].into_iter().chain(options.split(' ')).collect();
+    let defaults = Vec::from_iter(words.extract_if(.., |word| word.starts_with(['N', 'M'])));
     let Record::JobPut(put) = world.record(&words) else { panic!("a job") };
     let mut spec = Spec { name: "a".into(), ..Spec::default() };
     if words.contains(&"all") {
@@ -19,18 +21,30 @@ fn put(world: &mut World, options: &str) {
     if !words.contains(&"plain") {
         spec.params.0.insert("N".into(), Param { default: Some("0".into()), pattern: None });
     }
+    for (name, default) in defaults.iter().filter_map(|word| word.split_once('=')) {
+        spec.params.0.insert(name.into(), Param { default: Some(default.into()), pattern: None });
+    }
     world.apply(Record::JobPut(JobPut { spec: spec.to_bytes(), mark: Some(Second(0)), ..put }));
 }
 
-/// A fire for `what`: the due time `7`, its rerun `r7`, or a manual run with `N=7`. `ends` has a
-/// letter for each node, and `-` if that has no run.
+/// A fire for `what`: the due time `7`, its rerun `r7`, a manual run with `N=7 M=1`, or a rerun of
+/// the last fire, `again`. `ends` has a letter for each node, and `-` if that has no run.
 fn fire(world: &mut World, what: &str, ends: &str) {
     let ends: Vec<(u32, char)> = (1..).zip(ends.chars()).filter(|(_, end)| *end != '-').collect();
     let Record::Claim(mut claim) = world.record(&["claim", "3"]) else { panic!("a claim") };
     claim.targets = ends.iter().map(|(number, _)| node(*number)).collect();
-    if let Some(value) = what.strip_prefix("N=") {
+    if what.starts_with("N=") {
+        let pairs = what.split(' ').filter_map(|pair| pair.split_once('='));
+        let values = pairs.map(|(name, value)| (name.into(), value.into())).collect();
         claim.trigger = FireTrigger::Manual;
-        claim.inputs = Inputs::new([("N".into(), value.into())].into(), None);
+        claim.inputs = Inputs::new(values, None);
+    } else if what == "again" {
+        let job = world.state.job(JOB).unwrap();
+        let due = job.due_times().next().unwrap();
+        let repeat = Repeat { original: job.original_of(&due), is_node_catchup: false };
+        claim.trigger = FireTrigger::Rerun;
+        claim.due = Some(due.at);
+        claim.inputs = job.inputs_of(&due).cloned().unwrap().repeating(repeat);
     } else {
         claim.due = Some(Second(what.trim_start_matches('r').parse().unwrap()));
         if what.starts_with('r') {
@@ -59,6 +73,10 @@ fn act(world: &mut World, step: &str) {
         put(world, options);
     } else if step == "ack" {
         let operation = Operation::Acknowledge(JOB, world.state.applied(), "done".into());
+        world.apply(Record::Operation(operation));
+    } else if let Some(number) = step.strip_prefix("ack ") {
+        let node = node(number.parse().unwrap());
+        let operation = Operation::AcknowledgeNode(JOB, node, world.state.applied(), "done".into());
         world.apply(Record::Operation(operation));
     } else {
         world.line(step);
@@ -121,7 +139,6 @@ fn an_incident_lasts_until_its_work_is_done_acknowledged_or_gone() {
         ("each", "1:FS, 2:SF", "1 failed on 1 recovered, 1 failed on 2, alert 2"),
         ("each", "1:SF, 2:SM", "1 failed on 2, 1 missed on 2, alert 1"),
         ("each", "1:FF, r1:S-", "1 failed on 1 recovered, 1 failed on 2, alert 1"),
-        ("each", "1:SF, 2:S-", "1 failed on 2 recovered"),
         ("each", "1:SM, 2:S?, remove 2", "1 missed on 2 ended, 1 lost on 2, alert 1"),
         ("each", "1:-M, remove 2", "1 missed on 2"),
         ("each all", "1:-M, remove 2, r1:S", "1 missed on 2 recovered"),
@@ -130,12 +147,47 @@ fn an_incident_lasts_until_its_work_is_done_acknowledged_or_gone() {
         ("", "1:F, N=1:F, N=1:S", "1 failed N=1 recovered, 1 failed, alert 2"),
         ("", "N=1:F, put plain", "1 failed N=1 ended"),
         ("", "1:F, ack, 2:F", "1 failed acknowledged, 1 failed, alert 1"),
+        (
+            "each",
+            "1:FF, 2:MS, ack 1",
+            "1 failed on 2 recovered, 1 failed on 1 acknowledged, 1 missed on 1 acknowledged",
+        ),
+        ("each", "1:FF, ack 2", "1 failed on 2 acknowledged, 1 failed on 1, alert 1"),
+        ("", "1:F, ack 1", "1 failed, alert 1"),
         ("", "1:F, clear 3", "1 failed ended"),
         ("retries=1", "1:F, delete 3", "1 failed ended"),
         ("retries=1 ephemeral", "1:F, delete 3", ""),
         ("ephemeral", "1:F, 2:S", "1 failed recovered"),
     ] {
         assert_eq!(shown(&after(SCHEMA, options, steps).state), wanted, "{options}: {steps}");
+    }
+}
+
+#[test]
+fn the_rules_for_nodes_and_values_wait_for_their_schema() {
+    let node = "1 failed on 2";
+    let value = "1 failed N=2";
+    for (options, steps, work, ends_before, ends_now) in [
+        ("each", "node 2 m, 1:SF, 2:S-", node, true, false),
+        ("each", "1:SF, 2:S-", node, true, true),
+        ("each", "1:IF, 2:SI", node, false, true),
+        ("each", "1:IF, 2:II", node, false, false),
+        ("each", "1:IF, 2:MI, r2:S-", node, false, true),
+        ("each", "1:IF, r1:SI", node, false, false),
+        ("", "N=2:F, put N=2, N=2:S", value, false, true),
+        ("", "N=2:F, put N=2, N=3:S", value, false, false),
+        ("M=0", "N=2 M=0:F, put M=1, again:S", value, false, true),
+        ("M=0", "N=2 M=0:F, put M=1, N=2 M=1:S", value, true, true),
+        ("M=0", "N=2 M=0:F, N=2 M=1:S", value, false, false),
+        ("", "N=0:F, put N=1, again:S", "1 failed", false, true),
+        ("", "N=0:F, put N=1, N=1:S", "1 failed", true, true),
+    ] {
+        let schema = Gate::NODE_INCIDENTS.schema();
+        for (schema, ends) in [(schema - 1, ends_before), (schema, ends_now)] {
+            let shown = shown(&after(schema, options, steps).state);
+            let has_ended = shown.contains(&format!("{work} recovered"));
+            assert!(shown.contains(work) && has_ended == ends, "{schema}: {steps}: {shown}");
+        }
     }
 }
 
@@ -200,9 +252,15 @@ fn an_upgrade_inherits_what_needed_attention_whichever_snapshot_a_server_has_loa
     }
 }
 
-#[test]
-fn a_due_time_stays_acknowledged_after_its_incident_is_forgotten() {
-    let mut world = after(SCHEMA, "keep=1000", "1:F, 2:S, 3:M, 4:F, 5:F, ack, r5:F");
+/// The acknowledged due times after `steps`, newest first. They must be the same when their
+/// incidents are forgotten.
+fn acknowledged_after(options: &str, steps: &str) -> [Vec<i64>; 2] {
+    let acknowledged = |world: &World| {
+        let job = world.state.job(JOB).unwrap();
+        job.due_times().filter(|due| job.is_acknowledged(due)).map(|due| due.at.0).collect()
+    };
+    let mut world = after(SCHEMA, &format!("keep=1000 {options}"), steps);
+    let at_first = acknowledged(&world);
     for value in 1..=JOB_ENDED_INCIDENTS_MAX {
         fire(&mut world, &format!("N={value}"), "F");
         fire(&mut world, &format!("N={value}"), "S");
@@ -210,8 +268,35 @@ fn a_due_time_stays_acknowledged_after_its_incident_is_forgotten() {
     let job = world.state.job(JOB).unwrap();
     assert_eq!(job.incidents().ended().len(), JOB_ENDED_INCIDENTS_MAX);
     assert!(!shown(&world.state).contains("acknowledged"));
-    let acknowledged = job.due_times().filter(|due| job.is_acknowledged(due));
-    assert_eq!(acknowledged.map(|due| due.at.0).collect::<Vec<_>>(), [4, 3]);
+    [at_first, acknowledged(&world)]
+}
+
+#[test]
+fn a_due_time_stays_acknowledged_after_its_incident_is_forgotten() {
+    let apart = "1:M, 2:F, 3:S, 4:F, ack";
+    for (options, steps, wanted) in [
+        ("", "1:F, 2:S, 3:M, 4:F, 5:F, ack, r5:F", &[4, 3][..]),
+        ("all", apart, &[4, 1]),
+        ("each", "1:SF, 2:MF, ack 2", &[1]),
+        ("each", "1:SF, 2:MF, ack 2, ack 1", &[2, 1]),
+    ] {
+        assert_eq!(acknowledged_after(options, steps), [wanted, wanted], "{options}: {steps}");
+    }
+    let _injection = Injection::new(Some(InjectedFault::AckJoinsIncidents));
+    assert_eq!(acknowledged_after("all", apart)[1], [4, 2, 1]);
+}
+
+#[test]
+fn the_acknowledged_ranges_are_limited_and_lose_no_due_time() {
+    let mut world = after(SCHEMA, "each keep=1000", "1:S");
+    let count = 2 * JOB_ENDED_INCIDENTS_MAX;
+    for number in 1..=count {
+        fire(&mut world, &(2 * number).to_string(), &format!("{}M", "-".repeat(number - 1)));
+    }
+    act(&mut world, "ack");
+    world.state.check();
+    let job = world.state.job(JOB).unwrap();
+    assert!((1..=count as i64).all(|it| job.incidents().is_acknowledged(Second(2 * it), Index(0))));
 }
 
 #[test]

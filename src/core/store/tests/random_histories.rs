@@ -58,6 +58,10 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
             let until = rng.below(2_000) as i64;
             let deleted = state.deleted_jobs().map(|job| job.id).take(2);
             Record::Operation(match rng.below(5) {
+                4 if until % 2 == 0 => {
+                    let node = node(1 + until as u32 / 2 % 9);
+                    Operation::AcknowledgeNode(job, node, state.applied(), any_text(rng, 9))
+                }
                 4 => Operation::Acknowledge(job, state.applied(), any_text(rng, 9)),
                 0 => Operation::ClearVersions(deleted.chain([job]).collect()),
                 1 => Operation::Unsilence(job),

@@ -44,10 +44,13 @@ const OF_DUE_TIMES: [(InjectedFault, u64, &str); 6] = [
     (InjectedFault::RerunIsGuessed, 191, ledger::SUCCESS_STAYS),
 ];
 /// Likewise, the faults of incidents and of `late`.
-const OF_ATTENTION: [(InjectedFault, u64, &str); 10] = [
+const OF_ATTENTION: [(InjectedFault, u64, &str); 13] = [
     (InjectedFault::OldRerunEndsIncident, 23, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::OtherValuesEndIncident, 17, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::OtherNodeEndsIncident, 5, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::DrainedNodeRecovers, 0, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::MovedWorkStaysFailed, 0, ledger::SHOWN_IS_UNDONE),
+    (InjectedFault::NewDefaultIsOtherWork, 0, ledger::SHOWN_IS_UNDONE),
     (InjectedFault::SuccessEndsOwedMisses, 0, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::SkipCodeEndsFailure, 14, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::AcknowledgedIsCaughtUp, 21, ledger::ACKNOWLEDGED_RESTS),

@@ -25,7 +25,7 @@ struct Fire {
     job: JobId,
     due: Second,
     is_rerun: bool,
-    /// Its targets on which no run has succeeded.
+    /// Its targets on which no run has succeeded, or has found nothing to do.
     without_success: Vec<NodeId>,
 }
 
@@ -49,6 +49,16 @@ impl Failures {
         self.succeeding.insert(run.group);
         let fire = self.fires.get_mut(&run.group).expect("it was claimed");
         fire.without_success.retain(|node| *node != run.node);
+    }
+
+    /// Handles a run with nothing to do. Its work has moved if its due time succeeds elsewhere.
+    fn was_idle(&mut self, run: RunId) {
+        let fire = self.fires.get_mut(&run.group).expect("it was claimed");
+        fire.without_success.retain(|node| *node != run.node);
+        // Another fire may have brought that success.
+        if fire.is_rerun {
+            self.succeeding.insert(run.group);
+        }
     }
 
     /// A lost run may get a message of its own instead of an alert.
@@ -114,6 +124,7 @@ impl Oracle {
                 let is_of_node = self.state.job(job).is_some_and(|job| job.facts.per_node);
                 self.failures.open.insert(run, Failure { at: ending.finished, is_of_node });
             }
+            FinalState::Skipped if has_started => self.failures.was_idle(run),
             FinalState::Killed | FinalState::Skipped | FinalState::Missed => {}
         }
     }

@@ -322,16 +322,20 @@ impl Oracle {
     /// The open runs that end, or must end, because of `record`.
     fn meant(&self, record: &Record) -> Vec<(RunId, JobId)> {
         let runs = self.state.open_runs();
+        let is_queued_catch_up = |run: RunId| {
+            self.catch_ups.contains(&run.group) && run.attempt == 1 && self.was_queued(run)
+        };
         match record {
             Record::JobDelete { job, kill: true } => runs.filter(|(_, of)| of == job).collect(),
             Record::Operation(Operation::Remove(node)) | Record::Node(Member { id: node, .. }) => {
                 runs.filter(|(run, _)| run.node == *node).collect()
             }
             Record::Operation(Operation::Acknowledge(job, ..)) => {
-                let is_cancelled = |run: RunId| {
-                    self.catch_ups.contains(&run.group) && run.attempt == 1 && self.was_queued(run)
-                };
-                runs.filter(|(run, of)| of == job && is_cancelled(*run)).collect()
+                runs.filter(|(run, of)| of == job && is_queued_catch_up(*run)).collect()
+            }
+            Record::Operation(Operation::AcknowledgeNode(job, node, ..)) => {
+                let own = runs.filter(|(run, of)| of == job && run.node == *node);
+                own.filter(|(run, _)| is_queued_catch_up(*run)).collect()
             }
             _ => Vec::new(),
         }
@@ -375,7 +379,7 @@ impl Oracle {
                     self.owe((job, run), &ending, wall);
                 }
             }
-            Operation::Acknowledge(job, ..) => {
+            Operation::Acknowledge(job, ..) | Operation::AcknowledgeNode(job, ..) => {
                 self.failures.dismissed(*job);
                 let ending = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
                 self.ended.extend(meant.iter().map(|&(run, _)| (run, ending)));

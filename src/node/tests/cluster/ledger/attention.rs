@@ -27,7 +27,7 @@ pub(super) const MISS_IS_TOLD: &str = "each miss is covered by a notification";
 const OVERDUE_IS_TOLD: &str = "a job that is late or long has an alert";
 const HEALTH_IS_QUIET: &str = "a healthy cluster sends nothing";
 const SILENCE_IS_QUIET: &str = "a silence only ends alerts";
-const FAILURE_IS_NEWS: &str = "failure is sent once for an alert, and once for other values";
+const FAILURE_IS_NEWS: &str = "failure is sent once for an alert, a further node or other values";
 const MISSED_IS_NEWS: &str = "missed is sent once for an open incident, and once for a lost run";
 const LONG_IS_LONG: &str = "long is sent only for a process that takes too long";
 const UNSTABLE_CHANGES: &str = "only a job that fails and succeeds in turn is unstable";
@@ -198,7 +198,9 @@ impl Attention<'_> {
                 let begins = new.is_of_alert
                     && self.alerts.iter().any(is_open)
                     && alert.is_none_or(|it| it.event != "failure" || self.is_stale(it, new));
-                (FAILURE_IS_NEWS, begins || self.has_new_values(new, before))
+                // Only a clock that jumps lets the hour pass for which a further node waits.
+                let is_repeated = has_jumped && self.has_further_node(new, before);
+                (FAILURE_IS_NEWS, begins || is_repeated || self.has_new_values(new, before))
             }
             "missed" => (MISSED_IS_NEWS, self.is_new_miss(new, before)),
             "late" => (LATE_IS_OVERDUE, is_first),
@@ -237,6 +239,16 @@ impl Attention<'_> {
         let since = if alert.event == "unstable" || is_misdated { 0 } else { alert.at - SLACK_MS };
         let mut successes = self.outcomes.iter().filter(|it| it.end == End::Succeeded);
         !lasts && successes.any(|it| it.at.when.meets(span(since, now.until)))
+    }
+
+    /// Whether `new` is about a node that has begun to fail since the last failure was sent.
+    fn has_further_node(&self, new: &Message, before: &[Message]) -> bool {
+        let Some(last) = before.iter().rfind(|it| it.event == "failure") else { return false };
+        self.incidents.iter().any(|incident| {
+            let first = incident.first();
+            let is_new = first.at.index > last.index || self.story.has_wrong_clock(first.at.when);
+            first.end == End::Failed && first.node.is_some() && is_new && new.is_about(incident)
+        })
     }
 
     /// Beside an alert about other values, the defaults are new too.

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Second;
 use bellwether_core::store::{EndedRun, Entry, FinalState, FireTrigger, Job, Skip, State};
+use serde_json::Value;
 
-use super::generator::DEFAULT_VALUE;
 use super::story::{End, Outcome, Place, RunOn, Stamp};
 use super::time::{Span, moment, span};
 use super::trial::Trial;
@@ -51,6 +51,7 @@ pub(super) fn outcomes(trial: &Trial, ids: &[u64], entries: &[(Entry, Span)]) ->
 impl Diary<'_> {
     fn read(&mut self, state: &State, at: Stamp) {
         let Some(job) = state.job(self.id) else { return };
+        let known = self.outcomes.len();
         let is_over = |group| job.open_fires().all(|fire| fire.group.0 != group);
         for (position, ended) in state.ended().iter().enumerate().filter(|it| it.1.job == job.id) {
             let group = ended.execution.group;
@@ -72,6 +73,11 @@ impl Diary<'_> {
             if is_over(group) {
                 self.close(group, at);
             }
+        }
+        for outcome in self.outcomes[known..].iter_mut().filter(|it| it.given.is_some()) {
+            let spec: Value = serde_json::from_slice(&job.spec).expect("JSON");
+            let default = &spec["params"][PARAMETER]["default"];
+            outcome.value = outcome.given.clone().filter(|given| given != default);
         }
     }
 
@@ -129,12 +135,13 @@ impl Diary<'_> {
             (FinalState::Skipped, None) => End::Skipped,
             (_, None) => End::Missed,
         };
-        let value = witness.map_or_else(|| self.claimed_value(state, run), |it| it.value.clone());
+        let given = witness.map_or_else(|| self.claimed_value(state, run), |it| it.value.clone());
         Outcome {
             at,
             end,
             node: self.place(run.node),
-            value: value.filter(|value| value != DEFAULT_VALUE),
+            value: None,
+            given,
             group: run.group.0,
             due: moment(ms_of(ended.execution.due_second())),
             count: 1,
@@ -149,6 +156,7 @@ impl Diary<'_> {
             end: End::Missed,
             node: skip.node.and_then(|node| self.place(node)),
             value: None,
+            given: None,
             group: at.index,
             due: span(ms_of(skip.first), ms_of(skip.until)),
             count: u64::from(skip.count),

@@ -129,6 +129,7 @@ impl Trial {
             manual_runs: Vec::new(),
             kills: Vec::new(),
             removals: BTreeMap::new(),
+            drains: BTreeMap::new(),
             stopped,
             made_up,
         };
@@ -271,7 +272,10 @@ impl Trial {
                 Wish::Pause(end) => self.begin(&mut story.paused, at, end),
                 Wish::Unpause => story.paused.set(at, false),
                 Wish::Silence(job, end) => self.begin(&mut story.jobs[job].silenced, at, Some(end)),
-                Wish::Drain(node, is_on) => story.nodes[node].drained.set(at, is_on),
+                Wish::Drain(node, is_on) => {
+                    story.nodes[node].drained.set(at, is_on);
+                    story.drains.insert((node, index), is_on);
+                }
                 Wish::Remove(node) => {
                     story.nodes[node].removed = Some(at);
                     story.removals.insert(node, journal.stamp(index));

@@ -257,6 +257,7 @@ impl Swarm {
             warn_after_ms: None,
             has_skip_codes: self.uses(rng, Feature::SkipCodes),
             has_params: self.uses(rng, Feature::Params),
+            default: DEFAULT_VALUE,
             valid: None,
         };
         // The tags of a job would have to follow the name of its node.
@@ -377,7 +378,7 @@ impl Draft {
             all["env"][IDLE_PERCENT] = json!("25");
         }
         if keys.has_params {
-            all["params"] = json!({ PARAMETER: { "default": DEFAULT_VALUE, "pattern": "[a-z]+" } });
+            all["params"] = json!({ PARAMETER: { "default": keys.default, "pattern": "[a-z]+" } });
         }
         if let Some(valid) = keys.valid {
             all["starts_at"] = json!(time_text(valid.from));

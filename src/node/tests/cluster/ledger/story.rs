@@ -45,6 +45,8 @@ pub(super) struct Story {
     pub(super) manual_runs: Vec<Request>,
     pub(super) kills: Vec<Request>,
     pub(super) removals: BTreeMap<usize, Stamp>,
+    /// Whether a node is drained from a record on.
+    pub(super) drains: BTreeMap<(usize, u64), bool>,
     /// When the schedules were ended, and when the users began to rerun what lacks a success.
     pub(super) stopped: i64,
     pub(super) made_up: i64,
@@ -67,7 +69,7 @@ pub(super) struct Node {
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) name: String,
-    /// The keys that no edit changes.
+    /// The keys that have no versions.
     pub(super) keys: Keys,
     pub(super) parent: Option<usize>,
     pub(super) created: Span,
@@ -111,6 +113,8 @@ pub(super) struct Outcome {
     /// The node if the job runs on each, and the value of the parameter unless it is the default.
     pub(super) node: Place,
     pub(super) value: Option<String>,
+    /// The value that its process has got, whether or not that is the default.
+    pub(super) given: Option<String>,
     pub(super) group: u64,
     /// The first and the last due time, and their number. A child has its own.
     pub(super) due: Span,
@@ -149,6 +153,8 @@ pub(super) struct Keys {
     pub(super) warn_after_ms: Option<i64>,
     pub(super) has_skip_codes: bool,
     pub(super) has_params: bool,
+    /// The default of the parameter. Users change it, but only in a job without a schedule.
+    pub(super) default: &'static str,
     /// From `starts_at` to `expires_at`.
     pub(super) valid: Option<Span>,
 }
@@ -260,6 +266,15 @@ impl Story {
             Some(node) => vec![node],
             None => (0..self.nodes.len()).collect(),
         }
+    }
+
+    /// Whether `node` has work of its own in `job` at the record `index`. A child follows its
+    /// parent to other nodes, unless only a drain keeps that away.
+    pub(super) fn belongs_to(&self, job: usize, node: usize, index: u64) -> bool {
+        let is_removed = self.removals.get(&node).is_some_and(|it| it.index <= index);
+        let last_drain = self.drains.range((node, 0)..=(node, index)).next_back();
+        let is_drained = last_drain.is_some_and(|(_, is_on)| *is_on);
+        !is_removed && (self.jobs[job].keys.run_on != RunOn::Parent || is_drained)
     }
 
     /// Whether neither the cluster nor any of the nodes of `place` has a fault.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::{Rng, mix};
 use bellwether_http::Method;
-use bellwether_job::{Feature, NotificationRule};
+use bellwether_job::{Feature, Gate, NotificationRule};
 use serde_json::Value;
 
 use super::super::machine::MS;
@@ -125,7 +125,8 @@ impl Trial {
             machine.running_max = 100;
             // Their next restart is an upgrade.
             if course == Course::Healthy && seed.is_multiple_of(2) {
-                machine.schema = Feature::Incidents.schema() - 1;
+                let gate = [Feature::Incidents.into(), Gate::NODE_INCIDENTS][seed as usize / 2 % 2];
+                machine.schema = gate.schema() - 1;
             }
         }
         let node = |_| Node {

@@ -1,6 +1,6 @@
 //! The model of incidents: which work is undone, from when and until when.
 //!
-//! It follows "The state of a job" in `docs/jobs.md`, and knows only the [`Story`].
+//! It follows "Incidents" in `docs/incidents.md`, and knows only the [`Story`].
 
 use std::collections::BTreeMap;
 
@@ -107,11 +107,18 @@ impl<'a> Incident<'a> {
         });
         let is_done =
             success.end == End::Succeeded || (is_miss && !(success.is_rerun && has_failed));
+        let Outcome { node, value, .. } = self.first();
         let whole = success.whole_due_time(&own.outcomes);
-        let is_done_without =
-            !whole.contains_key(&self.first().node) && (is_miss || !has_error(&whole));
-        let is_there = success.node == self.first().node || is_done_without;
-        if !is_done || !is_there || success.value != self.first().value {
+        let is_done_without = !whole.contains_key(node)
+            && node.is_none_or(|node| !story.belongs_to(job, node, success.at.index))
+            && (is_miss || !has_error(&whole));
+        let is_there = success.node == *node || is_done_without;
+        let has_moved = !is_miss
+            && whole.get(node) == Some(&End::Idle)
+            && whole.values().any(|end| *end == End::Succeeded)
+            && !has_error(&whole);
+        let has_value = success.value == *value || (value.is_some() && success.given == *value);
+        if !has_value || !(has_moved || (is_done && is_there)) {
             return;
         }
         if success.is_rerun && self.made_up.iter().all(|it| it.group != success.group) {
@@ -179,16 +186,28 @@ impl<'a> Incident<'a> {
 }
 
 fn has_error(ends: &BTreeMap<Place, End>) -> bool {
-    ends.values().any(|end| matches!(end, End::Failed | End::Lost | End::Killed))
+    ends.values().any(is_error)
+}
+
+fn is_error(end: &End) -> bool {
+    matches!(end, End::Failed | End::Lost | End::Killed)
 }
 
 impl Outcome {
-    /// How its due time has ended so far on each node that had a run for it.
+    /// How its due time has ended so far on each node that had a run for it. A rerun that has done
+    /// no work hides no error.
     fn whole_due_time(&self, of_job: &[Self]) -> BTreeMap<Place, End> {
         let mut ends = BTreeMap::new();
         for other in of_job.iter().filter(|it| it.at <= self.at && it.run.is_some()) {
             if other.group == self.group || self.is_rerun && other.due == self.due {
-                ends.insert(other.node, other.end);
+                let is_void = match other.end {
+                    End::Missed | End::Skipped => ends.contains_key(&other.node),
+                    End::Idle => ends.get(&other.node).is_some_and(is_error),
+                    _ => false,
+                };
+                if !is_void {
+                    ends.insert(other.node, other.end);
+                }
             }
         }
         ends

@@ -195,6 +195,11 @@ impl Trial {
         }
         if let Some(job) = self.jobs.iter().position(Draft::is_manual) {
             self.run_manually(job);
+            if self.rng.chance(1, 15) {
+                self.jobs[job].keys.default = pick(&mut self.rng, &OTHER_VALUES);
+                self.store(job, self.jobs[job].version);
+                self.chores.push("new defaults");
+            }
         }
     }
 
