@@ -73,6 +73,7 @@ pub use router::params::ACTIONS as AUDIT_ACTIONS;
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
 pub use runs::output::{OutputHead, OutputRequest, output_head};
+pub use runs::rerun::remedies::can_rerun;
 pub use status::groups::group_status;
 pub use status::standing::problems_by_kind;
 

@@ -89,28 +89,32 @@ export function actionOn(kind, names, then) {
 /**
  * Ends the open incidents of these jobs.
  * @param {string[]} names
+ * @param {string} [node] only those of this node
  * @returns {Action}
  */
-export const acknowledgeAction = (names) => ({
+export const acknowledgeAction = (names, node) => ({
   verb: "Acknowledge",
-  title: `Acknowledge ${names.length > 1 ? count(names.length, "job") : names[0]}`,
+  title: `Acknowledge ${names.length > 1 ? count(names.length, "job") : names[0]}${onNode(node)}`,
   text: "Do this if nothing is left to do. The work is not caught up, and starts no dependent job.",
   fields: () => [input("reason", "Reason", "", { required: true })],
-  command: ({ reason }) => `bellwether ack ${names.join(" ")} --reason ${quote(reason || "TEXT")}`,
+  command: ({ reason }) => `bellwether ack ${names.join(" ")}${node ? ` --node ${quote(node)}` : ""}`
+    + ` --reason ${quote(reason || "TEXT")}`,
   changes: ({ reason }) => names.map((name) => ({
     subject: name,
     path: path("jobs", name, "ack"),
     // The first dry run needs a reason before one is typed.
-    body: { reason: reason || "TEXT" },
+    body: { reason: reason || "TEXT", node },
     foresee: ({ incident_count: incidents, cancelled_catchups: catchups, open_runs: runs }) => [
       incidents > 0 && `This ends ${count(incidents, "incident")}.`,
       catchups.length > 0 && `It cancels the catch-up of ${count(catchups.length, "due time")}.`,
       runs.length > 0 && `${count(runs.length, "open run")} will continue.`,
     ].filter(Boolean),
-    done: `${name} is acknowledged.`,
-    unchanged: `${name} has nothing to acknowledge.`,
+    done: `${name} is acknowledged${onNode(node)}.`,
+    unchanged: `${name} has nothing to acknowledge${onNode(node)}.`,
   })),
 });
+
+const onNode = (node) => (node ? ` on ${node}` : "");
 
 /**
  * Starts a run, and opens its view. It first asks for the parameters of the job.

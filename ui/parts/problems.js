@@ -102,6 +102,14 @@ export function causeOf({ reason, advice, execution_id: id }, run) {
 }
 
 /**
+ * The commands that the agent recommends for a job, except the one that *Rerun* stands for.
+ * @param {object[]} [remedies]
+ * @returns {Element[]}
+ */
+export const remedyLines = (remedies = []) => remedies.filter(({ kind }) => kind !== "rerun")
+  .map(({ purpose, command }) => h("p", `${purpose}: `, h("code", command)));
+
+/**
  * The buttons for a state whose cause is a node. Null for other states.
  * @param {object} state
  * @param {object} job

@@ -13,7 +13,7 @@ import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
 import { mark } from "../base/states.js";
 import { brief, count, jobLink, runPath, time, withCommands, withLinks } from "../base/text.js";
-import { OUTPUTS_MAX, nodeRemedies, runAddress, stateLine } from "./problems.js";
+import { OUTPUTS_MAX, nodeRemedies, remedyLines, runAddress, stateLine } from "./problems.js";
 import { clipped, expandableTable, lookups, splitName } from "./rows.js";
 import { briefCause } from "./run-table.js";
 
@@ -125,6 +125,7 @@ function detailsOf(row, job, run, versions) {
   const { kind, states, nodes = [], job_name: first } = row;
   const names = jobsOf(row).filter(Boolean);
   const areMany = names.length > 1;
+  const commands = kind === "job" ? remedyLines(row.remedies) : [];
   const change = versions?.find(({ current }) => current)?.since_success;
   return facts([
     ["Recipient", kind === "notification" && row.name],
@@ -138,6 +139,7 @@ function detailsOf(row, job, run, versions) {
     ["Note", job.note && h("p.note", withLinks(job.note))],
     ["Next step", states ? h("div.tools", remediesOf(row, job, run))
       : withCommands(row.advice ?? "")],
+    ["Commands", commands.length > 0 && commands],
   ]);
 }
 
@@ -146,12 +148,13 @@ function remediesOf(row, job, run) {
   // A child job gets no button: it would run without the work of its parent, and then again after
   // the parent has succeeded.
   const canRun = kind === "job" && state === "late" && job.parent_job === "";
+  const canRerunLost = row.remedies?.some((remedy) => remedy.kind === "rerun_lost");
   return [
     h("a.button", { href: evidenceOf(row) }, hasOutput(row) ? "Output" : "Explain"),
     kind !== "jobs" && h("a.button", { href: `#/runs${query({ job: name })}` }, "Runs"),
     nodeRemedies(row.states[0], job),
     state === "long" && run && killButton(run, job),
-    state === "lost" && run && rerunButton(job, run),
+    state === "lost" && canRerunLost && run && rerunButton(job, run),
     canRun && runButton(job),
   ];
 }

@@ -15,7 +15,8 @@ import {
 import { commandOf, jobFacts } from "../parts/job-facts.js";
 import { historyPlot, readHistory } from "../parts/plot.js";
 import {
-  causeOf, circumstancesOf, nodeRemedies, runAddress, standingProblems, statesUnknown, undelivered,
+  causeOf, circumstancesOf, nodeRemedies, remedyLines, runAddress, standingProblems, statesUnknown,
+  undelivered,
 } from "../parts/problems.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
@@ -69,13 +70,18 @@ export function jobView(name, why) {
       if (details.key !== key) {
         details = { key, ...await readDetails(name, failedId, why, isMasked) };
       }
+      // A pause or a drain changes the remedies, but neither the job nor its runs.
+      const preview = present?.states.some(isIncident) && await getOptional(`${own}/rerun`);
+      const remedies = preview?.undone?.remedies;
       lane.poll(1);
       versions.poll(job);
-      return { ...details, job: { ...job, ...details.derived, ...present, ...standing }, runs };
+      return {
+        ...details, job: { ...job, ...details.derived, ...present, ...standing }, runs, remedies,
+      };
     },
     tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
-    render: ({ job, runs, dueTimes, history, failure, explanation, incidents }) => (job ? [
-      job.states ? status(job, failure) : statesUnknown(),
+    render: ({ job, runs, dueTimes, history, failure, explanation, incidents, remedies }) => (job ? [
+      job.states ? status(job, failure, remedies) : statesUnknown(),
       job.states?.some(({ state }) => state === "failing") && versions.sinceSuccess(job),
       incidentList(job, incidents),
       standingProblems(job),
@@ -99,6 +105,7 @@ export function jobView(name, why) {
 }
 
 const hasProblem = ({ states = [] }) => states.some(isProblem);
+const isIncident = ({ state }) => ["failing", "lost", "missed"].includes(state);
 
 async function readDetails(name, failedId, why, masked) {
   const own = path("jobs", name);
@@ -131,7 +138,7 @@ const tools = (job, runs) => [
   deleteButton(job, runs.some(isOpen)),
 ];
 
-function status(job, failure) {
+function status(job, failure, remedies) {
   const { name, last_outcome: last } = job;
   // A silence has a banner of its own, with its author.
   const states = shownStates(job).filter(({ state }) => state !== "silenced");
@@ -147,16 +154,19 @@ function status(job, failure) {
     ".", one.state === "failing" && !(one.nodes > 1) && success, at === 0 && next,
     one.reason && h("p.cause", causeOf(one, failure), " ", one.execution_id
       && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run")),
-    remedies(one, job, at === 0)));
+    one === states.find(isIncident) && remedyLines(remedies),
+    buttonsOf(one, job, at === 0, remedies)));
 }
 
-function remedies(one, job, isWorst) {
+// An agent of version 0.5 has no `remedies`.
+function buttonsOf(one, job, isWorst, remedies) {
   const { state, count: number = 1 } = one;
   const ofNode = isWorst && nodeRemedies(one, job);
   if (ofNode) return h("div.tools", ofNode);
   const label = state === "missed" ? `Rerun ${count(number, "due time")}` : "Rerun";
-  return ["failing", "lost", "missed"].includes(state)
-    && h("div.tools", state !== "lost" && rerunUndoneButton(job, { label, isLight: !job.silence }),
+  const canRerun = state !== "lost" && (remedies?.some(({ kind }) => kind === "rerun") ?? true);
+  return isIncident(one)
+    && h("div.tools", canRerun && rerunUndoneButton(job, { label, isLight: !job.silence }),
       acknowledgeButton(job));
 }
 
@@ -166,20 +176,22 @@ const acknowledgeButton = (job) => may("write", job) && button(acknowledgeAction
 const incidentList = (job, incidents) => incidents?.length > (job.disabled ? 0 : 1)
   && card("Open incidents",
     incidents.length > INCIDENTS_SHOWN && h("span.off", `the first ${INCIDENTS_SHOWN}`),
-    h("ul.incidents", incidents.slice(0, INCIDENTS_SHOWN).map(incidentItem)),
+    h("ul.incidents", incidents.slice(0, INCIDENTS_SHOWN).map((one) => incidentItem(job, one))),
     job.disabled && h("div.card-foot", acknowledgeButton(job)));
 
-function incidentItem(incident) {
-  const { job_name: name, execution_id: id } = incident;
+function incidentItem(job, incident) {
+  const { job_name: name, execution_id: id, node_name: node } = incident;
   const circumstances = [
     `${count(incident.count, "due time")} since ${short(incident.first_scheduled_for)}`,
-    incident.per_node && `on ${incident.node_name}`,
+    incident.per_node && `on ${node}`,
     withValues(incident.params),
   ];
   return h("li",
     h("p", mark(incident.kind), " ", circumstances.filter(Boolean).join(", ")),
     h("p.cause", sentence(incident.reason), " ",
-      id && h("a", { href: runPath({ job_name: name, id }) }, "Show the run")));
+      id && h("a", { href: runPath({ job_name: name, id }) }, "Show the run")),
+    incident.per_node && may("write", job)
+      && h("p", button(acknowledgeAction([name], node), {}, `Acknowledge on ${node}`)));
 }
 
 const silenceBanner = (head, { until, author, note }) => banner("silenced",

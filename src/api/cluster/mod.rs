@@ -441,7 +441,7 @@ fn last_seen(view: &ApiView<'_>, member: &Member) -> Option<Wall> {
 }
 
 /// The node with this name or number. If several nodes have had the name, this is the current one.
-pub(super) fn member_named<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
+pub(crate) fn member_named<'a>(view: &ApiView<'a>, name: &str) -> Result<&'a Member, ApiError> {
     let has_left = |member: &&Member| member.state == MemberState::Left;
     if let Some(member) = members_named(view, name).min_by_key(has_left) {
         return Ok(member);

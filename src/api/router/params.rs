@@ -299,6 +299,7 @@ pub(super) const JOB_NOTE: Param = text("note", "Replaces the note of the job");
 pub(crate) const REASON: Param =
     text("reason", "Why the job is disabled; kept until it is enabled");
 pub(crate) const ACK_REASON: Param = text("reason", "Why nothing is left to do; required");
+pub(crate) const ACK_NODE: Param = text("node", "Only the incidents of this node; by default all");
 pub(crate) const ADD: Param = names("add", "The servers to add as voters");
 pub(crate) const REMOVE: Param = names("remove", "The voters to remove");
 pub(crate) const OLD: Param = text("old", "The voter to replace");

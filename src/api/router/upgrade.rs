@@ -8,12 +8,11 @@ use serde_json::{Map, Value};
 
 use bellwether_core::store::SCHEMA;
 use bellwether_http::Request;
-use bellwether_job::Draft;
-use bellwether_job::Feature;
 use bellwether_job::format::file;
+use bellwether_job::{Draft, Feature, Gate};
 use bellwether_json as json;
 
-use super::params::{ENDS_AFTER, ENDS_AT, KEEP_DISABLED};
+use super::params::{ACK_NODE, ENDS_AFTER, ENDS_AT, KEEP_DISABLED};
 use super::route::{BodyKind, Route};
 use crate::{ApiError, ApiView, ErrorCode};
 
@@ -33,6 +32,11 @@ pub(crate) fn check(view: &ApiView<'_>, route: &Route, request: &Request) -> Res
             let keys: Map<String, Value> = keys();
             let is_given = |key: &&str| keys.get(*key).is_some_and(|value| !value.is_null());
             [ENDS_AFTER.key, ENDS_AT.key].into_iter().find(is_given)
+        }
+        BodyKind::Keys(known) if known.contains(&ACK_NODE) => {
+            let keys: Map<String, Value> = keys();
+            let is_given = keys.get(ACK_NODE.key).is_some_and(|value| !value.is_null());
+            (is_given && !Gate::NODE_INCIDENTS.is_in(schema)).then_some(ACK_NODE.key)
         }
         BodyKind::Backup if !Feature::NodeFiles.is_in(schema) => {
             let is_given = request.query.iter().any(|(key, _)| key == KEEP_DISABLED.key);

@@ -1,6 +1,6 @@
 //! What the views say about work that is still owed, and about commands that hold work back.
 
-use super::reruns::{fire, planned, rerun};
+use super::reruns::{connect_worker, fire, planned, rerun};
 use super::why::{at, define, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Missed, Succeeded};
@@ -35,6 +35,8 @@ fn open_fire(world: &mut World) {
 fn a_child_names_the_due_time_and_the_node_that_it_waits_for() {
     let mut world = family("");
     fire(&mut world, 1, &[Succeeded, Failed]);
+    world.talk(&[("GET /v1/jobs/child/why", "200 | ~ node remove n2 | ! bellwether rerun")]);
+    connect_worker(&mut world, 2);
     world.talk(&[(
         "GET /v1/jobs/child/why",
         "200 | ~ due time 2026-06-01 13:00 of a, which failed | ~ on n2 \
@@ -46,12 +48,14 @@ fn a_child_names_the_due_time_and_the_node_that_it_waits_for() {
 fn the_remedy_for_a_miss_is_one_that_works() {
     for (keys, ends, operation, wanted) in [
         ("", [Succeeded, Missed], None, "To repeat it: bellwether rerun a --at"),
-        ("", [Succeeded, Missed], Some(Operation::Drain(node(2), true)), "node undrain n2; "),
+        ("", [Succeeded, Missed], Some(Operation::Drain(node(2), true)), "node undrain n2"),
+        ("", [Succeeded, Missed], Some(Operation::Pause(String::new())), ""),
         ("", [Succeeded, Missed], Some(Operation::Remove(node(2))), ""),
         (r#","tags":{"node":"n2"}"#, [Missed; 2], Some(Operation::Remove(node(2))), "job edit a"),
     ] {
         let mut world = family(keys);
         fire(&mut world, 1, &ends);
+        connect_worker(&mut world, 2);
         if let Some(operation) = operation {
             world.apply(Record::Operation(operation));
         }
@@ -79,6 +83,9 @@ fn a_miss_says_whether_it_will_be_caught_up() {
         world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
         world.apply(Record::Operation(Operation::Drain(node(2), is_drained)));
         pass(&mut world, minute);
+        if !is_caught_up {
+            connect_worker(&mut world, 2);
+        }
         let why = world.body("GET /v1/jobs/a/why?at=13:00", 200).to_string();
         assert_eq!(why.contains(promise), is_caught_up, "{why}");
         assert_eq!(why.contains("bellwether rerun"), !is_caught_up, "{why}");
@@ -178,6 +185,7 @@ fn a_child_that_was_passed_over_runs_once_whichever_job_is_rerun_first() {
         world.talk(&[(&format!("PATCH /v1/jobs/child\n\n{{\"run_on\":\"{run_on}\"}}"), "201")]);
         fire(&mut world, 1, &[Succeeded, FinalState::Skipped]);
         assert_eq!(settle(&mut world), [0; 0]);
+        connect_worker(&mut world, 2);
         world.talk(&[
             ("GET /v1/jobs?state=missed", "200 | X-Total-Count: 1"),
             ("GET /v1/jobs/child/why", "200 | ~ on n2 | ~ bellwether rerun a --at"),

@@ -61,7 +61,7 @@ pub(super) fn miss(world: &mut World, first: i64, last: i64) {
 }
 
 /// Adds a worker that responds, so that a job can choose it.
-fn connect_worker(world: &mut World, id: u32) {
+pub(super) fn connect_worker(world: &mut World, id: u32) {
     let worker = Member { server: false, ..member(id, &format!("n{id}")) };
     let body = SessionBody::Greeting(Box::new(worker.clone()));
     world.apply(Record::Node(worker));

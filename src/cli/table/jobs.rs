@@ -305,6 +305,9 @@ more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellweth
             SET,
             USER,
             ALL,
+            Opt::value("node", "NODE").kind(Kind::TextOf(&[Values::Nodes])).help(
+                "Ends only the incidents of this node, in jobs that run on each of their nodes.",
+            ),
             Opt::value("reason", "TEXT").help("Says why nothing is left to do. Required."),
         ])
         .aliases(&["job ack"])

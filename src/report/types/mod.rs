@@ -17,6 +17,7 @@ mod jobs;
 mod keyword;
 mod leftovers;
 mod outcomes;
+mod remedies;
 mod reruns;
 mod runs;
 mod status;
@@ -45,6 +46,8 @@ pub use outcomes::{
     ATTENTION, BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
     MISCONFIGURED, StandingProblemItem,
 };
+#[doc(hidden)]
+pub use remedies::{JobRemedy, RemedyKind};
 pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};
 pub use runs::{
     ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, Resolution,

@@ -5,7 +5,7 @@ use bellwether_job::fields::params::ParamValues;
 use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
-use super::{ExecutionState, FailedDueTime, JsonStr, Keyword, RerunPlan};
+use super::{ExecutionState, FailedDueTime, JobRemedy, JsonStr, Keyword, RerunPlan};
 
 json_struct! {
     /// What a rerun would repeat.
@@ -50,6 +50,8 @@ json_struct! {
         pub left_out_nodes: Vec<JsonStr<'static>>,
         /// Lost and killed runs, which are repeated only by their ids.
         pub doubtful: Vec<FailedDueTime>,
+        /// The commands that would work now, apart from an acknowledgement for all nodes.
+        pub remedies: Vec<JobRemedy>,
     }
 
     /// One rerun of such work.

@@ -5,7 +5,7 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::keyword::keywords;
-use super::{JobState, JsonStr, Keyword};
+use super::{JobRemedy, JobState, JsonStr, Keyword};
 
 keywords! {
     /// What a [`TriageRow`] is about.
@@ -103,9 +103,12 @@ json_struct! {
         /// Whether an acknowledgement applies to it.
         #[serde(skip_serializing_if = "is_default")]
         pub can_acknowledge: bool,
-        /// Whether it has work that has failed or was missed.
+        /// Whether it has work that has failed or was missed, and a rerun of that would start now.
         #[serde(skip_serializing_if = "is_default")]
         pub can_rerun: bool,
+        /// The commands for its first job that would work now, as in the preview of a rerun.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub remedies: Vec<JobRemedy>,
         /// Who has silenced or acknowledged it.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub author: JsonStr<'static>,

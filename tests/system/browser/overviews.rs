@@ -192,6 +192,36 @@ fn a_failure_that_was_mended_or_acknowledged_is_calm() {
 }
 
 #[test]
+fn the_incident_of_one_node_is_acknowledged_on_the_page_of_its_job() {
+    let Some(browser) = Browser::start() else { return };
+    let fleet = Fleet::new(|agent| agent);
+    let leader = fleet.leader();
+    let command = "[ $BELLWETHER_NODE_NAME = n1 ]";
+    add_job(leader, "backup", json!({"command": command, "shell": true, "run_on": "all"}));
+    leader.post("/v1/jobs/backup/run?wait=20s", "").expect(200);
+    let tab = open(&browser, fleet.follower(), "#/jobs/backup");
+    tab.sees("Open incidents");
+    assert_eq!(tab.texts(".banner .tools button"), ["Rerun", "Acknowledge"]);
+    tab.click(".incidents", "Acknowledge on n2");
+    tab.sees("This ends 1 incident.");
+    tab.focus("dialog [name=reason]");
+    tab.write("by hand");
+    inspect(&tab, "acknowledge-node");
+    tab.press("Enter");
+    tab.sees("bellwether ack backup --node n2 --reason 'by hand'");
+    let open = leader.get("/v1/incidents").json();
+    assert_eq!((&open[0]["node_name"], &open[1]), (&json!("n3"), &Value::Null));
+    leader.post("/v1/members/n3/drain", "").expect(200);
+    tab.sees("To let n3 run it again: bellwether node undrain n3");
+    assert_eq!(tab.texts(".banner .tools button"), ["Acknowledge"]);
+    tab.go("#/", "1 problem needs attention");
+    assert_eq!(tab.texts("[aria-label='Actions for backup'] button"), ["Acknowledge", "Silence"]);
+    tab.open_row("backup");
+    tab.sees("Only for n3: bellwether ack backup --node n3 --reason TEXT");
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+#[test]
 fn a_node_that_is_away_as_announced_is_no_problem() {
     let Some(browser) = Browser::start() else { return };
     let mut fleet = Fleet::new(|server| server);

@@ -13,11 +13,12 @@ use bellwether_http::Response;
 use bellwether_json::object::ToJson;
 
 use super::silence::{change, unchanged};
+use crate::cluster::member_named;
 use crate::jobs::definition::{invalid, known_body};
 use crate::jobs::read::state::health;
 use crate::jobs::stored::stored_spec;
 use crate::response::etag::check_version;
-use crate::router::params::ACK_REASON;
+use crate::router::params::{ACK_NODE, ACK_REASON};
 use crate::status::incidents;
 use crate::types::{Acknowledgement, CancelledCatchup, IncidentItem, IncidentState, JsonStr};
 use crate::{ApiError, ApiView, Call, ErrorCode, Handled};
@@ -25,19 +26,24 @@ use crate::{ApiError, ApiView, Call, ErrorCode, Handled};
 /// Most items in each list of the response.
 const LISTED_MAX: usize = 100;
 
-/// Ends the open incidents of a job, and its lateness.
+/// Ends the open incidents of a job or of one of its nodes, and the lateness of the job.
 pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     let view = call.view;
     let job = call.job()?;
     let id = call.editor().change(view, job)?.into_inner();
     check_version(call, Some(job))?;
-    let reason = reason_of(call)?;
+    let mut keys = known_body(call, &[ACK_REASON, ACK_NODE])?;
+    let reason = reason_of(keys.remove(ACK_REASON.key))?;
+    let only = node_of(view, job, keys.remove(ACK_NODE.key))?;
     if !view.state.stores_incidents() {
         let message = "the servers do not store incidents yet; upgrade all servers first";
         return Err(ApiError::new(ErrorCode::NotUpgraded, message));
     }
-    let open = job.incidents().open();
-    let is_late = health(view, job, &RecentRuns::of(job)).late_from.is_some();
+    let mut open = Vec::from_iter(job.incidents().open());
+    open.retain(|incident| view.state.is_acknowledged_node(only, incident.node));
+    // A node without an incident cannot be the cause of a lateness that its user knows.
+    let is_late = (only.is_none() || !open.is_empty())
+        && health(view, job, &RecentRuns::of(job)).late_from.is_some();
     let follows_parent = deadline_source(view.state, job).is_some();
     let mut done = Acknowledgement {
         job_name: job.name.to_string().into(),
@@ -46,7 +52,7 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
         late: is_late && !follows_parent,
         late_by_parent: is_late && follows_parent,
         cancelled_catchups: Vec::new(),
-        open_runs: remaining_runs(view, job),
+        open_runs: remaining_runs(view, job, only),
     };
     for incident in open.iter().take(LISTED_MAX) {
         done.incidents.push(IncidentItem {
@@ -57,16 +63,20 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
             ..incidents::object(view, job, incident)
         });
     }
-    let operation = Operation::Acknowledge(id, view.state.applied(), reason);
+    let seen = view.state.applied();
+    let operation = match only {
+        Some(node) => Operation::AcknowledgeNode(id, node, seen, reason),
+        None => Operation::Acknowledge(id, seen, reason),
+    };
     if open.is_empty() && !done.late {
         return Ok(unchanged(call, job, operation, Response::json(200, done.to_json())));
     }
-    done.cancelled_catchups = cancelled_catchups(view, job);
+    done.cancelled_catchups = cancelled_catchups(view, job, only);
     Ok(change(call, job, operation, Response::json(200, done.to_json())))
 }
 
-fn reason_of(call: &Call<'_>) -> Result<String, ApiError> {
-    if let Some(Value::String(reason)) = known_body(call, &[ACK_REASON])?.remove(ACK_REASON.key)
+fn reason_of(value: Option<Value>) -> Result<String, ApiError> {
+    if let Some(Value::String(reason)) = value
         && !reason.trim().is_empty()
         && reason.len() <= PAUSE_NOTE_MAX_BYTES
     {
@@ -77,14 +87,37 @@ fn reason_of(call: &Call<'_>) -> Result<String, ApiError> {
     )))
 }
 
-fn remaining_runs(view: &ApiView<'_>, job: &Job) -> Vec<JsonStr<'static>> {
+/// The node that `value` names, if any. A removed node can still have an incident.
+fn node_of(
+    view: &ApiView<'_>,
+    job: &Job,
+    value: Option<Value>,
+) -> Result<Option<NodeId>, ApiError> {
+    let name = match value {
+        None | Some(Value::Null) => return Ok(None),
+        Some(Value::String(name)) => name,
+        Some(_) => return Err(invalid("node must be the name of a node")),
+    };
+    let mut nodes = job.incidents().open().iter().filter_map(|incident| incident.node);
+    match nodes.find(|node| view.state.last_name(*node) == Some(&name)) {
+        Some(node) => Ok(Some(node)),
+        None => Ok(Some(member_named(view, &name)?.id)),
+    }
+}
+
+fn remaining_runs(view: &ApiView<'_>, job: &Job, only: Option<NodeId>) -> Vec<JsonStr<'static>> {
     let cancelled: BTreeSet<RunId> = job.queued_catchups().map(|run| run.id()).collect();
     let open = view.still_running(job).chain(job.open_runs());
-    let remaining = open.filter(|run| !cancelled.contains(run)).take(LISTED_MAX);
+    let own = open.filter(|run| view.state.is_acknowledged_node(only, Some(run.node)));
+    let remaining = own.filter(|run| !cancelled.contains(run)).take(LISTED_MAX);
     remaining.map(|run| execution_id(view.state, run).into()).collect()
 }
 
-fn cancelled_catchups(view: &ApiView<'_>, job: &Job) -> Vec<CancelledCatchup> {
+fn cancelled_catchups(
+    view: &ApiView<'_>,
+    job: &Job,
+    only: Option<NodeId>,
+) -> Vec<CancelledCatchup> {
     let mut nodes_by_due = BTreeMap::<Second, BTreeSet<NodeId>>::new();
     for execution in job.queued_catchups() {
         nodes_by_due.entry(execution.due_second()).or_default().insert(execution.run.node);
@@ -94,9 +127,16 @@ fn cancelled_catchups(view: &ApiView<'_>, job: &Job) -> Vec<CancelledCatchup> {
         let works = |_| false;
         let all = awaited_catchups(view.past(), view.scheduler, job, &spec, &works, view.now.wall);
         for (due, awaited) in all {
-            nodes_by_due.entry(due.at).or_default().extend(awaited.nodes);
+            // A skip without a node is no incident of any of those that wait for it.
+            if only.is_none() || due.skip.is_none_or(|entry| entry.skip.node.is_some()) {
+                nodes_by_due.entry(due.at).or_default().extend(awaited.nodes);
+            }
         }
     }
+    nodes_by_due.retain(|_, nodes| {
+        nodes.retain(|node| view.state.is_acknowledged_node(only, Some(*node)));
+        !nodes.is_empty()
+    });
     let mut cancelled = Vec::new();
     for (due, nodes) in nodes_by_due.into_iter().take(LISTED_MAX) {
         let names = nodes.into_iter().filter_map(|node| view.state.last_name(node));

@@ -285,11 +285,19 @@ fn claim(
     Ok(claim)
 }
 
+/// Whether `node` would get the order for a run. A server that does not lead can only expect that.
+pub(crate) fn is_reachable(view: &ApiView<'_>, node: NodeId) -> bool {
+    match view.leads {
+        Some(leads) => leads.sessions.is_responsive(node, view.now.mono),
+        None => !view.has_failed(node),
+    }
+}
+
 /// The nodes for a requested fire of `job`; at least one.
 fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<NodeId>, ApiError> {
     let spec = stored_spec(job)?;
     let sessions = view.leads.map(|leads| leads.sessions);
-    let is_reachable = |node| sessions.is_some_and(|all| all.is_responsive(node, view.now.mono));
+    let is_reachable = |node| is_reachable(view, node);
     let TargetChoice { targets, missing } = choose(view.state, job, &spec, rerun, &is_reachable);
     let why = why_no_node(view.state, &spec, &is_reachable);
     // Nodes need a few seconds to reconnect to a new leader. After that time, the run starts on the

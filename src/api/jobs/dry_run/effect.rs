@@ -70,6 +70,13 @@ pub(crate) fn children_in_pause(view: &ApiView<'_>) -> Option<String> {
     Some(format!("a success within the pause does not start {names}"))
 }
 
+/// Whether the rerun `claim` may do work that has been done already.
+pub(crate) fn may_do_work_again(view: &ApiView<'_>, job: &Job, claim: &Claim) -> bool {
+    let mut found = Consequences::default();
+    found.repeat(view, job, claim);
+    !found.0.is_empty()
+}
+
 /// The consequences of a change that were found so far.
 #[derive(Default)]
 struct Consequences(Vec<Consequence>);
@@ -157,7 +164,12 @@ impl Consequences {
                 && job.inputs_of(due).is_none_or(|it| it.params() == claim.inputs.params())
                 && claim.due.is_some_and(|repeated| repeated < due.at)
         };
-        if job.ended_due_times().filter(is_later_manual).any(|due| due.success().is_some()) {
+        // A manual run leaves out a drained node.
+        let is_there = |nodes: Vec<NodeId>| {
+            !job.facts.per_node || nodes.iter().any(|node| claim.targets.contains(node))
+        };
+        if job.ended_due_times().filter(is_later_manual).filter_map(|it| it.success()).any(is_there)
+        {
             self.add(Kind::Repeat, "a manual run has succeeded since, and may have done this work");
         }
     }

@@ -14,10 +14,10 @@ use super::WhyQuestion;
 use super::explanation::{
     Account, Circumstance, Event, Explained, ParentEnd, ParentResult, Remedy, Sequel,
 };
-use super::history::rerun_of;
 use crate::cluster::health::{NO_COMMIT, why_no_commit};
 use crate::jobs::stored::stored_spec;
 use crate::runs::holders::awaited;
+use crate::runs::rerun::remedies::{self, NextStep};
 use crate::status::standing::host_facts;
 
 impl WhyQuestion<'_> {
@@ -39,7 +39,7 @@ impl WhyQuestion<'_> {
         }
         if let Some((parent, rerun)) = self.awaited_parent(&account.event, is_latest) {
             circumstances.push(parent);
-            remedy = Some(rerun);
+            remedy = rerun;
         } else if is_latest && let Some(end) = self.unsuccessful_parent(&account.event) {
             circumstances.push(Circumstance::UnsuccessfulParent(end));
         }
@@ -118,7 +118,11 @@ impl WhyQuestion<'_> {
     }
 
     /// The due time of the parent job that has not started this job yet, and what would.
-    fn awaited_parent(&self, event: &Event, is_latest: bool) -> Option<(Circumstance, Remedy)> {
+    fn awaited_parent(
+        &self,
+        event: &Event,
+        is_latest: bool,
+    ) -> Option<(Circumstance, Option<Remedy>)> {
         let state = self.view.state;
         let parent = self.view.job_named(&self.job.timing.parent)?;
         let is_asked = is_latest || event.is_about_parent();
@@ -130,7 +134,7 @@ impl WhyQuestion<'_> {
         };
         let due = state.awaited_due_time(parent).filter(is_meant)?;
         let (run, ending) = due.worst()?;
-        // A rerun would only be missed again.
+        // The node is expected to catch up.
         if parent.facts.per_node && self.view.is_absence_expected(run.run.node) {
             return None;
         }
@@ -149,7 +153,12 @@ impl WhyQuestion<'_> {
             ending,
             node: node_name(state, run.id()).into_owned(),
         };
-        Some((awaited, Remedy::RerunParent(rerun_of(state, parent, &due), about_node)))
+        let remedy = match remedies::of_due_time(self.view, parent, &due) {
+            Some(NextStep::Rerun(command)) => Some(Remedy::RerunParent(command, about_node)),
+            Some(NextStep::Undrain(node)) if !is_lost => Some(Remedy::Undrain(node)),
+            Some(NextStep::Undrain(_)) | None => about_node.map(Remedy::AboutNode),
+        };
+        Some((awaited, remedy))
     }
 
     /// The last end of the parent job, if that is no success, and `event` is about an earlier run.

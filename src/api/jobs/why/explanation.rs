@@ -311,18 +311,12 @@ pub(super) enum Remedy {
     Undrain(String),
     EditTags(String),
     Kill(String),
-    /// Perhaps after the end of the drain of a node.
-    Rerun(RerunOf, Option<String>),
+    /// The command.
+    Rerun(String),
     /// The same for the parent job, perhaps with advice about a node that does not respond.
-    RerunParent(RerunOf, Option<String>),
+    RerunParent(String, Option<String>),
     /// Sentences about a node that does not work, which the notifications have too.
     AboutNode(String),
-}
-
-#[derive(Clone, Debug)]
-pub(super) enum RerunOf {
-    Run(String),
-    DueTime { job: String, at: Second },
 }
 
 impl Explained {

@@ -10,7 +10,7 @@ use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{AwaitedCatchup, NO_END, awaited_catchup, is_node_of};
 use bellwether_core::store::{
     Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
-    Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, State, WorkValues,
+    Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
 };
 use bellwether_job::Catchup;
 use bellwether_job::fields::params::ParamValues;
@@ -19,31 +19,21 @@ use bellwether_job::{Lock, Spec, Status, ValidJob};
 use super::WhyQuestion;
 use super::explanation::{
     Account, Act, CatchupLimit, Ended, Event, Holder, Note, Outage, ParentEnd, ParentResult,
-    Remedy, RerunOf, RunResult, Sequel, Skipped, Unstarted,
+    Remedy, RunResult, Sequel, Skipped, Unstarted,
 };
 use crate::jobs::read::state;
 use crate::jobs::stored::stored_spec;
 use crate::runs::activity::OpenRun;
-use crate::runs::dropped::{self, is_dropped};
+use crate::runs::dropped;
 use crate::runs::holders::holder_name;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::render::HistoryEntry;
-use bellwether_report::execution::{other_values, values_of_dropped, work_values};
+use crate::runs::rerun::remedies::{self, NextStep};
+use bellwether_report::execution::{values_of_dropped, work_values};
 use bellwether_report::reason::Cause;
 
 /// Most jobs of a lock, and most runs of each, that are searched for a former holder.
 const SEARCHED_MAX: usize = 200;
-
-/// How a user names `due` for a rerun.
-pub(super) fn rerun_of(state: &State, job: &Job, due: &DueTime<'_>) -> RerunOf {
-    let needs_id = |run: &Execution| {
-        is_manual(due) || is_dropped(job, run.id()) || !other_values(job, run).is_empty()
-    };
-    match due.worst() {
-        Some((run, _)) if needs_id(run) => RerunOf::Run(execution_id(state, run.id())),
-        Some(_) | None => RerunOf::DueTime { job: job.name.to_string(), at: due.at },
-    }
-}
 
 fn is_ended_and_done(due: &DueTime<'_>) -> bool {
     !due.is_open() && due.is_done()
@@ -263,19 +253,14 @@ impl<'a> WhyQuestion<'a> {
         if !is_missed || !state.may_catch_up(decisive(due)?.group()) {
             return None;
         }
-        let mut lacking = due.results().filter(|(_, ending)| !ending.is_done()).peekable();
-        let is_bound = self.job.facts.per_node && lacking.peek().is_some();
-        let node = lacking.find_map(|(it, _)| state.member(state.successor(it.run.node)));
         let spec = stored_spec(self.job).ok()?;
         if !state.members().any(|member| is_node_of(state, member, &spec)) {
             return Some(Remedy::EditTags(self.job.name.to_string()));
         }
-        let drained = match node {
-            None if is_bound && due.results().any(|(_, ending)| ending.is_done()) => return None,
-            Some(member) if is_bound && state.is_drained(member.id) => Some(member.name.clone()),
-            Some(_) | None => None,
-        };
-        Some(Remedy::Rerun(rerun_of(state, self.job, due), drained))
+        match remedies::of_due_time(self.view, self.job, due)? {
+            NextStep::Rerun(command) => Some(Remedy::Rerun(command)),
+            NextStep::Undrain(node) => Some(Remedy::Undrain(node)),
+        }
     }
 
     /// Explains `run`. `all` are the newest runs on all nodes of its due time.

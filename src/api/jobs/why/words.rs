@@ -6,13 +6,13 @@ use std::time::Duration;
 use bellwether_base::english::counted;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{FinalState, Paused, Silence, SkipReason};
-use bellwether_cron::civil::{format_local, format_utc};
+use bellwether_cron::civil::format_local;
 use bellwether_cron::{Zone, duration};
 use bellwether_job::node_files::Source;
 
 use super::explanation::{
     Account, Act, CatchupLimit, Circumstance, End, Ended, Event, Explained, Holder, Note, Outage,
-    ParentEnd, ParentResult, Remedy, RerunOf, RunResult, Sequel, Skipped, Unstarted,
+    ParentEnd, ParentResult, Remedy, RunResult, Sequel, Skipped, Unstarted,
 };
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
@@ -377,22 +377,10 @@ pub(super) fn remedy(remedy: &Remedy) -> String {
             format!("No node can run it. Add one, or change its tags: bellwether job edit {job}")
         }
         Remedy::Kill(run) => format!("To end it: bellwether kill {run}"),
-        Remedy::Rerun(what, None) => format!("To repeat it: {}", rerun(what)),
-        Remedy::Rerun(what, Some(node)) => {
-            format!("To repeat it: bellwether node undrain {node}; {}", rerun(what))
-        }
-        Remedy::RerunParent(what, None) => format!("To start it: {}", rerun(what)),
-        Remedy::RerunParent(what, Some(more)) => format!("To start it: {}. {more}", rerun(what)),
+        Remedy::Rerun(command) => format!("To repeat it: {command}"),
+        Remedy::RerunParent(command, None) => format!("To start it: {command}"),
+        Remedy::RerunParent(command, Some(more)) => format!("To start it: {command}. {more}"),
         Remedy::AboutNode(advice) => advice.clone(),
-    }
-}
-
-fn rerun(what: &RerunOf) -> String {
-    match what {
-        RerunOf::Run(id) => format!("bellwether rerun {id}"),
-        RerunOf::DueTime { job, at } => {
-            format!("bellwether rerun {job} --at {}", format_utc(at.wall()))
-        }
     }
 }
 

@@ -1,62 +1,40 @@
 //! Routes that repeat due times. A rerun has the due time of the original, and the definition that
 //! the job has now.
+//!
+//! `planner` decides whether and where one starts, `undone` what a rerun of a whole job repeats,
+//! and `remedies` which commands to recommend.
 
+mod planner;
+pub(crate) mod remedies;
 mod undone;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{
-    RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open, next_of_second,
+    RERUNS_MAX, Repeated, Unsuccessful, after_parent, is_open, next_of_second,
 };
-use bellwether_core::store::{
-    DueTime, Execution, Feature, FinalState, FireTrigger, Job, SkipReason,
-};
-use bellwether_cron::civil::{FIRST, format_utc};
+use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job, SkipReason};
+use bellwether_cron::civil::FIRST;
 use bellwether_cron::moment::{Direction, Form};
 use bellwether_http::Response;
 use bellwether_json::object::ToJson;
 
-use super::history::id_of;
 use super::outcomes::decisive;
 use super::render::HistoryEntry;
 use super::{dropped, existing_job, find_named};
-use crate::error::{ApiError, ErrorCode, Remedy};
-use crate::jobs::control::trigger::{claim_rerun, lacks_node};
-use crate::jobs::stored::stored_spec;
+use crate::error::{ApiError, ErrorCode};
+use crate::jobs::control::trigger::lacks_node;
 use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
 use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
-use crate::types::{Backfill, ExecutionState, FailedDueTime, JsonStr, PastDueTime, RerunPreview};
+use crate::types::{Backfill, PastDueTime, RerunPreview, UndoneWork};
 use crate::{ApiAction, ApiView, Call, Handled, conflict};
+use planner::{Work, add_left_out, candidates, listed, shown};
 
 /// The end of a message that refuses what `all` allows.
 const USE_ALL: &str = "rerun --all runs it anyway";
-
-/// What a rerun is to do.
-struct Work {
-    /// The results whose place it takes.
-    repeated: Repeated,
-    /// Whether it does the whole work of their due time, on all nodes.
-    is_whole: bool,
-}
-
-impl Work {
-    fn whole(due: &DueTime<'_>) -> Self {
-        Self { repeated: Repeated::all(due), is_whole: true }
-    }
-
-    fn only(repeated: Repeated) -> Self {
-        Self { repeated, is_whole: false }
-    }
-
-    fn rerun(&self, view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Rerun {
-        Rerun::of(view.state, job, due, &self.repeated, self.is_whole)
-    }
-}
 
 /// Lists the due times that lack a success or with `all` each one, oldest first; or the one that
 /// `at` names.
@@ -71,7 +49,8 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
         plan_period(call, job, &mut preview)?;
     }
     if ![DUE_AT, DUE_SINCE, DUE_BEFORE].iter().any(|param| call.has(param)) {
-        preview.undone = Some(undone::of(call.view, job));
+        let remedies = remedies::of_job(call.view, job);
+        preview.undone = Some(UndoneWork { remedies, ..undone::of(call.view, job) });
     }
     Ok(ApiAction::Now(Response::json(200, preview.to_json())))
 }
@@ -110,14 +89,7 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
         }
     };
     let due = due.unwrap_or_else(|| DueTime::new(at, None));
-    let mut repeated = Unsuccessful::of(job, &due).lacking;
-    if job.facts.per_node || repeated.is_empty() {
-        match original {
-            HistoryEntry::Run(run) => repeated.runs.push(run),
-            HistoryEntry::Skip(..) => repeated.is_skip = true,
-        }
-    }
-    start(call, job, &due, &Work::only(repeated))
+    start(call, job, &due, &Work::of_execution(job, &due, &original))
 }
 
 /// Lists the due time that `at` names; nothing if the job has none.
@@ -223,30 +195,6 @@ fn add_lacking(
     }
 }
 
-/// The due times in `range` that may need a rerun, each once, oldest first.
-fn candidates<'a>(
-    view: &ApiView<'a>,
-    job: &'a Job,
-    range: &RangeInclusive<Second>,
-) -> Vec<DueTime<'a>> {
-    let mut all = Vec::from_iter(view.past().due_times(job, range, RERUNS_MAX + 1).into_values());
-    all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
-    // A child job can have several due times in one second.
-    let knows_originals = view.state.supports(Feature::OwedWork);
-    let identity = |due: &DueTime<'_>| {
-        let original = if knows_originals { Some(job.original_of(due)) } else { None };
-        (due.at, job.parent_due_of(due), original)
-    };
-    let mut known: BTreeSet<_> = all.iter().map(identity).collect();
-    for due in after_parent(view.state, job) {
-        if range.contains(&due.at) && known.insert(identity(&due)) {
-            all.push(due);
-        }
-    }
-    all.stable_sort_by_key(identity);
-    all
-}
-
 /// Whether one of the `doubtful` results of `due` is lost.
 fn is_any_lost(due: &DueTime<'_>, doubtful: &Repeated) -> bool {
     if doubtful.is_skip && due.outcome() == Some(FinalState::Lost) {
@@ -306,27 +254,6 @@ fn add_past(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, preview: &mut Reru
     let listed = PastDueTime { scheduled_for: due.at.wall(), outcome: outcome.into() };
     preview.backfill.get_or_insert_default().due_times.push(listed);
     add_left_out(view, job, due, &Work::whole(due), &mut preview.left_out_nodes);
-}
-
-fn add_left_out(
-    view: &ApiView<'_>,
-    job: &Job,
-    due: &DueTime<'_>,
-    work: &Work,
-    names: &mut Vec<JsonStr<'static>>,
-) {
-    let Ok(spec) = stored_spec(job) else { return };
-    let rerun = work.rerun(view, job, due);
-    for node in rerun.left_out_nodes(view.state, job, &spec, due.at) {
-        // Only its runs still have the name of a removed node.
-        let name = match work.repeated.runs.iter().find(|execution| execution.run.node == node) {
-            Some(execution) => node_name(view.state, execution.id()).into_owned(),
-            None => view.state.member(node).map(|it| it.name.to_string()).unwrap_or_default(),
-        };
-        if !names.iter().any(|known| known.raw() == name) {
-            names.push(name.into());
-        }
-    }
 }
 
 /// The due time that the query names by its time, or by its day if that has only one. With `all`,
@@ -396,52 +323,10 @@ fn last_second(at: Wall, form: Form) -> Second {
     }
 }
 
-fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDueTime {
-    let state = if let HistoryEntry::Run(execution) = shown
-        && let Some(ending) = execution.run.outcome()
-    {
-        ExecutionState::Ended(ending.end)
-    } else {
-        shown.state(view)
-    };
-    FailedDueTime {
-        scheduled_for: at.wall(),
-        state: state.into(),
-        execution_id: id_of(view, shown).into(),
-    }
-}
-
 /// Claims a rerun that takes the place of the `repeated` executions.
 fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, work: &Work) -> Handled {
     check_version(call, Some(job))?;
-    let view = call.view;
-    let force = call.has(&FORCE_RERUN);
-    let refused = |message: String| ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name);
-    if is_open(job, due) {
-        return Err(refused(format!("a run for the due time {} is still open", shown(due.at))));
-    }
-    if job.open_reruns().count() >= RERUNS_MAX {
-        return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
-    }
-    let may_be_alive = |run: &&Execution| view.state.lost_run(run.id()).is_some();
-    if !force && let Some(lost) = work.repeated.runs.iter().find(may_be_alive) {
-        let lost = execution_id(view.state, lost.id());
-        let message = format!("the run {lost} is lost, and may still be running");
-        return Err(refused(message).with_remedy(Remedy::Force));
-    }
-    let rerun = work.rerun(view, job, due);
-    let mut claim = claim_rerun(view, job, force, due, &rerun)?;
-    let runs = &work.repeated.runs;
-    // Nobody knows any more on which other nodes it has succeeded, so none may stand in.
-    if job.facts.per_node && runs.first().is_some_and(|run| dropped::is_dropped(job, run.id())) {
-        let nodes: BTreeSet<_> = runs.iter().map(|it| view.state.successor(it.run.node)).collect();
-        claim.targets.retain(|node| nodes.contains(node));
-        if claim.targets.is_empty() {
-            let message = "the node of that run is no longer a node of the job";
-            return Err(ApiError::new(ErrorCode::NoNode, message).of_job(&*job.name));
-        }
-    }
-    Ok(call.claim(job, claim))
+    Ok(call.claim(job, work.claim(call.view, job, due, call.has(&FORCE_RERUN))?))
 }
 
 /// The oldest due time in the history, if that has dropped runs that have failed or were missed.
@@ -467,8 +352,4 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let originals = job.executions().filter(|it| it.trigger != FireTrigger::Rerun);
     let oldest = originals.map(|it| it.due_second().wall()).min();
     Some(oldest.unwrap_or(view.now.wall))
-}
-
-fn shown(at: Second) -> String {
-    format_utc(at.wall())
 }

@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
+use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::{RERUNS_MAX, Unsuccessful, is_open};
 use bellwether_core::store::{
-    DueTime, Execution, FireTrigger, Incident, IncidentKind, Job, WorkValues,
+    DueTime, Execution, FireTrigger, Incident, IncidentKind, Job, Original, WorkValues,
 };
 use bellwether_report::execution::other_values;
 
-use super::{Work, add_left_out, candidates, listed};
+use super::planner::{Work, add_left_out, candidates, listed};
 use crate::ApiView;
 use crate::jobs::control::trigger::lacks_node;
 use crate::jobs::read::state::last_entry;
@@ -36,13 +37,8 @@ pub(super) fn of(view: &ApiView<'_>, job: &Job) -> UndoneWork {
             IncidentKind::Lost => {}
         }
     }
-    let mut wanted = of_last_runs(job);
-    wanted.extend(misses);
-    let mut known = BTreeSet::new();
-    let identity =
-        |due: &DueTime<'_>| (due.at, job.parent_due_of(due), job.original_of(due), first_run(due));
-    wanted.retain(|due| known.insert(identity(due)));
-    wanted.stable_sort_by_key(identity);
+    let wanted = with_last_runs(job, misses);
+    let known: BTreeSet<_> = wanted.iter().map(|due| identity(job, due)).collect();
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
     undone.more = wanted.len() > EXAMINED_MAX;
     for due in wanted.iter().take(EXAMINED_MAX) {
@@ -55,13 +51,38 @@ pub(super) fn of(view: &ApiView<'_>, job: &Job) -> UndoneWork {
         }
     }
     let mut earlier = lacking(view, job, IncidentKind::Failed);
-    earlier.retain(|due| !known.contains(&identity(due)) && !is_open(job, due));
+    earlier.retain(|due| !known.contains(&identity(job, due)) && !is_open(job, due));
     earlier.truncate(room - undone.due_times.len());
     undone.earlier = earlier.iter().filter_map(|due| item(view, job, due)).collect();
     undone
 }
 
-/// The due times of the last runs of the open incidents, except of lost ones.
+/// The due times that a rerun of `job` repeats, unless they are open or have no node; oldest first.
+pub(super) fn wanted<'a>(view: &ApiView<'a>, job: &'a Job) -> Vec<DueTime<'a>> {
+    with_last_runs(job, lacking(view, job, IncidentKind::Missed))
+}
+
+fn with_last_runs<'a>(job: &'a Job, misses: Vec<DueTime<'a>>) -> Vec<DueTime<'a>> {
+    let mut wanted = of_last_runs(job);
+    wanted.extend(misses);
+    let mut known = BTreeSet::new();
+    wanted.retain(|due| known.insert(identity(job, due)));
+    wanted.stable_sort_by_key(|due| identity(job, due));
+    wanted
+}
+
+fn identity(job: &Job, due: &DueTime<'_>) -> (Second, Option<Wall>, Original, Option<Index>) {
+    match job.original_of(due) {
+        // A fire that only an incident keeps is the same due time as its reruns in the history.
+        original @ Original::Fire(_) => (due.at, None, original, None),
+        original => {
+            let first_run = due.first_execution().map(|execution| execution.group);
+            (due.at, job.parent_due_of(due), original, first_run)
+        }
+    }
+}
+
+/// The due times of the last runs of the open incidents, except of lost ones; the newest run first.
 fn of_last_runs(job: &Job) -> Vec<DueTime<'_>> {
     let mut runs = BTreeMap::<Index, Execution>::new();
     for incident in job.incidents().open().iter().filter(|it| it.kind != IncidentKind::Lost) {
@@ -70,7 +91,7 @@ fn of_last_runs(job: &Job) -> Vec<DueTime<'_>> {
             runs.insert(run.group, run);
         }
     }
-    runs.values().take(EXAMINED_MAX + 1).map(|run| due_time_of(job, run)).collect()
+    runs.values().take(EXAMINED_MAX + 1).rev().map(|run| due_time_of(job, run)).collect()
 }
 
 /// The failure of the newest due time of `incident`, if the rerun of an older one has failed since.
@@ -108,10 +129,6 @@ fn has_dropped(job: &Job, incident: &Incident, kept: &[DueTime<'_>]) -> bool {
     incident.values == WorkValues::Defaults
         && !is_manual
         && count + usize::from(has_only_last) < RERUNS_MAX.min(incident.count() as usize)
-}
-
-fn first_run(due: &DueTime<'_>) -> Option<Index> {
-    due.first_execution().map(|execution| execution.group)
 }
 
 /// Whether `due` has work of the schedule that belongs to one of the `incidents`.

@@ -10,8 +10,9 @@ use bellwether_job::fields::value::Word;
 use crate::ApiView;
 use crate::jobs::read::state::name_of;
 use crate::jobs::stored::stored_spec;
+use crate::runs::rerun::remedies;
 use crate::types::JobStateName::{self, Failing, Late, Long, Lost, Missed};
-use crate::types::{GroupPart, JobGroup, JobState, JsonStr, RowKind, TriageRow};
+use crate::types::{GroupPart, JobGroup, JobState, JsonStr, RemedyKind, RowKind, TriageRow};
 
 /// The row of one job, or of a part of a group.
 pub(super) struct JobRow {
@@ -41,6 +42,8 @@ impl JobRow {
         budget.spend(8 + view.state.members().len() / 4);
         let has = |name| part.first.states.iter().any(|it| it.state.is(name));
         let parent = awaited_parent(view, job, state);
+        let remedies = remedies::of_job(view, job);
+        budget.read_state(view.scheduler, job);
         let mut row = TriageRow {
             id: format!("job/{}", job.name).into(),
             kind: RowKind::Job.into(),
@@ -55,7 +58,8 @@ impl JobRow {
             count: part.due_times.max(worst.count.unwrap_or(0)),
             more: worst.more,
             can_acknowledge: !job.active_incidents().is_empty() || (has(Late) && parent.is_none()),
-            can_rerun: has(Failing) || has(Missed),
+            can_rerun: remedies.iter().any(|remedy| remedy.kind.is(RemedyKind::Rerun)),
+            remedies,
             until: part.first.silenced_until,
             ..TriageRow::default()
         };

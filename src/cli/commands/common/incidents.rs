@@ -1,6 +1,6 @@
 //! Puts an incident into words, for `ack`, `status` and `why`.
 
-use bellwether_api::types::{IncidentItem, IncidentState};
+use bellwether_api::types::{IncidentItem, IncidentState, JobRemedy, RemedyKind, RowKind, Triage};
 
 use crate::context::Context;
 
@@ -42,4 +42,16 @@ pub(crate) fn end_clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
         text += "; the job is deleted";
     }
     text
+}
+
+/// It is not wrapped, so that it can be copied.
+pub(crate) fn remedy_line(JobRemedy { purpose, command, .. }: &JobRemedy) -> String {
+    format!("  {purpose}: {command}\n")
+}
+
+/// The first acknowledgement for one node that `triage` recommends; empty if there is none.
+pub(crate) fn node_remedy_line(triage: &Triage) -> String {
+    let rows = triage.open.iter().filter(|row| row.kind.is(RowKind::Job));
+    let mut remedies = rows.flat_map(|row| &row.remedies);
+    remedies.find(|it| it.kind.is(RemedyKind::AcknowledgeNode)).map(remedy_line).unwrap_or_default()
 }

@@ -6,7 +6,8 @@ use serde_json::json;
 
 use bellwether_api::types::Acknowledgement;
 use bellwether_base::english::counted;
-use bellwether_job::Feature;
+use bellwether_base::text::escape_control;
+use bellwether_job::{Feature, Gate};
 
 use crate::client::failure::Failure;
 use crate::client::{Request, job_path};
@@ -21,7 +22,13 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     };
     let names = selection::names(&selection::to_change(cx)?);
     cx.client.require_feature(Feature::Incidents, "ack")?;
-    let body = json!({ "reason": reason });
+    let mut body = json!({ "reason": reason });
+    let mut on_node = String::new();
+    if let Some(node) = cx.line.option("node") {
+        cx.client.require_feature(Gate::NODE_INCIDENTS, "ack --node")?;
+        body["node"] = node.into();
+        on_node = format!(" on {}", escape_control(node));
+    }
     let request = |name: &str| Request::post(&format!("{}/ack", job_path(name))).json(&body);
     selection::check_all(cx, &names, request)?;
     let mut unchanged = Vec::new();
@@ -32,7 +39,7 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             log::warn!("{name} is late because its parent is; acknowledge the parent");
         }
         if is_changed {
-            report(cx, &done)?;
+            report(cx, &done, &on_node)?;
         } else {
             unchanged.push(name);
         }
@@ -42,15 +49,16 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         [name] => (name.to_string(), "has"),
         _ => (counted(unchanged.len(), "job"), "have"),
     };
-    cx.report(&format!("{who} {verb} nothing to acknowledge"), &format!("not change {who}"))?;
+    let nothing = format!("{who} {verb} nothing to acknowledge{on_node}");
+    cx.report(&nothing, &format!("not change {who}"))?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn report(cx: &Context<'_>, done: &Acknowledgement) -> Result<(), Failure> {
+fn report(cx: &Context<'_>, done: &Acknowledgement, on_node: &str) -> Result<(), Failure> {
     let name = &done.job_name;
     let what = match done.incident_count {
         0 => format!("that {name} is late"),
-        count => format!("{} of {name}", counted(count, "incident")),
+        count => format!("{} of {name}{on_node}", counted(count, "incident")),
     };
     cx.report(&format!("acknowledged {what}"), &format!("acknowledge {what}"))?;
     for incident in &done.incidents {

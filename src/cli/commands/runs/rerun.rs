@@ -137,12 +137,6 @@ fn nothing_to_rerun(job: &str) -> Failure {
     ))
 }
 
-/// Whether the open incidents of the job `name` have a due time that can be rerun now.
-pub(crate) fn has_rerun(cx: &Context<'_>, name: &str) -> bool {
-    let preview = cx.client.get::<RerunPreview>(&format!("{}/rerun", job_path(name)));
-    preview.ok().and_then(|it| it.undone).is_some_and(|undone| !undone.due_times.is_empty())
-}
-
 /// Reruns what the agent lists for the open incidents of a job. Returns the exit code; `None` if
 /// there is nothing.
 fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {
@@ -398,10 +392,7 @@ fn warn_of_nodes(nodes: &[JsonStr<'_>]) {
     let names: Vec<&str> = nodes.iter().map(|name| name.raw()).collect();
     if !names.is_empty() {
         let names = escape_control(&listed(&names));
-        log::warn!(
-            "not rerun on {names}: drained, or no longer a node of the job; if it is drained, \
-             undrain it and rerun again"
-        );
+        log::warn!("not rerun on {names}: drained, or no longer a node of the job");
     }
 }
 

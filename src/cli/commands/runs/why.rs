@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    ChangeSinceSuccess, ExecutionState, Explanation, IncidentKindName, JobGroup, JsonStr, Offsets,
+    ChangeSinceSuccess, ExecutionState, Explanation, JobGroup, JsonStr, Offsets, RemedyKind,
+    RerunPreview,
 };
 use bellwether_base::text::escape_control;
 use bellwether_core::run::last_line::gist;
@@ -15,7 +16,6 @@ use bellwether_job::fields::value::Word;
 use bellwether_job_files::in_file_syntax;
 
 use super::lookup::{run_with_id, runs_of};
-use super::rerun::has_rerun;
 use crate::client::failure::Failure;
 use crate::client::{FileJob, in_path, job_path};
 use crate::commands::common::states::{users, word_of_run};
@@ -154,26 +154,23 @@ fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> St
 fn incident_lines(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     let name = &why.job_name;
     let mut lines = String::new();
-    let mut needs_rerun = false;
     for incident in &why.incidents {
         lines += &cx.wrap(format!("  Open incident: {}", incidents::clause(cx, incident)));
-        let id = &incident.execution_id;
-        if !incident.kind.is(IncidentKindName::Lost) {
-            // A single miss may wait for its node, and otherwise has the hint.
-            needs_rerun |= incident.kind.is(IncidentKindName::Failed) || incident.count > 1;
-        } else if !incident.first_execution_id.is_empty() && !id.is_empty() {
-            lines += &format!("    If it has not done its work: bellwether rerun {id}\n");
-        }
     }
     if why.further_incidents > 0 {
         lines += &format!("  and {} more\n", why.further_incidents);
     }
-    if needs_rerun && has_rerun(cx, name.raw()) {
-        lines += &format!("  To repeat the work: bellwether rerun {name}\n");
+    if why.incidents.is_empty() {
+        return lines;
     }
-    if !why.incidents.is_empty() {
-        lines += &format!("  If nothing is left to do: bellwether ack {name} --reason TEXT\n");
-    }
+    let preview = cx.client.get::<RerunPreview>(&format!("{}/rerun", job_path(name.raw())));
+    let mut remedies = preview.ok().and_then(|it| it.undone).unwrap_or_default().remedies;
+    remedies.retain(|remedy| !why.advice.raw().contains(remedy.command.raw()));
+    let (of_nodes, others): (Vec<_>, Vec<_>) =
+        remedies.iter().partition(|remedy| remedy.kind.is(RemedyKind::AcknowledgeNode));
+    lines.extend(others.into_iter().map(incidents::remedy_line));
+    lines += &format!("  If nothing is left to do: bellwether ack {name} --reason TEXT\n");
+    lines.extend(of_nodes.into_iter().map(incidents::remedy_line));
     lines
 }
 

@@ -3,7 +3,7 @@
 
 use bellwether_api::types::{
     GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, StandingProblemItem,
-    Summary,
+    Summary, Triage,
 };
 use bellwether_base::english::counted;
 use bellwether_core::store::ProblemCause;
@@ -13,6 +13,7 @@ use bellwether_job::fields::value::Word;
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::commands::common::groups;
+use crate::commands::common::incidents::node_remedy_line;
 use crate::commands::common::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
 use crate::compat::named_by_older_agent;
 use crate::context::Context;
@@ -161,10 +162,10 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], summary: &Summary<'_>)
     }
     lines += &rest_line(count, shown.iter().map(JobGroup::problem_jobs).sum());
     lines += "  See: bellwether why JOB, bellwether output JOB\n";
-    lines + &remedy_lines(shown)
+    lines + &remedy_lines(shown, summary.triage.as_ref())
 }
 
-fn remedy_lines(groups: &[JobGroup]) -> String {
+fn remedy_lines(groups: &[JobGroup], triage: Option<&Triage>) -> String {
     use JobStateName::{Failing, Late, Lost, Missed};
     let has = |names: &[JobStateName]| {
         let parts = groups.iter().flat_map(JobGroup::problems);
@@ -173,13 +174,14 @@ fn remedy_lines(groups: &[JobGroup]) -> String {
         states.any(|it| names.iter().any(|name| it.state.is(*name)))
     };
     let mut lines = String::new();
-    if has(&[Failing, Missed]) {
+    let can_rerun = |it: &Triage| it.open.iter().chain(&it.silenced).any(|row| row.can_rerun);
+    if has(&[Failing, Missed]) && triage.is_none_or(can_rerun) {
         lines += "  To repeat what has failed or was missed: bellwether rerun JOB...\n";
     }
     if has(&[Failing, Missed, Lost, Late]) {
         lines += "  If nothing is left to do: bellwether ack JOB... --reason TEXT\n";
     }
-    lines
+    lines + &triage.map(node_remedy_line).unwrap_or_default()
 }
 
 /// The problems of one job; or the state of a group, and a line for each cause.

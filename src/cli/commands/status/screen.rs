@@ -9,9 +9,9 @@ use super::runs::{next, running};
 use super::suspensions::suspended;
 use super::table::Table;
 use crate::client::failure::Failure;
+use crate::commands::common::incidents::node_remedy_line;
 use crate::commands::common::selection;
 use crate::commands::common::states::EXPECTED;
-use crate::commands::runs::rerun::has_rerun;
 use crate::context::{Context, count_of_jobs};
 use crate::format::shell::shell_word;
 
@@ -19,8 +19,6 @@ use crate::format::shell::shell_word;
 const LINES: usize = 23;
 /// So many problems are shown even if warnings have taken their room.
 pub(super) const ROWS_MIN: usize = 12;
-/// How many rows are tried to find one that can be rerun now.
-const PREVIEWS_MAX: usize = 3;
 
 /// Whether the output has a width, and `triage` has all that is wanted.
 pub(super) fn suits(cx: &Context<'_>, triage: &Triage) -> bool {
@@ -37,7 +35,7 @@ pub(super) fn screen(
 ) -> Result<String, Failure> {
     let is_calm = triage.open.is_empty();
     let verdict = format!("{}{}\n", triage.verdict, if is_calm { '.' } else { ':' });
-    let hints = hints(cx, summary, triage);
+    let hints = hints(cx, triage);
     let silenced = silenced(cx, triage) + &expected(cx, triage);
     let alerts = alerts(cx, summary);
     let mut suspensions = counts(summary);
@@ -117,7 +115,7 @@ fn split(rows: &[TriageRow], count: usize) -> (Vec<&TriageRow>, Vec<&TriageRow>)
 
 /// The next steps, each for the first row to which it applies. They are not wrapped, so that they
 /// can be copied.
-fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
+fn hints(cx: &Context<'_>, triage: &Triage) -> String {
     let has_name = |row: &&TriageRow| row.kind.is(RowKind::Job) || row.kind.is(RowKind::Group);
     let rows = || triage.open.iter().filter(has_name);
     let causes = || rows().filter(|row| row.depth == 0);
@@ -127,10 +125,7 @@ fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
         None if triage.open.is_empty() => String::new(),
         None => "  Details: bellwether status --all\n".into(),
     };
-    let mut undone = causes().filter(|row| row.can_rerun).take(PREVIEWS_MAX);
-    if !summary.pause.paused
-        && let Some(row) = undone.find(|row| has_rerun(cx, row.job_name.raw()))
-    {
+    if let Some(row) = causes().find(|row| row.can_rerun) {
         lines +=
             &format!("  To repeat the work: bellwether rerun {}\n", arguments(cx, triage, row));
     }
@@ -138,7 +133,7 @@ fn hints(cx: &Context<'_>, summary: &Summary<'_>, triage: &Triage) -> String {
         let jobs = arguments(cx, triage, row);
         lines += &format!("  If nothing is left to do: bellwether ack {jobs} --reason TEXT\n");
     }
-    lines
+    lines + &node_remedy_line(triage)
 }
 
 /// The words that select the jobs of `row`, or one of them if its group has further problems.

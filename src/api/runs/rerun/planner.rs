@@ -1,0 +1,161 @@
+//! Plans one rerun: what it repeats, where it starts, or why it cannot. The routes ask this for a
+//! request, and the remedies before they recommend one.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use bellwether_base::sort::StableSort;
+use bellwether_base::time::Second;
+use bellwether_core::run::launch::{execution_id, node_name};
+use bellwether_core::schedule::{RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open};
+use bellwether_core::store::{Claim, DueTime, Execution, Feature, FireTrigger, Job};
+use bellwether_cron::civil::format_utc;
+
+use crate::ApiView;
+use crate::error::{ApiError, ErrorCode, Remedy};
+use crate::jobs::control::trigger::claim_rerun;
+use crate::jobs::stored::stored_spec;
+use crate::runs::dropped;
+use crate::runs::history::id_of;
+use crate::runs::render::HistoryEntry;
+use crate::types::{ExecutionState, FailedDueTime, JsonStr};
+
+/// What a rerun is to do.
+pub(super) struct Work {
+    /// The results whose place it takes.
+    pub(super) repeated: Repeated,
+    /// Whether it does the whole work of their due time, on all nodes.
+    is_whole: bool,
+}
+
+impl Work {
+    pub(super) fn whole(due: &DueTime<'_>) -> Self {
+        Self { repeated: Repeated::all(due), is_whole: true }
+    }
+
+    pub(super) fn only(repeated: Repeated) -> Self {
+        Self { repeated, is_whole: false }
+    }
+
+    /// That of `original` on its node, and wherever else `due` lacks a success.
+    pub(super) fn of_execution(job: &Job, due: &DueTime<'_>, original: &HistoryEntry<'_>) -> Self {
+        let mut repeated = Unsuccessful::of(job, due).lacking;
+        if job.facts.per_node || repeated.is_empty() {
+            match original {
+                HistoryEntry::Run(run) => repeated.runs.push(*run),
+                HistoryEntry::Skip(..) => repeated.is_skip = true,
+            }
+        }
+        Self::only(repeated)
+    }
+
+    pub(super) fn rerun(&self, view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Rerun {
+        Rerun::of(view.state, job, due, &self.repeated, self.is_whole)
+    }
+
+    /// The claim of this work.
+    ///
+    /// # Errors
+    /// Whatever refuses the rerun. `force` overrides a pause, and a lost run that may be alive.
+    pub(super) fn claim(
+        &self,
+        view: &ApiView<'_>,
+        job: &Job,
+        due: &DueTime<'_>,
+        force: bool,
+    ) -> Result<Claim, ApiError> {
+        let refused =
+            |message: String| ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name);
+        if is_open(job, due) {
+            return Err(refused(format!("a run for the due time {} is still open", shown(due.at))));
+        }
+        if job.open_reruns().count() >= RERUNS_MAX {
+            return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
+        }
+        let may_be_alive = |run: &&Execution| view.state.lost_run(run.id()).is_some();
+        if !force && let Some(lost) = self.repeated.runs.iter().find(may_be_alive) {
+            let lost = execution_id(view.state, lost.id());
+            let message = format!("the run {lost} is lost, and may still be running");
+            return Err(refused(message).with_remedy(Remedy::Force));
+        }
+        let rerun = self.rerun(view, job, due);
+        let mut claim = claim_rerun(view, job, force, due, &rerun)?;
+        let runs = &self.repeated.runs;
+        // Nobody knows any more on which other nodes it has succeeded, so none may stand in.
+        if job.facts.per_node && runs.first().is_some_and(|run| dropped::is_dropped(job, run.id()))
+        {
+            let nodes: BTreeSet<_> =
+                runs.iter().map(|it| view.state.successor(it.run.node)).collect();
+            claim.targets.retain(|node| nodes.contains(node));
+            if claim.targets.is_empty() {
+                let message = "the node of that run is no longer a node of the job";
+                return Err(ApiError::new(ErrorCode::NoNode, message).of_job(&*job.name));
+            }
+        }
+        Ok(claim)
+    }
+}
+
+/// The due times in `range` that may need a rerun, each once, oldest first.
+pub(super) fn candidates<'a>(
+    view: &ApiView<'a>,
+    job: &'a Job,
+    range: &RangeInclusive<Second>,
+) -> Vec<DueTime<'a>> {
+    let mut all = Vec::from_iter(view.past().due_times(job, range, RERUNS_MAX + 1).into_values());
+    all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
+    // A child job can have several due times in one second.
+    let knows_originals = view.state.supports(Feature::OwedWork);
+    let identity = |due: &DueTime<'_>| {
+        let original = if knows_originals { Some(job.original_of(due)) } else { None };
+        (due.at, job.parent_due_of(due), original)
+    };
+    let mut known: BTreeSet<_> = all.iter().map(identity).collect();
+    for due in after_parent(view.state, job) {
+        if range.contains(&due.at) && known.insert(identity(&due)) {
+            all.push(due);
+        }
+    }
+    all.stable_sort_by_key(identity);
+    all
+}
+
+pub(super) fn add_left_out(
+    view: &ApiView<'_>,
+    job: &Job,
+    due: &DueTime<'_>,
+    work: &Work,
+    names: &mut Vec<JsonStr<'static>>,
+) {
+    let Ok(spec) = stored_spec(job) else { return };
+    let rerun = work.rerun(view, job, due);
+    for node in rerun.left_out_nodes(view.state, job, &spec, due.at) {
+        // Only its runs still have the name of a removed node.
+        let name = match work.repeated.runs.iter().find(|execution| execution.run.node == node) {
+            Some(execution) => node_name(view.state, execution.id()).into_owned(),
+            None => view.state.member(node).map(|it| it.name.to_string()).unwrap_or_default(),
+        };
+        if !names.iter().any(|known| known.raw() == name) {
+            names.push(name.into());
+        }
+    }
+}
+
+pub(super) fn listed(view: &ApiView<'_>, at: Second, shown: &HistoryEntry<'_>) -> FailedDueTime {
+    let state = if let HistoryEntry::Run(execution) = shown
+        && let Some(ending) = execution.run.outcome()
+    {
+        ExecutionState::Ended(ending.end)
+    } else {
+        shown.state(view)
+    };
+    FailedDueTime {
+        scheduled_for: at.wall(),
+        state: state.into(),
+        execution_id: id_of(view, shown).into(),
+    }
+}
+
+pub(super) fn shown(at: Second) -> String {
+    format_utc(at.wall())
+}

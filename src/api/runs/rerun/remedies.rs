@@ -1,0 +1,171 @@
+//! Decides which commands `status`, `why`, the mails and the dashboard recommend for undone work.
+//!
+//! A rerun is recommended only if the planner accepts it, and one of its nodes can start it. None
+//! overrides a pause, which is somebody's decision.
+
+use std::collections::BTreeSet;
+
+use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_core::run::launch::execution_id;
+use bellwether_core::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
+use bellwether_core::store::{
+    Claim, DueTime, Execution, FinalState, FireTrigger, Gate, IncidentKind, Job,
+};
+use bellwether_report::execution::other_values;
+
+use super::planner::{Work, shown};
+use super::undone;
+use crate::ApiView;
+use crate::jobs::control::trigger::{is_reachable, lacks_node};
+use crate::jobs::dry_run::effect::may_do_work_again;
+use crate::jobs::stored::stored_spec;
+use crate::runs::dropped::{due_time_of, is_dropped};
+use crate::runs::render::HistoryEntry;
+use crate::types::{JobRemedy, RemedyKind};
+
+/// Most lost runs of a job that get a remedy, and most drained nodes.
+const EACH_MAX: usize = 3;
+
+/// What gets the work of one due time done.
+pub(crate) enum NextStep {
+    /// This command.
+    Rerun(String),
+    /// The end of the drain of this node.
+    Undrain(String),
+}
+
+/// The remedies for the open incidents of `job`.
+pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
+    let mut remedies = Vec::new();
+    let mut add = |kind: RemedyKind, purpose: String, command: String| {
+        remedies.push(JobRemedy {
+            kind: kind.into(),
+            purpose: purpose.into(),
+            command: command.into(),
+        });
+    };
+    let name = &job.name;
+    if can_rerun_undone(view, job) {
+        add(RemedyKind::Rerun, "To repeat the work".into(), format!("bellwether rerun {name}"));
+    }
+    let lost = job.incidents().open().iter().filter(|it| it.kind == IncidentKind::Lost);
+    for run in lost.filter_map(|incident| incident.last.execution()).take(EACH_MAX) {
+        let command = format!("bellwether rerun {}", execution_id(view.state, run.id()));
+        if can_rerun(view, job, &run) {
+            add(RemedyKind::RerunLost, "If the lost run has not done its work".into(), command);
+        } else if view.state.paused().is_none() && starts_again(view, job, &run, true) {
+            let purpose = "If the lost run has ended without doing its work".into();
+            add(RemedyKind::RerunLost, purpose, command + " --force");
+        }
+    }
+    for (node, is_drained) in nodes_apart(view, job) {
+        if is_drained {
+            let purpose = format!("To let {node} run it again");
+            add(RemedyKind::Undrain, purpose, format!("bellwether node undrain {node}"));
+        }
+        if view.state.supports(Gate::NODE_INCIDENTS) {
+            let command = format!("bellwether ack {name} --node {node} --reason TEXT");
+            add(RemedyKind::AcknowledgeNode, format!("Only for {node}"), command);
+        }
+    }
+    remedies
+}
+
+/// The nodes with an incident that need a remedy of their own, and whether they are drained: the
+/// drained ones, or else the newest of several.
+fn nodes_apart<'a>(view: &ApiView<'a>, job: &Job) -> Vec<(&'a str, bool)> {
+    let state = view.state;
+    let mut all = BTreeSet::new();
+    let mut drained = BTreeSet::new();
+    let mut newest = None;
+    for incident in job.incidents().open() {
+        let Some(node) = incident.node else { continue };
+        let Some(name) = state.last_name(node) else { continue };
+        all.insert(name);
+        newest = newest.max(Some((incident.opened, name)));
+        if state.is_drained(state.successor(node)) {
+            drained.insert(name);
+        }
+    }
+    match newest {
+        Some((_, name)) if drained.is_empty() && all.len() > 1 => vec![(name, false)],
+        Some(_) | None => drained.into_iter().take(EACH_MAX).map(|name| (name, true)).collect(),
+    }
+}
+
+/// The next step for `due`, if any helps now.
+pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option<NextStep> {
+    let needs_id = |run: &Execution| {
+        due.trigger() == FireTrigger::Manual
+            || is_dropped(job, run.id())
+            || !other_values(job, run).is_empty()
+    };
+    let named;
+    let (due, work, selection) = match due.worst() {
+        Some((run, _)) if needs_id(run) => {
+            let work = Work::of_execution(job, due, &HistoryEntry::Run(*run));
+            (due, work, execution_id(view.state, run.id()))
+        }
+        Some(_) | None => {
+            let found = view.past().due_times(job, &(due.at..=due.at), 1).remove(&due.at)?;
+            named = next_of_second(view.state, job, due.at).unwrap_or(found);
+            let work = Work::only(Repeated::named(job, &named));
+            (&named, work, format!("{} --at {}", job.name, shown(due.at)))
+        }
+    };
+    if !work.repeated.is_empty() && starts(view, job, due, &work, false) {
+        return Some(NextStep::Rerun(format!("bellwether rerun {selection}")));
+    }
+    let spec = stored_spec(job).ok()?;
+    let left_out = work.rerun(view, job, due).left_out_nodes(view.state, job, &spec, due.at);
+    let drained = left_out.into_iter().find(|node| view.state.is_drained(*node))?;
+    Some(NextStep::Undrain(view.state.last_name(drained)?.to_owned()))
+}
+
+/// Whether a rerun that names `run` would start now.
+#[doc(hidden)]
+pub fn can_rerun(view: &ApiView<'_>, job: &Job, run: &Execution) -> bool {
+    starts_again(view, job, run, false)
+}
+
+fn starts_again(view: &ApiView<'_>, job: &Job, run: &Execution, force: bool) -> bool {
+    let due = due_time_of(job, run);
+    starts(view, job, &due, &Work::of_execution(job, &due, &HistoryEntry::Run(*run)), force)
+}
+
+fn starts(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, work: &Work, force: bool) -> bool {
+    work.claim(view, job, due, force).is_ok_and(|claim| has_working_node(view, &claim))
+        || is_injected(InjectedFault::RemedyIsUnchecked)
+}
+
+/// Whether a rerun that names only `job` would start some work, and be refused none.
+fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
+    let mut planned = BTreeSet::new();
+    let mut starts_any = false;
+    let mut wanted = undone::wanted(view, job);
+    wanted.retain(|due| !is_open(job, due));
+    for due in wanted.iter().take(RERUNS_MAX).rev() {
+        let work = Work::only(Unsuccessful::of(job, due).lacking);
+        let rerun = work.rerun(view, job, due);
+        // Most due times lack the same nodes, and the newest one stands for them.
+        if work.repeated.is_empty() || planned.contains(&rerun) {
+            continue;
+        }
+        if !lacks_node(view, job, &rerun) {
+            let Ok(claim) = work.claim(view, job, due, false) else { return false };
+            // The command then wants the due time to be named.
+            if due.outcome() == Some(FinalState::Missed) && may_do_work_again(view, job, &claim) {
+                return false;
+            }
+            starts_any |= has_working_node(view, &claim);
+        }
+        planned.insert(rerun);
+    }
+    starts_any
+}
+
+fn has_working_node(view: &ApiView<'_>, claim: &Claim) -> bool {
+    claim.targets.iter().any(|&node| {
+        is_reachable(view, node) && !view.state.is_drained(node) && !view.state.is_stuck(node)
+    })
+}

@@ -1,0 +1,32 @@
+//! The commands that deal with the open incidents of a job.
+
+use bellwether_json::object::json_struct;
+
+use super::keyword::keywords;
+use super::{JsonStr, Keyword};
+
+keywords! {
+    /// What a [`JobRemedy`] does.
+    pub enum RemedyKind {
+        /// It repeats the work that has failed or was missed.
+        Rerun = "rerun",
+        /// It repeats a lost run.
+        RerunLost = "rerun_lost",
+        /// It lets a drained node do its work.
+        Undrain = "undrain",
+        /// It acknowledges the incidents of one node.
+        AcknowledgeNode = "acknowledge_node",
+    }
+}
+
+json_struct! {
+    /// A command for the open incidents of a job, which would work now.
+    pub struct JobRemedy {
+        /// rerun, rerun_lost, undrain or acknowledge_node.
+        pub kind: Keyword<RemedyKind>,
+        /// When to use it, as the beginning of a sentence.
+        pub purpose: JsonStr<'static>,
+        /// The command line.
+        pub command: JsonStr<'static>,
+    }
+}
