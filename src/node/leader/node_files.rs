@@ -25,6 +25,8 @@ const DELIVERY_EVERY: Duration = Duration::from_millis(250);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// How often the differences of a delivery are appended. Once is enough without a rival change.
 const ROUNDS_MAX: u8 = 3;
+/// The author of the deletions of the jobs whose node is gone.
+const BY_DEPARTURE: &str = "the removal or renaming of its node";
 /// Most invalid files of a node that the leader remembers.
 const INVALID_MAX: usize = 8;
 
@@ -246,7 +248,9 @@ impl Leader {
         cx.effects.log(Level::Info, "the files of a node change jobs", fields);
         for FileChange { name, author, mut record, .. } in changes {
             keep_decided_due_times(cx.view(), &mut record);
-            let index = cx.append(record, &author);
+            // Without a node, no file has changed.
+            let author = if from.is_some() { &author } else { BY_DEPARTURE };
+            let index = cx.append(record, author);
             self.changes.lock_until(ChangeKey::Job(name), index);
         }
         true

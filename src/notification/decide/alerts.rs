@@ -15,6 +15,7 @@ use bellwether_job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
+use super::further::FurtherFailures;
 use super::misses;
 use super::subscribers::is_subscribed;
 
@@ -64,6 +65,8 @@ struct AlertSubscription {
     alert: Option<Alert>,
     recovers: bool,
     remind: Option<Duration>,
+    /// After how many failures of a node it wants to hear of them; `None` if it never does.
+    after: Option<u32>,
 }
 
 impl AlertSubscription {
@@ -72,7 +75,14 @@ impl AlertSubscription {
         self.alert = worst.min_by_key(|alert| alert.kind);
         self.recovers |= recovers;
         self.remind = [self.remind, rule.remind].into_iter().flatten().min();
+        if alert.is_some_and(|alert| alert.kind == NotificationKind::Failure) {
+            self.after = self.after.into_iter().chain([after_of(rule)]).min();
+        }
     }
+}
+
+fn after_of(rule: &NotificationRule) -> u32 {
+    u32::try_from(rule.after).unwrap_or(u32::MAX)
 }
 
 /// A job with everything that the rules are compared with.
@@ -207,7 +217,7 @@ impl Examined<'_> {
     /// The alert according to a rule. A failure counts more than the others.
     fn alert(&mut self, rule: &NotificationRule) -> Option<Alert> {
         let wants = |kind| rule.on.contains(&kind);
-        let after = u32::try_from(rule.after).unwrap_or(u32::MAX);
+        let after = after_of(rule);
         let health =
             JobHealth::of(self.state, self.scheduler, self.job, &self.recent, self.starts, after);
         let health = health.active(self.state.paused().is_some());
@@ -356,7 +366,7 @@ impl Examined<'_> {
         subscription: AlertSubscription,
         notified: Option<NotifiedAlert>,
     ) {
-        let AlertSubscription { alert, recovers, remind } = subscription;
+        let AlertSubscription { alert, recovers, .. } = subscription;
         let day_later = |at: Wall| (at + DAY).second();
         match (notified, alert) {
             (None, None) => {}
@@ -412,11 +422,35 @@ impl Examined<'_> {
             {
                 self.notify(to, alert.kind, alert.since, Some(notified));
             }
-            (Some(notified), Some(_)) => {
-                if let Some(interval) = remind {
-                    self.remind(to, notified, interval);
-                }
+            (Some(notified), Some(_)) => self.repeat(to, subscription, notified),
+        }
+    }
+
+    /// Sends an alert that lasts again: for further nodes, or else as a reminder.
+    fn repeat(
+        &mut self,
+        to: RecipientId,
+        subscription: AlertSubscription,
+        notified: NotifiedAlert,
+    ) {
+        if let Some(after) = subscription.after
+            && let Some(further) = FurtherFailures::of(self.state, self.job, notified, after)
+        {
+            if further.due <= self.now {
+                let subject = Subject::Job(self.job.id);
+                self.findings.notifications.push(Notification {
+                    since: notified.since,
+                    count: further.newest.count(),
+                    run: further.newest.last.run(),
+                    first: Some(notified.first),
+                    ..Notification::new(subject, to, NotificationKind::Failure, further.since)
+                });
+                return;
             }
+            self.look_again(further.due);
+        }
+        if let Some(interval) = subscription.remind {
+            self.remind(to, notified, interval);
         }
     }
 

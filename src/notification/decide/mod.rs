@@ -3,6 +3,7 @@
 mod alerts;
 mod cluster;
 mod examination;
+pub(crate) mod further;
 mod misses;
 pub(crate) mod nodes;
 mod notable;

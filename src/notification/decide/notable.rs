@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Index, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_core::store::{
@@ -55,23 +56,30 @@ pub(super) fn still_open(job: &Job, since: Wall) -> Vec<NotableRun> {
     let mut runs = of_incidents(job, open.iter());
     let is_open = |run: &NotableRun| {
         let mut lost = open.iter().filter(|it| it.kind == IncidentKind::Lost);
-        !run.execution.run.retried
-            && lost.any(|it| {
-                it.opened <= run.record && it.node.is_none_or(|node| node == run.execution.run.node)
-            })
+        lost.any(|it| {
+            it.opened <= run.record && it.node.is_none_or(|node| node == run.execution.run.node)
+        })
     };
     runs.extend(lost_runs(job).filter(is_open));
     runs.retain(|run| run.at >= since);
     runs
 }
 
-/// The lost runs in the history. An incident keeps only its last one, and none that is retried.
+/// The lost runs in the history that are final. An incident keeps only its last one.
 pub(super) fn lost_runs(job: &Job) -> impl Iterator<Item = NotableRun> {
     job.executions().filter_map(|execution| {
         let ending = execution.run.outcome().filter(|it| it.end == FinalState::Lost)?;
         let record = execution.run.record;
-        Some(NotableRun { execution, why: Notability::Lost, record, at: ending.finished })
+        let run = NotableRun { execution, why: Notability::Lost, record, at: ending.finished };
+        is_final(job, &execution).then_some(run)
     })
+}
+
+/// Whether the `lost` run gets no retry. A retry that fails or never starts opens an incident,
+/// which is notified instead.
+pub(super) fn is_final(job: &Job, lost: &Execution) -> bool {
+    let has_retry = lost.run.retried || job.owed_retries().any(|run| run == lost.id());
+    !has_retry || is_injected(InjectedFault::RetriedLossIsSent)
 }
 
 fn of_incidents<'a>(job: &Job, incidents: impl Iterator<Item = &'a Incident>) -> Vec<NotableRun> {

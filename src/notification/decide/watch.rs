@@ -19,7 +19,7 @@ use bellwether_job::fields::recipient::rules;
 use bellwether_job::{NotificationKind, NotificationRule};
 
 use super::alerts::examine;
-use super::notable::{self, Notability, NotableRun};
+use super::notable::{self, Notability, NotableRun, is_final};
 use super::runs::RunEvents;
 use super::subscribers::subscriptions;
 
@@ -82,8 +82,11 @@ impl Watch {
         let record = state.applied();
         for run in state.ended() {
             self.note(state, run.job);
-            if run.ending.end == FinalState::Lost && self.concerns(state, run.job) {
-                let execution = run.execution;
+            let execution = run.execution;
+            if run.ending.end == FinalState::Lost
+                && self.concerns(state, run.job)
+                && state.job_or_deleted(run.job).is_some_and(|job| is_final(job, &execution))
+            {
                 self.runs.note_notable(
                     run.job,
                     NotableRun { execution, why: Notability::Lost, record, at },

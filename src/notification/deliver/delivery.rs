@@ -88,6 +88,7 @@ impl Outage {
             zones,
             default_zone,
             groups: &[],
+            can_rerun: &|_, _| false,
             settings,
             failed: &BTreeSet::new(),
             runs_left: &BTreeMap::new(),

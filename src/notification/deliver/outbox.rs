@@ -695,8 +695,14 @@ fn has_begun_open_alert(
 ) -> bool {
     let began_with_it =
         |alert: &NotifiedAlert| alert.first == id && alert.kind == notification.kind;
+    // A later failure of the alert is about further nodes or values, which no other message tells.
+    let goes_on_with_it = |alert: &NotifiedAlert| {
+        notification.first == Some(alert.first)
+            && [alert.kind, notification.kind] == [NotificationKind::Failure; 2]
+    };
     if notification.recipient == recipient
-        && open_alert(state, notification).is_some_and(began_with_it)
+        && open_alert(state, notification)
+            .is_some_and(|it| began_with_it(it) || goes_on_with_it(it))
     {
         return true;
     }

@@ -193,6 +193,7 @@ impl World {
             zones: &self.zones,
             default_zone: "UTC",
             groups: &[],
+            can_rerun: &|_, _| true,
             settings: &self.settings,
             failed: &self.failed,
             runs_left: &self.runs_left,

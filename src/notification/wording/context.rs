@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Wall;
 use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::State;
+use bellwether_core::store::{Execution, Job, State};
 use bellwether_cron::Zones;
 use bellwether_report::Quorum;
 
@@ -25,6 +25,8 @@ pub struct MessageContext<'a> {
     /// The state of the groups that the message is about, such as `backup: 11 of 12 hosts fine, 1
     /// failing`. See [`grouped_jobs`](crate::grouped_jobs).
     pub groups: &'a [String],
+    /// Whether a rerun of this run of the job would start now.
+    pub can_rerun: &'a dyn Fn(&Job, &Execution) -> bool,
     /// The settings of the agent.
     pub settings: &'a NotificationSettings,
     /// The registered nodes that do not respond.

@@ -18,15 +18,14 @@ use bellwether_core::store::{
     Job, JobTiming, Notification, Reason, RunState, SkipReason, State, Subject, WorkValues,
 };
 use bellwether_cron::{self as cron, Zone};
-use bellwether_job::NotificationKind;
-use bellwether_job::SpecReader;
+use bellwether_job::{Gate, NotificationKind, SpecReader};
 use bellwether_report::reason::{self, Cause};
 
 use super::cluster::{ClusterFacts, node_facts, outage_facts, problem_facts};
 use super::context::MessageContext;
 use super::incidents::{
-    QUOTE_MAX_BYTES, Resolution, execution_of, failures_before, incident_of, value_list,
-    values_left_open, values_text,
+    QUOTE_MAX_BYTES, Resolution, execution_of, failing_nodes, failures_before, incident_of,
+    value_list, values_left_open, values_text,
 };
 use super::readable::{LocalClock, between, spoken};
 use crate::decide::outages::Outage;
@@ -59,6 +58,8 @@ pub(crate) struct NotificationFacts<'a> {
     alert: NotificationKind,
     /// The other values whose failures a recovery leaves open.
     left_open: Vec<String>,
+    /// The sentence about the nodes on which the job fails, if there are several.
+    pub(crate) failing_nodes: Option<String>,
     /// Whether the recipient knows of missed due times that are not over.
     has_misses: bool,
     /// Whether it reports a failed or lost run of a deleted job.
@@ -131,6 +132,7 @@ impl<'a> NotificationFacts<'a> {
             about_cluster,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             left_open: recovered.map_or_else(Vec::new, |job| values_left_open(job, notification)),
+            failing_nodes: failing_nodes(state, notification),
             has_misses: subject.job().is_some_and(has_misses),
             is_deleted_failure: notification.report.is_some()
                 && matches!(alert, NotificationKind::Failure | NotificationKind::Missed)
@@ -177,7 +179,10 @@ impl<'a> NotificationFacts<'a> {
                 let text = self.job_text(with_output);
                 format!("{text} The job has been deleted, so the run is not retried.")
             }
-            (None, None) => self.job_text(with_output),
+            (None, None) => match &self.failing_nodes {
+                Some(nodes) => format!("{} {nodes}", self.job_text(with_output)),
+                None => self.job_text(with_output),
+            },
         }
     }
 
@@ -317,15 +322,20 @@ impl<'a> NotificationFacts<'a> {
         let is_whole = is_of_one_node || count == 1;
         let on = if is_whole { on } else { "" };
         let when = self.missed_when();
-        let end = self.incident.and_then(|incident| incident.end.as_ref());
-        let has_recovered = end.is_some_and(|end| matches!(end.closure, Closure::Recovered(_)));
-        let sequel = if has_recovered && is_whole { " It has succeeded since." } else { "" };
+        let sequel = if self.has_recovered() && is_whole { " It has succeeded since." } else { "" };
         format!(
             "{} missed {} {when}{on}{}{colon}{because}.{sequel}",
             self.name,
             runs(count),
             self.occasion()
         )
+    }
+
+    /// Whether a run has ended the incident, and not on another node than its own.
+    fn has_recovered(&self) -> bool {
+        let Some(Incident { node, end: Some(end), .. }) = self.incident else { return false };
+        let Closure::Recovered(run) = end.closure else { return false };
+        node.is_none_or(|node| self.state.is_same_node(node, run.node))
     }
 
     /// The last due time that the notification counts, or the first if more have followed.
@@ -365,10 +375,27 @@ impl<'a> NotificationFacts<'a> {
         self.execution.map(|execution| execution_id(self.state, execution.id()))
     }
 
-    /// The same if the run has failed or was lost.
-    pub(crate) fn rerun_id(&self) -> Option<String> {
+    /// The same if the run has failed or was lost, and `context` says that it can be rerun.
+    pub(crate) fn rerun_id(&self, context: &MessageContext<'_>) -> Option<String> {
         let is_lost = self.alert == NotificationKind::Missed && self.is_lost();
-        if self.is_failing() || is_lost { self.execution_id() } else { None }
+        let is_undone = self.is_failing() || is_lost;
+        if is_undone && (context.can_rerun)(self.job?, &self.execution?) {
+            self.execution_id()
+        } else {
+            None
+        }
+    }
+
+    /// The node of the incident, if an acknowledgement for all nodes would end those of others too.
+    pub(crate) fn node_among_others(&self) -> Option<&str> {
+        let own = self.incident?.node?;
+        let mut nodes = self.job?.incidents().open().iter().filter_map(|incident| incident.node);
+        let has_others = nodes.any(|node| !self.state.is_same_node(node, own));
+        if has_others && self.state.supports(Gate::NODE_INCIDENTS) {
+            self.state.last_name(own)
+        } else {
+            None
+        }
     }
 
     /// Whether it tells of an incident that is still open.

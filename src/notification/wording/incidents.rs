@@ -3,6 +3,8 @@
 //! A message is worded when it is sent. By then, its incident may have grown or ended, and others
 //! may have followed.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_core::store::{
@@ -12,6 +14,8 @@ use bellwether_core::store::{
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::fields::value::Texts;
+
+use crate::decide::further::node_failures;
 
 /// Longest reason or set of values in a sentence, in bytes.
 pub(super) const QUOTE_MAX_BYTES: usize = 500;
@@ -96,6 +100,36 @@ pub(super) fn value_list(items: &[String]) -> String {
         text += item;
     }
     text
+}
+
+/// The nodes on which the job of a failure or a reminder fails, as a sentence; `None` unless there
+/// are several. A repeated failure names those that are new: the first has begun at its time.
+pub(super) fn failing_nodes(state: &State, notification: &Notification) -> Option<String> {
+    if !is_about_failure(notification) || notification.report.is_some() {
+        return None;
+    }
+    let is_repeated =
+        notification.kind == NotificationKind::Failure && notification.first.is_some();
+    let mut all = BTreeSet::new();
+    let mut new = BTreeSet::new();
+    for incident in node_failures(state.job(notification.subject().job()?)?) {
+        let Some(name) = incident.node.and_then(|node| state.last_name(node)) else { continue };
+        all.insert(name);
+        if is_repeated && incident.since >= notification.at {
+            new.insert(name);
+        }
+    }
+    let list = |names: &BTreeSet<&str>| {
+        value_list(&Vec::from_iter(names.iter().map(|name| escape_control(name))))
+    };
+    let count = all.len();
+    if count < 2 {
+        None
+    } else if new.is_empty() || new == all {
+        Some(format!("It is failing on {count} nodes: {}.", list(&all)))
+    } else {
+        Some(format!("It is failing on {count} nodes, newly on {}: {}.", new.len(), list(&new)))
+    }
 }
 
 /// The other values that had failed before the `recovery`, and have not succeeded since.

@@ -163,12 +163,14 @@ fn notification_text(
         line("All output:", &format!("bellwether output {id}"));
     }
     if facts.is_live() {
-        match facts.rerun_id() {
+        match facts.rerun_id(message.context) {
             Some(id) => line("Run again:", &format!("bellwether rerun {id} -f")),
             None => line("Details:", &format!("bellwether why {name}")),
         }
         if facts.is_about_open_incident() && message.context.state.stores_incidents() {
-            line("Acknowledge:", &format!("bellwether ack {name} --reason TEXT"));
+            let node = facts.node_among_others().map(|node| format!(" --node {node}"));
+            let node = escape_control(&node.unwrap_or_default());
+            line("Acknowledge:", &format!("bellwether ack {name}{node} --reason TEXT"));
         }
     }
     let url = message.url(Some(facts));
@@ -188,6 +190,9 @@ fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) ->
         text += &format!("[{}] {}\n", facts.label(), facts.headline());
         if let Some(problem) = facts.about_cluster.as_ref().and_then(ClusterFacts::problem) {
             text += &format!("  {}\n", problem.message);
+        }
+        if let Some(nodes) = &facts.failing_nodes {
+            text += &format!("  {nodes}\n");
         }
         let output = facts.output.unwrap_or_default();
         text += &last_lines(output, SUMMARY_LINES_MAX, limits.output / 4);

@@ -6,14 +6,14 @@ mod long_outputs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_api::{LeaderView, Quorum, group_status};
+use bellwether_api::{LeaderView, Quorum, can_rerun, group_status};
 use bellwether_base::exec::order::LauncherCommand;
 use bellwether_base::ident::{Index, NodeId, RecipientId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Second, Wall};
 use bellwether_core::run::dispatch::SESSIONS_WITHIN;
 use bellwether_core::store::{
-    Execution, Feature, Impairment, Notification, NotificationChanges, Record,
+    Execution, Feature, Impairment, Job, Notification, NotificationChanges, Record,
     SettledNotifications, StateChange, Subject,
 };
 use bellwether_job::NotificationRule;
@@ -568,6 +568,7 @@ pub(super) fn notification_context<'a>(
         zones: &*view.local.zones,
         default_zone: &view.local.settings.default_zone,
         groups: &[],
+        can_rerun: &|_, _| false,
         settings: &view.local.settings.notifications,
         failed: &health.failed,
         runs_left: &health.runs_left,
@@ -596,8 +597,9 @@ fn deliver(
         groups.extend(group_status(&view, job).map(|it| format!("{}: {}", it.name, it.text)));
     }
     let context = notification_context(cx.view(), health);
+    let can_rerun = &|job: &Job, run: &Execution| can_rerun(&view, job, run);
     let delivery = notification::compose(
-        &MessageContext { attempt: message.attempt, groups: &groups, ..context },
+        &MessageContext { attempt: message.attempt, groups: &groups, can_rerun, ..context },
         &message.recipient,
         &notifications,
         dropped,
