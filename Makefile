@@ -136,6 +136,8 @@ sim:
 		$(CARGO) test --locked --release -p bellwether-node ledger::each_due_time -- --nocapture
 	ABSENCE_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node absences::a_rolling_reboot
+	FORM_SEEDS=$(LEDGERS) REMEDY_SEEDS=$(LEDGERS) \
+		$(CARGO) test --locked --release -p bellwether-node each_node:: -- --nocapture
 	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps
 	GOSSIP_SEEDS=$(GOSSIPS) $(CARGO) test --locked --release -p bellwether-consensus mesh::gossip::tests::worlds
 	GOSSIP_NODES=1000 GOSSIP_SEEDS=4 GOSSIP_MINUTES=60 \

@@ -48,6 +48,10 @@ pub(super) struct Launcher {
     pub(super) stopped: BTreeSet<RunId>,
     /// The processes that have delivered notifications.
     pub(super) delivered: Vec<RunId>,
+    /// Whether each delivery fails. Otherwise some do.
+    pub(super) fails_deliveries: bool,
+    /// What the successful ones have read from their input, and when.
+    pub(super) messages: Vec<(Wall, String)>,
     /// The runs that were started since this list was last read.
     pub(super) fresh: Vec<RunId>,
     /// What the processes have done whose jobs say how they behave.
@@ -106,6 +110,8 @@ impl Launcher {
             orphan_ends: BTreeMap::new(),
             stopped: BTreeSet::new(),
             delivered: Vec::new(),
+            fails_deliveries: false,
+            messages: Vec::new(),
             fresh: Vec::new(),
             witnesses: BTreeMap::new(),
         }
@@ -349,7 +355,7 @@ impl Launcher {
             return;
         }
         if is_delivery(run) {
-            return self.deliver(run, rng, now);
+            return self.deliver(order, rng, now);
         }
         let witness = Witness::of(&order, now.wall, rng);
         if witness.is_none() && self.lasts.is_none() && rng.chance(1, 20) {
@@ -381,15 +387,19 @@ impl Launcher {
     }
 
     /// Runs a process that delivers notifications. It ends at once, and sometimes fails.
-    fn deliver(&mut self, run: RunId, rng: &mut Rng, now: Now) {
+    fn deliver(&mut self, order: SpawnOrder, rng: &mut Rng, now: Now) {
+        let run = order.run;
         let Some(alive) = &mut self.alive else { return };
         let process = Process { pid: 1, start_ticks: 1, boot: self.boot };
         let mut slot = Slot { process, started: now.wall, told: true, over: None };
-        let code = i32::from(rng.chance(1, 4));
+        let code = i32::from(rng.chance(1, 4) || self.fails_deliveries);
         let entry = ended(&slot, ExitStatus::Code(code), EndCause::Own, now);
         slot.over = Some(entry.clone());
         alive.table.insert(run, slot);
-        self.delivered.extend((code == 0).then_some(run));
+        if code == 0 {
+            self.delivered.push(run);
+            self.messages.push((now.wall, order.extras.input));
+        }
         self.events.push_back(LauncherEvent::Run(run, entry));
     }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bellwether_base::exec::order::{EndCause, ExitStatus, SpawnOrder};
-use bellwether_base::rng::Rng;
+use bellwether_base::rng::{Rng, stable_hash};
 use bellwether_base::time::Wall;
 
 /// The variables: how many of 100 processes fail, the shortest and the longest time that one takes,
@@ -16,6 +16,12 @@ pub(super) const EDITION: &str = "EDITION";
 /// An optional variable: how many of 100 processes that do not fail exit with [`IDLE_CODE`].
 pub(super) const IDLE_PERCENT: &str = "IDLE_PERCENT";
 pub(super) const IDLE_CODE: i32 = 75;
+/// An optional variable: jobs with the same value behave alike on the same node, in the same ten
+/// seconds, and for the same trigger and attempt.
+pub(super) const FATE_SEED: &str = "FATE_SEED";
+/// An optional variable with a letter for each node: its processes succeed (`S`), fail (`F`), have
+/// nothing to do (`I`), or are left to chance (`?`).
+pub(super) const ENDS: &str = "ENDS";
 /// The name of the parameter that a job may have.
 pub(super) const PARAMETER: &str = "DAY";
 
@@ -53,11 +59,15 @@ impl Witness {
     pub(super) fn of(order: &SpawnOrder, started: Wall, rng: &mut Rng) -> Option<Self> {
         let text = |name| order.variable(name).map(str::to_owned);
         let number = |name| order.variable(name)?.parse::<u64>().ok();
+        let mut own_rng = rng_of_fate(order);
+        let rng = own_rng.as_mut().unwrap_or(rng);
         let fails = rng.chance(number(FAILS_PERCENT)?, 100);
         let least_ms = number(LASTS_MIN_MS)?;
         let lasts_ms = least_ms + rng.below(number(LASTS_MAX_MS)? - least_ms + 1);
         let fate = if (1..=lasts_ms).contains(&order.timeout_ms) {
             ProcessEnd::TimedOut
+        } else if let Some(end) = given_end(order) {
+            end
         } else if fails {
             ProcessEnd::Failed
         } else if number(IDLE_PERCENT).is_some_and(|percent| rng.chance(percent, 100)) {
@@ -90,6 +100,27 @@ impl Witness {
 
     pub(super) fn has_succeeded(&self) -> bool {
         matches!(self.ended, Some((_, ProcessEnd::Succeeded)))
+    }
+}
+
+fn rng_of_fate(order: &SpawnOrder) -> Option<Rng> {
+    let key = [
+        order.variable(FATE_SEED)?,
+        order.variable("BELLWETHER_NODE_NAME")?,
+        &order.variable("BELLWETHER_SCHEDULED_FOR")?[.."2026-06-01T00:00:0".len()],
+        order.variable("BELLWETHER_TRIGGER")?,
+        order.variable("BELLWETHER_ATTEMPT")?,
+    ];
+    Some(Rng::new(stable_hash(key.join(" ").as_bytes())))
+}
+
+fn given_end(order: &SpawnOrder) -> Option<ProcessEnd> {
+    let number: usize = order.variable("BELLWETHER_NODE_NAME")?[1..].parse().ok()?;
+    match order.variable(ENDS)?.as_bytes().get(number - 1)? {
+        b'S' => Some(ProcessEnd::Succeeded),
+        b'F' => Some(ProcessEnd::Failed),
+        b'I' => Some(ProcessEnd::Idle),
+        _ => None,
     }
 }
 

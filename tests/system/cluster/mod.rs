@@ -3,6 +3,7 @@
 
 mod absences;
 mod addresses;
+mod each_node;
 mod full_nodes;
 mod returns;
 mod stops;

@@ -15,6 +15,7 @@ mod clients;
 mod conditions;
 mod controls;
 mod crowd;
+mod each_node;
 mod failovers;
 mod files;
 mod health;

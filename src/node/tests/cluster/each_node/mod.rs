@@ -1,0 +1,11 @@
+//! Simulations of one job on many nodes, judged by the processes on each node and by the messages
+//! that a recipient has got.
+//!
+//! `forms` compares such a job with the same job in a file on each node. `scenarios` has the cases
+//! in which the two rightly differ, and `remedies` runs the commands that the cluster recommends.
+//! All use a `fleet`.
+
+mod fleet;
+mod forms;
+mod remedies;
+mod scenarios;
