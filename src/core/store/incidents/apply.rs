@@ -195,18 +195,24 @@ impl State {
     /// Ends the incidents of a node that is being removed. Three kinds stay open: that of a run
     /// which the removal makes `lost`, because somebody must check its effects; those of a job that
     /// has run on no other node; and a miss of a transient worker, because no node has done that
-    /// work.
+    /// work. All stay open if this is only the old entry of a host that was reinstalled.
     pub(in crate::store) fn end_incidents_of_node(
         &mut self,
         node: NodeId,
         was_transient: bool,
         wall: Wall,
     ) {
-        if !rules::incidents_go_with_node() {
+        let has_node_rules = self.has_node_rules();
+        let is_reinstalled = has_node_rules && !was_transient && self.successor(node) != node;
+        if is_reinstalled || !rules::incidents_go_with_node() {
             return;
         }
+        let mut entries = BTreeSet::from([node]);
+        if has_node_rules && let Some(name) = self.last_name(node) {
+            entries.extend(self.nodes_named(name).filter(|it| self.member(*it).is_none()));
+        }
         let is_gone = |incident: &Incident| {
-            if incident.node != Some(node) {
+            if incident.node.is_none_or(|own| !entries.contains(&own)) {
                 return false;
             }
             if incident.is_unstarted() {
@@ -216,7 +222,8 @@ impl State {
             ending.is_none_or(|it| it.reason != Some(Reason::NodeRemoved))
         };
         let affected = self.jobs().filter(|job| job.incidents().open.iter().any(is_gone));
-        let shared = affected.filter(|job| job.newest_executions().any(|it| it.run.node != node));
+        let is_elsewhere = |execution: Execution| !entries.contains(&execution.run.node);
+        let shared = affected.filter(|job| job.newest_executions().any(is_elsewhere));
         for id in shared.map(|job| job.id).collect::<Vec<_>>() {
             self.end_incidents(id, Removed::Node, wall, is_gone);
         }
