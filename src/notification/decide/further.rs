@@ -24,8 +24,8 @@ pub(super) struct FurtherFailures<'a> {
 }
 
 impl<'a> FurtherFailures<'a> {
-    /// `None` unless one of them has failed `after` times, and is news: no earlier incident has
-    /// the same node, or has begun with the same fire.
+    /// `None` unless one of them has failed `after` times, and is news: no earlier incident that is
+    /// still open has the same node, or has begun with the same fire.
     pub(super) fn of(
         state: &State,
         job: &'a Job,
@@ -41,9 +41,9 @@ impl<'a> FurtherFailures<'a> {
         let fire_of = |incident: &Incident| incident.first_run.map(|run| run.group);
         let mut known_nodes = BTreeSet::new();
         let mut known_fires = BTreeSet::new();
-        for incident in job.incidents().all().filter(|it| it.holds_alert && !is_new(it)) {
+        for incident in job.incidents().open().iter().filter(|it| it.holds_alert && !is_new(it)) {
             known_fires.insert(fire_of(incident));
-            if incident.end.is_none() && incident.values == WorkValues::Defaults {
+            if incident.values == WorkValues::Defaults {
                 known_nodes.insert(name_of(incident));
             }
         }

@@ -386,11 +386,10 @@ impl<'a> NotificationFacts<'a> {
         }
     }
 
-    /// The node of the incident, if an acknowledgement for all nodes would end those of others too.
+    /// The node of the incident, if the job has others. They may have failed when a mail is read.
     pub(crate) fn node_among_others(&self) -> Option<&str> {
         let own = self.incident?.node?;
-        let mut nodes = self.job?.incidents().open().iter().filter_map(|incident| incident.node);
-        let has_others = nodes.any(|node| !self.state.is_same_node(node, own));
+        let has_others = self.job?.newest_executions().any(|it| it.run.node != own);
         if has_others && self.state.supports(Gate::NODE_INCIDENTS) {
             self.state.last_name(own)
         } else {
