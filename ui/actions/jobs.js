@@ -97,8 +97,10 @@ export const acknowledgeAction = (names, node) => ({
   title: `Acknowledge ${names.length > 1 ? count(names.length, "job") : names[0]}${onNode(node)}`,
   text: "Do this if nothing is left to do. The work is not caught up, and starts no dependent job.",
   fields: () => [input("reason", "Reason", "", { required: true })],
-  command: ({ reason }) => `bellwether ack ${names.join(" ")}${node ? ` --node ${quote(node)}` : ""}`
-    + ` --reason ${quote(reason || "TEXT")}`,
+  command: ({ reason }) => {
+    const only = node ? ` --node ${quote(node)}` : "";
+    return `bellwether ack ${names.join(" ")}${only} --reason ${quote(reason || "TEXT")}`;
+  },
   changes: ({ reason }) => names.map((name) => ({
     subject: name,
     path: path("jobs", name, "ack"),

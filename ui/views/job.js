@@ -80,7 +80,9 @@ export function jobView(name, why) {
       };
     },
     tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
-    render: ({ job, runs, dueTimes, history, failure, explanation, incidents, remedies }) => (job ? [
+    render: ({
+      job, runs, dueTimes, history, failure, explanation, incidents, remedies,
+    }) => (job ? [
       job.states ? status(job, failure, remedies) : statesUnknown(),
       job.states?.some(({ state }) => state === "failing") && versions.sinceSuccess(job),
       incidentList(job, incidents),

@@ -35,8 +35,8 @@ pub(crate) fn check(view: &ApiView<'_>, route: &Route, request: &Request) -> Res
         }
         BodyKind::Keys(known) if known.contains(&ACK_NODE) => {
             let keys: Map<String, Value> = keys();
-            let is_given = keys.get(ACK_NODE.key).is_some_and(|value| !value.is_null());
-            (is_given && !Gate::NODE_INCIDENTS.is_in(schema)).then_some(ACK_NODE.key)
+            (keys.contains_key(ACK_NODE.key) && !Gate::NODE_INCIDENTS.is_in(schema))
+                .then_some(ACK_NODE.key)
         }
         BodyKind::Backup if !Feature::NodeFiles.is_in(schema) => {
             let is_given = request.query.iter().any(|(key, _)| key == KEEP_DISABLED.key);

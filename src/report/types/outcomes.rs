@@ -124,10 +124,10 @@ json_struct! {
         /// The node that it is about.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub node_name: JsonStr<'static>,
-        /// On how many nodes the last due time of a failing job has failed.
+        /// On how many nodes the job is failing.
         #[serde(skip_serializing_if = "is_default")]
         pub failed_nodes: usize,
-        /// On how many nodes it was to run.
+        /// On how many nodes its last failed due time was to run; at least `failed_nodes`.
         #[serde(skip_serializing_if = "is_default")]
         pub nodes: usize,
         /// On how many nodes a job with one node for each due time has failed since then, if that

@@ -10,6 +10,8 @@ keywords! {
     pub enum RemedyKind {
         /// It repeats the work that has failed or was missed.
         Rerun = "rerun",
+        /// It lets another node do the work that one has skipped.
+        Run = "run",
         /// It repeats a lost run.
         RerunLost = "rerun_lost",
         /// It lets a drained node do its work.
@@ -22,7 +24,7 @@ keywords! {
 json_struct! {
     /// A command for the open incidents of a job, which would work now.
     pub struct JobRemedy {
-        /// rerun, rerun_lost, undrain or acknowledge_node.
+        /// rerun, run, rerun_lost, undrain or acknowledge_node.
         pub kind: Keyword<RemedyKind>,
         /// When to use it, as the beginning of a sentence.
         pub purpose: JsonStr<'static>,

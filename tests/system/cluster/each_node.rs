@@ -236,7 +236,8 @@ fn status_and_why_print_only_commands_that_work() {
     });
     assert_eq!(hosts.open(), ["a n2"]);
     assert_eq!(Vec::from_iter(hosts.remedies("a")), [all]);
-    hosts.succeed(only_n2);
+    hosts.store("b", "@manually", [0, 0, 0]);
+    hosts.succeed("ack --all --node n2 --reason TEXT");
     assert_eq!(hosts.open(), [""; 0]);
     assert!(hosts.succeed("audit").contains("only on n2: TEXT"));
 }

@@ -34,7 +34,7 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     check_version(call, Some(job))?;
     let mut keys = known_body(call, &[ACK_REASON, ACK_NODE])?;
     let reason = reason_of(keys.remove(ACK_REASON.key))?;
-    let only = node_of(view, job, keys.remove(ACK_NODE.key))?;
+    let only = node_of(view, keys.remove(ACK_NODE.key))?;
     if !view.state.stores_incidents() {
         let message = "the servers do not store incidents yet; upgrade all servers first";
         return Err(ApiError::new(ErrorCode::NotUpgraded, message));
@@ -88,20 +88,14 @@ fn reason_of(value: Option<Value>) -> Result<String, ApiError> {
 }
 
 /// The node that `value` names, if any. A removed node can still have an incident.
-fn node_of(
-    view: &ApiView<'_>,
-    job: &Job,
-    value: Option<Value>,
-) -> Result<Option<NodeId>, ApiError> {
-    let name = match value {
-        None | Some(Value::Null) => return Ok(None),
-        Some(Value::String(name)) => name,
-        Some(_) => return Err(invalid("node must be the name of a node")),
-    };
-    let mut nodes = job.incidents().open().iter().filter_map(|incident| incident.node);
-    match nodes.find(|node| view.state.last_name(*node) == Some(&name)) {
-        Some(node) => Ok(Some(node)),
-        None => Ok(Some(member_named(view, &name)?.id)),
+fn node_of(view: &ApiView<'_>, value: Option<Value>) -> Result<Option<NodeId>, ApiError> {
+    match value {
+        None => Ok(None),
+        Some(Value::String(name)) => match view.state.nodes_named(&name).next() {
+            Some(node) => Ok(Some(node)),
+            None => Ok(Some(member_named(view, &name)?.id)),
+        },
+        Some(_) => Err(invalid("node must be the name of a node")),
     }
 }
 

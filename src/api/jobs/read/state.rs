@@ -237,7 +237,13 @@ fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option
         state.nodes = due.results().count();
         state.failed_nodes = due.results().filter(|(_, ending)| ending.is_error()).count();
     }
-    if state.nodes <= 1 && state.params.is_empty() {
+    // The results of a due time include the nodes that have recovered, or were acknowledged.
+    let nodes = incidents.iter().filter_map(|it| it.node).map(|node| view.state.successor(node));
+    let own_count = BTreeSet::from_iter(nodes).len();
+    if own_count > 0 {
+        state.failed_nodes = own_count;
+        state.nodes = state.nodes.max(own_count);
+    } else if state.nodes <= 1 && state.params.is_empty() {
         let first = incidents.iter().filter_map(|it| it.first_run).map(|run| run.group).min();
         let nodes = failed_nodes(job, first.unwrap_or_default());
         state.nodes_in_all = if nodes > 1 { nodes } else { 0 };

@@ -6,24 +6,27 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_base::ident::NodeId;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
 use bellwether_core::store::{
-    Claim, DueTime, Execution, FinalState, FireTrigger, Gate, IncidentKind, Job,
+    Claim, DueTime, Execution, FinalState, FireTrigger, Gate, IncidentKind, Job, WorkValues,
 };
+use bellwether_job::SpecReader;
+use bellwether_job::fields::value::Texts;
 use bellwether_report::execution::other_values;
 
 use super::planner::{Work, shown};
 use super::undone;
 use crate::ApiView;
-use crate::jobs::control::trigger::{is_reachable, lacks_node};
+use crate::jobs::control::trigger::{claim_manually, is_reachable, lacks_node};
 use crate::jobs::dry_run::effect::may_do_work_again;
 use crate::jobs::stored::stored_spec;
 use crate::runs::dropped::{due_time_of, is_dropped};
 use crate::runs::render::HistoryEntry;
 use crate::types::{JobRemedy, RemedyKind};
 
-/// Most lost runs of a job that get a remedy, and most drained nodes.
+/// Most runs of a job, and most drained nodes, that are examined for a remedy of their own.
 const EACH_MAX: usize = 3;
 
 /// What gets the work of one due time done.
@@ -47,6 +50,9 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
     let name = &job.name;
     if can_rerun_undone(view, job) {
         add(RemedyKind::Rerun, "To repeat the work".into(), format!("bellwether rerun {name}"));
+    } else if may_have_moved(view, job) {
+        let purpose = "If another node has taken over the work".into();
+        add(RemedyKind::Run, purpose, format!("bellwether run {name}"));
     }
     let lost = job.incidents().open().iter().filter(|it| it.kind == IncidentKind::Lost);
     for run in lost.filter_map(|incident| incident.last.execution()).take(EACH_MAX) {
@@ -113,13 +119,15 @@ pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> O
             (&named, work, format!("{} --at {}", job.name, shown(due.at)))
         }
     };
-    if !work.repeated.is_empty() && starts(view, job, due, &work, false) {
-        return Some(NextStep::Rerun(format!("bellwether rerun {selection}")));
-    }
     let spec = stored_spec(job).ok()?;
     let left_out = work.rerun(view, job, due).left_out_nodes(view.state, job, &spec, due.at);
-    let drained = left_out.into_iter().find(|node| view.state.is_drained(*node))?;
-    Some(NextStep::Undrain(view.state.last_name(drained)?.to_owned()))
+    if let Some(drained) = left_out.into_iter().find(|node| view.state.is_drained(*node)) {
+        return Some(NextStep::Undrain(view.state.last_name(drained)?.to_owned()));
+    }
+    if work.repeated.is_empty() || !starts(view, job, due, &work, false) {
+        return None;
+    }
+    Some(NextStep::Rerun(format!("bellwether rerun {selection}")))
 }
 
 /// Whether a rerun that names `run` would start now.
@@ -134,7 +142,7 @@ fn starts_again(view: &ApiView<'_>, job: &Job, run: &Execution, force: bool) -> 
 }
 
 fn starts(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, work: &Work, force: bool) -> bool {
-    work.claim(view, job, due, force).is_ok_and(|claim| has_working_node(view, &claim))
+    work.claim(view, job, due, force).is_ok_and(|claim| has_working_node(view, due, &claim))
         || is_injected(InjectedFault::RemedyIsUnchecked)
 }
 
@@ -157,15 +165,33 @@ fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
             if due.outcome() == Some(FinalState::Missed) && may_do_work_again(view, job, &claim) {
                 return false;
             }
-            starts_any |= has_working_node(view, &claim);
+            starts_any |= has_working_node(view, due, &claim);
         }
         planned.insert(rerun);
     }
     starts_any
 }
 
-fn has_working_node(view: &ApiView<'_>, claim: &Claim) -> bool {
+fn has_working_node(view: &ApiView<'_>, due: &DueTime<'_>, claim: &Claim) -> bool {
     claim.targets.iter().any(|&node| {
-        is_reachable(view, node) && !view.state.is_drained(node) && !view.state.is_stuck(node)
+        let is_able = !view.state.is_drained(node) && !view.state.is_stuck(node);
+        is_able && is_reachable(view, node) && !has_skipped_rerun(due, node)
     })
+}
+
+/// Whether the last rerun of `due` on `node` has found nothing to do, as on a former primary.
+fn has_skipped_rerun(due: &DueTime<'_>, node: NodeId) -> bool {
+    let last = due.executions().filter(|it| it.run.node == node).last();
+    last.is_some_and(|it| {
+        it.trigger == FireTrigger::Rerun && it.run.outcome().is_some_and(|ending| ending.is_idle())
+    })
+}
+
+/// Whether a node skips the rerun of its failure, and a manual run would start on others too.
+fn may_have_moved(view: &ApiView<'_>, job: &Job) -> bool {
+    let open = job.incidents().open().iter().filter(|it| it.values == WorkValues::Defaults);
+    let mut runs = open.filter_map(|incident| incident.last.execution()).take(EACH_MAX);
+    !SpecReader::new(&job.spec).skip_codes().is_default()
+        && runs.any(|run| has_skipped_rerun(&due_time_of(job, &run), run.run.node))
+        && claim_manually(view, job, false, Texts::new()).is_ok_and(|it| it.targets.len() > 1)
 }

@@ -49,9 +49,9 @@ pub(crate) fn remedy_line(JobRemedy { purpose, command, .. }: &JobRemedy) -> Str
     format!("  {purpose}: {command}\n")
 }
 
-/// The first acknowledgement for one node that `triage` recommends; empty if there is none.
-pub(crate) fn node_remedy_line(triage: &Triage) -> String {
+/// The first remedy of this `kind` that `triage` has for a single job; empty if there is none.
+pub(crate) fn first_remedy_line(triage: &Triage, kind: RemedyKind) -> String {
     let rows = triage.open.iter().filter(|row| row.kind.is(RowKind::Job));
     let mut remedies = rows.flat_map(|row| &row.remedies);
-    remedies.find(|it| it.kind.is(RemedyKind::AcknowledgeNode)).map(remedy_line).unwrap_or_default()
+    remedies.find(|remedy| remedy.kind.is(kind)).map(remedy_line).unwrap_or_default()
 }

@@ -2,8 +2,8 @@
 //! agent, and for `--all` with more problems than the summary has.
 
 use bellwether_api::types::{
-    GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, StandingProblemItem,
-    Summary, Triage,
+    GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, RemedyKind,
+    StandingProblemItem, Summary, Triage,
 };
 use bellwether_base::english::counted;
 use bellwether_core::store::ProblemCause;
@@ -13,7 +13,7 @@ use bellwether_job::fields::value::Word;
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::commands::common::groups;
-use crate::commands::common::incidents::node_remedy_line;
+use crate::commands::common::incidents::first_remedy_line;
 use crate::commands::common::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
 use crate::compat::named_by_older_agent;
 use crate::context::Context;
@@ -178,10 +178,12 @@ fn remedy_lines(groups: &[JobGroup], triage: Option<&Triage>) -> String {
     if has(&[Failing, Missed]) && triage.is_none_or(can_rerun) {
         lines += "  To repeat what has failed or was missed: bellwether rerun JOB...\n";
     }
+    let first = |kind| triage.map(|it| first_remedy_line(it, kind)).unwrap_or_default();
+    lines += &first(RemedyKind::Run);
     if has(&[Failing, Missed, Lost, Late]) {
         lines += "  If nothing is left to do: bellwether ack JOB... --reason TEXT\n";
     }
-    lines + &triage.map(node_remedy_line).unwrap_or_default()
+    lines + &first(RemedyKind::AcknowledgeNode)
 }
 
 /// The problems of one job; or the state of a group, and a line for each cause.

@@ -1,7 +1,7 @@
 //! Fits `status` on one screen. Each part has a short form, and gets its whole one if there is
 //! room.
 
-use bellwether_api::types::{RowKind, Summary, Triage, TriageRow};
+use bellwether_api::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
 
 use super::problems::{NO_RECIPIENT, notify_warnings};
@@ -9,7 +9,7 @@ use super::runs::{next, running};
 use super::suspensions::suspended;
 use super::table::Table;
 use crate::client::failure::Failure;
-use crate::commands::common::incidents::node_remedy_line;
+use crate::commands::common::incidents::first_remedy_line;
 use crate::commands::common::selection;
 use crate::commands::common::states::EXPECTED;
 use crate::context::{Context, count_of_jobs};
@@ -129,11 +129,12 @@ fn hints(cx: &Context<'_>, triage: &Triage) -> String {
         lines +=
             &format!("  To repeat the work: bellwether rerun {}\n", arguments(cx, triage, row));
     }
+    lines += &first_remedy_line(triage, RemedyKind::Run);
     if let Some(row) = causes().find(|row| row.can_acknowledge) {
         let jobs = arguments(cx, triage, row);
         lines += &format!("  If nothing is left to do: bellwether ack {jobs} --reason TEXT\n");
     }
-    lines + &node_remedy_line(triage)
+    lines + &first_remedy_line(triage, RemedyKind::AcknowledgeNode)
 }
 
 /// The words that select the jobs of `row`, or one of them if its group has further problems.

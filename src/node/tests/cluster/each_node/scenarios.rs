@@ -141,6 +141,9 @@ fn a_node_keeps_its_incident_while_it_belongs_to_the_job() {
         ("SFS, reinstall 2, wait 120, drain 2, SSS", "failure; failed on n2"),
         ("SFS, reinstall 2, wait 120, SFS, ack 2", "failure resolved"),
         ("SFS, reinstall 2, wait 120, SSS", "failure recovery"),
+        ("SFS, reinstall 2, wait 120, remove 2", "failure; failed on n2"),
+        ("SFS, reinstall 2, wait 120, remove 2, SSS", "failure recovery"),
+        ("SFS, reinstall 2, wait 120, remove 2, cut 4, wait 70, remove 2", "failure resolved"),
     ];
     check(&json!({}), Some(DrainedNodeRecovers), &rows);
 }
@@ -175,6 +178,45 @@ fn a_skip_code_ends_a_failure_when_the_work_has_moved() {
 }
 
 #[test]
+fn a_run_is_recommended_when_the_failed_node_has_skipped_its_rerun() {
+    let mut fleet = with_job(json!({ "schedule": DAILY }));
+    let first_remedy = |fleet: &mut Fleet| {
+        fleet.get("/v1/jobs/a/rerun")["undone"]["remedies"][0]["command"].clone()
+    };
+    act(&mut fleet, "next IFI, until 65, next IIS");
+    assert_eq!(first_remedy(&mut fleet), "bellwether rerun a");
+    act(&mut fleet, "post /v1/jobs/a/rerun?at=2026-06-01T00:01:00Z");
+    assert_eq!(first_remedy(&mut fleet), "bellwether run a");
+    act(&mut fleet, "post /v1/pause");
+    assert_eq!(first_remedy(&mut fleet), Value::Null);
+    act(&mut fleet, "post /v1/unpause, post /v1/jobs/a/run");
+    assert_eq!(outcome(&mut fleet), "failure recovery");
+}
+
+#[test]
+fn the_state_of_a_job_counts_the_nodes_that_still_fail() {
+    for (steps, failing) in [("FFS", 2), ("FFS, ack 1", 1), ("FSS, drain 1, SFF", 3)] {
+        let mut fleet = with_job(json!({}));
+        act(&mut fleet, steps);
+        let state = &fleet.get("/v1/jobs/a?fields=states")["states"][0];
+        assert_eq!([&state["failed_nodes"], &state["nodes"]], [failing, 3], "{steps}");
+    }
+}
+
+#[test]
+fn an_acknowledgement_refuses_what_is_no_node() {
+    let mut fleet = with_job(json!({}));
+    act(&mut fleet, "FFS");
+    for (node, status) in
+        [(json!("n9"), 404), (json!(""), 404), (json!(null), 400), (json!(2), 400)]
+    {
+        let body = json!({ "reason": "done", "node": node });
+        assert_eq!(fleet.request(Method::Post, "/v1/jobs/a/ack", &body).0, status, "{node}");
+    }
+    assert_eq!(fleet.open_incidents().len(), 2);
+}
+
+#[test]
 fn a_further_failing_node_is_sent_once_and_not_within_an_hour() {
     let both = "failed on n1; failed on n2";
     let once = format!("failure; {both}");
@@ -195,6 +237,20 @@ fn a_further_failing_node_is_sent_once_and_not_within_an_hour() {
     check(&json!({}), Some(FurtherNodeIsSilent), &rows);
     let rows = [("FSS, FSS, FFS, hour", &*once), ("FSS, FSS, hour, FFS, FFS", &twice)];
     check(&json!({ "notify": [{ "command": "tell", "after": 2 }] }), None, &rows);
+}
+
+#[test]
+fn a_message_stands_for_the_other_nodes_of_its_due_time_only_while_its_own_fails() {
+    for (steps, wanted) in [
+        ("wait 1", "failure; failed on n1; failed on n2"),
+        ("SFS", "failure failure; failed on n2"),
+        ("ack 1", "failure failure; failed on n2"),
+    ] {
+        let mut fleet = with_job(json!({}));
+        let first = "next FFS 3, post /v1/jobs/a/run, part 2 30, wait 60";
+        act(&mut fleet, &format!("{first}, {steps}, hour"));
+        assert_eq!(outcome(&mut fleet), wanted, "{steps}");
+    }
 }
 
 #[test]
@@ -372,12 +428,12 @@ fn a_miss_has_succeeded_since_only_on_its_own_node() {
 #[test]
 fn a_mail_recommends_what_works_for_its_node() {
     for (steps, wanted, unwanted) in [
-        ("SFS", "\nAcknowledge:  bellwether ack a --reason TEXT", "--node"),
+        (r#"edit {"tags":{"node":"n2"}}, SFS"#, "bellwether ack a --reason TEXT", "--node"),
         ("SFS", "\nRun again:    bellwether rerun ", "Details:"),
         ("SFS, drain 2", "\nDetails:      bellwether why a", "rerun"),
         ("SFS, post /v1/pause", "\nDetails:      bellwether why a", "rerun"),
         ("SFS, stop 2, wait 30", "\nDetails:      bellwether why a", "rerun"),
-        ("SFS, SFF", "\nAcknowledge:  bellwether ack a --node n2 --reason TEXT", "ack a --reason"),
+        ("SFS", "\nAcknowledge:  bellwether ack a --node n2 --reason TEXT", "ack a --reason"),
     ] {
         let mut fleet = with_job(json!({ "notify": [{ "mail": "ann@example.org" }] }));
         fleet.world.machines[0].launcher.fails_deliveries = true;
