@@ -70,9 +70,7 @@ export function jobView(name, why) {
       if (details.key !== key) {
         details = { key, ...await readDetails(name, failedId, why, isMasked) };
       }
-      // A pause or a drain changes the remedies, but neither the job nor its runs.
-      const preview = present?.states.some(isIncident) && await getOptional(`${own}/rerun`);
-      const remedies = preview?.undone?.remedies;
+      const remedies = await readRemedies(name, present?.states);
       lane.poll(1);
       versions.poll(job);
       return {
@@ -108,6 +106,13 @@ export function jobView(name, why) {
 
 const hasProblem = ({ states = [] }) => states.some(isProblem);
 const isIncident = ({ state }) => ["failing", "lost", "missed"].includes(state);
+
+// Not among the details: a pause or a drain changes them, but neither the job nor its runs.
+async function readRemedies(name, states = []) {
+  if (!states.some(isIncident)) return undefined;
+  const preview = await getOptional(path("jobs", name, "rerun"));
+  return preview?.undone?.remedies;
+}
 
 async function readDetails(name, failedId, why, masked) {
   const own = path("jobs", name);

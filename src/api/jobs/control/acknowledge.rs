@@ -41,7 +41,7 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     }
     let mut open = Vec::from_iter(job.incidents().open());
     open.retain(|incident| view.state.is_acknowledged_node(only, incident.node));
-    // A node without an incident cannot be the cause of a lateness that its user knows.
+    // Naming a node that has no incident must not excuse the whole job.
     let is_late = (only.is_none() || !open.is_empty())
         && health(view, job, &RecentRuns::of(job)).late_from.is_some();
     let follows_parent = deadline_source(view.state, job).is_some();
