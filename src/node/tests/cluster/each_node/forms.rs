@@ -75,6 +75,9 @@ struct History {
     ends: &'static str,
     /// Until when each node is away or drained.
     absent_until: Vec<u64>,
+    /// The last due time that a dead node has kept open beyond the next one. In `all`, its
+    /// successes count only after later failures, so an `ack` of these covers earlier ones too.
+    last_prolonged: u64,
     counts: BTreeMap<&'static str, u64>,
     /// The first case of each rule that is broken.
     complaints: BTreeMap<&'static str, String>,
@@ -150,6 +153,7 @@ impl History {
             is_healthy: seed.is_multiple_of(4),
             ends: "?",
             absent_until: vec![0; voters + workers],
+            last_prolonged: 0,
             counts: BTreeMap::new(),
             complaints: BTreeMap::new(),
         };
@@ -236,6 +240,9 @@ impl History {
             return;
         }
         self.absent_until[at] = until;
+        if kind == POWER_LOSSES && until > begin + PERIOD_MS {
+            self.last_prolonged = begin;
+        }
         self.count(kind);
         self.say(&format!("{kind}: {} until {until} ms", node_name(at)));
         let span = (until - now) * MS;
@@ -286,7 +293,8 @@ impl History {
         for job in self.jobs() {
             for due in items(&self.fleet.get(&format!("/v1/jobs/{job}/rerun"))["due_times"]) {
                 let time = text(&due["scheduled_for"]).to_owned();
-                if (ms_of(&time) as u64).is_multiple_of(PERIOD_MS) {
+                let ms = ms_of(&time) as u64;
+                if ms.is_multiple_of(PERIOD_MS) && ms >= self.last_prolonged {
                     jobs_by_time.entry(time).or_default().push(job.clone());
                 }
             }
