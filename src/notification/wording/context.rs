@@ -25,7 +25,7 @@ pub struct MessageContext<'a> {
     /// The state of the groups that the message is about, such as `backup: 11 of 12 hosts fine, 1
     /// failing`. See [`grouped_jobs`](crate::grouped_jobs).
     pub groups: &'a [String],
-    /// Whether a rerun of this run of the job would start now.
+    /// Whether a rerun of this run of the job would work now.
     pub can_rerun: &'a dyn Fn(&Job, &Execution) -> bool,
     /// The settings of the agent.
     pub settings: &'a NotificationSettings,

@@ -103,7 +103,7 @@ json_struct! {
         /// Whether an acknowledgement applies to it.
         #[serde(skip_serializing_if = "is_default")]
         pub can_acknowledge: bool,
-        /// Whether it has work that has failed or was missed, and a rerun of that would start now.
+        /// Whether it has work that has failed or was missed, and a rerun of that would work now.
         #[serde(skip_serializing_if = "is_default")]
         pub can_rerun: bool,
         /// The commands for its first job that would work now, as in the preview of a rerun.

@@ -10,7 +10,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
 use bellwether_core::store::{
-    Claim, DueTime, Execution, FinalState, FireTrigger, Gate, IncidentKind, Job, WorkValues,
+    Claim, DueTime, Execution, FireTrigger, Gate, IncidentKind, Job, WorkValues,
 };
 use bellwether_job::SpecReader;
 use bellwether_job::fields::value::Texts;
@@ -130,7 +130,7 @@ pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> O
     Some(NextStep::Rerun(format!("bellwether rerun {selection}")))
 }
 
-/// Whether a rerun that names `run` would start now.
+/// Whether a rerun that names `run` would be accepted, and has a node that works.
 #[doc(hidden)]
 pub fn can_rerun(view: &ApiView<'_>, job: &Job, run: &Execution) -> bool {
     starts_again(view, job, run, false)
@@ -150,21 +150,24 @@ fn starts(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, work: &Work, force: 
 fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
     let mut planned = BTreeSet::new();
     let mut starts_any = false;
+    let mut has_miss = false;
     let mut wanted = undone::wanted(view, job);
     wanted.retain(|due| !is_open(job, due));
     for due in wanted.iter().take(RERUNS_MAX).rev() {
         let work = Work::only(Unsuccessful::of(job, due).lacking);
         let rerun = work.rerun(view, job, due);
+        let is_newest_miss = !has_miss && undone::is_listed_as_missed(view, job, due);
         // Most due times lack the same nodes, and the newest one stands for them.
-        if work.repeated.is_empty() || planned.contains(&rerun) {
+        if work.repeated.is_empty() || (planned.contains(&rerun) && !is_newest_miss) {
             continue;
         }
         if !lacks_node(view, job, &rerun) {
             let Ok(claim) = work.claim(view, job, due, false) else { return false };
             // The command then wants the due time to be named.
-            if due.outcome() == Some(FinalState::Missed) && may_do_work_again(view, job, &claim) {
+            if is_newest_miss && may_do_work_again(view, job, &claim) {
                 return false;
             }
+            has_miss |= is_newest_miss;
             starts_any |= has_working_node(view, due, &claim);
         }
         planned.insert(rerun);

@@ -9,7 +9,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::{RERUNS_MAX, Unsuccessful, is_open};
 use bellwether_core::store::{
-    DueTime, Execution, FireTrigger, Incident, IncidentKind, Job, Original, WorkValues,
+    DueTime, Execution, FinalState, FireTrigger, Incident, IncidentKind, Job, Original, WorkValues,
 };
 use bellwether_report::execution::other_values;
 
@@ -20,7 +20,7 @@ use crate::jobs::read::state::last_entry;
 use crate::runs::dropped::due_time_of;
 use crate::runs::outcomes::decisive;
 use crate::runs::render::HistoryEntry;
-use crate::types::{FailedDueTime, UndoneDueTime, UndoneWork};
+use crate::types::{ExecutionState, FailedDueTime, UndoneDueTime, UndoneWork};
 
 /// Most runs that are listed because a user must name them.
 const DOUBTFUL_MAX: usize = 10;
@@ -158,6 +158,10 @@ fn add(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, undone: &mut UndoneWork
     } else {
         undone.due_times.extend(item(view, job, due));
     }
+}
+
+pub(super) fn is_listed_as_missed(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> bool {
+    item(view, job, due).is_some_and(|it| it.state.is(ExecutionState::Ended(FinalState::Missed)))
 }
 
 fn item(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option<UndoneDueTime> {

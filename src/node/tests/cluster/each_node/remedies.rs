@@ -228,10 +228,27 @@ impl History {
             }
             ["rerun", ..] if !words.contains(&"TIME") => {
                 self.fleet.world.pass(15 * SECOND);
-                assert!(reruns(&self.fleet) > reruns_before, "{WORKS}: {command} starts nothing");
+                let has_started = reruns(&self.fleet) > reruns_before;
+                assert!(has_started || self.waits_for_dead_node(), "{WORKS}: {command} is idle");
             }
             _ => {}
         }
+    }
+
+    /// Whether a rerun is queued behind a run whose machine is off.
+    fn waits_for_dead_node(&mut self) -> bool {
+        let machines = &self.fleet.world.machines;
+        let dead = (0..machines.len()).filter(|at| machines[*at].node.is_none()).map(node_name);
+        let dead = Vec::from_iter(dead);
+        JOBS.iter().any(|job| {
+            let runs = self.fleet.get(&format!("/v1/jobs/{job}/executions?state=all"));
+            let is_waiting = |run: &Value| run["state"] == "queued" && run["trigger"] == "rerun";
+            let is_in_the_way = |run: &Value| {
+                matches!(text(&run["state"]), "claimed" | "starting" | "running")
+                    && dead.iter().any(|node| run["node_name"] == **node)
+            };
+            items(&runs).iter().any(is_waiting) && items(&runs).iter().any(is_in_the_way)
+        })
     }
 
     /// What the command line would request for `command`.
@@ -245,6 +262,8 @@ impl History {
                 assert_eq!(job, "other");
                 Vec::new()
             }
+            // It only asks a recipient that has failed, and may fail again.
+            ["job", "notify-test", job] if JOBS.contains(&job) => Vec::new(),
             ["job", "edit", job] => {
                 let path = format!("/v1/jobs/{job}");
                 vec![Request { method: Method::Patch, path, body: json!({ "tags": {} }) }]
