@@ -103,7 +103,8 @@ impl History {
         history.create_jobs();
         for period in 1..=PERIODS {
             let begin = period * PERIOD_MS;
-            for at in [begin - 2_000, begin + 1_000, begin + 30_000] {
+            // The oracle of the runs takes a manual run in the second of a due time for that one.
+            for at in [begin - 2_000, begin + 1_200, begin + 30_000] {
                 history.fleet.pass_until(at);
                 history.act();
             }
