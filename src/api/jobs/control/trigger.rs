@@ -132,7 +132,7 @@ pub(crate) fn claim_manually(
         if inputs.is_other_work {
             check_queue(job)?;
         }
-        claim(view, job, None, inputs)
+        claim(view, job, &spec, None, inputs)
     };
     claimed().map_err(|error: ApiError| error.of_job(&*job.name))
 }
@@ -154,7 +154,7 @@ pub(crate) fn claim_rerun(
         check_not_paused(view, force)?;
         let spec = stored_spec(job)?;
         let inputs = inputs_of_rerun(view, job, &spec, due)?;
-        let mut claim = claim(view, job, Some(rerun), inputs)?;
+        let mut claim = claim(view, job, &spec, Some(rerun), inputs)?;
         if view.state.supports(Feature::Outcomes) {
             let drained = rerun.drained_nodes(view.state, &spec, due.at, claim.targets.len());
             claim.targets.extend(drained);
@@ -244,6 +244,7 @@ fn check_queue(job: &Job) -> Result<(), ApiError> {
 fn claim(
     view: &ApiView<'_>,
     job: &Job,
+    spec: &Spec,
     rerun: Option<&Rerun>,
     inputs: Inputs,
 ) -> Result<Claim, ApiError> {
@@ -258,7 +259,7 @@ fn claim(
         due: None,
         clock_era: view.state.clock_era(),
         trigger: if rerun.is_some() { FireTrigger::Rerun } else { FireTrigger::Manual },
-        targets: targets(view, job, rerun)?,
+        targets: targets(view, job, spec, rerun)?,
         parent: None,
         inputs,
     };
@@ -294,12 +295,20 @@ pub(crate) fn is_reachable(view: &ApiView<'_>, node: NodeId) -> bool {
 }
 
 /// The nodes for a requested fire of `job`; at least one.
-fn targets(view: &ApiView<'_>, job: &Job, rerun: Option<&Rerun>) -> Result<Vec<NodeId>, ApiError> {
-    let spec = stored_spec(job)?;
+fn targets(
+    view: &ApiView<'_>,
+    job: &Job,
+    spec: &Spec,
+    rerun: Option<&Rerun>,
+) -> Result<Vec<NodeId>, ApiError> {
     let sessions = view.leads.map(|leads| leads.sessions);
     let is_reachable = |node| is_reachable(view, node);
-    let TargetChoice { targets, missing } = choose(view.state, job, &spec, rerun, &is_reachable);
-    let why = why_no_node(view.state, &spec, &is_reachable);
+    let TargetChoice { targets, missing } = choose(view.state, job, spec, rerun, &is_reachable);
+    let why = if targets.is_empty() {
+        why_no_node(view.state, spec, &is_reachable)
+    } else {
+        String::new()
+    };
     // Nodes need a few seconds to reconnect to a new leader. After that time, the run starts on the
     // reachable nodes without the others.
     let age = sessions.map(|all| all.age(view.now.mono).as_secs());

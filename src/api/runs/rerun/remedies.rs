@@ -161,14 +161,15 @@ fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
         if work.repeated.is_empty() || (planned.contains(&rerun) && !is_newest_miss) {
             continue;
         }
-        if !lacks_node(view, job, &rerun) {
-            let Ok(claim) = work.claim(view, job, due, false) else { return false };
+        if let Ok(claim) = work.claim(view, job, due, false) {
             // The command then wants the due time to be named.
             if is_newest_miss && may_do_work_again(view, job, &claim) {
                 return false;
             }
             has_miss |= is_newest_miss;
             starts_any |= has_working_node(view, due, &claim);
+        } else if !lacks_node(view, job, &rerun) {
+            return false;
         }
         planned.insert(rerun);
     }
