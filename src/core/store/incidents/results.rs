@@ -358,6 +358,9 @@ impl<'a> DoneWork<'a> {
         let mut earlier = BTreeMap::<NodeId, bool>::new();
         for execution in self.due.executions().filter(|it| it.group < self.last.group) {
             if node.is_none_or(|node| node == execution.run.node) && !execution.run.retried {
+                if self.is_owed_again(execution) {
+                    earlier.clear();
+                }
                 *earlier.entry(execution.run.node).or_default() |= self.has_done(execution, node);
             }
         }
@@ -372,6 +375,15 @@ impl<'a> DoneWork<'a> {
             Some(entry) if entry.skip.parent.is_some() => Some(range_of(&entry.skip)),
             Some(_) | None => Some(DueRange::single(self.due.at)),
         }
+    }
+
+    /// Whether `run` is a missed rerun. Its incident lacks the due time even if that has succeeded
+    /// before; but a skipped range is not extended by a due time that it contains.
+    fn is_owed_again(&self, run: &Execution) -> bool {
+        self.cx.has_node_rules
+            && self.due.skip.is_none()
+            && run.trigger == FireTrigger::Rerun
+            && run.run.outcome().is_some_and(|ending| ending.end == FinalState::Missed)
     }
 
     /// Whether `run` has done the work on `node`. A run with nothing to do has not, if an earlier

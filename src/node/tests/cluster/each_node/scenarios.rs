@@ -194,6 +194,17 @@ fn a_run_is_recommended_when_the_failed_node_has_skipped_its_rerun() {
 }
 
 #[test]
+fn a_rerun_ends_the_miss_of_a_rerun_whose_due_time_had_succeeded() {
+    let keys = json!({ "schedule": DAILY, "catchup": "all", "start_deadline": "5s" });
+    let mut fleet = with_job(keys);
+    let rerun = "post /v1/jobs/a/rerun?all&at=2026-06-01T00:01:00Z";
+    act(&mut fleet, &format!("until 65, crash 2 60, wait 20, {rerun}, wait 15"));
+    assert_eq!(fleet.open_incidents().len(), 1);
+    act(&mut fleet, &format!("wait 40, {rerun}"));
+    assert_eq!(fleet.open_incidents(), [Value::Null; 0]);
+}
+
+#[test]
 fn the_state_of_a_job_counts_the_nodes_that_still_fail() {
     for (steps, failing) in [("FFS", 2), ("FFS, ack 1", 1), ("FSS, drain 1, SFF", 3)] {
         let mut fleet = with_job(json!({}));
