@@ -16,6 +16,9 @@ impl Gate {
     /// The rules by which each node of a job keeps its own incidents, and their acknowledgement for
     /// one node.
     pub const NODE_INCIDENTS: Self = Self { schema: 12 };
+    /// What the delivery of callbacks needs: more than ten retries, `finalCode`, `redirects`,
+    /// signatures, tokens for URLs, and a change that withdraws a call.
+    pub const CALLBACKS: Self = Self { schema: 12 };
 
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }

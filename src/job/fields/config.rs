@@ -20,6 +20,10 @@ pub(crate) const REQUEST_KEYS: [&str; 11] = [
 pub(crate) const URL: &str = "url";
 /// The key in `executor_config` with the headers.
 pub(crate) const HEADERS: &str = "headers";
+/// The key in `executor_config` with the statuses that are not retried.
+pub(crate) const FINAL_CODE: &str = "finalCode";
+/// The key in `executor_config` that says whether redirects are followed.
+pub(crate) const REDIRECTS: &str = "redirects";
 
 /// The strings that clients without the right to see secrets don't get, whatever the executor is.
 /// An unknown key may be a misspelt one, or hold the password for a plugin of Dkron.

@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::config::{HEADERS, URL};
+use super::config::{FINAL_CODE, HEADERS, REDIRECTS, URL};
 use super::expression;
 use super::process::Executor;
 use super::url::{Url, is_url};
@@ -47,6 +47,13 @@ pub(super) const EXPECT_BODY: &str = "#expect-body";
 pub const BODY_MATCHES: &str = "expectBody matches\n";
 /// The line after the status if the node has searched the body in vain.
 pub const BODY_DIFFERS: &str = "expectBody does not match\n";
+
+/// The variable whose secret signs a request.
+#[doc(hidden)]
+pub const SIGNING_KEY: &str = "WEBHOOK_SIGNING_KEY";
+/// How the line before the status begins that has the wait of `Retry-After`, in seconds.
+#[doc(hidden)]
+pub const RETRY_AFTER: &str = "Retry-After: ";
 
 /// What curl prints after the body of the response, before its status.
 pub const STATUS: &str = "\nHTTP status ";
@@ -268,11 +275,38 @@ pub(crate) fn check(spec: &Spec) -> Result<(), DefinitionError> {
 
 /// The status codes that the job expects; empty if it names none.
 fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
-    let text = get(spec, "expectCode");
+    statuses(spec, "expectCode")
+}
+
+/// The status codes that `executor_config` lists under `key`.
+fn statuses(spec: &Spec, key: &str) -> Result<Vec<u16>, DefinitionError> {
+    let text = get(spec, key);
     let codes = text.split(',').map(str::trim).filter(|code| !code.is_empty());
     let codes = codes.map(|code| code.parse().ok().filter(|code| (100..1_000).contains(code)));
-    let error = || invalid("expectCode", "must be status codes, such as \"200,204\"");
+    let error = || invalid(key, "must be status codes, such as \"200,204\"");
     codes.collect::<Option<_>>().ok_or_else(error)
+}
+
+/// Whether `finalCode` lists the status in `output`.
+#[doc(hidden)]
+pub fn has_final_status(spec: &Spec, output: &[u8]) -> bool {
+    let Some((_, status)) = status(output) else { return false };
+    statuses(spec, FINAL_CODE).is_ok_and(|codes| codes.contains(&status))
+}
+
+/// Whether the job has `redirects = false`.
+#[doc(hidden)]
+pub fn forbids_redirects(spec: &Spec) -> bool {
+    !get(spec, REDIRECTS).is_empty() && is_on(spec, REDIRECTS).is_ok_and(|is_on| !is_on)
+}
+
+/// How long the server has asked the client to wait, if it has refused the request for now.
+#[doc(hidden)]
+pub fn retry_after(output: &[u8]) -> Option<Duration> {
+    let (before, 429 | 503) = status(output)? else { return None };
+    let line = before.rsplit(|&byte| byte == b'\n').next()?;
+    let seconds = std::str::from_utf8(line).ok()?.strip_prefix(RETRY_AFTER)?;
+    seconds.parse().ok().map(Duration::from_secs)
 }
 
 /// `output` without the line that says whether the body matches, and what that line says.

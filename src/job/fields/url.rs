@@ -58,6 +58,18 @@ impl<'a> Url<'a> {
         format!("{}://{}", self.scheme, self.server)
     }
 
+    /// The scheme, the host and the port, in one spelling for all URLs that have the same.
+    #[doc(hidden)]
+    pub fn receiver(&self) -> String {
+        let host = self.host().to_ascii_lowercase();
+        match (self.is_https(), self.port()) {
+            (true, 443) => format!("https://{host}"),
+            (false, 80) => format!("http://{host}"),
+            (true, port) => format!("https://{host}:{port}"),
+            (false, port) => format!("http://{host}:{port}"),
+        }
+    }
+
     /// Whether the scheme is `https`.
     pub fn is_https(&self) -> bool {
         self.scheme.eq_ignore_ascii_case("https")
