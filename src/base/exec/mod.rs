@@ -26,6 +26,10 @@ pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
 /// The launcher's own program as an HTTP client, with the input and the output of [`CURL`].
 /// `bellwether-launcher` passes this on to `bellwether`.
 pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
+/// Begins an input of [`REQUEST`] that must be signed, or must not be redirected. An older client
+/// would ignore that, so it gets no such order.
+#[doc(hidden)]
+pub const STRICT_REQUEST: &str = "#strict\n";
 /// The variable and its value with which [`REQUEST`] leaves all to curl, as older versions do.
 #[doc(hidden)]
 pub const PREFERS_CURL: (&str, &str) = ("BELLWETHER_HTTP_CLIENT", "curl");

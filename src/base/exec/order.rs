@@ -115,6 +115,14 @@ pub struct SpawnExtras {
     pub unit: String,
 }
 
+impl SpawnOrder {
+    /// Whether it is a [`STRICT_REQUEST`](super::STRICT_REQUEST).
+    #[doc(hidden)]
+    pub fn is_strict_request(&self) -> bool {
+        self.program.wraps_curl() && self.extras.input.starts_with(super::STRICT_REQUEST)
+    }
+}
+
 impl SpawnExtras {
     /// Whether there is none of these properties.
     pub fn is_empty(&self) -> bool {

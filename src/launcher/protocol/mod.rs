@@ -37,7 +37,8 @@ use crate::spool::SpoolLimits;
 /// 6. Leftover processes, beats, deadlines, orders with a user ID or a unit, and the secrets and
 ///    units of a policy.
 /// 7. The end at a shutdown, why a unit has not succeeded, and the moved lines of crontabs.
-pub const VERSION: u32 = 7;
+/// 8. No frame. The HTTP client can sign a request, and leave a redirect unfollowed.
+pub const VERSION: u32 = 8;
 /// The first version whose launchers find all processes of a run.
 pub const TRACKING_VERSION: u32 = 5;
 /// The first version with [`LauncherRequest::Spool`].
@@ -246,6 +247,7 @@ pub fn encode_command(
     out: &mut Vec<u8>,
 ) -> Result<(), ProtocolError> {
     let required_version = match command {
+        LauncherCommand::Spawn(order) if order.is_strict_request() => 8,
         LauncherCommand::Spawn(order) => u32::from(order.extras.version()),
         LauncherCommand::EndOrphan(_) => 3,
         LauncherCommand::KillOrphan(..) => TRACKING_VERSION,

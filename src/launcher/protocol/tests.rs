@@ -279,6 +279,23 @@ fn an_older_launcher_gets_plain_curl_for_a_request() {
     assert_ne!(frame(&REQUEST, TRACKING_VERSION), frame(&CURL, TRACKING_VERSION));
 }
 
+#[test]
+fn an_older_launcher_gets_no_request_that_it_would_redirect_or_not_sign() {
+    use bellwether_base::exec::{REQUEST, STRICT_REQUEST};
+    for (words, version, wanted) in [
+        (&REQUEST[..], 7, Err(ProtocolError::Extras)),
+        (&REQUEST, 8, Ok(())),
+        (&["cat"], 7, Ok(())),
+    ] {
+        let mut order = order(1, Program::of(words));
+        order.extras.input = STRICT_REQUEST.into();
+        assert_eq!(
+            encode_command(&LauncherCommand::Spawn(order), version, &mut Vec::new()),
+            wanted
+        );
+    }
+}
+
 /// An older agent would end the connection.
 #[test]
 fn only_an_agent_of_version_6_gets_beats() {
