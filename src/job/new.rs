@@ -4,10 +4,11 @@
 use bellwether_base::text::quoted;
 
 use super::error::DefinitionError;
-use super::fields::config::URL;
+use super::fields::config::{CALLBACK_KEYS, URL};
 use super::fields::http;
 use super::fields::mailbox::{ASSIGNMENT, has_assignment};
 use super::fields::process::Executor;
+use super::fields::request;
 use super::fields::url::Url;
 use super::spec::Spec;
 
@@ -16,7 +17,7 @@ impl Spec {
     /// exists.
     ///
     /// # Errors
-    /// If the name can be taken for another one, or a URL or an address cannot work.
+    /// If the name can be taken for another one, or a URL, an address or a request cannot work.
     pub fn check_new(&self, stored: Option<&[u8]>) -> Result<(), DefinitionError> {
         if stored.is_none() {
             check_scripts(&self.name).map_err(|why| DefinitionError::new("name", why))?;
@@ -34,7 +35,21 @@ impl Spec {
                 return Err(DefinitionError::new("notify.mail", ASSIGNMENT));
             }
         }
+        if self.executor == Executor::Http {
+            self.check_new_request(stored)?;
+        }
         Ok(())
+    }
+
+    fn check_new_request(&self, stored: Option<&[u8]>) -> Result<(), DefinitionError> {
+        for key in CALLBACK_KEYS {
+            let Err(error) = http::check_callback_key(self, key) else { continue };
+            let stored = stored.and_then(|stored| Self::from_bytes(stored).ok());
+            if stored.is_none_or(|stored| http::get(&stored, key) != http::get(self, key)) {
+                return Err(error);
+            }
+        }
+        request::input(self, 0, u32::MAX).map(drop)
     }
 
     fn mails_to_assignment(&self) -> bool {
@@ -108,6 +123,23 @@ mod tests {
         ] {
             let found = check_scripts(name).err().unwrap_or_default();
             assert!(found.starts_with(wanted) && found.is_empty() == wanted.is_empty(), "{found}");
+        }
+    }
+
+    #[test]
+    fn a_stored_job_keeps_a_value_that_a_new_request_cannot_have() {
+        for (key, value) in [("finalCode", "4xx"), ("redirects", "never")] {
+            let config = [(URL.into(), "http://a/".into()), (key.into(), value.into())];
+            let spec = Spec {
+                name: "a".into(),
+                executor: Executor::Http,
+                executor_config: config.into(),
+                ..Spec::default()
+            };
+            let stored = spec.to_bytes();
+            assert!(spec.check_new(None).unwrap_err().to_string().contains(key));
+            assert_eq!(Spec::from_bytes(&stored).unwrap().check_new(Some(&stored)), Ok(()));
+            assert_eq!(spec.masked(), spec);
         }
     }
 }

@@ -11,11 +11,13 @@ use bellwether_base::exec::SHELL_COMMANDS;
 use bellwether_base::exec::secret::DIRECTORY_VARIABLE;
 use bellwether_base::text::{character, nearest, quoted, shown_name};
 
-use super::fields::config::REQUEST_KEYS;
+use super::fields::config::{CALLBACK_KEYS, HEADERS, REQUEST_KEYS, URL};
+use super::fields::http;
 use super::fields::mailbox::mailboxes;
 use super::fields::part_names::shown_part;
 use super::fields::policy::{Catchup, Concurrency, RunOn};
 use super::fields::process::{Executor, RUN_VARIABLES};
+use super::fields::request::has_header;
 use super::fields::value::{MASK, Texts};
 use super::shell_words::command_words;
 use super::spec::reader::SpecReader;
@@ -184,7 +186,10 @@ pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<St
         let key = shown_name(key);
         warnings.push(format!("{key}: is ignored, because no job has this key{suggestion}"));
     }
-    let request: &[&str] = if spec.executor == Executor::Http { &REQUEST_KEYS } else { &[] };
+    let mut request = Vec::new();
+    if spec.executor == Executor::Http {
+        request.extend(REQUEST_KEYS.into_iter().chain(CALLBACK_KEYS));
+    }
     let is_unused =
         |(key, value): &(&String, &String)| !value.is_empty() && !request.contains(&key.as_str());
     for (key, value) in spec.executor_config.iter().filter(is_unused) {
@@ -229,6 +234,10 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
             warnings.push(format!("{key}: has no effect without lock"));
         }
     }
+    warnings.extend(about_retries(spec).map(str::to_owned));
+    if spec.executor == Executor::Http {
+        warnings.extend(about_http(spec));
+    }
     for (name, value) in &spec.env {
         if RUN_VARIABLES.contains(&name.as_str()) {
             warnings.push(format!("env.{name}: has no effect, because the agent sets it"));
@@ -260,6 +269,46 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
     warnings
 }
 
+/// Warns of retries that can hold up other runs for hours.
+fn about_retries(spec: &Spec) -> Option<&'static str> {
+    if spec.retries <= 10 {
+        None
+    } else if !spec.lock.is_empty() {
+        Some("retries: more than 10 can take hours, and the run keeps its lock meanwhile")
+    } else if spec.concurrency == Concurrency::Forbid {
+        Some(
+            "retries: more than 10 can take hours, and \"concurrency\": \"forbid\" skips all due \
+             times meanwhile",
+        )
+    } else {
+        None
+    }
+}
+
+/// The warnings about a request that its receiver will probably misread.
+fn about_http(spec: &Spec) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let body = http::body(spec);
+    for (key, text) in
+        [(URL, http::get(spec, URL)), (HEADERS, http::get(spec, HEADERS)), ("body", body)]
+    {
+        if let Some(variable) = variable_in(text, spec) {
+            warnings.push(format!(
+                "executor_config.{key}: \"{variable}\" is not expanded; write the value, or put a \
+                 secret into a header with secrets"
+            ));
+        }
+    }
+    if body.trim_start().starts_with(['{', '['])
+        && !has_header(spec, "content-type")
+        && serde_json::from_str::<Value>(body).is_ok()
+    {
+        let remedy = "add \"Content-Type: application/json\"";
+        warnings.push(format!("executor_config.headers: the JSON body has no type; {remedy}"));
+    }
+    warnings
+}
+
 /// Whether `command` may open a login session, to which `pam_systemd` gives a cgroup.
 fn opens_login(command: &str) -> bool {
     let words: Vec<&str> = command.split([' ', '\t', '\n', ';', '&', '|', '(']).collect();
@@ -269,22 +318,26 @@ fn opens_login(command: &str) -> bool {
     has(&["su"]) || has(&["runuser"]) && has(&["-", "-l", "--login"])
 }
 
-/// Warns of a variable in `text` that only a shell would replace by its value, as in
-/// `$PATH:/opt/bin`. Other words after a `$` may be part of a password.
-fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
+/// The first variable in `text`, with its `$`. Other words after a `$` may be part of a password.
+fn variable_in(text: &str, spec: &Spec) -> Option<String> {
     let is_known = |name: &str| {
         STANDARD_VARIABLES.contains(&name)
             || name == DIRECTORY_VARIABLE
             || spec.env.contains_key(name)
             || spec.secrets.has_variable(name)
     };
-    let variable = text.split('$').skip(1).find_map(|rest| {
+    text.split('$').skip(1).find_map(|rest| {
         let rest = rest.strip_prefix('{').unwrap_or(rest);
         let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let name = &rest[..end.unwrap_or(rest.len())];
         is_known(name).then(|| format!("${name}"))
-    });
-    let what = match variable {
+    })
+}
+
+/// Warns of a variable in `text` that only a shell would replace by its value, as in
+/// `$PATH:/opt/bin`.
+fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
+    let what = match variable_in(text, spec) {
         // Its value differs from run to run.
         Some(variable) if variable[1..] == *DIRECTORY_VARIABLE => {
             let remedy = "use it in command instead, with \"shell\": true";
@@ -488,5 +541,18 @@ mod tests {
         assert_eq!(limited(["a".to_owned(), "a".to_owned()]), ["a"]);
         let long = limited(["é".repeat(WARNING_MAX_CHARS + 1)]);
         assert_eq!(long, ["é".repeat(WARNING_MAX_CHARS)]);
+    }
+
+    #[test]
+    fn many_retries_get_a_warning_if_they_hold_up_other_runs() {
+        for (retries, lock, concurrency, wanted) in [
+            (10, "a", Concurrency::Forbid, 0),
+            (11, "", Concurrency::Allow, 0),
+            (11, "a", Concurrency::Allow, 1),
+            (11, "", Concurrency::Forbid, 1),
+        ] {
+            let spec = Spec { retries, lock: lock.into(), concurrency, ..NEW_JOB.clone() };
+            assert_eq!(about_values(&spec, 1).len(), wanted, "{retries} {lock} {concurrency:?}");
+        }
     }
 }

@@ -24,6 +24,8 @@ pub(crate) const HEADERS: &str = "headers";
 pub(crate) const FINAL_CODE: &str = "finalCode";
 /// The key in `executor_config` that says whether redirects are followed.
 pub(crate) const REDIRECTS: &str = "redirects";
+/// The keys of a request that servers before [`Gate::CALLBACKS`](crate::Gate) mask as unknown ones.
+pub(crate) const CALLBACK_KEYS: [&str; 2] = [FINAL_CODE, REDIRECTS];
 
 /// The strings that clients without the right to see secrets don't get, whatever the executor is.
 /// An unknown key may be a misspelt one, or hold the password for a plugin of Dkron.

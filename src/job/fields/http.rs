@@ -8,11 +8,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::config::{FINAL_CODE, HEADERS, REDIRECTS, URL};
+use bellwether_json::compact::CompactObject;
+
+use super::config::{CALLBACK_KEYS, FINAL_CODE, HEADERS, REDIRECTS, URL};
 use super::expression;
 use super::process::Executor;
 use super::url::{Url, is_url};
 use super::value;
+use crate::Gate;
 #[allow(deprecated, reason = "it was released")]
 pub use crate::compat::needs_more_than_curl;
 use crate::error::DefinitionError;
@@ -54,6 +57,8 @@ pub const SIGNING_KEY: &str = "WEBHOOK_SIGNING_KEY";
 /// How the line before the status begins that has the wait of `Retry-After`, in seconds.
 #[doc(hidden)]
 pub const RETRY_AFTER: &str = "Retry-After: ";
+/// No line that the client prints after the body of a job's response is so long.
+pub(super) const LINE_MAX_BYTES: usize = 200;
 
 /// What curl prints after the body of the response, before its status.
 pub const STATUS: &str = "\nHTTP status ";
@@ -136,8 +141,7 @@ pub(crate) fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     if !method.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-') {
         return Err(invalid("method", "is not an HTTP method"));
     }
-    // The standard input is free, because curl gets its options there.
-    let body = Some(get(spec, "body")).filter(|body| !body.is_empty()).unwrap_or(&spec.payload);
+    let body = body(spec);
     let has_body = !body.is_empty() || matches!(&*method, "POST" | "PUT" | "PATCH");
     match &*method {
         "HEAD" if has_body => {
@@ -173,8 +177,16 @@ pub(crate) fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
     Ok(options)
 }
 
+/// The body of the request. The `payload` is free for that, because the input has the options.
+pub(crate) fn body(spec: &Spec) -> &str {
+    match get(spec, "body") {
+        "" => &spec.payload,
+        body => body,
+    }
+}
+
 /// The headers in a JSON array, as curl wants them.
-fn headers(json: &str) -> Result<Vec<String>, DefinitionError> {
+pub(crate) fn headers(json: &str) -> Result<Vec<String>, DefinitionError> {
     if json.trim().is_empty() {
         return Ok(Vec::new());
     }
@@ -273,6 +285,25 @@ pub(crate) fn check(spec: &Spec) -> Result<(), DefinitionError> {
     }
 }
 
+/// Checks the values that released versions have stored without reading them.
+pub(crate) fn check_callback_key(spec: &Spec, key: &str) -> Result<(), DefinitionError> {
+    if key == FINAL_CODE { statuses(spec, key).map(drop) } else { is_on(spec, key).map(drop) }
+}
+
+/// The oldest schema whose leaders obey all that the canonical form `stored` says about a request.
+pub(crate) fn schema(stored: &[u8]) -> u16 {
+    if !is_request(stored) {
+        return 1;
+    }
+    let mut spec = SpecReader::new(stored);
+    let config = CompactObject(spec.executor_config().json());
+    let has_key = CALLBACK_KEYS.iter().any(|key| config.get(key).is_some());
+    let signs = format!("\"env:{SIGNING_KEY}\"");
+    let is_signed =
+        CompactObject(spec.secrets().json()).pairs().any(|(_, how)| how == signs.as_bytes());
+    if has_key || is_signed { Gate::CALLBACKS.schema() } else { 1 }
+}
+
 /// The status codes that the job expects; empty if it names none.
 fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
     statuses(spec, "expectCode")
@@ -300,13 +331,46 @@ pub fn forbids_redirects(spec: &Spec) -> bool {
     !get(spec, REDIRECTS).is_empty() && is_on(spec, REDIRECTS).is_ok_and(|is_on| !is_on)
 }
 
+/// Whether the job takes a redirect as the response.
+pub(super) fn stops_at_redirect(spec: &Spec) -> bool {
+    if !get(spec, REDIRECTS).is_empty() {
+        return forbids_redirects(spec);
+    }
+    let codes = expected_status(spec).unwrap_or_default();
+    // A 304 is no redirect, and may come after one.
+    codes.iter().all(|code| (300..400).contains(code)) && codes.iter().any(|code| *code != 304)
+}
+
 /// How long the server has asked the client to wait, if it has refused the request for now.
 #[doc(hidden)]
 pub fn retry_after(output: &[u8]) -> Option<Duration> {
-    let (before, 429 | 503) = status(output)? else { return None };
-    let line = before.rsplit(|&byte| byte == b'\n').next()?;
-    let seconds = std::str::from_utf8(line).ok()?.strip_prefix(RETRY_AFTER)?;
-    seconds.parse().ok().map(Duration::from_secs)
+    let (before, status) = status(output)?;
+    split_wait(before, status).1
+}
+
+/// Whether `Retry-After` counts in a response with this status.
+#[doc(hidden)]
+pub fn may_ask_to_wait(status: u16) -> bool {
+    matches!(status, 429 | 503)
+}
+
+/// What is `before` the line with `status`, without the line [`RETRY_AFTER`]; and its wait.
+#[doc(hidden)]
+pub fn split_wait(before: &[u8], status: u16) -> (&[u8], Option<Duration>) {
+    if may_ask_to_wait(status)
+        && let Some((rest, line)) = split_line(before)
+        && let Some(Ok(seconds)) = line.strip_prefix(RETRY_AFTER).map(str::parse)
+    {
+        return (rest, Some(Duration::from_secs(seconds)));
+    }
+    (before, None)
+}
+
+/// What precedes and what follows the last line end; `None` if that is no line of the client.
+pub(super) fn split_line(output: &[u8]) -> Option<(&[u8], &str)> {
+    let length = output.iter().rev().take(LINE_MAX_BYTES).position(|byte| *byte == b'\n')?;
+    let start = output.len() - length;
+    Some((&output[..start - 1], std::str::from_utf8(&output[start..]).ok()?))
 }
 
 /// `output` without the line that says whether the body matches, and what that line says.
@@ -338,7 +402,9 @@ pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
         _ => None,
     };
     match status(output) {
-        Some((body, _)) if verdict.is_none() && !has_debug(spec) => (code, body.len()),
+        Some((before, status)) if verdict.is_none() && !has_debug(spec) => {
+            (code, split_wait(before, status).0.len())
+        }
         Some(_) | None => (verdict.unwrap_or(code), output.len()),
     }
 }
@@ -524,6 +590,9 @@ mod tests {
             (("body", &*longest), 3, true),
             (("body", &long), Feature::Request.schema(), true),
             (("method", "POST"), 3, true),
+            (("finalCode", "410"), Gate::CALLBACKS.schema(), true),
+            (("redirects", "false"), Gate::CALLBACKS.schema(), true),
+            (("expectCode", "302"), 3, true),
             (("method", "DELETE"), 3, true),
             (("expectBody", "ok"), 3, true),
             (("expectBody", "{\"a\""), Feature::Request.schema(), false),
@@ -614,6 +683,7 @@ mod tests {
             (&[], 0, bad, bad, Err(not(500, "200-299"))),
             (&[], 0, "\nHTTP status 204\n", "", Ok(())),
             (&[("expectCode", "200, 500,")], 0, bad, "no\n", Ok(())),
+            (&[("expectCode", "503")], 0, "no\nRetry-After: 1\nHTTP status 503\n", "no", Ok(())),
             (&[("expectCode", "201")], 0, good, good, Err(not(200, "201"))),
             (&[("expectBody", "^[a-o]k$")], 0, good, "ok", Ok(())),
             (&[("expectBody", r"^{?\p{L}{2}$")], 0, good, "ok", Ok(())),

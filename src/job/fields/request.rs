@@ -6,6 +6,9 @@
 
 use std::time::Duration;
 
+use bellwether_base::exec::STRICT_REQUEST;
+
+use super::config::HEADERS;
 use super::http::{self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header};
 use super::secrets::Secrets;
 use super::url::Url;
@@ -16,6 +19,14 @@ use crate::spec::Spec;
 const LOCATION: &str = "\nHTTP location ";
 /// The option that names a secret, its variable, and the text of its header before the value.
 const SECRET_HEADER: &str = "#secret-header";
+/// The option that names the secret which signs the request.
+const SIGNING_SECRET: &str = "#signing-secret";
+/// The option with which a redirect is the response.
+const NO_REDIRECTS: &str = "#no-redirects";
+/// The header that is the same in all attempts of a call.
+#[doc(hidden)]
+pub const ID_HEADER: &str = "webhook-id";
+const ATTEMPT_HEADER: &str = "bellwether-attempt";
 /// Stands for the number of redirects that curl has followed itself.
 const REDIRECTS: &str = "%{num_redirects}";
 /// The headers that only the server in the job's URL gets.
@@ -82,6 +93,44 @@ impl HttpRequest {
         Ok(())
     }
 
+    /// The name of the secret that must sign the request.
+    #[doc(hidden)]
+    pub fn signing_secret(&self) -> Option<&str> {
+        self.get(SIGNING_SECRET)
+    }
+
+    /// Replaces the header `name`, in lower case, by one that no other server gets.
+    #[doc(hidden)]
+    pub fn set_secret_header(&mut self, name: &str, value: &str) {
+        self.remove_headers(|line| header_name(line) == name);
+        self.secret_headers.push(format!("{name}: {value}"));
+    }
+
+    /// Corrects what a user may have copied from another request, or written without escapes.
+    #[doc(hidden)]
+    pub fn make_well_formed(&mut self) {
+        let has_body = self.has("data-raw");
+        self.remove_headers(|line| match &*line.to_ascii_lowercase() {
+            "connection: close" | "connection: keep-alive" => true,
+            // Some servers demand this, and the clients compute only the length of a body.
+            "content-length: 0" => has_body,
+            _ => header_name(line) == "content-length",
+        });
+        self.options.push(("header".into(), Some("Connection: close".into())));
+        if let Some((_, Some(text))) = self.options.iter_mut().rfind(|(name, _)| name == "url")
+            && let Ok(url) = Url::parse(text)
+            && let Some(server) = text.strip_suffix(url.path)
+        {
+            *text = format!("{server}{}", url.escaped_path());
+        }
+    }
+
+    fn remove_headers(&mut self, is_meant: impl Fn(&str) -> bool) {
+        self.options
+            .retain(|(name, line)| name != "header" || !line.as_deref().is_some_and(&is_meant));
+        self.secret_headers.retain(|line| !is_meant(line));
+    }
+
     /// The expression that the body must match.
     pub fn expected_body(&self) -> Option<&str> {
         self.get(EXPECT_BODY)
@@ -102,6 +151,9 @@ impl HttpRequest {
 
     /// Whether the caller must follow a response with this status, if it has a location.
     pub fn is_redirect(&self, status: u16) -> bool {
+        if self.has(NO_REDIRECTS) {
+            return false;
+        }
         if self.is_like_curl {
             return (300..400).contains(&status);
         }
@@ -218,6 +270,48 @@ impl<'a> CurlReport<'a> {
     }
 }
 
+/// The input of the process for this `attempt` of the call `id`.
+///
+/// # Errors
+/// If a value is invalid, or there is no room for what the job demands.
+#[doc(hidden)]
+pub fn input(spec: &Spec, id: u128, attempt: u32) -> Result<String, DefinitionError> {
+    let own = http::options(spec)? + &secret_options(&spec.secrets);
+    let mut added = Vec::new();
+    if http::stops_at_redirect(spec) {
+        added.push((NO_REDIRECTS, None));
+    }
+    let signing_secret = spec.secrets.in_variable(http::SIGNING_KEY);
+    if let Some(name) = signing_secret {
+        added.push((SIGNING_SECRET, Some(name.to_owned())));
+    }
+    for (name, value) in
+        [(ID_HEADER, format!("msg_{id:032x}")), (ATTEMPT_HEADER, attempt.to_string())]
+    {
+        if !has_header(spec, name) {
+            added.push(("header", Some(format!("{name}: {value}"))));
+        }
+    }
+    let is_strict = signing_secret.is_some() || http::forbids_redirects(spec);
+    let start = if is_strict { STRICT_REQUEST } else { "" };
+    let text = [start, &own, &config(added)].concat();
+    if text.len() <= OPTIONS_MAX_BYTES {
+        return Ok(text);
+    }
+    if is_strict {
+        let why = format!("with the added headers, the request has over {OPTIONS_MAX_BYTES} bytes");
+        return Err(DefinitionError::new("executor_config", why));
+    }
+    Ok(own)
+}
+
+/// Whether the job sets the header `name`, which is in lower case.
+pub(crate) fn has_header(spec: &Spec, name: &str) -> bool {
+    let plain = http::headers(http::get(spec, HEADERS)).unwrap_or_default();
+    let secret = spec.secrets.headers().map(|(.., start)| start);
+    plain.into_iter().chain(secret).any(|line| header_name(&line) == name)
+}
+
 /// The options that [`HttpRequest::add_secrets`] replaces by headers; empty if there are none.
 pub fn secret_options(secrets: &Secrets) -> String {
     let option = |(name, key, start)| (SECRET_HEADER, Some(format!("{name} {key} {start}")));
@@ -321,5 +415,16 @@ mod tests {
             let text = request.config(Duration::from_secs(spent));
             assert!(text.contains(&format!("max-time = \"{left}\"\n")), "{text}");
         }
+    }
+
+    #[test]
+    fn a_full_request_goes_without_an_id_but_never_without_its_signature() {
+        use crate::fields::secrets::SecretUse;
+        let config = [("url".to_owned(), "http://a/".to_owned())].into();
+        let mut spec = Spec { executor_config: config, payload: "x".into(), ..Spec::default() };
+        spec.payload = "x".repeat(OPTIONS_MAX_BYTES - http::options(&spec).unwrap().len());
+        assert_eq!(input(&spec, 1, 1), http::options(&spec));
+        spec.secrets.0.insert("a".into(), SecretUse::Variable(http::SIGNING_KEY.into()));
+        assert!(input(&spec, 1, 1).is_err());
     }
 }

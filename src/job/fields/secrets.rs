@@ -60,7 +60,13 @@ impl Secrets {
 
     /// Whether the variable `name` gets a secret.
     pub fn has_variable(&self, name: &str) -> bool {
-        self.0.values().any(|how| matches!(how, SecretUse::Variable(own) if own == name))
+        self.in_variable(name).is_some()
+    }
+
+    /// The name of the secret that `variable` gets.
+    pub(super) fn in_variable(&self, variable: &str) -> Option<&str> {
+        let is_meant = |how: &SecretUse| matches!(how, SecretUse::Variable(own) if own == variable);
+        self.0.iter().find(|(_, how)| is_meant(how)).map(|(name, _)| name.as_str())
     }
 
     /// Checks that each secret can reach a job with this `executor` and `env`.

@@ -98,6 +98,22 @@ impl<'a> Url<'a> {
         password.map_or(self.credentials, |password| &self.credentials[..password.start])
     }
 
+    /// [`Self::path`], with the bytes before the query percent-encoded that Go allows in no path.
+    #[doc(hidden)]
+    pub fn escaped_path(&self) -> String {
+        let (path, rest) =
+            self.path.split_at(self.path.find(['?', '#']).unwrap_or(self.path.len()));
+        let mut text = String::new();
+        for byte in path.bytes() {
+            if byte.is_ascii_graphic() && !b"\"<>\\^`{|}".contains(&byte) {
+                text.push(char::from(byte));
+            } else {
+                text += &format!("%{byte:02X}");
+            }
+        }
+        text + rest
+    }
+
     /// The URL in a spelling that every version of curl splits in the same way.
     pub fn for_curl(&self) -> String {
         let Self { scheme, server, path, .. } = self;

@@ -19,6 +19,7 @@ use bellwether_json::write::push_text;
 
 use crate::dkron::as_sent::CONFIG;
 use crate::error::DefinitionError;
+use crate::fields::http;
 use crate::fields::limits::{MEMORY, TOTAL_MEMORY};
 use crate::mask;
 use crate::spec::reader::SpecReader;
@@ -221,6 +222,7 @@ pub fn disabled_until(stored: &[u8]) -> Option<Second> {
 pub fn schema(stored: &[u8]) -> u16 {
     let (values, rest) = values(stored);
     let schemas = ALL_FIELDS.iter().zip(values).map(|(field, value)| value.map_or(1, field.schema));
+    let schemas = schemas.chain([http::schema(stored)]);
     // Schema 1 does not have the values as the client sent them, which follow the fields.
     schemas.max().unwrap_or(1).max(if rest == b"}" { 1 } else { 2 })
 }

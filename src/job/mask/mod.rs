@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::compat;
 use super::error::DefinitionError;
-use super::fields::config::URL;
+use super::fields::config::{CALLBACK_KEYS, URL};
 use super::fields::http::get;
 use super::fields::part_names::{CONFIG, ENV, is_mixed, shown_part};
 use super::fields::url::Url;
@@ -45,7 +45,13 @@ impl Spec {
     /// The definition with [`MASK`] instead of secrets, for clients that may not see them. A client
     /// can send it back without changing the stored secrets.
     pub fn masked(&self) -> Self {
-        self.masked_by_type(MaskRules::Narrow)
+        let mut shown = self.masked_by_type(MaskRules::Narrow);
+        for key in CALLBACK_KEYS {
+            if let Some(text) = shown.executor_config.get_mut(key) {
+                *text = get(self, key).into();
+            }
+        }
+        shown
     }
 
     fn masked_by_type(&self, rules: MaskRules) -> Self {

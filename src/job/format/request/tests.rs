@@ -869,7 +869,7 @@ fn a_job_comes_back_as_it_was_sent() {
 
 /// A request as Dkron's clients send it.
 const REQUEST: &str = r#"{"name":"a","schedule":"@hourly","executor":"http","executor_config":{
-    "method":"POST","url":"http://a/","headers":"[\"Authorization: x\"]","body":"{}",
+    "method":"POST","url":"http://a/","headers":"[\"Authorization: x\"]","body":"a=b",
     "timeout":"20","expectCode":"200","expectBody":"","debug":"true"}}"#;
 
 #[test]
