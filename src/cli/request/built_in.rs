@@ -3,7 +3,7 @@
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::SocketAddr;
 
-use flate2::read::{MultiGzDecoder, ZlibDecoder};
+use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
 use bellwether_tls::Stream;
 
@@ -17,6 +17,7 @@ use crate::http::head::{Framing, Head, HeadError};
 const BUFFER_BYTES: usize = 16 << 10;
 /// Most encodings of one body, as in curl.
 const ENCODINGS_MAX: usize = 5;
+const GZIP_START: [u8; 2] = [0x1f, 0x8b];
 
 /// What is known about a hop so far.
 #[derive(Default)]
@@ -45,7 +46,8 @@ pub(super) fn exchange(
         Err(Stop::Failed(failure)) => failure.into(),
         Err(Stop::Unread(error)) => return Err(error),
     };
-    Ok(HopEnd { status_line: progress.status_line(hop), redirect: progress.redirect, ..end })
+    let status_line = progress.status_line(hop);
+    Ok(HopEnd { status_line, redirect: progress.redirect, head: progress.head, ..end })
 }
 
 /// The end of a hop that has got no connection.
@@ -181,9 +183,7 @@ fn print_body(
             Ok(length) => output.print_body(&buffer[..length]).map_err(Stop::Unread)?,
             // As for curl, only HTTP says whether a body is complete.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof && has_printed => break,
-            Err(error) => {
-                return Err(failed(Code::BadEncoding, format!("cannot unpack the body: {error}")));
-            }
+            Err(error) => return Err(damaged(&error)),
         }
         has_printed = true;
         // A few bytes can take hours to unpack.
@@ -207,12 +207,27 @@ fn decoder<'a>(
     for encoding in encodings.iter().rev() {
         body = match encoding.as_str() {
             "" | "identity" | "none" => body,
-            "gzip" | "x-gzip" => Box::new(MultiGzDecoder::new(body)),
-            "deflate" => Box::new(ZlibDecoder::new(body)),
+            "gzip" | "x-gzip" | "deflate" => unpacked(body, encoding)?,
             _ => return Err(unknown()),
         };
     }
     Ok(body)
+}
+
+/// Servers confuse the three formats, so the first bytes decide.
+fn unpacked<'a>(mut body: Box<dyn Read + 'a>, encoding: &str) -> Result<Box<dyn Read + 'a>, Stop> {
+    let mut start = [0; 2];
+    body.read_exact(&mut start).map_err(|error| damaged(&error))?;
+    let body = io::Cursor::new(start).chain(body);
+    // RFC 1950, section 2.2.
+    let is_zlib = start[0] & 0x8f == 8 && u16::from_be_bytes(start).is_multiple_of(31);
+    Ok(if is_zlib {
+        Box::new(ZlibDecoder::new(body))
+    } else if encoding == "deflate" && start != GZIP_START {
+        Box::new(DeflateDecoder::new(body))
+    } else {
+        Box::new(MultiGzDecoder::new(body))
+    })
 }
 
 /// A body that ends at its first error, and keeps that apart from those of a decoder.
@@ -247,6 +262,10 @@ impl Read for Closable {
 
 fn failed(code: Code, message: impl Into<String>) -> Stop {
     Stop::Failed(Failure::new(code, message))
+}
+
+fn damaged(error: &io::Error) -> Stop {
+    failed(Code::BadEncoding, format!("cannot unpack the body: {error}"))
 }
 
 fn timed_out(hop: &Hop<'_>, detail: &str) -> Stop {

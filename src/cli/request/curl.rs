@@ -5,20 +5,26 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Stdio};
 use std::thread;
 
-use bellwether_job::fields::http::CURL;
+use bellwether_job::fields::http::{CURL, SIGNING_KEY, STATUS};
 use bellwether_job::fields::request::CurlReport;
 
 use super::hop::{Hop, HopEnd, LastBytes, Output};
-use crate::http::head::is_interim;
+use crate::http::head::{Head, is_interim};
 
 /// How many of the last bytes that curl prints after a head are kept.
 const REPORT_MAX_BYTES: usize = 256 << 10;
+/// The fields of a head that matter here. Only the first of each name is kept.
+const FIELDS: [&str; 3] = ["location", "retry-after", "date"];
 
 pub(super) fn start(hop: &Hop<'_>) -> io::Result<Child> {
     let [program, arguments @ ..] = CURL;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut curl = command.spawn()?;
+    if hop.request.has("head") {
+        // The heads would also fill the standard output, which is read only after them.
+        command.args(["--output", "/dev/null"]);
+    }
+    let mut curl = command.env_remove(SIGNING_KEY).spawn()?;
     if let Some(mut input) = curl.stdin.take() {
         // If curl does not read its options, it says why and fails.
         let _ = input.write_all(hop.request.config(hop.started.elapsed()).as_bytes());
@@ -35,57 +41,69 @@ pub(super) fn finish(
     let received = receive(hop, &mut curl, output);
     let exit = curl.wait()?;
     let code = exit.code().or(exit.signal().map(|signal| 128 + signal)).unwrap_or(1);
-    let (status, report) = received?;
+    let (head, report) = received?;
     let CurlReport { error, location, status_line } = CurlReport::read(&report);
     let mut redirect = None;
-    if code == 0 && !location.is_empty() {
-        redirect = status.map(|status| (status, location.to_owned()));
+    if code == 0
+        && !location.is_empty()
+        && let Some(head) = &head
+        && is_followed(hop, head)
+    {
+        redirect = Some((head.status, location.to_owned()));
     }
-    Ok(HopEnd { code, error: error.into(), redirect, status_line: status_line.into() })
+    let status_line =
+        status_line.replace(&format!("{STATUS}000"), &format!("{STATUS}{:03}", hop.last_status));
+    Ok(HopEnd { code, error: error.into(), redirect, head, status_line })
 }
 
-/// Prints the body of the response, unless it is a redirect. Returns the status of a redirect, and
-/// the report of curl.
+fn is_followed(hop: &Hop<'_>, head: &Head) -> bool {
+    hop.request.is_redirect(head.status) && head.values("location").any(|value| !value.is_empty())
+}
+
+/// Prints the body of the response, unless it is a redirect. Returns its head, and the report of
+/// curl.
 fn receive(
     hop: &Hop<'_>,
     curl: &mut Child,
     output: &mut Output<'_>,
-) -> io::Result<(Option<u16>, String)> {
+) -> io::Result<(Option<Head>, String)> {
     let pipes = curl.stdout.take().zip(curl.stderr.take());
     let (mut stdout, stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
     let mut stderr = BufReader::new(stderr);
     let mut report = LastBytes::new(REPORT_MAX_BYTES);
-    let mut redirect = None;
-    if hop.request.needs_heads()
-        && let Some(heads) = read_heads(&mut stderr, &mut report)?
-    {
-        redirect = heads.status_with_location.filter(|status| hop.request.is_redirect(*status));
+    let mut head = None;
+    if let Some(heads) = read_heads(&mut stderr, &mut report)? {
+        head = Some(heads.last);
+        if hop.request.has("head") {
+            output.print_body(heads.text.as_bytes())?;
+        }
         if hop.prints_heads() {
             output.print(heads.text.as_bytes())?;
         }
     }
+    let is_redirect = head.as_ref().is_some_and(|head| is_followed(hop, head));
     let reader = thread::Builder::new()
         .spawn(move || io::copy(&mut stderr, &mut report).map(|_| report.text()))?;
     let mut buffer = [0; 16 << 10];
     while let length @ 1.. = stdout.read(&mut buffer)? {
-        if redirect.is_none() {
+        if !is_redirect {
             output.print_body(&buffer[..length])?;
         }
     }
-    Ok((redirect, reader.join().map_err(|_| io::ErrorKind::BrokenPipe)??))
+    Ok((head, reader.join().map_err(|_| io::ErrorKind::BrokenPipe)??))
 }
 
 /// The heads of a response as curl prints them, also for HTTP/2.
 struct Heads {
     text: String,
-    /// The final status, if its head has a location.
-    status_with_location: Option<u16>,
+    /// The status and the [`FIELDS`] of the final one.
+    last: Head,
 }
 
 /// Reads up to the end of the final head. If curl ends before that, its report is in `report`.
 fn read_heads(heads: &mut impl BufRead, report: &mut LastBytes) -> io::Result<Option<Heads>> {
     let mut status = None;
-    let mut has_location = false;
+    let mut fields: Vec<(String, Vec<u8>)> = Vec::new();
     let mut line = Vec::new();
     while heads.take(REPORT_MAX_BYTES as u64).read_until(b'\n', &mut line)? > 0 {
         report.write_all(&line)?;
@@ -95,15 +113,26 @@ fn read_heads(heads: &mut impl BufRead, report: &mut LastBytes) -> io::Result<Op
             None if text.starts_with("http/") => {
                 status = Some(text.split_whitespace().nth(1).and_then(|it| it.parse().ok()));
             }
-            Some(Some(code)) if is_empty && is_interim(code) => status = None,
+            Some(Some(code)) if is_empty && is_interim(code) => {
+                status = None;
+                fields.clear();
+            }
             Some(status) if is_empty => {
                 let text = std::mem::replace(report, LastBytes::new(REPORT_MAX_BYTES)).text();
-                let status_with_location = if has_location { status } else { None };
-                return Ok(Some(Heads { text, status_with_location }));
+                let last =
+                    Head { status: status.unwrap_or(0), minor_version: 1, fields, is_cut: false };
+                return Ok(Some(Heads { text, last }));
             }
             // No head has come, or it has broken off.
             _ if text.starts_with("curl: (") => break,
-            _ => has_location |= text.starts_with("location:"),
+            _ => {
+                if let Some((name, _)) = text.split_once(':')
+                    && FIELDS.contains(&name)
+                    && fields.iter().all(|(known, _)| known != name)
+                {
+                    fields.push((name.to_owned(), line[name.len() + ":".len()..].to_vec()));
+                }
+            }
         }
         line.clear();
     }
@@ -128,7 +157,8 @@ mod tests {
             let mut rest = text.as_bytes();
             let mut report = LastBytes::new(REPORT_MAX_BYTES);
             let heads = read_heads(&mut rest, &mut report).unwrap();
-            assert_eq!(heads.and_then(|heads| heads.status_with_location), status, "{text}");
+            let moved = heads.filter(|heads| heads.last.values("location").eq([b"/"]));
+            assert_eq!(moved.map(|heads| heads.last.status), status, "{text}");
             report.write_all(rest).unwrap();
             let report = report.text();
             let found = CurlReport::read(&report);

@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 
 use bellwether_config::World;
 use bellwether_job::fields::request::HttpRequest;
+use bellwether_job::fields::response::EmptyingRedirect;
 
 use super::failure::Failure;
+use crate::http::head::Head;
 use crate::http::tcp::Deadline;
 
 pub(super) struct Hop<'a> {
@@ -48,6 +50,8 @@ pub(super) struct HopEnd {
     pub(super) error: String,
     /// The status and the absolute URL of a redirect that is to be followed.
     pub(super) redirect: Option<(u16, String)>,
+    /// The final head of the response.
+    pub(super) head: Option<Head>,
     /// The option `write-out` with its values.
     pub(super) status_line: String,
 }
@@ -63,10 +67,15 @@ pub(super) struct Output<'a> {
     pub(super) out: &'a mut dyn Write,
     /// The part of the body in which `expectBody` is searched.
     pub(super) body: LastBytes,
+    /// The end of all that was printed.
+    pub(super) end: LastBytes,
+    /// The redirect that must be named after the body.
+    pub(super) redirect: Option<EmptyingRedirect>,
 }
 
 impl Output<'_> {
     pub(super) fn print(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.end.write_all(bytes)?;
         self.out.write_all(bytes)?;
         self.out.flush()
     }

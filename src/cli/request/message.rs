@@ -68,9 +68,7 @@ pub(super) fn write(request: &HttpRequest, target: &Target) -> Result<String, Fa
         }
     }
     lines.extend(request.headers().filter(|line| !has_name(line, "Host")).filter_map(field));
-    if own("Content-Length").is_none()
-        && let Some(body) = body
-    {
+    if let Some(body) = body {
         lines.push(format!("Content-Length: {}", body.len()));
     }
     Ok(lines.join("\r\n") + "\r\n\r\n" + body.unwrap_or_default())

@@ -1,5 +1,6 @@
 //! The process of an HTTP job, a webhook or a heartbeat, see [`HttpRequest`]. The launcher starts
-//! it as the user of the job. It prints what curl would print, and exits as curl would.
+//! it as the user of the job. It exits as curl would, and prints what curl would print, with the
+//! further lines of [`response`].
 //!
 //! A request has one *hop* for each URL that it is redirected to. `built_in` sends a hop. If that
 //! cannot `connect`, for a reason that curl may overcome, `curl` gets this hop. No byte of it has
@@ -11,6 +12,8 @@ mod curl;
 mod failure;
 mod hop;
 mod message;
+mod retry_after;
+mod signature;
 mod url;
 
 use std::io::{self, Read, Write};
@@ -21,9 +24,11 @@ use bellwether_base::exec::{PREFERS_CURL, PROXY_VARIABLES};
 use bellwether_config::World;
 use bellwether_job::fields::expression;
 use bellwether_job::fields::http::{
-    BODY_DIFFERS, BODY_MATCHES, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, WRITE_FAILED,
+    BODY_DIFFERS, BODY_MATCHES, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, SIGNING_KEY, WRITE_FAILED,
 };
 use bellwether_job::fields::request::HttpRequest;
+use bellwether_job::fields::response::{self, BODY_END_BYTES, EmptyingRedirect};
+use bellwether_sys::clock;
 
 use failure::{Code, Failure};
 use hop::{Hop, HopEnd, LastBytes, Output};
@@ -42,8 +47,8 @@ pub(super) fn run(world: &World, out: &mut dyn Write) -> ExitCode {
 fn send(mut request: HttpRequest, world: &World, out: &mut dyn Write) -> io::Result<i32> {
     let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
     let body = LastBytes::new(if expression.is_some() { BODY_MAX_BYTES } else { 0 });
-    let mut output = Output { out, body };
-    let end = match request.add_secrets(&|name| world.variable(name)) {
+    let mut output = Output { out, body, end: LastBytes::new(BODY_END_BYTES), redirect: None };
+    let end = match add_secrets(&mut request, world) {
         Ok(()) => send_hops(request, world, &mut output)?,
         Err(why) => Failure::new(Code::BadArgument, why).into(),
     };
@@ -53,9 +58,19 @@ fn send(mut request: HttpRequest, world: &World, out: &mut dyn Write) -> io::Res
         Some(_) => BODY_DIFFERS,
         None => "",
     };
+    let wait_seconds =
+        end.head.and_then(|head| retry_after::wait_seconds(&head, clock::now().wall));
+    let printed = output.end.text() + &end.error;
+    let lines = response::lines(&printed, output.redirect.as_ref(), wait_seconds);
     // In one piece: with the status, the output counts as complete.
-    output.print([&end.error, &end.status_line, match_line].concat().as_bytes())?;
+    output.print([&end.error, &lines, &end.status_line, match_line].concat().as_bytes())?;
     Ok(end.code)
+}
+
+fn add_secrets(request: &mut HttpRequest, world: &World) -> Result<(), String> {
+    request.add_secrets(&|name| world.variable(name))?;
+    let key = world.variable(SIGNING_KEY).unwrap_or_default();
+    signature::sign(request, &key, clock::now().wall.second())
 }
 
 /// Follows the redirects, and returns the end of the last hop.
@@ -65,10 +80,11 @@ fn send_hops(
     output: &mut Output<'_>,
 ) -> io::Result<HopEnd> {
     let needs_curl = why_only_curl(world);
-    let is_like_curl = needs_curl.is_none() && request.follow_in_place_of_curl();
+    let is_like_curl = request.follow_in_place_of_curl();
     let started = Instant::now();
     let mut last_status = 0;
     loop {
+        request.make_well_formed();
         let hop = Hop { request: &request, world, started, last_status };
         let end = match &needs_curl {
             Some(why) => send_with_curl(&hop, why, output)?,
@@ -78,7 +94,12 @@ fn send_hops(
         if is_like_curl {
             last_status = *status;
         }
+        // The heads name the redirects of a webhook.
+        let may_be_emptied = has_method_or_body(&request) && !hop.prints_heads();
         if request.follow(*status, location) {
+            if may_be_emptied && !has_method_or_body(&request) {
+                output.redirect = Some(EmptyingRedirect::new(*status, location));
+            }
             continue;
         }
         if is_like_curl {
@@ -89,6 +110,10 @@ fn send_hops(
         let why = format!("more than {REDIRECTIONS_MAX} redirects");
         return Ok(Failure::new(Code::TooManyRedirects, why).into());
     }
+}
+
+fn has_method_or_body(request: &HttpRequest) -> bool {
+    request.has("request") || request.has("data-raw")
 }
 
 fn send_hop(hop: &Hop<'_>, output: &mut Output<'_>) -> io::Result<HopEnd> {

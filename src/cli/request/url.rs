@@ -40,7 +40,7 @@ impl Target {
             host: host.to_owned(),
             port: url.port(),
             credentials,
-            path: encoded(without_dots(path).as_bytes()) + query,
+            path: without_dots(path) + query,
         })
     }
 

@@ -4,11 +4,13 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use ring::digest::{SHA256, digest};
+
 use bellwether_base::exec::OUTPUT_FILE;
 use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use bellwether_base::exec::{CURL, REQUEST};
+use bellwether_base::exec::{CURL, REQUEST, STRICT_REQUEST};
 use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
@@ -17,13 +19,13 @@ use bellwether_job::fields::exit_codes::ExitCodes;
 use bellwether_job::fields::http;
 use bellwether_job::fields::params::VARIABLE_PREFIX;
 use bellwether_job::fields::process::RUN_VARIABLES;
-use bellwether_job::fields::request::secret_options;
+use bellwether_job::fields::request::{self, secret_options};
 use bellwether_job::spec::RETRY_WAIT_MAX;
-use bellwether_job::{Concurrency, Executor, Feature, Lock, Shell, Spec, Spread};
+use bellwether_job::{Concurrency, Executor, Feature, Gate, Lock, Shell, Spec, Spread};
 
 use super::rules;
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Job, Queue, Run, RunState, Skip, State};
+use crate::store::{Fire, Job, Original, Queue, Run, RunState, Skip, State};
 
 /// Most bytes of output that the runs of one fire write to the journal together.
 const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
@@ -144,7 +146,7 @@ pub fn late_time_left(
 pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option<SpawnOrder> {
     let fire = state.fire(job, run.group)?;
     let job = state.job_or_deleted(job)?;
-    let Invocation { program, input } = invocation(state, run.node, spec)?;
+    let Invocation { program, input } = invocation(state, job, fire, run, spec)?;
     let tail_max = (TAILS_PER_FIRE_BYTES / fire.targets().max(1)).max(TAIL_MIN_BYTES);
     let cwd = if spec.cwd.is_empty() { None } else { Some(spec.cwd.clone()) };
     let mut output_limit = None;
@@ -180,13 +182,19 @@ struct Invocation {
     input: String,
 }
 
-/// What `node` executes for a run; `None` if the definition names no program.
-fn invocation(state: &State, node: NodeId, spec: &Spec) -> Option<Invocation> {
+/// What the node of `run` executes; `None` if the definition names no program.
+fn invocation(
+    state: &State,
+    job: &Job,
+    fire: &Fire,
+    run: RunId,
+    spec: &Spec,
+) -> Option<Invocation> {
     if !spec.unit.is_empty() {
         return Some(Invocation { program: Program::Words(Vec::new()), input: String::new() });
     }
     match spec.executor {
-        Executor::Http => http_invocation(state, node, spec),
+        Executor::Http => http_invocation(state, run, call_id(job, fire, run), spec),
         Executor::Shell => {
             let program = match spec.shell {
                 Shell::Standard => Program::Shell(spec.command.clone()),
@@ -197,19 +205,49 @@ fn invocation(state: &State, node: NodeId, spec: &Spec) -> Option<Invocation> {
     }
 }
 
-fn http_invocation(state: &State, node: NodeId, spec: &Spec) -> Option<Invocation> {
-    let secrets = secret_options(&spec.secrets);
-    let gets_plain_curl = !Feature::Request.is_in(schema_of(state, node))
-        && secrets.is_empty()
+fn http_invocation(state: &State, run: RunId, id: u128, spec: &Spec) -> Option<Invocation> {
+    let input = request::input(spec, id, run.attempt).ok()?;
+    let gets_plain_curl = !Feature::Request.is_in(schema_of(state, run.node))
+        && !input.starts_with(STRICT_REQUEST)
+        && secret_options(&spec.secrets).is_empty()
         && http::works_with_curl(spec);
     let program = Program::of(if gets_plain_curl { &CURL } else { &REQUEST });
-    let input = http::options(spec).ok()? + &secrets;
     Some(Invocation { program, input })
+}
+
+/// What the retries and reruns of a call share on all nodes. Receivers drop an ID that they know,
+/// so the way to compute it never changes, and no name can be chosen to get that of another job.
+fn call_id(job: &Job, fire: &Fire, run: RunId) -> u128 {
+    // Two manual runs may be claimed in one millisecond.
+    let claim = claim_without_due_time(job, fire, run).unwrap_or(Index(0));
+    let text = format!("{} {} {}", scheduled_for(job, fire, run).0, claim.0, job.name);
+    let hash = digest(&SHA256, text.as_bytes());
+    u128::from_be_bytes(std::array::from_fn(|at| hash.as_ref()[at]))
+}
+
+/// The claim of `run`, or of the run that it repeats, unless that was for a due time.
+fn claim_without_due_time(job: &Job, fire: &Fire, run: RunId) -> Option<Index> {
+    if !fire.is_rerun() {
+        return fire.due.is_none().then_some(run.group);
+    }
+    let original = match job.repeat_of(run.group) {
+        Some(repeat) => repeat.original,
+        None => job.original_of(&job.due_time_of(run)?),
+    };
+    let Original::Fire(group) = original else { return None };
+    let repeated = job.newest_executions().find(|it| it.group == group)?;
+    repeated.due.is_none().then_some(group)
 }
 
 /// Whether the node of the run can read the order.
 pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
-    let of_program = if order.program.wraps_curl() { Feature::Request.schema() } else { 1 };
+    let of_program = if order.is_strict_request() {
+        Gate::CALLBACKS.schema()
+    } else if order.program.wraps_curl() {
+        Feature::Request.schema()
+    } else {
+        1
+    };
     order.extras.schema().max(of_program) <= schema_of(state, order.run.node)
 }
 

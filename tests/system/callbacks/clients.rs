@@ -7,7 +7,7 @@ use std::{fs, thread};
 
 use bellwether_needs::{Need, has};
 use flate2::Compression;
-use flate2::read::{GzEncoder, ZlibEncoder};
+use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 
 use super::process::{BOTH, HttpClient, impatient, job, webhook};
 use super::receiver::Response::{self, Close, Endless, Hold};
@@ -136,6 +136,8 @@ fn a_compressed_body_is_unpacked() {
         ("X-GZIP", gzip(b"ok"), 0, "ok"),
         ("gzip, gzip", gzip(&gzip(b"ok")), 0, "ok"),
         ("deflate", all(&mut ZlibEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
+        ("deflate", all(&mut DeflateEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
+        ("gzip", all(&mut ZlibEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
         ("identity", b"ok".into(), 0, "ok"),
         ("gzip", Vec::new(), 0, ""),
         ("gzip", b"this is not compressed".into(), 61, ""),
@@ -171,7 +173,13 @@ fn a_request_has_the_same_bytes() {
         ("HERE", &[("method", "HEAD")], "HEAD / "),
         ("HERE", &[("method", "POST")], "Content-Length: 0\n"),
         ("HERE", &[("method", "PATCH"), ("body", "\u{e4}\t\\\"\n")], "6\n\n\u{e4}\t\\\"\n"),
-        ("HERE", &[("body", "a"), ("headers", r#"["content-length: 1"]"#)], "length: 1\n\na"),
+        ("HERE", &[("body", "a"), ("headers", r#"["content-length: 1"]"#)], "Length: 1\n\na"),
+        ("HERE", &[("body", "abc"), ("headers", r#"["Content-Length: 1"]"#)], ": 3\n\nabc"),
+        ("HERE", &[("headers", r#"["Content-Length: 9"]"#)], "gzip\nConnection: close\n\n"),
+        ("HERE", &[("headers", r#"["Content-Length: 0"]"#)], "Content-Length: 0\n"),
+        ("HERE", &[("headers", r#"["Connection: Keep-Alive"]"#)], "gzip\nConnection: close\n\n"),
+        ("HERE/a|{\"}<>\\^`\u{e4}", &[], "GET /a%7C%7B%22%7D%3C%3E%5C%5E%60%C3%A4 "),
+        ("HERE/%2F[]!$&'()*+,;=:@~", &[], "GET /%2F[]!$&'()*+,;=:@~ "),
         ("app.localhost:PORT", &[], "Host: app.localhost:"),
     ] {
         let port = receiver.address.port().to_string();
@@ -217,6 +225,49 @@ fn a_redirect_keeps_the_method_by_its_status_and_the_credentials_for_their_serve
         let found = exchange(&input, &[&circle]);
         assert_eq!((found.code, found.requests.len()), (47, 11));
     }
+}
+
+#[test]
+fn the_wait_of_a_refusal_precedes_its_status() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
+    let date = "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\n";
+    for (status, date, value, seconds) in [
+        (429, "", "20", Some(20)),
+        (503, "", "0.5", Some(1)),
+        (503, "", &"9".repeat(400), Some(u32::MAX)),
+        (429, date, "Sun, 06 Nov 1994 08:50:07 GMT", Some(30)),
+        (429, date, "Sunday, 06-Nov-94 08:50:07 GMT", Some(30)),
+        (429, date, "Sun Nov  6 08:50:07 1994", Some(30)),
+        (429, "", "Sun, 06 Nov 1994 08:50:07 GMT", Some(0)),
+        (429, "Date: no\r\n", "Fri, 01 Jan 9999 00:00:00 GMT", Some(u32::MAX)),
+        (429, date, "Sun, 31 Nov 1994 08:50:07 GMT", None),
+        (429, "", "-1", None),
+        (429, "", "", None),
+        (500, "", "20", None),
+    ] {
+        let response = format!("HTTP/1.1 {status} X\r\n{date}retry-after: {value}\r\n\r\nno");
+        let line = seconds.map(|seconds| format!("\nRetry-After: {seconds}")).unwrap_or_default();
+        check_response(Close(response.into()), 0, &format!("no{line}"), status);
+    }
+    let fake = "HTTP/1.1 103 X\r\nRetry-After: 1\r\n\r\nHTTP/1.1 429 X\r\n\r\n\nRetry-After: 9";
+    check_response(Close(fake.into()), 0, "\nRetry-After: 9\n", 429);
+
+    let receiver = Receiver::always("HTTP/1.1 429 X\r\nRetry-After: 5\r\n\r\nno");
+    let found = exchange(&job(&receiver.url(), &[("expectBody", "^no$")]), &[]);
+    assert_eq!(found.output, "no\nRetry-After: 5\nHTTP status 429\nexpectBody matches\n");
+}
+
+#[test]
+fn a_head_may_be_larger_than_a_pipe() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
+    let head =
+        format!("HTTP/1.1 200 X\r\n{}\r\n", "A: bbbbbbbbbbbbbbbbbbbbbbbbb\r\n".repeat(3_000));
+    let found = exchange(&job(&Receiver::always(&head).url(), &[("method", "HEAD")]), &[]);
+    assert_eq!(found.output, head + "\nHTTP status 200\n");
 }
 
 #[test]

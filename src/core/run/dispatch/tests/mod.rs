@@ -603,6 +603,27 @@ fn an_older_node_sends_a_request_with_plain_curl_if_that_can_do() {
 }
 
 #[test]
+fn an_older_node_gets_no_request_that_it_would_redirect_or_not_sign() {
+    use bellwether_job::fields::secrets::SecretUse;
+    let config = [("url".into(), "http://a/".into())].into();
+    let mut direct = Spec { executor: Executor::Http, executor_config: config, ..spec() };
+    let mut signed = direct.clone();
+    direct.executor_config.insert("redirects".into(), "false".into());
+    signed.secrets.0.insert("a".into(), SecretUse::Variable("WEBHOOK_SIGNING_KEY".into()));
+    for spec in [direct, signed] {
+        assert_eq!(bellwether_job::format::canonical::schema(&spec.to_bytes()), 12);
+        for schema in [6, 11, 12] {
+            let Leader { mut state, job, run, .. } = leader(&spec);
+            let mut member = state.member(run.node).unwrap().clone();
+            member.schema = schema;
+            apply(&mut state, Record::Node(member), at(11));
+            let order = launch::spawn_order(&state, job, run, &spec).unwrap();
+            assert_eq!(launch::can_be_read(&state, &order), schema == 12, "{schema}");
+        }
+    }
+}
+
+#[test]
 fn a_node_that_knows_no_secrets_gets_no_order_for_a_job_that_has_one() {
     use bellwether_job::fields::secrets::{SecretUse, Secrets};
     for (schema, is_ordered) in [(6, false), (7, true)] {
