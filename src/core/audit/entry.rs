@@ -143,11 +143,15 @@ pub struct AuditedChange {
     pub details: AuditDetails,
     /// The newest masks that all servers had.
     pub masks: MaskRules,
+    /// Whether all servers knew that `finalCode` and `redirects` are no secrets.
+    #[doc(hidden)]
+    pub shows_callback_keys: bool,
 }
 
 impl From<AuditEvent> for AuditedChange {
     fn from(event: AuditEvent) -> Self {
-        let AuditEvent { number, entry, before, after, details, masks } = event;
+        let AuditEvent { number, entry, before, after, details, masks, shows_callback_keys } =
+            event;
         let bytes = |spec: Option<std::rc::Rc<[u8]>>| spec.as_deref().unwrap_or_default().to_vec();
         Self {
             number,
@@ -156,6 +160,7 @@ impl From<AuditEvent> for AuditedChange {
             after: bytes(after),
             details,
             masks,
+            shows_callback_keys,
         }
     }
 }
@@ -173,7 +178,12 @@ impl AuditedChange {
             action: action.name().into(),
             name: subject.into(),
             version: index.0,
-            changes: masked_changes(&self.before, &self.after, self.masks),
+            changes: masked_changes(
+                &self.before,
+                &self.after,
+                self.masks,
+                self.shows_callback_keys,
+            ),
             rolled_back_to: self.details.rolled_back_to,
             scheduled_for: self.details.due.map(Second::wall),
             until: self.details.until.map(Second::wall),
@@ -232,14 +242,22 @@ impl LogEntry {
 /// The keys in which two canonical definitions differ. A secret that has changed is listed, with
 /// its values masked.
 pub fn changes(before: &[u8], after: &[u8]) -> Vec<KeyChange> {
-    masked_changes(before, after, MaskRules::Narrow)
+    masked_changes(before, after, MaskRules::Narrow, true)
 }
 
 /// With former `masks`, the result must stay what older servers write.
-fn masked_changes(before: &[u8], after: &[u8], masks: MaskRules) -> Vec<KeyChange> {
+fn masked_changes(
+    before: &[u8],
+    after: &[u8],
+    masks: MaskRules,
+    shows_callback_keys: bool,
+) -> Vec<KeyChange> {
     let without_secrets = |definition: &[u8]| {
-        let spec = Spec::from_bytes(definition);
-        spec.map(|spec| object(&spec.masked_by(masks).to_bytes())).unwrap_or_default()
+        let masked =
+            |spec: Spec| if shows_callback_keys { spec.masked() } else { spec.masked_by(masks) };
+        Spec::from_bytes(definition)
+            .map(|spec| object(&masked(spec).to_bytes()))
+            .unwrap_or_default()
     };
     let old = object(before);
     let new = object(after);

@@ -227,6 +227,7 @@ impl State {
         let audited = self.audited(&entry.record, entry.wall);
         let wall = rules::time_of(&entry);
         self.events = RecordEvents { actor: entry.actor, audited, ..RecordEvents::default() };
+        self.note_redirect(&entry.record);
         if let Record::EpochStart { leader } = entry.record {
             let from = self.newest_wall;
             let cause = InterruptionCause::NoLeader(leader);

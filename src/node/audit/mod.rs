@@ -209,6 +209,7 @@ fn changes_of_recovery(state: &State) -> Vec<AuditedChange> {
         after: Vec::new(),
         details: AuditDetails::default(),
         masks: bellwether_job::MaskRules::ByType,
+        shows_callback_keys: false,
     };
     numbered.filter(|(entry, _)| entry.index == recovery.index).map(change).collect()
 }

@@ -118,6 +118,7 @@ fn change(number: u64, action: AuditAction) -> AuditedChange {
         after: Vec::new(),
         details: AuditDetails::default(),
         masks: MaskRules::ByType,
+        shows_callback_keys: false,
     }
 }
 
@@ -221,6 +222,7 @@ fn an_entry_has_the_masks_that_all_servers_have() {
         (shell, "url", "http://u:hush@h/", "http://u:hush@h/", "http://u:********@h/"),
         (shell, "headers", "hush", "hush", "********"),
         (http, "headers", "hush", "********", "********"),
+        (http, "finalCode", "410", "410", "********"),
         (http, "Headers", "hush", "hush", "********"),
         (http, "url", "http://u:hush@h/", "http://u:********@h/", "http://u:********@h/"),
         (http, "url", "http://u:hu/sh@h/", "http://u:hu/sh@h/", "http://u:********@h/"),

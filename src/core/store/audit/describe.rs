@@ -9,7 +9,9 @@ use std::rc::Rc;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
-use bellwether_job::Feature;
+use bellwether_job::fields::http;
+use bellwether_job::fields::response::EmptyingRedirect;
+use bellwether_job::{Feature, Gate};
 
 use super::entry::{AuditAction, AuditDetails, Audited, Overridden};
 use crate::store::State;
@@ -55,11 +57,24 @@ impl State {
         all
     }
 
+    /// Keeps for [`State::audit_completion`] what the output in `record` says about a redirect.
+    pub(in crate::store) fn note_redirect(&mut self, record: &Record) {
+        if let Record::Finished(finished) = record {
+            self.events.redirect = EmptyingRedirect::of(&finished.tail);
+        }
+    }
+
     /// Notes that the ephemeral job `name` is about to be deleted, because it has succeeded.
     pub(in crate::store) fn audit_completion(&mut self, name: &str) {
         if self.supports(Feature::FullAudit) {
             let mut audited = self.about_to(AuditAction::Delete, name.to_owned());
             audited.details.note = "the job is ephemeral, and has succeeded".into();
+            if let Some(redirect) = &self.events.redirect
+                && self.supports(Gate::CALLBACKS)
+                && audited.before.as_deref().is_some_and(http::is_request)
+            {
+                audited.details.note += &format!(", but {redirect}");
+            }
             if self.supports(Feature::OneOffs) {
                 // The entry for its creation has the definition already.
                 audited.before = None;

@@ -40,6 +40,9 @@ pub struct AuditEvent {
     pub details: AuditDetails,
     /// The newest rules for masking secrets that all servers supported.
     pub masks: bellwether_job::MaskRules,
+    /// Whether all servers knew that `finalCode` and `redirects` are no secrets.
+    #[doc(hidden)]
+    pub shows_callback_keys: bool,
 }
 
 /// The values of a request that only the audit log has.

@@ -16,7 +16,7 @@ use super::{State, StateChange};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
-use bellwether_job::{Feature, MaskRules};
+use bellwether_job::{Feature, Gate, MaskRules};
 use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
@@ -185,7 +185,9 @@ impl State {
             let number = *count;
             let entry = Rc::clone(&entry);
             let masks = self.mask_rules();
-            let event = AuditEvent { number, entry, before, after, details, masks };
+            let shows_callback_keys = self.supports(Gate::CALLBACKS);
+            let event =
+                AuditEvent { number, entry, before, after, details, masks, shows_callback_keys };
             self.events.audit_events.push(event);
         } else if !has_log && self.audit.len() >= AUDIT_MAX {
             self.audit.pop();

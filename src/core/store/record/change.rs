@@ -131,6 +131,8 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) actor: String,
     /// The entries for the audit trail, which are added if the record has an effect.
     pub(in crate::store) audited: Vec<Audited>,
+    /// The redirect that the output in the record names.
+    pub(in crate::store) redirect: Option<bellwether_job::fields::response::EmptyingRedirect>,
     /// The numbered entries that the record has added to the audit trail.
     pub(in crate::store) audit_events: Vec<AuditEvent>,
     pub(in crate::store) enqueued: Vec<(JobId, RunId)>,
