@@ -11,7 +11,7 @@ use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
-use bellwether_core::run::last_line::with_last_line;
+use bellwether_core::run::last_line::{quotable, with_last_line};
 use bellwether_core::run::launch::node_name;
 use bellwether_core::store::{
     Ending, Execution, FinalState, Hindrance, Job, LockMiss, ProcessFailure, Reason, RunState,
@@ -19,6 +19,7 @@ use bellwether_core::store::{
 };
 use bellwether_job::SpecReader;
 use bellwether_job::fields::http;
+use bellwether_job::fields::response::EmptyingRedirect;
 use bellwether_job::warnings::lasting;
 
 /// Most bytes of output that a cause quotes.
@@ -124,7 +125,10 @@ impl Cause {
 
     /// Whether [`Self::describe`] says more with the output than without it.
     pub fn needs_output(&self) -> bool {
-        is_failed_start(&self.ending) || self.has_failed() && http::is_request(&self.spec)
+        let may_name_redirect = self.ending.end == FinalState::Succeeded
+            && self.ending.output_bytes > EmptyingRedirect::MIN_BYTES;
+        is_failed_start(&self.ending)
+            || (self.has_failed() || may_name_redirect) && http::is_request(&self.spec)
     }
 
     /// Why the run did not succeed, as a clause that is never empty. If it succeeded, the clause is
@@ -140,6 +144,11 @@ impl Cause {
         let known = known.or_else(|| self.launcher_message(tail));
         let known = known.or_else(|| self.request_failure(tail));
         let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
+        if let Some(redirect) = EmptyingRedirect::of(tail)
+            && self.needs_output()
+        {
+            clauses.push(redirect.to_string());
+        }
         if ending.reason.is_none() && output.is_none() && ending.output_bytes > 0 {
             clauses.push("the output is no longer kept".into());
         }
@@ -156,14 +165,17 @@ impl Cause {
 
     /// Whether the last line of the output may say more than [`Self::describe`].
     pub fn has_last_line(&self) -> bool {
-        self.ending.is_error() && self.ending.output_bytes > 0 && !self.needs_output()
+        let has_body = self.ending.exit_code == Some(http::UNEXPECTED);
+        self.ending.is_error() && self.ending.output_bytes > 0 && (has_body || !self.needs_output())
     }
 
     /// [`Self::describe`], followed by that line.
     pub fn describe_with_line(&self, output: Option<&[u8]>) -> String {
         let reason = self.describe(output);
         match output {
-            Some(output) if self.has_last_line() => with_last_line(&reason, output),
+            Some(output) if self.has_last_line() => {
+                with_last_line(&reason, quotable(output, self.ending.output_bytes))
+            }
             Some(_) | None => reason,
         }
     }

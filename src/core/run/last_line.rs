@@ -1,6 +1,8 @@
 //! The last line of an output, which usually says why a run has failed.
 
 use bellwether_base::text::escape_control;
+use bellwether_job::fields::http::STATUS;
+use bellwether_job::fields::response::Response;
 
 /// Most characters of the line.
 const LINE_MAX_CHARS: usize = 100;
@@ -8,26 +10,36 @@ const LINE_MAX_CHARS: usize = 100;
 pub const SEARCHED_BYTES: usize = 1_024;
 
 /// The last line of `output` that has text, without the sequences for colours and the cursor, and
-/// with other control characters escaped.
+/// with other control characters escaped. The start of a response's body follows its status.
 pub fn last_line(output: &[u8]) -> String {
-    let end = &output[output.len().saturating_sub(SEARCHED_BYTES)..];
-    let end = String::from_utf8_lossy(end).replace("\x1b(B", "");
-    let mut pieces = end.split("\x1b[");
-    let mut text = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        text.extend(piece.chars().skip_while(|c| matches!(c, ' '..='?')).skip(1));
+    let Response { body, status, .. } = Response::read(output);
+    if let Some(status) = status {
+        let start = first_words(body);
+        let colon = if start.is_empty() { "" } else { ": " };
+        return format!("{}{status:03}{colon}{start}", STATUS.trim_start());
     }
+    let text = without_sequences(&body[body.len().saturating_sub(SEARCHED_BYTES)..]);
     let mut lines = text.split(['\n', '\r']).map(str::trim);
-    let line = lines.rfind(|line| !line.is_empty()).unwrap_or_default();
-    match line.char_indices().nth(LINE_MAX_CHARS) {
-        Some((cut, _)) => escape_control(&line[..cut]) + "…",
-        None => escape_control(line),
-    }
+    shown(lines.rfind(|line| !line.is_empty()).unwrap_or_default())
+}
+
+/// `tail`, the end of an output of `total_bytes`, without a response's body whose start is missing.
+#[doc(hidden)]
+pub fn quotable(tail: &[u8], total_bytes: u64) -> &[u8] {
+    let response = Response::read(tail);
+    let is_cut = (tail.len() as u64) < total_bytes;
+    if is_cut && response.status.is_some() { &tail[response.body.len()..] } else { tail }
 }
 
 /// The clause `reason`, followed by the [`last_line`] of `output` unless it has that already.
 pub fn with_last_line(reason: &str, output: &[u8]) -> String {
-    let line = last_line(output);
+    let response = Response::read(output);
+    let line = match response.status {
+        Some(status) if reason.contains(&format!("the status {status}")) => {
+            first_words(response.body)
+        }
+        Some(_) | None => last_line(output),
+    };
     if reason.contains(line.trim_end_matches('…')) {
         reason.to_owned()
     } else {
@@ -39,12 +51,39 @@ pub fn with_last_line(reason: &str, output: &[u8]) -> String {
 /// may have the name of the node, and times or sizes. Three digits as the last word are kept, as
 /// in `HTTP status 503`.
 pub fn gist(message: &str, node: &str) -> String {
+    // The body of a response may have an ID of the request.
+    let message = match message.split_once(": ") {
+        Some((status, _)) if status.starts_with(STATUS.trim_start()) => status,
+        Some(_) | None => message,
+    };
     let message = message.replace(node, "");
     let (text, status) = match message.rsplit_once(' ') {
         Some((text, last)) if last.len() == 3 && last.parse::<u16>().is_ok() => (text, last),
         Some(_) | None => (message.as_str(), ""),
     };
     text.replace(|c: char| c.is_ascii_digit(), "") + status
+}
+
+fn first_words(body: &[u8]) -> String {
+    let text = without_sequences(&body[..body.len().min(SEARCHED_BYTES)]);
+    shown(&Vec::from_iter(text.split_whitespace()).join(" "))
+}
+
+fn without_sequences(bytes: &[u8]) -> String {
+    let whole = String::from_utf8_lossy(bytes).replace("\x1b(B", "");
+    let mut pieces = whole.split("\x1b[");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        text.extend(piece.chars().skip_while(|c| matches!(c, ' '..='?')).skip(1));
+    }
+    text
+}
+
+fn shown(line: &str) -> String {
+    match line.char_indices().nth(LINE_MAX_CHARS) {
+        Some((cut, _)) => escape_control(&line[..cut]) + "…",
+        None => escape_control(line),
+    }
 }
 
 #[cfg(test)]
@@ -61,6 +100,9 @@ mod tests {
             ("a\x1b]0;b\x07\x1b[", r"a\x1b]0;b\x07"),
             (&long, &cut),
             ("", ""),
+            ("{\n \"a\": 1\n}\nRetry-After: 5\nHTTP status 429\n", "HTTP status 429: { \"a\": 1 }"),
+            ("\nHTTP status 500\n", "HTTP status 500"),
+            ("a\nHTTP status 500\nb\n", "b"),
         ] {
             assert_eq!(last_line(output.as_bytes()), wanted);
         }
@@ -72,6 +114,8 @@ mod tests {
             ("03:00:01 web-a: 97% of 120 GB", "03:00:12 web-b: 100% of 80 GB", true),
             ("locked by process 4711", "locked by process 30412", true),
             ("returned error: 503", "returned error: 401", false),
+            ("HTTP status 503: id a", "HTTP status 503: id b", true),
+            ("HTTP status 503: no", "HTTP status 401: no", false),
             ("no space", "no route", false),
         ] {
             assert_eq!(gist(of_a, "web-a") == gist(of_b, "web-b"), is_same, "{of_a}");
@@ -82,6 +126,8 @@ mod tests {
     fn a_reason_quotes_the_line_only_once() {
         for (reason, output, wanted) in [
             ("it failed", "a\nno space\n", "it failed: \"no space\""),
+            ("the status 422", "paid\nHTTP status 422\n", "the status 422: \"paid\""),
+            ("the status 422", "\nHTTP status 422\n", "the status 422"),
             ("it failed", "\n", "it failed"),
             ("no such user ann", "no such user ann\n", "no such user ann"),
         ] {

@@ -19,6 +19,7 @@ use bellwether_cron::civil::format_utc;
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::http::{CURL, CurlOption, STATUS, config};
 use bellwether_job::fields::recipient::Recipient;
+use bellwether_job::fields::response::without_body;
 use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::ZERO_TIME;
 use bellwether_job::shell_words::command_words;
@@ -31,7 +32,9 @@ use crate::wording::context::MessageContext;
 use crate::wording::escaping::{BodyType, TemplateValue};
 use crate::wording::facts::NotificationFacts;
 use crate::wording::mail::{MAIL_MAX_BYTES, NotificationMail, mail_text};
-use crate::wording::message::{MessageLimits, NotificationMessage, output_record, relevant};
+use crate::wording::message::{
+    MessageLimits, NotificationMessage, OUTPUTS_MAX, output_record, relevant,
+};
 use crate::wording::payload::{Payload, payload};
 use crate::wording::template::{Template, content_type};
 
@@ -136,13 +139,7 @@ pub fn compose(
     dropped: u32,
     outputs: &[(Index, Option<Vec<u8>>)],
 ) -> Delivery {
-    let mut by_record = BTreeMap::<Index, &[u8]>::new();
-    for (record, output) in outputs {
-        if let Some(output) = output {
-            by_record.insert(*record, output);
-        }
-    }
-    let output_of = |run: &Execution| by_record.get(&output_record(run)?).copied();
+    let output_of = |run: &Execution| shown_output(run, outputs);
     let mut facts = Vec::new();
     for (_, notification) in relevant(context.state, notifications.to_vec()) {
         facts.push(NotificationFacts::new(context, notification, output_of));
@@ -168,6 +165,17 @@ pub fn compose(
         }
     }
     deliver(&message, recipient, shortest)
+}
+
+/// What a message has of the output of `run`.
+fn shown_output<'o>(run: &Execution, outputs: &'o [(Index, Option<Vec<u8>>)]) -> Option<&'o [u8]> {
+    let record = output_record(run)?;
+    let at = outputs.iter().position(|(read, _)| *read == record)?;
+    let output = outputs[at].1.as_deref()?;
+    if at < OUTPUTS_MAX {
+        return Some(output);
+    }
+    Some(without_body(output, run.run.outcome()?.exit_code?))
 }
 
 /// The process that mails more of an output than its tail, if `message` has more, and that fits.

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_base::exec::order::ListedRun;
 use bellwether_base::exec::{DELIVERY, is_delivery};
 use bellwether_base::ident::{Index, Instance, NodeId, NotificationId, RecipientId, RunId};
 use bellwether_base::time::{Mono, Wall};
@@ -18,6 +19,7 @@ use bellwether_core::store::{
     AddressChange, Notification, NotifiedAlert, SettledNotifications, State,
 };
 use bellwether_job::NotificationKind;
+use bellwether_job::fields::http;
 use bellwether_job::fields::recipient::{Recipient, recipients};
 
 use super::batch::{capacity, compatible};
@@ -35,6 +37,8 @@ const WAITS: [Duration; 4] = [
     Duration::from_secs(27),
 ];
 const LAST_WAIT: Duration = Duration::from_secs(60);
+/// The longest wait that a webhook can ask for.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 /// How long it is tried to deliver a message.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// How long it is tried to tell a program that an alert has ended.
@@ -239,6 +243,18 @@ impl OpenMessage {
         self.attempt += 1;
         self.step = DeliveryStep::Due(now + wait);
         true
+    }
+
+    /// Delays the next attempt as long as the webhook has asked in its response to `process`.
+    #[doc(hidden)]
+    pub fn obey_retry_after(&mut self, process: &ListedRun, now: Mono) {
+        if let Recipient::Webhook(_) = self.recipient
+            && let ListedRun::Ended(exit) = process
+            && let Some(wait) = http::retry_after(&exit.tail)
+            && let DeliveryStep::Due(due_at) = self.step
+        {
+            self.step = DeliveryStep::Due(due_at.max(now + wait.min(RETRY_AFTER_MAX)));
+        }
     }
 }
 

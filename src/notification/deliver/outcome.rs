@@ -223,13 +223,15 @@ fn with_body(message: String, body: &str, exit: &Exit) -> String {
 /// neither the log nor the role `run` may see.
 fn masked(body: &str, url: &str, settings: &NotificationSettings) -> String {
     let (credentials, path) = Url::parse(url).map_or((url, ""), |url| (url.credentials, url.path));
+    let sent_path = Url::parse(url).map(|url| url.escaped_path()).unwrap_or_default();
     let formats = settings.webhook.iter().chain(&settings.start_webhook);
     let headers = formats.filter(|format| format.url == url).flat_map(|format| &format.headers);
     let values = headers.filter_map(|header| Some(header.split_once(':')?.1));
-    let parts = [path, credentials].into_iter().chain(values);
+    let parts = [path, &sent_path, credentials].into_iter().chain(values);
     let words = parts.flat_map(|part| part.split(['/', '?', '&', '=', ':', '@', ' ']));
     let words = words.filter(|word| word.len() >= SECRET_MIN_BYTES);
-    let secrets = path.splitn(2, '?').filter(|part| part.len() > 1).chain(words);
+    let halves = path.splitn(2, '?').chain(sent_path.splitn(2, '?'));
+    let secrets = halves.filter(|part| part.len() > 1).chain(words);
     secrets.fold(body.to_owned(), |body, secret| body.replace(secret, MASK))
 }
 
@@ -284,6 +286,7 @@ mod tests {
         let long = "x".repeat(QUOTE_MAX_BYTES);
         for (exit, wanted) in [
             (response(200, "\nHTTP status 500\n"), ""),
+            (response(429, "slow\nRetry-After: 5"), "HTTP status 429: slow"),
             (response(500, ""), "HTTP status 500"),
             (response(400, "{\n  \"no\": 1\n}"), "HTTP status 400: { \"no\": 1 }"),
             (response(400, &format!("{long}y")), &format!("HTTP status 400: {long}…")),

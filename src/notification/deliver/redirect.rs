@@ -4,7 +4,7 @@
 //! that the webhook has moved. So curl posts again after each redirect but a 303, and a 405 to that
 //! request shows that a 302 has led to a mere page.
 
-use bellwether_job::fields::http::{CurlOption, STATUS};
+use bellwether_job::fields::http::{CurlOption, STATUS, split_wait};
 
 /// Most redirects that curl follows.
 pub(super) const REDIRECTS_MAX: &str = "10";
@@ -41,6 +41,7 @@ impl<'a> Exchange<'a> {
         let status = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
         let target = words.next().filter(|count| *count != "0").and_then(|_| words.next());
         let target = target.and_then(|url| url.split(['?', '#']).next());
+        let body = &body[..split_wait(body.as_bytes(), status).0.len()];
         let mut exchange = Self { status, target, body, ..Self::default() };
         while let Some((status, rest)) = head(exchange.body) {
             exchange.body = rest;

@@ -22,6 +22,7 @@ use bellwether_core::store::{
 };
 use bellwether_cron::Zone;
 use bellwether_cron::civil::parse_rfc3339;
+use bellwether_job::fields::http;
 use bellwether_job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use bellwether_report::Quorum;
 
@@ -160,8 +161,9 @@ impl World {
         if let Some((end, output)) = end {
             let started = at(started);
             let duration_ms = 31 * 60_000;
+            let code = if http::has_status(output) { http::UNEXPECTED } else { 1 };
             let ending = Ending {
-                exit_code: (end == FinalState::Failed).then_some(1),
+                exit_code: (end == FinalState::Failed).then_some(code),
                 reason: (end == FinalState::Lost).then_some(Reason::Unreachable),
                 started,
                 finished: Wall(started.0 + duration_ms),
@@ -205,7 +207,8 @@ impl World {
     fn compose(&self, to: &Recipient, notifications: &[Notification], dropped: u32) -> Delivery {
         let context = self.context();
         let wanted = output_records(&self.state, &notifications.iter().collect::<Vec<_>>());
-        assert!(wanted.len() <= OUTPUTS_MAX);
+        let is_response = |index| self.outputs.get(index).is_some_and(|it| http::has_status(it));
+        assert!(wanted.iter().skip(OUTPUTS_MAX).all(is_response));
         let outputs: Vec<_> =
             wanted.into_iter().map(|index| (index, self.outputs.get(&index).cloned())).collect();
         let numbered: Vec<_> = notifications
@@ -829,6 +832,26 @@ fn templates_can_have_all_keys_of_the_json() {
     assert_eq!(keys.len(), 14, "{keys:?}");
     for key in keys {
         assert!(Template::read(&format!("{{{{ .{key} }}}}")).is_ok(), "{key}");
+    }
+}
+
+#[test]
+fn a_summary_has_each_status_and_the_first_bodies() {
+    let mut world = World::new();
+    let mut notifications = Vec::new();
+    for number in 0..=OUTPUTS_MAX {
+        let mut spec = named(&format!("j{number}"));
+        spec.executor = Executor::Http;
+        spec.executor_config.insert("url".into(), "http://a/".into());
+        let job = world.job(spec);
+        let run = world.run(job, "03:00", Some((FinalState::Failed, b"paid\nHTTP status 422\n")));
+        notifications.push(notification(job, NotificationKind::Failure, "03:31", Some(run)));
+    }
+    let json = world.json(&notifications, 0);
+    for (at, job) in json["jobs"].as_array().unwrap().iter().enumerate() {
+        let bare = job["text_without_output"].to_string();
+        assert!(bare.contains("the status 422") && !bare.contains("paid"), "{job}");
+        assert_eq!(job["text"].to_string().contains("paid"), at < OUTPUTS_MAX, "{job}");
     }
 }
 

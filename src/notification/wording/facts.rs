@@ -10,7 +10,7 @@ use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_core::run::blocked::{Blockage, advice};
-use bellwether_core::run::last_line::with_last_line;
+use bellwether_core::run::last_line::{quotable, with_last_line};
 use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_core::store::{
@@ -492,7 +492,8 @@ impl<'a> NotificationFacts<'a> {
         if reason.is_empty() {
             String::new()
         } else if with_output && cause.has_last_line() {
-            format!(": {}", with_last_line(reason, output))
+            let total_bytes = self.ending().map_or(0, |ending| ending.output_bytes);
+            format!(": {}", with_last_line(reason, quotable(output, total_bytes)))
         } else {
             format!(": {reason}")
         }

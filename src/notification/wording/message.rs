@@ -11,6 +11,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, percent_encoded};
 use bellwether_core::store::{Execution, Notification, State, Subject};
 use bellwether_job::NotificationKind;
+use bellwether_job::fields::http::is_request;
 use bellwether_job::fields::notify::EventRole;
 use bellwether_report::listed;
 
@@ -21,6 +22,8 @@ use super::incidents::{execution_of, undone_values, value_list};
 
 /// Most outputs that one message shows.
 pub const OUTPUTS_MAX: usize = 5;
+/// Most outputs that are read for one message. Only the output says why a request has failed.
+const READS_MAX: usize = 100;
 /// Most groups whose state one message tells.
 const GROUPS_MAX: usize = 3;
 
@@ -36,13 +39,21 @@ pub(crate) struct MessageLimits {
 }
 
 /// The records with the outputs that a message about `notifications` shows, at most
-/// [`OUTPUTS_MAX`].
+/// [`OUTPUTS_MAX`]. Those of further failed requests follow.
 pub fn output_records(state: &State, notifications: &[&Notification]) -> Vec<Index> {
     let numbered = notifications.iter().map(|notification| (NotificationId(0), *notification));
-    let runs = relevant(state, numbered.collect())
-        .into_iter()
-        .filter_map(|(_, notification)| output_record(&execution_of(state, notification)?));
-    runs.take(OUTPUTS_MAX).collect()
+    let mut records = Vec::new();
+    for (_, notification) in relevant(state, numbered.collect()) {
+        let Some(execution) = execution_of(state, notification) else { continue };
+        let job = notification.subject().job().and_then(|id| state.job_or_deleted(id));
+        let is_failed_request = execution.run.outcome().is_some_and(|ending| ending.is_error())
+            && job.is_some_and(|job| is_request(&job.spec));
+        let max = if is_failed_request { READS_MAX } else { OUTPUTS_MAX };
+        if records.len() < max {
+            records.extend(output_record(&execution));
+        }
+    }
+    records
 }
 
 /// One job of each group whose state a message about `notifications` tells.

@@ -1,5 +1,6 @@
 //! An application's callbacks: HTTP jobs that run once.
 
+mod calls;
 mod clients;
 pub(crate) mod process;
 pub(crate) mod receiver;

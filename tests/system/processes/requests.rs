@@ -82,9 +82,10 @@ fn a_job_sends_a_request_and_checks_the_response() {
     let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
     let refused = closed.expect("a port").to_string();
     let secret = json!([format!("Authorization: Basic {SECRET}")]).to_string();
+    let emptied = "a 303 redirect to 127.0.0.1 made the request an empty GET";
     for (path, more, state, output, reason) in [
         ("/200/ok", json!({}), "succeeded", "ok", ""),
-        ("/200/{a}[1-9]", json!({}), "succeeded", "{a}[1-9]", ""),
+        ("/200/{a}[1-9]", json!({}), "succeeded", "%7Ba%7D[1-9]", ""),
         ("/302/", json!({}), "succeeded", "moved", ""),
         ("/204/", json!({}), "succeeded", "", ""),
         (
@@ -105,7 +106,13 @@ fn a_job_sends_a_request_and_checks_the_response() {
         ),
         ("/200/gzip", json!({}), "succeeded", "ok", ""),
         ("/302/200/gzip", json!({"expectBody": "^ok$"}), "succeeded", "ok", ""),
-        ("/303/200/gzip", json!({"expectBody": "^ok$", "method": "PUT"}), "succeeded", "ok", ""),
+        (
+            "/303/200/gzip",
+            json!({"expectBody": "^ok$", "method": "PUT"}),
+            "succeeded",
+            &format!("ok\n{emptied}"),
+            emptied,
+        ),
         (
             "/307/again",
             json!({"method": "PUT"}),
@@ -168,7 +175,14 @@ fn a_request_has_exactly_the_texts_of_its_job() {
         let run = run_with(&agent, &json!({"executor": "http", "executor_config": config}));
         let is_of_client = |line: &&str| {
             line.starts_with("User-Agent: ")
-                || ["Accept: */*\n", "Accept-Encoding: gzip\n"].contains(line)
+                || line.starts_with("webhook-id: ")
+                || [
+                    "Accept: */*\n",
+                    "Accept-Encoding: gzip\n",
+                    "Connection: close\n",
+                    "bellwether-attempt: 1\n",
+                ]
+                .contains(line)
         };
         let lines = text(&run, "output").split_inclusive('\n');
         let sent: String = lines.filter(|line| !is_of_client(line)).collect();

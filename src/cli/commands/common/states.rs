@@ -2,7 +2,7 @@
 //! them.
 
 use bellwether_api::types::{Execution, ExecutionState, Explanation, JobState, JobStateName};
-use bellwether_core::run::last_line::{SEARCHED_BYTES, with_last_line};
+use bellwether_core::run::last_line::{quotable, with_last_line};
 
 use crate::client::{in_path, job_path};
 use crate::context::Context;
@@ -153,13 +153,13 @@ pub(crate) fn failed_run(
         return None;
     }
     let id = in_path(state.execution_id.raw());
-    let path = format!("{}/executions/{id}?output_size_limit={SEARCHED_BYTES}", job_path(name));
+    let path = format!("{}/executions/{id}", job_path(name));
     cx.client.get(&path).ok()
 }
 
 /// A run that has printed nothing has its reason in place of an output.
 pub(crate) fn output_of<'r>(run: &'r Execution<'_>) -> &'r [u8] {
-    if run.output_bytes > 0 { run.output.raw().as_bytes() } else { &[] }
+    if run.output_bytes > 0 { quotable(run.output.raw().as_bytes(), run.output_bytes) } else { &[] }
 }
 
 /// The reason of `run`, and the last line of its output if it has failed.

@@ -351,6 +351,9 @@ impl Leader {
                 .is_some_and(notification::is_rejection);
             let is_first = message.attempt == 1;
             let goes_on = message.attempted(result.is_ok(), now);
+            if let Some(process) = cx.runner.deliveries().processes().get(&run) {
+                message.obey_retry_after(process, now);
+            }
             let Err(reason) = result else {
                 self.notifier.failures.remove(&to);
                 message.deferred = take_caveat(cx, run, &message.recipient);

@@ -197,6 +197,24 @@ fn a_request_that_is_rejected_does_not_hold_up_later_runs() {
 }
 
 #[test]
+fn a_webhook_delays_its_retry_by_at_most_five_minutes() {
+    let mut office = Office::new(&[plain("a")]);
+    office.use_webhooks(&[Success]);
+    office.dialogue = |sent| {
+        let seconds = match sent.second {
+            0 => 0,
+            1 => 20,
+            _ => u64::MAX,
+        };
+        Some((0, format!("\nRetry-After: {seconds}\nHTTP status 429\n")))
+    };
+    office.run("a", Succeeded);
+    office.wait(400);
+    office.sent.retain(|sent| sent.text.contains(PRE));
+    assert_eq!(Vec::from_iter(office.sent.iter().map(|sent| sent.second)), [0, 1, 21, 321]);
+}
+
+#[test]
 fn the_end_of_a_run_does_not_overtake_its_start_unless_that_webhook_fails() {
     let mut office = Office::new(&[plain("a"), plain("b"), plain("c")]);
     office.use_webhooks(&[Success]);
