@@ -21,7 +21,7 @@ use super::fields::request::has_header;
 use super::fields::value::{MASK, Texts};
 use super::shell_words::command_words;
 use super::spec::reader::SpecReader;
-use super::spec::{ALL_FIELDS, NEW_JOB, Spec};
+use super::spec::{ALL_FIELDS, FEW_RETRIES_MAX, NEW_JOB, Spec};
 
 /// Most warnings about one job. The last one then gives the number of the others.
 pub const WARNINGS_MAX: usize = 32;
@@ -271,7 +271,7 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
 
 /// Warns of retries that can hold up other runs for hours.
 fn about_retries(spec: &Spec) -> Option<&'static str> {
-    if spec.retries <= 10 {
+    if spec.retries <= FEW_RETRIES_MAX {
         None
     } else if !spec.lock.is_empty() {
         Some("retries: more than 10 can take hours, and the run keeps its lock meanwhile")

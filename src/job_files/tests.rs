@@ -27,7 +27,7 @@ fn every_error_is_found_at_once_and_none_that_only_follows_from_another() {
     let good = "schedule = @daily|command = x";
     for (text, kind, wanted) in [
         ("[a]|schedule = 61 * * * *|command = 'x|timeout = soon|cwd = tmp", applied, "2 3 4 5"),
-        ("[a b]|retries = 11|[c]|command = x", applied, "1 1 1 2 3"),
+        ("[a b]|retries = 101|[c]|command = x", applied, "1 1 1 2 3"),
         ("[a]|scedule = @daily|command = x|keep = 99999", applied, "2 4"),
         ("[a]|schedule = @daily|unit = a.timer|keep = 99999", applied, "3 4"),
         ("[a]|parent_job = a|command = x", applied, "2"),

@@ -149,6 +149,9 @@ impl Cause {
         {
             clauses.push(redirect.to_string());
         }
+        if ending.reason == Some(Reason::FinalStatus) {
+            clauses.push("finalCode rules out a retry".into());
+        }
         if ending.reason.is_none() && output.is_none() && ending.output_bytes > 0 {
             clauses.push("the output is no longer kept".into());
         }
@@ -192,7 +195,8 @@ impl Cause {
 
     /// Whether the process started, and failed by itself.
     fn has_failed(&self) -> bool {
-        self.ending.end == FinalState::Failed && self.ending.reason.is_none()
+        self.ending.end == FinalState::Failed
+            && matches!(self.ending.reason, None | Some(Reason::FinalStatus))
     }
 
     /// The message that the launcher wrote in place of the output of a run that could not start.
@@ -295,7 +299,7 @@ fn of_hindrance(cause: Hindrance) -> &'static str {
 
 fn clause(ending: &Ending) -> Cow<'static, str> {
     match ending.reason {
-        None => outcome(ending),
+        None | Some(Reason::FinalStatus) => outcome(ending),
         Some(_) if ending.is_late_success() => {
             "it had been given up as lost before its node reported the success".into()
         }

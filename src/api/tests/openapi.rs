@@ -155,7 +155,7 @@ fn the_schema_of_a_definition_has_every_field_with_its_bounds() {
     for field in bellwether_job::ALL_FIELDS {
         assert!(definition[field.key]["description"].is_string(), "{}", field.key);
     }
-    assert_eq!(definition["retries"]["maximum"], 10);
+    assert_eq!(definition["retries"]["maximum"], 100);
     assert_eq!(definition["catchup"]["enum"], json!(["latest", "all", "skip"]));
 }
 

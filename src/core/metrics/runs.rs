@@ -6,7 +6,9 @@ use bellwether_base::time::Wall;
 use bellwether_job::Spread;
 
 use super::text::{Histogram, Metric};
-use crate::store::{EndedRun, Ending, FinalState, FireTrigger, Job, RunState, SkippedTimes, State};
+use crate::store::{
+    EndedRun, Ending, FinalState, FireTrigger, Job, Reason, RunState, SkippedTimes, State,
+};
 
 const RUNS: Metric = Metric::counter(
     "bellwether_runs_total",
@@ -63,7 +65,9 @@ impl RunCounts {
     pub(super) fn add(&mut self, state: &State) {
         for EndedRun { job, execution, ending, .. } in state.ended() {
             self.count(ending.end, 1, ending.finished);
-            if !ending.end.may_have_started() || ending.reason.is_some() && !ending.is_replaced() {
+            let has_times =
+                matches!(ending.reason, None | Some(Reason::FinalStatus)) || ending.is_replaced();
+            if !ending.end.may_have_started() || !has_times {
                 continue;
             }
             self.durations.observe(Duration::from_millis(ending.duration_ms));

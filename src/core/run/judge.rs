@@ -36,7 +36,10 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
     let spec = Spec::from_bytes(&definition).ok()?;
     match spec.executor {
         Executor::Shell => *ending = judge_exit(spec.exit_meanings(), *ending),
-        Executor::Http => judge_response(&spec, ending, tail),
+        Executor::Http => {
+            judge_response(&spec, ending, tail);
+            *ending = readable_in(*ending, state.schema());
+        }
     }
     Some(spec)
 }
@@ -104,6 +107,9 @@ fn judge_response(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
     let (code, length) = http::judge(spec, code, tail);
     ending.end = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
     ending.exit_code = Some(code);
+    if code == http::UNEXPECTED && http::has_final_status(spec, tail) {
+        ending.reason = Some(Reason::FinalStatus);
+    }
     ending.output_bytes = ending.output_bytes.saturating_sub((tail.len() - length) as u64);
     tail.truncate(length);
 }

@@ -1,5 +1,5 @@
 //! Determines which processes a claimed fire starts, on which nodes, and until when. Also
-//! determines when and where a failed run is retried.
+//! determines where a failed run is retried.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -12,7 +12,6 @@ use bellwether_base::exec::order::{
 };
 use bellwether_base::exec::{CURL, REQUEST, STRICT_REQUEST};
 use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
-use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
 use bellwether_job::fields::exit_codes::ExitCodes;
@@ -20,10 +19,11 @@ use bellwether_job::fields::http;
 use bellwether_job::fields::params::VARIABLE_PREFIX;
 use bellwether_job::fields::process::RUN_VARIABLES;
 use bellwether_job::fields::request::{self, secret_options};
-use bellwether_job::spec::RETRY_WAIT_MAX;
-use bellwether_job::{Concurrency, Executor, Feature, Gate, Lock, Shell, Spec, Spread};
+use bellwether_job::{Concurrency, Executor, Feature, Gate, Lock, Shell, Spec, SpecReader, Spread};
 
-use super::rules;
+#[allow(deprecated, reason = "it was released")]
+pub use super::compat::wait_left;
+use super::{backoff, rules};
 use crate::schedule::{Scheduler, choose_other};
 use crate::store::{Fire, Job, Original, Queue, Run, RunState, Skip, State};
 
@@ -53,7 +53,7 @@ pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
 /// a retry, and of a run that was queued, begins when it may start.
 pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration {
     let since = run.not_before.unwrap_or(fire.claimed);
-    wait_left(run, now) + remaining(since, start_within(fire, run, spec), now)
+    backoff_left(fire, run, now) + remaining(since, start_within(fire, run, spec), now)
 }
 
 /// The start deadline of `run`. A retry after a shutdown waits for the reboot, as long as a
@@ -87,7 +87,7 @@ pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
         }
         RunState::Queued(Queue::Lock) => {
             let timeout = Lock::timeout_of(&fire.spec)?;
-            Some(wait_left(run, now) + remaining(since, timeout, now))
+            Some(backoff_left(fire, run, now) + remaining(since, timeout, now))
         }
         RunState::Queued(Queue::Job) if fire.kind.is_current() => {
             let spec = claimed_spec(fire)?;
@@ -108,13 +108,14 @@ pub fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Dura
     run_time_left(fire, run, &spec, now)
 }
 
-/// How long after `now` a retry must wait: at most [`RETRY_WAIT_MAX`], even if the clock was set
+/// How long after `now` a retry must wait: at most its longest backoff, even if the clock was set
 /// back. Other runs do not wait.
-pub fn wait_left(run: &Run, now: Wall) -> Duration {
+pub fn backoff_left(fire: &Fire, run: &Run, now: Wall) -> Duration {
     if !run.is_retry() {
         return Duration::ZERO;
     }
-    time_until(run.not_before.unwrap_or(now), now).min(RETRY_WAIT_MAX)
+    let longest = backoff::ceiling(SpecReader::new(&fire.spec).retries().get());
+    time_until(run.not_before.unwrap_or(now), now).min(longest)
 }
 
 /// How long after `now` a run may start if an earlier leader has claimed it. This is the time
@@ -256,20 +257,6 @@ pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
     state.member(node).map_or(1, |member| member.schema)
 }
 
-/// How long the next attempt waits after `run`: `first` after the first attempt, and twice as long
-/// after each further one, at most [`RETRY_WAIT_MAX`]. Up to a tenth is added or taken away, so
-/// that runs that failed together are not retried together. Every node computes the same.
-pub(super) fn retry_wait(first: Duration, run: RunId) -> Duration {
-    let doublings = run.attempt.saturating_sub(1).min(31);
-    let backoff = first.saturating_mul(1 << doublings).min(RETRY_WAIT_MAX);
-    let mut key = [0; 16];
-    key[..8].copy_from_slice(&run.group.0.to_le_bytes());
-    key[8..12].copy_from_slice(&run.node.get().to_le_bytes());
-    key[12..].copy_from_slice(&run.attempt.to_le_bytes());
-    let thousandths = 900 + (stable_hash(&key) % 201) as u32;
-    (backoff * thousandths / 1_000).min(RETRY_WAIT_MAX)
-}
-
 /// The node for the next attempt after `run`. It is the same node if that can start runs, as
 /// `may_stay` says, and is not drained, or if the job runs on each node. Otherwise it is a node
 /// that may run the job, has no run of the same fire, and for which `is_free` returns true.
@@ -391,37 +378,4 @@ fn time_until(at: Wall, now: Wall) -> Duration {
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn run(group: u64, attempt: u32) -> RunId {
-        RunId { group: Index(group), node: NodeId::new(7).unwrap(), attempt }
-    }
-
-    #[test]
-    fn a_wait_doubles_up_to_five_minutes_and_is_a_tenth_longer_or_shorter() {
-        let second = Duration::from_secs(1);
-        for (first, attempt, whole) in [
-            (second, 1, 1_000),
-            (second, 2, 2_000),
-            (second, 9, 256_000),
-            (second, 10, 300_000),
-            (second, u32::MAX, 300_000),
-            (Duration::from_millis(100), 4, 800),
-            (RETRY_WAIT_MAX, 1, 300_000),
-        ] {
-            let waits: Vec<u128> = (0..2_000)
-                .map(|group| retry_wait(first, run(group, attempt)).as_millis())
-                .collect();
-            let least = waits.iter().min().unwrap();
-            let most = waits.iter().max().unwrap();
-            let limit = (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis());
-            assert!((whole * 9 / 10..=whole * 91 / 100).contains(least), "{attempt}: {least}");
-            assert!((limit * 99 / 100..=limit).contains(most), "{attempt}: {most}");
-        }
-        assert_eq!(retry_wait(second, run(5, 1)), retry_wait(second, run(5, 1)));
-    }
 }

@@ -5,7 +5,9 @@
 //! module never reads a schedule, and takes no part in elections. The module `node` drives both
 //! parts and delivers their messages.
 
+mod backoff;
 pub mod blocked;
+mod compat;
 pub mod dispatch;
 pub mod judge;
 pub mod last_line;

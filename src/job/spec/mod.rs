@@ -57,8 +57,11 @@ pub const VALUE_MAX_BYTES: usize = 4_096;
 pub const PAYLOAD_MAX_BYTES: usize = 32_000;
 /// Longest `source_file`, in bytes.
 pub const SOURCE_MAX_BYTES: usize = 512;
-/// The longest wait before a retry.
+/// The longest wait before a retry of a job with at most ten retries.
 pub const RETRY_WAIT_MAX: Duration = Duration::from_secs(300);
+/// A job with more retries than this may wait longer than [`RETRY_WAIT_MAX`].
+#[doc(hidden)]
+pub const FEW_RETRIES_MAX: u64 = 10;
 
 const LABELS: TextsLimits = TextsLimits {
     count_max: KEYS_MAX,
@@ -317,8 +320,13 @@ job_fields! {
     /// Labels of the job, which clients can use to filter the list of jobs.
     metadata: Texts = Texts::new(), LABELS, "{}", example = r#"{"team": "shop"}"#,
         is_descriptive = true, is_inheritable = true;
-    /// How many times a failed run is retried.
-    retries: u64 = 0, 0..=10, "0", example = "3";
+    /// How many times a failed run is retried. The wait before a retry grows to five minutes, and
+    /// with more than 10 retries to an hour.
+    retries: u64 = 0, 0..=100, "0", example = "3",
+        schema = |json| match serde_json::from_slice::<u64>(json) {
+            Ok(count) if count > FEW_RETRIES_MAX => 12,
+            Ok(_) | Err(_) => 1,
+        };
     /// The parent job: this job runs each time that the parent job succeeds.
     parent_job: String = String::new(), NAME_MAX_BYTES, EMPTY, example = r#""export""#;
     /// Where the output of a run goes besides the history: `log`, `syslog` and `files`. Other

@@ -511,6 +511,9 @@ mod tests {
             (2, r#"{"concurrency": "queue"}"#, 503),
             (2, r#"{"concurrency": "replace"}"#, 503),
             (3, r#"{"concurrency": "replace"}"#, 201),
+            (11, r#"{"retries": 10}"#, 201),
+            (11, r#"{"retries": 11}"#, 503),
+            (12, r#"{"retries": 100}"#, 201),
         ] {
             let mut records = records_of(&every_second());
             let Record::Node(me) = records[2].clone() else { panic!("a registration") };

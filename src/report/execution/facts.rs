@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Ending, FinalState, Inputs, Skip};
+use bellwether_core::store::{Ending, FinalState, Inputs, Reason, Skip};
 use bellwether_cron::civil;
 use bellwether_job::fields::params::ParamValues;
 
@@ -97,6 +97,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             held_up: run.held_up,
             still_running: run.still_running,
             nothing_to_do: run.ending.is_some_and(|ending| ending.is_idle()),
+            final_status: run.ending.is_some_and(|it| it.reason == Some(Reason::FinalStatus)),
             job_deleted: run.job_deleted,
             reachable: run.contact.map(|contact| contact.0),
             last_seen: run.contact.map(|contact| contact.1),

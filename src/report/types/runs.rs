@@ -137,6 +137,9 @@ json_struct! {
         /// Whether the run is skipped because of its exit code, or of a condition of its unit.
         #[serde(skip_serializing_if = "is_default")]
         pub nothing_to_do: bool,
+        /// Whether the run gets no retry, because finalCode lists the status of its response.
+        #[serde(skip_serializing_if = "is_default")]
+        pub final_status: bool,
         /// Whether the job was deleted while the run was open.
         #[serde(skip_serializing_if = "is_default")]
         pub job_deleted: bool,

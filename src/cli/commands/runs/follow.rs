@@ -95,7 +95,7 @@ pub(super) fn follow_group(
 fn may_be_retried(run: &Execution, job: &Job) -> bool {
     let is_known = matches!(run.state.known(), Some(Ended(Failed | TimedOut)));
     let is_lost = run.state.is(Ended(Lost)) && job.idempotent;
-    (is_known || is_lost) && run.attempt <= job.retries
+    (is_known || is_lost) && run.attempt <= job.retries && !run.final_status
 }
 
 /// Says how the job ended on each node if there are several. Returns the first exit code that is

@@ -623,8 +623,9 @@ impl Dispatch {
 
 /// When `run` may start at the earliest.
 fn not_before(state: &State, job: JobId, run: RunId, now: Now) -> Mono {
-    let kept = state.fire(job, run.group).and_then(|fire| fire.run(run));
-    now.mono + kept.map_or(Duration::ZERO, |kept| launch::wait_left(kept, now.wall))
+    let Some(fire) = state.fire(job, run.group) else { return now.mono };
+    let Some(stored) = fire.run(run) else { return now.mono };
+    now.mono + launch::backoff_left(fire, stored, now.wall)
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{JobId, RunId};
-use bellwether_job::{Feature, Processors, Spec};
+use bellwether_job::fields::http;
+use bellwether_job::{Executor, Feature, Processors, Spec};
 
 use super::{Dispatch, DispatchTask};
 use crate::run::judge::judge;
@@ -26,6 +27,12 @@ impl Dispatch {
             && !report.tail.is_empty()
         {
             self.publish(state, job, run, &spec);
+            if spec.executor == Executor::Http
+                && report.ending.exit_code == Some(http::UNEXPECTED)
+                && let Some(wait) = http::retry_after(&report.tail)
+            {
+                self.retries.retry_after.insert(run, wait);
+            }
         }
         self.finish(run, report.ending, report.tail);
     }

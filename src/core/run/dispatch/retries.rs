@@ -1,13 +1,14 @@
 //! Decides when and where failed runs are retried, and orders the retries that are recorded.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
 
 use super::contacts::is_manual;
 use super::{Dispatch, RunContact, SESSIONS_WITHIN, Tracked, not_before};
-use crate::run::launch;
+use crate::run::{backoff, launch};
 use crate::schedule::Scheduler;
 use crate::store::{Record, Retry, State};
 
@@ -20,6 +21,8 @@ pub(super) struct PendingRetries {
     of_jobs: BTreeMap<JobId, BTreeMap<(Index, NodeId), RunId>>,
     /// The failed runs that wait for the session of their node.
     by_node: BTreeSet<(NodeId, RunId)>,
+    /// The waits that responses have asked for with `Retry-After`.
+    pub(super) retry_after: BTreeMap<RunId, Duration>,
 }
 
 impl PendingRetries {
@@ -96,10 +99,13 @@ impl Dispatch {
     /// Decides the retry of `run` if it is outstanding, unless the disk is full.
     pub(super) fn retry(&mut self, state: &State, run: RunId, now: Now) {
         self.retries.by_node.remove(&(run.node, run));
+        let Some(job) = state.owed_retry(run) else {
+            self.retries.retry_after.remove(&run);
+            return;
+        };
         if self.waits_for_disk {
             return;
         }
-        let Some(job) = state.owed_retry(run) else { return };
         let Some(fire) = state.fire(job, run.group) else { return };
         if self.retries.decided.contains_key(&run) {
             return;
@@ -119,7 +125,8 @@ impl Dispatch {
         };
         let may_stay = self.can_start(run.node);
         let node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
-        let not_before = now.wall + launch::retry_wait(spec.retry_backoff, run);
+        let retry_after = self.retries.retry_after.remove(&run);
+        let not_before = now.wall + backoff::wait(&spec, run, retry_after);
         self.retries.decide(job, run, node);
         self.append(Record::Retry(Retry { run, node, not_before }));
     }

@@ -126,7 +126,7 @@ impl Dispatch {
             } else {
                 Duration::ZERO
             };
-            let not_before = now.mono + launch::wait_left(stored, now.wall);
+            let not_before = now.mono + launch::backoff_left(fire, stored, now.wall);
             let deadline = now.mono + time_left;
             let mut tracked = Tracked::new(RunContact::Unsent, manual, not_before, deadline);
             // Each waiter on a failed or unable node would otherwise keep the lock for its start

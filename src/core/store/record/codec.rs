@@ -46,7 +46,8 @@ use crate::store::runs::lost::Lost;
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
-/// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Gate::NODE_INCIDENTS`].
+/// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Gate::NODE_INCIDENTS`] and
+/// [`Gate::CALLBACKS`].
 pub const SCHEMA: u16 = 12;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
@@ -186,6 +187,7 @@ impl Ending {
     /// The oldest schema in which it can be written.
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
+            Some(Reason::FinalStatus) => Gate::CALLBACKS.schema(),
             Some(Reason::FullNode(_)) => Feature::FullNodes.schema(),
             Some(Reason::Transient) => Feature::Absences.schema(),
             Some(Reason::Unit(_)) => Feature::SystemdReasons.schema(),
@@ -401,6 +403,7 @@ variants!(Reason "reason" {
     Unit = 23 "unit" (failure as "unit"),
     FullNode = 24 "full_node" (limit as "max_running"),
     Transient = 25 "transient",
+    FinalStatus = 26 "final_status",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });

@@ -553,6 +553,8 @@ pub enum Reason {
     FullNode(u16),
     /// The node was away, and is a transient worker. Only the state has this reason.
     Transient,
+    /// The response has a status that `finalCode` lists, so the run is not retried.
+    FinalStatus,
 }
 
 /// Why a run did not get its lock.
@@ -573,7 +575,7 @@ impl Reason {
     /// Whether a run with this reason also has an exit status and output, which the reason
     /// explains.
     pub fn explains_status(self) -> bool {
-        self.is_memory() || matches!(self, Self::Unit(_))
+        self.is_memory() || matches!(self, Self::Unit(_) | Self::FinalStatus)
     }
 
     /// The reason of a run whose start has failed at `stage`, with this errno(3).

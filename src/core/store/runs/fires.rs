@@ -402,9 +402,9 @@ impl Fire {
 
     /// Whether `run` has failed and needs a retry.
     pub(super) fn owes_retry(&self, run: &Run) -> bool {
-        let RunState::Ended(Ending { end, .. }) = run.state else { return false };
+        let RunState::Ended(Ending { end, reason, .. }) = run.state else { return false };
         let failed = match end {
-            FinalState::Failed | FinalState::TimedOut => true,
+            FinalState::Failed | FinalState::TimedOut => reason != Some(Reason::FinalStatus),
             FinalState::Lost => self.idempotent,
             FinalState::Succeeded
             | FinalState::Killed

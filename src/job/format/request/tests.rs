@@ -157,8 +157,8 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
         (r#""keep":"10001""#, "keep: must be an integer 0-10000"),
         (r#""catchup_max":0"#, "catchup_max: must be an integer 1-10000, not 0"),
         (r#""catchup_max":10001"#, "catchup_max: must be an integer 1-10000, not 10001"),
-        (r#""retries":11"#, "retries: must be an integer 0-10, not 11"),
-        (r#""retries":-1"#, "retries: must be an integer 0-10, not -1"),
+        (r#""retries":101"#, "retries: must be an integer 0-100, not 101"),
+        (r#""retries":-1"#, "retries: must be an integer 0-100, not -1"),
         (
             r#""retry_backoff":"99ms""#,
             "retry_backoff: must be a duration of 100ms to 5m0s, such as \"90s\"",

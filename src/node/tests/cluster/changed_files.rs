@@ -160,7 +160,7 @@ fn open_incidents(world: &World) -> usize {
 fn the_jobs_of_a_file_with_an_error_go_on_and_those_of_a_node_without_files_do_not() {
     let all = "edited1 gone1 off1 same1";
     let rows: [(&Files<'_>, &str); 3] =
-        [(&[("f", BAD)], all), (&[("f", "[a]|retries = 99")], all), (&[], "")];
+        [(&[("f", BAD)], all), (&[("f", "[a]|retries = 999")], all), (&[], "")];
     for place in [SINGLE, WORKER] {
         for (files, wanted) in rows {
             let mut world = stop_and_change(place, "", 10, files);
