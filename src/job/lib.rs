@@ -15,6 +15,8 @@
 #![forbid(unsafe_code)]
 
 mod added;
+#[doc(hidden)]
+pub mod callback;
 mod compat;
 mod dkron;
 mod error;

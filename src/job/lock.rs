@@ -55,7 +55,7 @@ impl Spec {
         [
             ("lock_slots", self.lock_slots != new.lock_slots),
             ("lock_scope", self.lock_scope != new.lock_scope),
-            ("lock_timeout", self.lock_timeout != new.lock_timeout),
+            ("lock_timeout", self.lock_timeout != new.lock_timeout && !self.is_callback()),
         ]
         .map(|(key, is_set)| (key, is_set && self.lock.is_empty()))
     }

@@ -305,6 +305,9 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         }
         Some(Reason::DeadlinePassed) => of_end(AbnormalEnd::DeadlinePassed),
         Some(Reason::FullNode(limit)) => of_full_node(limit),
+        Some(Reason::FullReceiver) => {
+            "its lock_timeout passed while max-callbacks was reached for its receiver".into()
+        }
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),
         Some(Reason::Unable(cause)) => of_skip(SkipReason::Unable(cause)),

@@ -273,7 +273,7 @@ fn bash_completes_verbs_options_and_values() {
     "#;
     for (words, completed) in [
         (&["che"][..], "check-config\n"),
-        (&["agent", "--max"], "--max-running\n--max-connections\n"),
+        (&["agent", "--max"], "--max-running\n--max-callbacks\n--max-connections\n"),
         (&["agent", "--anonymous", "r"], "read\nrun\n"),
         (&["launcher", "--i"], "--idle-exit\n"),
         (&["help", "nex"], "next\n"),
@@ -301,7 +301,7 @@ fn fish_completes_verbs_options_and_values() {
     "#;
     for (line, completed) in [
         ("bellwether che", "check-config\n"),
-        ("bellwether agent --max", "--max-connections\n--max-running\n"),
+        ("bellwether agent --max", "--max-callbacks\n--max-connections\n--max-running\n"),
         ("bellwether agent --anonymous r", "read\nrun\n"),
         ("bellwether launcher --i", "--idle-exit\n"),
         ("bellwether help nex", "next\n"),
@@ -330,7 +330,7 @@ fn zsh_completes_verbs_options_and_values() {
     let home = tempfile::tempdir().expect("a directory can be made");
     for (line, completed) in [
         ("bellwether che", "check-config\n"),
-        ("bellwether agent --max", "--max-connections --max-running\n"),
+        ("bellwether agent --max", "--max-callbacks --max-connections --max-running\n"),
         ("bellwether agent --anonymous r", "read run\n"),
         ("bellwether launcher --i", "--idle-exit\n"),
         ("bellwether help nex", "next\n"),

@@ -211,7 +211,9 @@ fn pause_warnings(call: &Call<'_>, about_current: Option<String>) -> Vec<JsonStr
     let state = call.view.state;
     let mut queued = 0;
     for (run, _) in state.open_runs() {
-        if state.queue_of(run).is_some_and(|queue| queue != Queue::Offset) {
+        if state.queue_of(run).is_some_and(|queue| queue != Queue::Offset)
+            || call.view.awaited_receiver(run).is_some()
+        {
             queued += 1;
         }
     }

@@ -33,7 +33,7 @@ pub(crate) enum Activity {
 pub(crate) enum Wait {
     /// The offset of its node.
     Offset,
-    /// Its lock, or the end of another run of its job.
+    /// Its lock, a slot at its receiver, or the end of another run of its job.
     Turn,
     /// The time of its retry.
     Retry(Wall),
@@ -79,6 +79,10 @@ impl OpenRun {
             RunState::Queued(_) => {
                 let wait = if execution.run.awaits_offset() { Wait::Offset } else { Wait::Turn };
                 run.activity = Activity::Queued(wait);
+                run.state = ExecutionState::Queued;
+            }
+            RunState::Open if view.awaited_receiver(execution.id()).is_some() => {
+                run.activity = Activity::Queued(Wait::Turn);
                 run.state = ExecutionState::Queued;
             }
             RunState::Open => {

@@ -44,6 +44,17 @@ impl<'a> ApiView<'a> {
         job.lost_runs().filter(|run| self.is_still_running(*run))
     }
 
+    /// The receiver at which `run` waits for a slot.
+    pub(crate) fn awaited_receiver(&self, run: RunId) -> Option<&'a str> {
+        self.leads?.dispatch.awaited_receiver(run)
+    }
+
+    /// The runs of `job` that wait in a queue of the state, or for a slot at their receiver.
+    pub(crate) fn queued_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
+        let calls = job.open_runs().filter(|run| self.awaited_receiver(*run).is_some());
+        job.queued_runs().chain(calls)
+    }
+
     /// Since when an open run has been running; `None` if this node does not know that it is.
     pub(crate) fn running_since(&self, execution: &Execution) -> Option<Wall> {
         let since = self.leads?.dispatch.running_since(execution)?;

@@ -16,9 +16,13 @@ pub(crate) fn job_of(state: &State, run: RunId) -> Option<&Job> {
     state.job_or_deleted(state.open_run(run)?)
 }
 
-/// The clause that names the lock that `run` waits for, and its holders; `None` if it waits for
-/// none.
+/// The clause that names the receiver that `run` waits for, or its lock and the holders; `None` if
+/// it waits for neither.
 pub(crate) fn awaited(view: &ApiView<'_>, run: RunId) -> Option<String> {
+    if let Some(receiver) = view.awaited_receiver(run) {
+        let limit = view.settings.callbacks_max;
+        return Some(format!("it waits for {receiver}, which has reached max-callbacks = {limit}"));
+    }
     let (name, holders) = view.state.awaited_lock(run)?;
     let holders = holders.take(NAMED_MAX + 1).map(|run| (job_of(view.state, run), run));
     let mut names: Vec<String> = holders.map(|(job, run)| holder_name(view, job, run)).collect();

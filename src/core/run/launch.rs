@@ -85,10 +85,7 @@ pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
             };
             Some(time_until(since, now).min(longest))
         }
-        RunState::Queued(Queue::Lock) => {
-            let timeout = Lock::timeout_of(&fire.spec)?;
-            Some(backoff_left(fire, run, now) + remaining(since, timeout, now))
-        }
+        RunState::Queued(Queue::Lock) => lock_time_left(fire, run, now),
         RunState::Queued(Queue::Job) if fire.kind.is_current() => {
             let spec = claimed_spec(fire)?;
             if spec.concurrency != Concurrency::Replace {
@@ -98,6 +95,13 @@ pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
         }
         RunState::Open | RunState::Queued(Queue::Job) | RunState::Ended(_) => None,
     }
+}
+
+/// How long after `now` the `lock_timeout` of a run of `fire` ends.
+pub(super) fn lock_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
+    let since = run.not_before.unwrap_or(fire.claimed);
+    let timeout = Lock::timeout_of(&fire.spec)?;
+    Some(backoff_left(fire, run, now) + remaining(since, timeout, now))
 }
 
 /// How long after `now` a retry may start, if the leader that decided it still leads.

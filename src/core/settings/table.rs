@@ -315,6 +315,15 @@ settings! {
              room, or wait in the order in which they were due, at most for their start_deadline.",
         )
         => running_max: usize = 4_096;
+    count::<usize>("max-callbacks", "COUNT", 0..=10_000)
+        .or("0")
+        .help(
+            "Keeps at most COUNT callbacks open to each scheme, host and port, in the whole \
+             cluster; 0 means no limit. A callback is an HTTP job with @at or @after. Further ones \
+             wait in order, at most for their lock_timeout. Should be the same on all servers. A \
+             new installation of the package sets 32 in /etc/bellwether/defaults.conf.",
+        )
+        => callbacks_max: usize = 0;
     text("http-client", "CLIENT", ValueKind::Word(&["built-in", "curl"], &[]))
         .parsed_by(|word| Some(word == "curl"))
         .or_else("curl under FIPS or a system crypto policy other than DEFAULT, else built-in")

@@ -452,7 +452,8 @@ job_fields! {
     /// agree.
     lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,
         example = r#""node""#, is_ignorable = true;
-    /// How long a run may wait for the lock; after that it is recorded as missed.
+    /// How long a run may wait for the lock, or a callback for a slot at its receiver; after that
+    /// it is recorded as missed.
     lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
         example = r#""2h""#, is_ignorable = true;
     /// Whether the other processes of a run are ended when its first process has exited. By default

@@ -139,6 +139,8 @@ impl Leader {
             notifier: Notifier::new(cx.view()),
             notification_tests: NotificationTests::default(),
         };
+        let callbacks_max = cx.local.settings.values.callbacks_max;
+        leader.dispatch.limit_callbacks(cx.replica.state(), callbacks_max, now);
         for (from, message) in early_messages {
             leader.receive(cx, from, message);
         }

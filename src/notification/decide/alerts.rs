@@ -11,6 +11,7 @@ use bellwether_core::schedule::{
 use bellwether_core::store::{
     Execution, FailureStreak, Job, Notification, NotifiedAlert, Silence, State, Subject,
 };
+use bellwether_job::callback::is_callback;
 use bellwether_job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
@@ -26,6 +27,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// How often a job is examined while one of its runs would be long if it were running, or keeps it
 /// from being late. No record says when a run starts, or whether its node responds.
 const START_CHECK_SECONDS: i64 = 5;
+/// The same for a callback, of which 100,000 may wait for one receiver.
+const CALLBACK_CHECK_SECONDS: i64 = 60;
 
 /// Ends the alerts of a job that has not succeeded, for the programs that would keep them open.
 #[derive(Clone, Copy)]
@@ -330,7 +333,13 @@ impl Examined<'_> {
 
     /// Examines the job again and again from `from` on.
     fn look_from(&mut self, from: Second) {
-        self.look_again(if from > self.now { from } else { self.now.plus(START_CHECK_SECONDS) });
+        if from > self.now {
+            self.look_again(from);
+        } else if is_callback(&self.job.spec) {
+            self.look_again(self.now.plus(CALLBACK_CHECK_SECONDS));
+        } else {
+            self.look_again(self.now.plus(START_CHECK_SECONDS));
+        }
     }
 
     fn look_again(&mut self, at: Second) {

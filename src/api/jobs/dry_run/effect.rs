@@ -175,7 +175,7 @@ impl Consequences {
     }
 
     fn delete(&mut self, view: &ApiView<'_>, job: &Job, kill: bool) {
-        let queued = job.queued_runs().count();
+        let queued = view.queued_runs(job).count();
         let fate = if kill { "will be killed" } else { "will continue" };
         self.count_runs(job.open_runs().count() - queued, "open run", fate);
         self.count_runs(queued + job.owed_retries().count(), "queued run", "will not start");

@@ -291,7 +291,7 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
     let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
     if new.disabled || is_edited {
         let is_cancelled = |run| new.disabled && view.state.queue_of(run) == Some(Queue::Offset);
-        let queued = stored.queued_runs().filter(|&run| !is_cancelled(run)).count();
+        let queued = view.queued_runs(stored).filter(|&run| !is_cancelled(run)).count();
         warnings.extend(about_queued(queued, Some(&stored.name)));
         warnings.extend(about_retries(view, stored));
         warnings.extend(about_full_nodes(view, stored));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
 
+use super::receivers::Slot;
 use super::{Dispatch, RunContact, Tracked};
 use crate::run::rules;
 use crate::store::{Condition, Execution, Fire, Impairment, State};
@@ -22,6 +23,8 @@ const WAITING_MAX: usize = 65_536;
 /// Most waiting runs that users have started. They do not count for the other two limits, so that
 /// nobody can keep schedules from being followed.
 pub const BY_HAND_MAX: usize = 4_096;
+/// While so many callbacks are open or wait, users can start no further run.
+pub(super) const CALLS_MAX: usize = 1_000_000;
 
 /// How long a node that is back needs to ask its launcher, and to record what has ended.
 const ENDS_REPORTED_WITHIN: Duration = Duration::from_secs(3);
@@ -74,7 +77,7 @@ impl Dispatch {
 
     /// Whether another run may be started by hand.
     pub fn has_room_for_manual(&self) -> bool {
-        self.waiting.manual < BY_HAND_MAX
+        self.waiting.manual < BY_HAND_MAX && self.receivers.call_count() < CALLS_MAX
     }
 
     /// How many runs wait until their nodes accept them.
@@ -90,7 +93,7 @@ impl Dispatch {
         for (&key, tracked) in runs.by_ref().take(COUNTED_AT_ONCE) {
             counts.last = Some(key);
             let count = match tracked.contact {
-                _ if state.open_run(key.1).is_none() => continue,
+                _ if state.open_run(key.1).is_none() || self.awaits_slot(key.1) => continue,
                 _ if state.is_to_end(key.1) => &mut counts.terminating,
                 RunContact::Starting => &mut counts.starting,
                 _ if tracked.has_started => &mut counts.running,
@@ -117,6 +120,7 @@ impl Dispatch {
             self.conditions.remove(&node);
             self.conditions.extend(condition.map(|condition| (node, condition)));
             self.moves.want_search();
+            self.review_calls(node);
         }
     }
 
@@ -126,6 +130,7 @@ impl Dispatch {
         self.moves.want_search();
         if self.condition(node).is_some_and(|it| it.cause == Impairment::NoResponse) {
             self.conditions.remove(&node);
+            self.review_calls(node);
         }
     }
 
@@ -234,7 +239,8 @@ impl Dispatch {
     }
 
     /// Like [`Dispatch::running_since`], for judging a job. A run that the leader cannot know about
-    /// for a moment counts as just started, so that it makes its job neither late nor long.
+    /// for a moment counts as just started, so that it makes its job neither late nor long. So
+    /// does a callback that waits while others reach its receiver.
     pub fn presumed_start(&self, execution: &Execution, now: Now) -> Option<Wall> {
         let node = execution.run.node;
         let is_unheard = match self.contact(execution.id()) {
@@ -242,8 +248,13 @@ impl Dispatch {
                 now.mono.since(self.began) < NODES_HEARD_WITHIN || self.is_reachable(node)
             }
             RunContact::Running(_) => !self.has_reported_ends(node, now.mono),
+            RunContact::Concluding if self.moves.contains(execution.id()) => {
+                self.is_reachable(node) || self.receivers.slot(execution.id()).is_some()
+            }
             RunContact::Concluding => self.is_reachable(node),
-            RunContact::Unsent | RunContact::Ordered | RunContact::Starting => false,
+            RunContact::Unsent | RunContact::Ordered | RunContact::Starting => {
+                return self.is_in_moving_queue(execution.id(), now).then_some(now.wall);
+            }
         };
         if is_unheard {
             return rules::leader_hears_nodes_first().then_some(now.wall);
@@ -259,8 +270,9 @@ impl Dispatch {
     }
 
     /// Begins to keep what the leader knows about `run`.
-    pub(super) fn track(&mut self, run: RunId, tracked: Tracked) {
+    pub(super) fn track(&mut self, state: &State, run: RunId, tracked: Tracked) {
         self.runs.insert((run.node, run), tracked);
+        self.add_call(state, run);
     }
 
     /// Notes what the leader knows about a run now.
@@ -275,6 +287,8 @@ impl Dispatch {
         if contact == RunContact::Ordered {
             *waiting += 1;
         }
+        let may_be_open = !matches!(contact, RunContact::Unsent | RunContact::Concluding);
+        self.receivers.set_slot(run, if may_be_open { Slot::Held } else { Slot::Unneeded });
         self.loads.update(run.node, before, contact);
         if self.loads.of(run.node).excess() > 0 && self.sessions.len() > 1 {
             self.moves.want_relief();

@@ -5,11 +5,13 @@
 //! asks the nodes about them. The node calls this module for applied records, sessions and reports,
 //! and does what [`Dispatch::poll`] returns.
 
+mod callbacks;
 mod contacts;
 mod files;
 mod load;
 mod moves;
 mod queued;
+mod receivers;
 mod results;
 mod retries;
 mod start;
@@ -24,6 +26,7 @@ use files::FileChecks;
 use load::Loads;
 use moves::PendingMoves;
 use queued::QueueDeadlines;
+use receivers::Receivers;
 use retries::PendingRetries;
 
 use bellwether_base::exec::order::StartStage;
@@ -70,8 +73,8 @@ pub enum RunContact {
     /// The node has not reported the run to this leader yet, and was asked about it.
     Nothing,
     /// The run was claimed by this leader, or has certainly not started before. It can't be ordered
-    /// yet, because its node has no session, or must not be ordered yet, because it is a retry or
-    /// its file may have changed.
+    /// yet, because its node has no session, or must not be ordered yet, because it is a retry, its
+    /// file may have changed, or its receiver has no free slot.
     Unsent,
     /// The order was sent in the current session of the node, which has not accepted it yet.
     Ordered,
@@ -147,6 +150,7 @@ pub struct Dispatch {
     retries: PendingRetries,
     moves: PendingMoves,
     loads: Loads,
+    receivers: Receivers,
     files: FileChecks,
     /// The runs in `runs` that were given up as lost.
     lost: BTreeSet<RunId>,
@@ -189,7 +193,7 @@ impl Dispatch {
             let contact = RunContact::Nothing;
             let not_before = not_before(state, job, run, now);
             let manual = is_manual(state, job, run);
-            new.track(run, Tracked::new(contact, manual, not_before, deadline));
+            new.track(state, run, Tracked::new(contact, manual, not_before, deadline));
             new.checks.arm(now.mono + LOST_GRACE, run);
             if state.lost_run(run).is_some() {
                 new.lost.insert(run);
@@ -221,11 +225,15 @@ impl Dispatch {
                 self.retries.forget(*run);
                 self.killed(*run, now);
             }
-            StateChange::JobDeleted(job) => self.job_deleted(state, *job, now),
+            StateChange::JobDeleted(job) => {
+                self.job_deleted(state, *job, now);
+                self.cancel_waiting_calls(state, *job, now);
+            }
             StateChange::Restored(jobs) => {
                 for (_, job, how) in jobs.iter() {
                     if *how == Restored::Removed {
                         self.job_deleted(state, *job, now);
+                        self.cancel_waiting_calls(state, *job, now);
                     }
                 }
             }
@@ -263,6 +271,7 @@ impl Dispatch {
                 tracked.session_deadline = None;
             }
             match self.contact(run) {
+                RunContact::Unsent if self.awaits_slot(run) => {}
                 RunContact::Unsent if self.is_overtaken(state, run, now) => {
                     self.decide(run, FinalState::Missed, Reason::Unreachable, now);
                 }
@@ -295,6 +304,7 @@ impl Dispatch {
         if self.sessions.remove(&node) {
             self.away.insert(node, now.mono);
             self.moves.want_search();
+            self.receivers.node_changed(node);
             for run in self.runs_of(node) {
                 self.checks.arm(now.mono + LOST_GRACE, run);
                 // A run that waits for a node without a session must not delay runs of others.
@@ -315,6 +325,9 @@ impl Dispatch {
         if self.waits_for_disk || self.tasks.len() >= ORDERS_PER_TURN {
             return None;
         }
+        if self.receivers.may_grant() {
+            return Some(self.began);
+        }
         let next =
             [self.checks.next_deadline(), self.queued.next_deadline(), self.moves.next_relief()];
         next.into_iter().flatten().min()
@@ -327,11 +340,15 @@ impl Dispatch {
         if self.waits_for_disk {
             return;
         }
+        self.grant_slots(state, now);
         self.end_late_waits(state, now);
         self.search_moves(state, now);
         self.relieve_full_nodes(state, now);
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
+            if self.awaits_slot(run) {
+                continue;
+            }
             let tracked = match self.runs.get(&(run.node, run)) {
                 Some(tracked) if state.open_run(run).is_some() => tracked,
                 Some(_) | None => {
@@ -587,6 +604,8 @@ impl Dispatch {
             self.checks.arm(tracked.waits_until(state, run.node, now), run);
         } else if now.mono >= tracked.deadline {
             self.miss(state, run, Reason::Unreachable, now);
+        } else if self.needs_slot(run) {
+            self.queue_call(state, run, now);
         } else {
             let spec = state.fire(job, run.group).and_then(launch::claimed_spec);
             self.order(state, job, run, spec.as_ref(), now);

@@ -193,6 +193,7 @@ impl Dispatch {
         let is_awaited = self.forget_move(from);
         if from != to {
             let before = self.runs.remove(&(from.node, from));
+            self.receivers.remove(from);
             self.limit_wait(state, job, from, now);
             self.limit_wait(state, job, to, now);
             // A run that has just left a queue gets a new deadline.
@@ -200,7 +201,11 @@ impl Dispatch {
             if let Some(Tracked { manual, not_before, deadline, .. }) = before
                 && keeps_times
             {
-                self.track(to, Tracked::new(RunContact::Unsent, manual, not_before, deadline));
+                self.track(
+                    state,
+                    to,
+                    Tracked::new(RunContact::Unsent, manual, not_before, deadline),
+                );
             }
         } else if is_awaited {
             self.note(to, RunContact::Unsent);

@@ -1,5 +1,5 @@
 //! Releases a run when its offset has passed. Limits how long a run waits for the run that it
-//! replaces, or for its lock.
+//! replaces, for its lock, or for a slot at its receiver.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,7 @@ impl QueueDeadlines {
         Some(run)
     }
 
-    fn set(&mut self, run: RunId, deadline: Option<Mono>) {
+    pub(super) fn set(&mut self, run: RunId, deadline: Option<Mono>) {
         if let Some(before) = self.of_runs.remove(&run) {
             self.in_order.remove(&(before, run));
         }
@@ -60,6 +60,10 @@ impl Dispatch {
     /// Follows the runs that the last applied record has moved into a queue or out of one.
     pub(super) fn update_waits(&mut self, state: &State, now: Now) {
         for run in state.ended() {
+            if run.ending.end == FinalState::Succeeded {
+                self.receivers.note_success(run.execution.id(), now.mono);
+            }
+            self.receivers.remove(run.execution.id());
             self.forget_move(run.execution.id());
             self.files.forget(run.execution.id());
         }
@@ -77,6 +81,10 @@ impl Dispatch {
     pub(super) fn end_late_waits(&mut self, state: &State, now: Now) {
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some(run) = self.queued.pop_due(now.mono) else { return };
+            if self.awaits_slot(run) {
+                self.miss_slot(state, run, now);
+                continue;
+            }
             let ending = match state.queue_of(run) {
                 Some(Queue::Offset) => {
                     self.append(Record::Release(run));

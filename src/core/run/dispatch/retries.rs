@@ -156,7 +156,7 @@ impl Dispatch {
         let not_before = not_before(state, job, run, now);
         let manual = is_manual(state, job, run);
         let deadline = now.mono + left;
-        self.track(run, Tracked::new(contact, manual, not_before, deadline));
+        self.track(state, run, Tracked::new(contact, manual, not_before, deadline));
         self.order_when_possible(state, run, now);
     }
 }

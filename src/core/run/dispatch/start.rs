@@ -138,12 +138,14 @@ impl Dispatch {
                 tracked.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
             }
             let waits_until = tracked.waits_until(state, run.node, now);
-            self.track(run, tracked);
+            self.track(state, run, tracked);
             if self.try_move(state, job, run, now) {
                 // Its move may have been decided while it was queued.
                 self.note(run, RunContact::Concluding);
             } else if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
                 self.checks.arm(not_before, run);
+            } else if self.sessions.contains(&run.node) && self.needs_slot(run) {
+                self.queue_call(state, run, now);
             } else if self.sessions.contains(&run.node) {
                 self.order(state, job, run, spec.as_ref(), now);
             } else if rules::run_waits_for_session() {

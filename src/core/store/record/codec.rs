@@ -187,7 +187,7 @@ impl Ending {
     /// The oldest schema in which it can be written.
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
-            Some(Reason::FinalStatus) => Gate::CALLBACKS.schema(),
+            Some(Reason::FinalStatus | Reason::FullReceiver) => Gate::CALLBACKS.schema(),
             Some(Reason::FullNode(_)) => Feature::FullNodes.schema(),
             Some(Reason::Transient) => Feature::Absences.schema(),
             Some(Reason::Unit(_)) => Feature::SystemdReasons.schema(),
@@ -404,6 +404,7 @@ variants!(Reason "reason" {
     FullNode = 24 "full_node" (limit as "max_running"),
     Transient = 25 "transient",
     FinalStatus = 26 "final_status",
+    FullReceiver = 27 "full_receiver",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });

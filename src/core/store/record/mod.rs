@@ -555,6 +555,8 @@ pub enum Reason {
     Transient,
     /// The response has a status that `finalCode` lists, so the run is not retried.
     FinalStatus,
+    /// The callback has waited for its `lock_timeout` while its receiver was at `max-callbacks`.
+    FullReceiver,
 }
 
 /// Why a run did not get its lock.

@@ -524,7 +524,7 @@ fn a_node_gets_no_order_that_its_version_cannot_read() {
         let manual = false;
         let not_before = at(10).mono;
         let deadline = at(70).mono;
-        dispatch.track(run, Tracked::new(contact, manual, not_before, deadline));
+        dispatch.track(&State::new(), run, Tracked::new(contact, manual, not_before, deadline));
         dispatch.order(&state, job, run, launch::claimed_spec(fire).as_ref(), at(10));
         assert_eq!(polled(&mut dispatch), wanted, "{schema}");
     }

@@ -1,0 +1,160 @@
+//! Orders a callback only when its receiver has a free slot.
+//!
+//! The queue is not in the journal. A call that waits is an open run that is
+//! [`Unsent`](RunContact::Unsent), so it can move, and be killed. A new leader learns from the
+//! nodes which calls have not started, and queues them again.
+
+use std::time::Duration;
+
+use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_job::{Gate, SpecReader, callback};
+
+use super::receivers::Slot;
+use super::{Dispatch, RunContact, SESSIONS_WITHIN};
+use crate::run::launch;
+use crate::store::{FinalState, Fire, Job, Reason, Run, State};
+
+/// Most slots that are granted in one turn.
+const GRANTS_PER_TURN: usize = 1_024;
+/// For how long after a success its receiver counts as working, beyond the start deadline. A new
+/// leader waits this long for the first success.
+const SUCCESS_WITHIN: Duration = Duration::from_secs(60);
+
+impl Dispatch {
+    /// Sets `max-callbacks`. Call this directly after [`Dispatch::new`].
+    #[doc(hidden)]
+    pub fn limit_callbacks(&mut self, state: &State, limit: usize, now: Now) {
+        self.receivers.limit = limit;
+        for (run, _) in state.open_runs().filter(|&(run, _)| !state.is_queued(run)) {
+            if self.add_call(state, run) {
+                // Its node has yet to say whether it is open, or has been waiting.
+                self.receivers.set_slot(run, Slot::Held);
+                self.extend_deadline(state, run, now);
+            }
+        }
+    }
+
+    /// The receiver at which `run` waits for a slot.
+    #[doc(hidden)]
+    pub fn awaited_receiver(&self, run: RunId) -> Option<&str> {
+        if self.awaits_slot(run) { self.receivers.name(run) } else { None }
+    }
+
+    pub(super) fn awaits_slot(&self, run: RunId) -> bool {
+        self.receivers.slot(run) == Some(Slot::Awaited)
+    }
+
+    /// Applies the limit to `run` if it is a callback. Returns whether it does.
+    pub(super) fn add_call(&mut self, state: &State, run: RunId) -> bool {
+        if self.receivers.limit == 0 {
+            return false;
+        }
+        let Some((fire, stored)) = find(state, run) else { return false };
+        let Some(receiver) = callback::receiver(&fire.spec) else { return false };
+        let start_deadline = SpecReader::new(&fire.spec).start_deadline().get();
+        let since = stored.not_before.unwrap_or(fire.claimed);
+        self.receivers.add(run, &receiver, since, start_deadline);
+        true
+    }
+
+    /// Whether `run` must not be ordered, because it has no slot.
+    pub(super) fn needs_slot(&self, run: RunId) -> bool {
+        self.receivers.slot(run).is_some_and(|slot| slot != Slot::Held)
+    }
+
+    /// Lets `run`, which could otherwise be ordered, wait for a slot.
+    pub(super) fn queue_call(&mut self, state: &State, run: RunId, now: Now) {
+        self.receivers.set_slot(run, Slot::Awaited);
+        let until = self.extend_deadline(state, run, now);
+        // At first, a new leader counts the slots of calls that may not be open.
+        self.queued.set(run, Some(until.max(self.began + SESSIONS_WITHIN)));
+    }
+
+    /// Keeps the start deadline of `run` from passing while it may wait for a slot. Returns the end
+    /// of that wait.
+    fn extend_deadline(&mut self, state: &State, run: RunId, now: Now) -> Mono {
+        let left =
+            find(state, run).and_then(|(fire, it)| launch::lock_time_left(fire, it, now.wall));
+        let until = now.mono + left.unwrap_or_default();
+        if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
+            tracked.deadline = tracked.deadline.max(until);
+            tracked.session_deadline = None;
+        }
+        until
+    }
+
+    /// Orders the calls whose turn has come. Their start deadline begins now.
+    pub(super) fn grant_slots(&mut self, state: &State, now: Now) {
+        for _ in 0..GRANTS_PER_TURN {
+            let is_working = |node| {
+                self.sessions.contains(&node)
+                    && self.conditions.get(&node).is_none_or(|it| !it.cause.stops_runs())
+            };
+            let Some(run) = self.receivers.grant(is_working) else { return };
+            let deadline = now.mono + self.receivers.start_deadline(run);
+            if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
+                tracked.deadline = deadline;
+            }
+            // Orders would pile up at an impaired node, and start together when it works again.
+            if is_working(run.node) {
+                self.order_when_possible(state, run, now);
+            } else if let Some(job) = state.open_run(run)
+                && !self.try_move(state, job, run, now)
+            {
+                self.checks.arm(deadline, run);
+            }
+            if self.contact(run) == RunContact::Unsent {
+                self.receivers.set_slot(run, Slot::Unneeded);
+            }
+        }
+    }
+
+    /// Handles a new condition of `node`: its slots may no longer count, or the calls that have
+    /// left the queue to wait for it may return there.
+    pub(super) fn review_calls(&mut self, node: NodeId) {
+        self.receivers.node_changed(node);
+        if self.receivers.call_count() == 0 || !self.can_start(node) {
+            return;
+        }
+        for run in self.runs_of(node) {
+            if self.receivers.slot(run) == Some(Slot::Unneeded) {
+                self.checks.arm(self.began, run);
+            }
+        }
+    }
+
+    /// Ends `run`, which has waited for a slot for its `lock_timeout`.
+    pub(super) fn miss_slot(&mut self, state: &State, run: RunId, now: Now) {
+        let is_readable = state.supports(Gate::CALLBACKS);
+        let why = if is_readable { Reason::FullReceiver } else { Reason::DeadlinePassed };
+        self.decide(run, FinalState::Missed, why, now);
+    }
+
+    /// Skips the waiting calls of a job that a user has deleted, like runs that wait for a lock.
+    pub(super) fn cancel_waiting_calls(&mut self, state: &State, job: JobId, now: Now) {
+        for run in state.job_or_deleted(job).into_iter().flat_map(Job::open_runs) {
+            if self.awaits_slot(run) {
+                self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
+            }
+        }
+    }
+
+    /// Whether `run` waits for a slot or has just got it, and calls to its receiver succeed.
+    pub(super) fn is_in_moving_queue(&self, run: RunId, now: Now) -> bool {
+        if self.receivers.slot(run).is_none_or(|slot| slot == Slot::Unneeded) {
+            return false;
+        }
+        let expected = match self.receivers.last_success(run) {
+            Some(success) => success + self.receivers.start_deadline(run),
+            None => self.began,
+        };
+        now.mono < expected + SUCCESS_WITHIN
+    }
+}
+
+/// The open `run` with its fire.
+fn find(state: &State, run: RunId) -> Option<(&Fire, &Run)> {
+    let fire = state.fire(state.open_run(run)?, run.group)?;
+    Some((fire, fire.run(run)?))
+}

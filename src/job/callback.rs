@@ -1,0 +1,30 @@
+//! A *callback* is an HTTP job with a one-off time.
+
+use bellwether_cron::one_off_time;
+
+use crate::fields::config::URL;
+use crate::fields::http::is_request;
+use crate::fields::process::Executor;
+use crate::fields::url::Url;
+use crate::spec::Spec;
+use crate::spec::reader::SpecReader;
+
+/// Whether the definition with the canonical form `stored` is that of a callback.
+pub fn is_callback(stored: &[u8]) -> bool {
+    is_request(stored) && one_off_time(&SpecReader::new(stored).schedule().get()).is_some()
+}
+
+/// The scheme, the host and the port that such a definition calls; `None` for all other jobs.
+pub fn receiver(stored: &[u8]) -> Option<String> {
+    if !is_callback(stored) {
+        return None;
+    }
+    let config = SpecReader::new(stored).executor_config().get();
+    Some(Url::parse(config.get(URL)?).ok()?.receiver())
+}
+
+impl Spec {
+    pub(crate) fn is_callback(&self) -> bool {
+        self.executor == Executor::Http && one_off_time(&self.schedule).is_some()
+    }
+}
