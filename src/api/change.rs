@@ -32,6 +32,8 @@ pub(super) const HIDDEN_CHILD: &str = "a job that is not yours";
 pub(super) enum Change {
     /// Creates or replaces a job.
     Put(Authorized<JobPut>),
+    /// Replaces a callback, and withdraws what it has yet to send.
+    Withdrawal(Authorized<JobPut>),
     /// Stores the earlier version `to` of a job again.
     Rollback { put: Authorized<JobPut>, to: u64 },
     /// Deletes a job, and with `kill` stops its open runs.
@@ -312,6 +314,7 @@ impl From<Change> for Record {
     fn from(change: Change) -> Self {
         match change {
             Change::Put(put) => Self::JobPut(put.0),
+            Change::Withdrawal(put) => Self::Withdrawal(put.0),
             Change::Rollback { put, to } => Self::Rollback(Box::new(Rollback { to, put: put.0 })),
             Change::Delete { job, kill } => Self::JobDelete { job: job.0, kill },
             Change::ClearHistory(job) => Self::HistoryCleared(job.0),

@@ -58,7 +58,7 @@ fn is_past_killing(view: &ApiView<'_>, execution: &Execution) -> bool {
     let may_continue = view.state.open_run(run).is_some()
         || view.state.owed_retry(run).is_some()
         || view.state.lost_run(run).is_some();
-    execution.run.killed != Killed::No || !may_continue
+    execution.run.killed.ends_process() || !may_continue
 }
 
 fn give_up(view: &ApiView<'_>, execution: &mut Execution) -> Result<Change, ApiError> {

@@ -254,6 +254,8 @@ pub(crate) const EXTEND: Param =
     flag("extend", "Change nothing if an earlier suspension lasts at least as long");
 pub(crate) const KILL: Param =
     flag("kill", "Also kill the open runs and leftover processes of the job");
+pub(crate) const WITHDRAW: Param =
+    flag("kill", "Withdraw the call or retry that a callback still waits to send");
 pub(crate) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
 pub(crate) const FORCE_RERUN: Param =
     flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");

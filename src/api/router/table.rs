@@ -20,7 +20,7 @@ use super::params::{
     NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE,
     PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
     SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER,
-    VERSION, WAIT, WITHOUT_NEXT,
+    VERSION, WAIT, WITHDRAW, WITHOUT_NEXT,
 };
 use super::route::Scoping::{Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
@@ -80,7 +80,7 @@ fn jobs_routes() -> Vec<Route> {
     let stores = |method, path, handler| Route {
         status: 201,
         ..changes(method, path, Role::Write, ReplyBody::Job, handler)
-            .takes(&[RUN_ON_CREATE, FIELDS])
+            .takes(&[RUN_ON_CREATE, WITHDRAW, FIELDS])
             .with(BodyKind::Job)
     };
     let merges = |path| stores(Patch, path, edit::merge).with(BodyKind::JobKeys);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_base::time::Wall;
 use bellwether_core::run::dispatch::{Dispatch, RunContact};
 use bellwether_core::run::launch::node_name;
-use bellwether_core::store::{Execution, Impairment, Killed, RunState};
+use bellwether_core::store::{Execution, Impairment, RunState};
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::duration;
 
@@ -91,7 +91,7 @@ impl OpenRun {
                 }
             }
         }
-        if execution.run.killed != Killed::No {
+        if execution.run.killed.ends_process() {
             run.state = ExecutionState::Terminating;
         }
         Some(run)

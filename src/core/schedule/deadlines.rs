@@ -115,7 +115,7 @@ impl RecentRuns {
                 None if !due.is_open() && due.is_done() => recent.add_idle(&due),
                 None => {}
             }
-            if !recent.was_idle && is_expected_in_time(&due) {
+            if !recent.was_idle && is_expected_in_time(job, &due) {
                 recent.add_uncovered(&due);
                 uncovered.push(due);
             }
@@ -311,12 +311,13 @@ fn is_counted(execution: &Execution) -> bool {
 }
 
 /// Whether the schedule expects a success of `due`. A due time that has only reruns does not count:
-/// it may be a backfill, which has no deadline.
-fn is_expected_in_time(due: &DueTime<'_>) -> bool {
+/// it may be a backfill, which has no deadline. Nor does the former time of a callback.
+fn is_expected_in_time(job: &Job, due: &DueTime<'_>) -> bool {
     let is_scheduled = matches!(due.trigger(), FireTrigger::Schedule | FireTrigger::Catchup);
     let is_cancelled =
         due.worst().is_some_and(|(_, ending)| ending.reason == Some(Reason::Suspended));
-    is_scheduled && !is_cancelled
+    let is_postponed = !due.is_open() && job.is_postponed_from(due.at);
+    is_scheduled && !is_cancelled && !is_postponed
 }
 
 /// Whether `job` has counted more successes and errors than this number of `runs` explains.

@@ -278,6 +278,7 @@ impl State {
             }
             Record::Node(member) => self.put_member(member, index, wall),
             Record::JobPut(put) => self.put_job(put, index, wall),
+            Record::Withdrawal(put) => self.put_and_withdraw(put, index, wall),
             Record::Rollback(rollback) => self.put_job(rollback.put, index, wall),
             Record::JobReturn(returned) => self.return_job(*returned, index, wall),
             Record::JobDelete { job, kill } => self.delete_job(job, kill, wall),

@@ -56,11 +56,11 @@ impl State {
 
     /// Whether an operator asked to end the run and it may still be alive.
     pub fn is_to_end(&self, run: RunId) -> bool {
-        self.open_or_lost(run).is_some_and(|run| run.killed != Killed::No)
+        self.open_or_lost(run).is_some_and(|run| run.killed.ends_process())
     }
 
     /// The run `id`, if it is open, or was given up but may still be alive.
-    fn open_or_lost(&self, id: RunId) -> Option<Run> {
+    pub(super) fn open_or_lost(&self, id: RunId) -> Option<Run> {
         if let Some(job) = self.open_run(id)
             && let Some(fire) = self.fire(job, id.group)
         {

@@ -37,7 +37,7 @@ impl Record {
             Self::Claim(claim) => Affected::DueTimes(claim.job),
             Self::Skip(skip) => Affected::DueTimes(skip.job),
             Self::ClockReturned(returned) => Affected::DueTimes(returned.job),
-            Self::JobPut(put) => Affected::JobNamed(&put.name),
+            Self::JobPut(put) | Self::Withdrawal(put) => Affected::JobNamed(&put.name),
             Self::Rollback(rollback) => Affected::JobNamed(&rollback.put.name),
             Self::JobReturn(returned) => Affected::JobNamed(&returned.put.name),
             Self::JobDelete { job, .. }

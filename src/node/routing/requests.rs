@@ -224,7 +224,7 @@ fn has_space_for(record: &Record, state: &State, space: DiskSpace) -> bool {
 /// cluster may be the way out.
 fn adds_work(action: &ApiAction, state: &State) -> bool {
     let ApiAction::Change(change) = action else { return true };
-    matches!(change.record, Record::Claim(_) | Record::JobPut(_))
+    matches!(change.record, Record::Claim(_) | Record::JobPut(_) | Record::Withdrawal(_))
         && !stops_work(&change.record, state)
 }
 
@@ -234,7 +234,7 @@ fn starts_work(record: &Record, state: &State) -> bool {
         Record::Claim(_) | Record::Operation(Operation::Unpause | Operation::Drain(_, false)) => {
             true
         }
-        Record::JobPut(put) => {
+        Record::JobPut(put) | Record::Withdrawal(put) => {
             !put.facts.disabled && state.job_named(&put.name).is_some_and(|job| job.facts.disabled)
         }
         _ => false,
@@ -255,7 +255,7 @@ fn stops_work(record: &Record, state: &State) -> bool {
                 | Operation::PauseUntil(..)
                 | Operation::Silence(..)
         ),
-        Record::JobPut(put) => {
+        Record::JobPut(put) | Record::Withdrawal(put) => {
             put.facts.disabled && state.job_named(&put.name).is_some_and(|job| !job.facts.disabled)
         }
         Record::JobDelete { .. } => true,

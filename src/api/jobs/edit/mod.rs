@@ -21,6 +21,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain};
 use bellwether_cron::{self as cron, civil, moment::Direction};
 use bellwether_http::Response;
+use bellwether_job::callback::is_callback;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::warnings::NEVER_FIRES;
 use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
@@ -39,7 +40,7 @@ use crate::jobs::read::render;
 use crate::jobs::stored::stored_spec;
 use crate::response::etag::check_version;
 use crate::response::fields::Fields;
-use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE};
+use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE, WITHDRAW};
 use crate::runs::leftovers::after_deletion;
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
@@ -48,6 +49,16 @@ use overdue::Overdue;
 
 /// Most child jobs that an error message lists when they prevent the deletion of their parent job.
 const CHILDREN_SHOWN_MAX: usize = 10;
+
+/// How a definition is stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PutKind {
+    Plain,
+    /// It replaces a callback, whose waiting calls are withdrawn.
+    Withdrawal,
+    /// It is this earlier version.
+    Rollback(u64),
+}
 
 /// POST and PUT: replaces the whole definition by the body of the request, or creates the job.
 pub(crate) fn replace(call: &Call<'_>) -> Handled {
@@ -148,19 +159,27 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     check_links(call, job.spec())?;
     warnings.extend(launcher_warning(view, job.spec()));
     warnings.extend(crate::jobs::notify::recipients::notify_warnings(view, job.spec()));
+    let withdraws = call.has(&WITHDRAW) && stored.is_some_and(|job| is_callback(&job.spec));
+    if call.has(&WITHDRAW) && stored.is_some() && !withdraws {
+        warnings.push("kill: has no effect, because the job is no callback".into());
+    }
+    let kind = if withdraws { PutKind::Withdrawal } else { PutKind::Plain };
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
-    let then = StoredJobResponse {
+    let mut then = StoredJobResponse {
         status: 201,
         warnings,
         fields,
         run_once,
         ..StoredJobResponse::default()
     };
+    let mut times = times(old.as_ref(), job.spec(), view.now.wall.second());
     match overdue::of(view, stored, job.spec()) {
         Some(Overdue::Runs(at)) => {
             job.warnings.retain(|warning| warning != NEVER_FIRES);
             if run_once == RunOnce::No {
-                return store_overdue(call, job, at, then);
+                // As if the job had been stored just before its only due time.
+                times = Times { mark: Some(at.plus(-1)), anchor: Some(at.plus(-1)) };
+                then.is_overdue = true;
             }
         }
         Some(_) if run_once == RunOnce::Wanted => {}
@@ -168,15 +187,7 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
         Some(Overdue::TooLate) => job.warnings.push(overdue::TOO_LATE.into()),
         None => {}
     }
-    let times = times(old.as_ref(), job.spec(), view.now.wall.second());
-    store(call, job, times, then)
-}
-
-/// Stores `job` as if that had been done just before its only due time `at`.
-fn store_overdue(call: &Call<'_>, job: ValidJob, at: Second, then: StoredJobResponse) -> Handled {
-    let before = Some(at.plus(-1));
-    let then = StoredJobResponse { is_overdue: true, ..then };
-    store(call, job, Times { mark: before, anchor: before }, then)
+    store(call, job, times, then, kind)
 }
 
 /// Refuses to create a job beyond [`JOBS_MAX`]. `stored` is the job that would be replaced.
@@ -231,25 +242,20 @@ fn set_disabled(call: &Call<'_>, disabled: bool, since: Option<Second>) -> Handl
     let now = call.view.now.wall.second();
     // The leader never moves the mark before a decided due time.
     let times = times(Some(&old), job.spec(), since.map_or(now, |since| since.min(now)));
-    store(call, job, times, then)
+    store(call, job, times, then, PutKind::Plain)
 }
 
 /// Authorizes and stores `job`.
-fn store(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobResponse) -> Handled {
-    store_as(call, job, times, then, Change::Put)
-}
-
-/// The same, with the kind of `change` that the audit log is to show.
-fn store_as(
+fn store(
     call: &Call<'_>,
     job: ValidJob,
     times: Times,
     then: StoredJobResponse,
-    change: impl FnOnce(Authorized<JobPut>) -> Change,
+    kind: PutKind,
 ) -> Handled {
     let put = call.editor().put(call.view, &job, times)?;
     let stored = call.view.state.job_named(&put.name);
-    let effects = stored.map(|stored| about_effects(call.view, stored, job.spec(), &put));
+    let effects = stored.map(|stored| about_effects(call.view, stored, job.spec(), &put, kind));
     let mut effects = effects.unwrap_or_default();
     if let Some(lock) = locks::joined(call.view, job.spec()) {
         effects.extend(locks::about_sharing(call.view, job.spec(), &lock));
@@ -257,11 +263,18 @@ fn store_as(
     let warnings = [effects, job.warnings, then.warnings].concat();
     let then = StoredJobResponse { warnings, ignored: job.ignored, ..then };
     // The response to a request with a key is kept, and only a record can do that.
-    if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key()) {
+    if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key())
+        && (kind != PutKind::Withdrawal || job.runs_to_withdraw(&put.spec).is_empty())
+    {
         return Ok(unchanged(call, job, put, then));
     }
     let lock = ChangeKey::Job(put.name.clone());
-    let mut action = call.change(lock, change(put), OnApplied::Stored(then));
+    let change = match kind {
+        PutKind::Plain => Change::Put(put),
+        PutKind::Withdrawal => Change::Withdrawal(put),
+        PutKind::Rollback(to) => Change::Rollback { put, to },
+    };
+    let mut action = call.change(lock, change, OnApplied::Stored(then));
     if let ApiAction::Change(change) = &mut action {
         change.settle = stored.map(|job| job.id);
     }
@@ -269,7 +282,13 @@ fn store_as(
 }
 
 /// The warnings about what `new` does to the suspension of `stored`, and about its queued runs.
-fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> Vec<String> {
+fn about_effects(
+    view: &ApiView<'_>,
+    stored: &Job,
+    new: &Spec,
+    put: &JobPut,
+    kind: PutKind,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     if stored.facts.disabled
         && let Ok(old) = stored_spec(stored)
@@ -289,7 +308,17 @@ fn about_effects(view: &ApiView<'_>, stored: &Job, new: &Spec, put: &JobPut) -> 
         }
     }
     let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
-    if new.disabled || is_edited {
+    if kind == PutKind::Withdrawal {
+        let is_over =
+            cron::one_off_time(&new.schedule).is_some_and(|at| at <= stored.decided_until);
+        if is_over && !stored.runs_to_withdraw(&put.spec).is_empty() {
+            let name = &stored.name;
+            warnings.push(format!(
+                "kill: the callback has no new time; to send a withdrawn call: bellwether run \
+                 {name}"
+            ));
+        }
+    } else if new.disabled || is_edited {
         let is_cancelled = |run| new.disabled && view.state.queue_of(run) == Some(Queue::Offset);
         let queued = view.queued_runs(stored).filter(|&run| !is_cancelled(run)).count();
         warnings.extend(about_queued(queued, Some(&stored.name)));

@@ -18,7 +18,7 @@ use bellwether_job::{JobField, Spec, SpecReader, ValidJob};
 use bellwether_json::object::ToJson;
 
 use super::takeover::user_of;
-use super::{check_count, check_links, store_as, times};
+use super::{PutKind, check_count, check_links, store, times};
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::definition::{known_body, malformed};
@@ -160,7 +160,7 @@ pub(crate) fn rollback(call: &Call<'_>) -> Handled {
         let user = user_of(job.spec());
         then.warnings.push(format!("run_as_user: the job and its history now belong to {user}"));
     }
-    store_as(call, job, times, then, |put| Change::Rollback { put, to: version })
+    store(call, job, times, then, PutKind::Rollback(version))
 }
 
 /// Checks the `version`, with the definition `spec`, that was chosen for a client that named none.

@@ -252,6 +252,10 @@ impl Dispatch {
         }
         self.update_waits(state, now);
         self.start_queued(state, scheduler, now);
+        // Last, because the same record may have taken one of the runs from a queue.
+        if let StateChange::JobPut(job) = change {
+            self.withdraw_calls(state, *job, now);
+        }
     }
 
     /// Handles the beginning of the session of `node`: asks about the runs that the node may know,
@@ -471,7 +475,7 @@ impl Dispatch {
         if state.open_run(run).is_none() {
             // The run was given up as lost, so its state no longer matters.
             self.decide(run, FinalState::Missed, Reason::Unreachable, now);
-        } else if state.is_to_end(run) {
+        } else if state.is_to_end(run) || (state.is_withdrawn(run) && !is_ordered) {
             self.decide(run, FinalState::Skipped, Reason::Killed, now);
         } else if run.attempt > 1 && state.job(job).is_none() {
             self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);

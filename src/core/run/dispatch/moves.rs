@@ -213,7 +213,7 @@ impl Dispatch {
         if self.contact(to) != RunContact::Unsent {
             return;
         }
-        if state.is_to_end(to) {
+        if state.is_to_end(to) || state.is_withdrawn(to) {
             self.killed(to, now);
         } else if state.job(job).is_none() {
             self.job_deleted(state, job, now);
@@ -253,7 +253,7 @@ impl Dispatch {
     }
 
     /// Whether a run has no order, or its node can be asked to give the order back.
-    fn may_be_taken_back(&self, state: &State, node: NodeId, tracked: &Tracked) -> bool {
+    pub(super) fn may_be_taken_back(&self, state: &State, node: NodeId, tracked: &Tracked) -> bool {
         let may_be_asked = self.sessions.contains(&node)
             && Feature::Conditions.is_in(launch::schema_of(state, node))
             && !tracked.is_withdrawing;
@@ -268,7 +268,14 @@ impl Dispatch {
             self.moves.decided.insert(run, node);
             self.loads.move_decided(node);
             self.append(Record::Move { run, node });
-        } else if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
+        } else {
+            self.take_back(run);
+        }
+    }
+
+    /// Asks the node of `run` to give its order back.
+    pub(super) fn take_back(&mut self, run: RunId) {
+        if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
             tracked.is_withdrawing = true;
             self.send(run, SessionBody::Withdraw);
         }

@@ -1,5 +1,5 @@
-//! Ends the runs that a user has killed or whose job was deleted. Also asks about lost runs, whose
-//! node was unreachable for too long.
+//! Ends the runs that a user has killed or withdrawn, or whose job was deleted. Also asks about
+//! lost runs, whose node was unreachable for too long.
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
@@ -21,6 +21,21 @@ impl Dispatch {
                 self.killed(run, now);
             } else if run.attempt > 1 && self.contact(run) == RunContact::Unsent {
                 self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
+            }
+        }
+    }
+
+    /// Skips the withdrawn runs of `job` that have no order, and takes back the orders of those
+    /// that may have no process.
+    pub(super) fn withdraw_calls(&mut self, state: &State, job: JobId, now: Now) {
+        self.retries.forget_cancelled(state, job);
+        let open = state.job(job).into_iter().flat_map(Job::open_runs);
+        for run in open.filter(|run| state.is_withdrawn(*run)) {
+            let Some(tracked) = self.runs.get(&(run.node, run)) else { continue };
+            if tracked.contact == RunContact::Unsent {
+                self.killed(run, now);
+            } else if self.may_be_taken_back(state, run.node, tracked) {
+                self.take_back(run);
             }
         }
     }

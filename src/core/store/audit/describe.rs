@@ -42,6 +42,7 @@ impl State {
                 // Even without a requested time, the mark can be one second older than the record.
                 audited.details.since = put.mark.filter(|mark| mark.plus(1) < wall.second());
             }
+            Record::Withdrawal(_) => audited.details.kill = true,
             Record::Claim(claim) => audited.details.force = self.overridden_by(claim),
             Record::Node(member) if action != AuditAction::Leave => {
                 audited.details.note = member_text(member);
@@ -128,7 +129,7 @@ impl State {
     /// The main entry for `record`, without details. `None` if the record gets none.
     fn describe(&self, record: &Record) -> Option<Audited> {
         match record {
-            Record::JobPut(_) | Record::JobReturn(_) => {
+            Record::JobPut(_) | Record::JobReturn(_) | Record::Withdrawal(_) => {
                 let put = record.job_put()?;
                 let action = self.put_action(&put.name, put.facts.disabled);
                 Some(self.about_to(action, put.name.clone()))

@@ -18,7 +18,7 @@ use crate::store::jobs::Job;
 use crate::store::record::{DueRange, Ending, FinalState, FireTrigger, Reason, Skip};
 use crate::store::rules;
 use crate::store::runs::due_times::DueTime;
-use crate::store::runs::fires::{Execution, Run};
+use crate::store::runs::fires::{Execution, Killed, Run};
 use crate::store::runs::summary::Summary;
 
 impl IncidentKind {
@@ -203,6 +203,13 @@ impl Incidents {
 /// the fire, which may take hours.
 pub(in crate::store) fn undone_run(job: &Job, last_attempt: &Execution) -> Option<Execution> {
     let ending = last_attempt.run.outcome()?;
+    // The call at the new time does this work.
+    if last_attempt.run.killed == Killed::Withdrawn
+        && ending.end != FinalState::Lost
+        && job.is_postponed_from(last_attempt.due_second())
+    {
+        return None;
+    }
     if !last_attempt.run.is_unstarted_retry() {
         return IncidentKind::of(&ending).map(|_| *last_attempt);
     }

@@ -6,6 +6,7 @@
 //! replaces many jobs at once, and `returns` continues a job whose file was absent. `sets` finds
 //! the jobs of a set or a group, and `cursor` scans all jobs in steps. `marks` remembers how far a
 //! job was decided before the clock was set back, and `one_offs` which one-off times have run.
+//! `withdrawals` takes back the calls of a callback that is changed.
 
 pub(super) mod controls;
 pub(super) mod cursor;
@@ -20,6 +21,7 @@ pub(super) mod revisions;
 pub(super) mod sets;
 pub(super) mod silences;
 pub(super) mod versions;
+mod withdrawals;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, DefaultHasher};

@@ -84,6 +84,7 @@ variants!(Record "kind" {
     ProblemForgotten = 26 "problem_forgotten" (finding as ..),
     JobReturn = 27 "job_return" (returned as ..),
     Stop = 28 "stop" { node },
+    Withdrawal = 29 "withdrawal" (put as ..),
 });
 
 impl State {
@@ -128,6 +129,7 @@ impl Record {
     pub fn schema(&self) -> u16 {
         match self {
             Self::JobPut(put) => put.schema(),
+            Self::Withdrawal(put) => put.schema().max(Gate::CALLBACKS.schema()),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
             Self::Claim(claim)
@@ -567,7 +569,7 @@ impl OwnDefinition {
 fields!(Run { node, attempt, record, state, retried, killed, not_before });
 
 // Schema 1 has a truth value here.
-variants!(Killed "end of a run" { No = 0, OnRequest = 1, Replaced = 2 });
+variants!(Killed "end of a run" { No = 0, OnRequest = 1, Replaced = 2, Withdrawn = 3 });
 
 impl Codec for RunState {
     fn encode(&self, out: &mut Encoder) {

@@ -142,13 +142,16 @@ pub enum Record {
         /// The node.
         node: NodeId,
     },
+    /// A callback was replaced, and what its former definitions have yet to send is withdrawn. This
+    /// is one record, so that no failover separates the two.
+    Withdrawal(JobPut),
 }
 
 impl Record {
     /// The definition that this record stores, if it stores one job at once.
     pub fn job_put(&self) -> Option<&JobPut> {
         match self {
-            Self::JobPut(put) => Some(put),
+            Self::JobPut(put) | Self::Withdrawal(put) => Some(put),
             Self::Rollback(rollback) => Some(&rollback.put),
             Self::JobReturn(returned) => Some(&returned.put),
             _ => None,
@@ -158,7 +161,7 @@ impl Record {
     /// Like [`Record::job_put`], for a change.
     pub fn job_put_mut(&mut self) -> Option<&mut JobPut> {
         match self {
-            Self::JobPut(put) => Some(put),
+            Self::JobPut(put) | Self::Withdrawal(put) => Some(put),
             Self::Rollback(rollback) => Some(&mut rollback.put),
             Self::JobReturn(returned) => Some(&mut returned.put),
             _ => None,

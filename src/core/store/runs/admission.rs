@@ -544,7 +544,7 @@ impl State {
                 continue;
             }
             let (fire, at) = self.fire_of(id, run);
-            if fire.runs[at].killed == Killed::No {
+            if !fire.runs[at].killed.ends_process() {
                 fire.runs[at].killed = Killed::Replaced;
             }
         }

@@ -107,6 +107,16 @@ pub enum Killed {
     OnRequest,
     /// A later run of the job replaces it.
     Replaced,
+    /// It must neither start nor be retried. A process that it has continues.
+    Withdrawn,
+}
+
+impl Killed {
+    /// Whether a process of the run must be ended.
+    #[doc(hidden)]
+    pub fn ends_process(self) -> bool {
+        matches!(self, Self::OnRequest | Self::Replaced)
+    }
 }
 
 /// One run of the history, with the data of its fire.

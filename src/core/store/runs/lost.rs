@@ -69,7 +69,7 @@ impl State {
         let Some(execution) = fire.executions().nth(at) else { return };
         let RunState::Ended(ending) = execution.run.state else { return };
         let summary = Summary::new(&execution, &ending);
-        let lost = Lost { summary, killed: execution.run.killed != Killed::No };
+        let lost = Lost { summary, killed: execution.run.killed.ends_process() };
         let Some(job) = self.job_mut(id) else { return };
         job.past_mut().lost.push(lost);
         self.lost.insert(run, id);

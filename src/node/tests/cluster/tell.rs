@@ -105,6 +105,7 @@ impl World {
             | Record::EpochStart { .. }
             | Record::Config(_)
             | Record::JobPut(_)
+            | Record::Withdrawal(_)
             | Record::Rollback(_)
             | Record::JobReturn(_)
             | Record::JobDelete { .. }
