@@ -198,22 +198,33 @@ fn last_recovery(
     notified: NotifiedAlert,
 ) -> Option<Notification> {
     let job = resolver.state.job_or_deleted(resolver.job)?;
-    let streak = job.incidents().streaks().last()?;
-    let run = streak.recovery()?;
-    if streak.end.as_ref()?.record != job.deletion()?.index {
-        return None;
-    }
+    let deletion = job.deletion()?.index;
+    let run = match notified.kind {
+        NotificationKind::Late | NotificationKind::Long => {
+            let last = job.newest_executions().find(|it| it.run.record == deletion);
+            let last = last.filter(|it| it.run.outcome().is_some_and(|ending| ending.is_done()));
+            // A job may keep no history.
+            let has_succeeded = last.is_some() || job.counts().last_success >= Some(notified.since);
+            if !has_succeeded || !job.facts.ends.is_ephemeral() {
+                return None;
+            }
+            last.map(|it| it.id())
+        }
+        _ => {
+            let streak = job.incidents().streaks().last()?;
+            if streak.end.as_ref()?.record != deletion {
+                return None;
+            }
+            Some(streak.recovery()?)
+        }
+    };
     let [rules, _] = resolver.rules;
     let wanting =
         rules.iter().filter(|rule| !rule.each_run && rule.on.contains(&NotificationKind::Recovery));
     if wanting.flat_map(recipients).all(|recipient| recipient.id() != to) {
         return None;
     }
-    Some(Notification {
-        kind: NotificationKind::Recovery,
-        run: Some(run),
-        ..resolver.end(to, notified)
-    })
+    Some(Notification { kind: NotificationKind::Recovery, run, ..resolver.end(to, notified) })
 }
 
 impl Examined<'_> {

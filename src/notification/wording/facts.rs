@@ -245,7 +245,7 @@ impl<'a> NotificationFacts<'a> {
                         let last = occasion.replacen(", ", ", last ", 1);
                         format!("{}{last}{}", self.times(), self.reason(with_output))
                     }
-                    NotificationKind::Late => self.why_late().into(),
+                    NotificationKind::Late => self.why_late(),
                     _ => String::new(),
                 };
                 format!("{name} is {} since {since}{cause}.", self.label())
@@ -582,10 +582,16 @@ impl<'a> NotificationFacts<'a> {
     }
 
     /// Why the job does not succeed, after a semicolon; empty if that is not known.
-    fn why_late(&self) -> &'static str {
-        match self.job.and_then(replaced_in_a_row) {
-            Some(_) => "; each run is replaced by the next one before it ends",
-            None => "",
+    fn why_late(&self) -> String {
+        let Some(job) = self.job else { return String::new() };
+        if replaced_in_a_row(job).is_some() {
+            return "; each run is replaced by the next one before it ends".into();
+        }
+        match job.open_runs().map(|run| run.attempt).max() {
+            Some(attempt @ 2..) => {
+                format!("; it is retried after {}", counted(attempt - 1, "failed attempt"))
+            }
+            Some(_) | None => String::new(),
         }
     }
 
