@@ -4,7 +4,7 @@
 //!
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
 //! [burst] [callbacks] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
-//! [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
+//! [backlog] [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
 //! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions] [dkron]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
@@ -60,6 +60,7 @@ fn main() {
         ("thousand", &|| lateness::measure(&tools, lateness::THOUSAND, runs)),
         ("burst", &|| lateness::measure_rate(&tools)),
         ("callbacks", &|| callbacks::measure(runs)),
+        ("backlog", &|| callbacks::measure_backlog(runs)),
         ("posts", &|| posts::measure_all(Path::new(env!("CARGO_TARGET_TMPDIR")), runs)),
         ("large", &|| large::measure(runs)),
         ("snapshot", &|| large::snapshot(&tools, runs)),

@@ -13,10 +13,12 @@ use super::idle::proportional_kib;
 use super::lateness::unix_time;
 use super::load::pass;
 use super::numbers::Spread;
+use super::probe;
 use crate::common::{Agent, Certificate, DEADLINE, Keeper, LOCAL, raise_descriptors, wait_until};
 
 const CALLS: usize = 1_000;
 const MANY_CALLS: usize = 10_000;
+const BACKLOG_CALLS: usize = 100_000;
 const OPEN_CALLS: usize = 300;
 /// With more, curl does not finish its handshakes in time.
 const CURL_RUNNING_MAX: &str = "--max-running=300";
@@ -44,6 +46,47 @@ pub(crate) fn measure(runs: usize) {
     println!("\n{MANY_CALLS} calls over https in one second: the last arrives after {last} s");
 }
 
+/// Whether a long queue for one receiver slows the calls or the API down.
+pub(crate) fn measure_backlog(runs: usize) {
+    if !has_nginx() {
+        return println!("\nbacklog: needs nginx");
+    }
+    let pairs = Vec::from_iter((0..runs).map(|_| [MANY_CALLS, BACKLOG_CALLS].map(clear_backlog)));
+    println!("\ncalls over http in one second, with max-callbacks = 32");
+    for (at, count) in [MANY_CALLS, BACKLOG_CALLS].into_iter().enumerate() {
+        let call = Spread::of(pairs.iter().map(|pair| pair[at].call_ms));
+        let health = Spread::of(pairs.iter().map(|pair| pair[at].health_ms));
+        println!("{count:6}: {call} ms for each; longest wait for /health {health} ms");
+    }
+    let ratio = Spread::of(pairs.iter().map(|[few, many]| many.call_ms / few.call_ms));
+    println!("time for each, {BACKLOG_CALLS} / {MANY_CALLS}: {ratio}");
+}
+
+struct Backlog {
+    call_ms: f64,
+    health_ms: f64,
+}
+
+fn clear_backlog(count: usize) -> Backlog {
+    let receiver = Receiver::start("http", "return 200 ok");
+    let hook = Receiver::start("http", "return 200 ok");
+    let agent = Agent::builder().flag("--max-callbacks", "32");
+    let agent = agent.flag("--notify-webhook", &hook.url).start();
+    let due = receiver.schedule(&agent, count, "");
+    let stall = probe::watch(&agent, || wait_for_successes(&agent));
+    let arrivals = receiver.arrivals();
+    assert_eq!((arrivals.len(), hook.arrivals().len()), (count, 0));
+    let call_ms = (arrivals[count - 1] - due as f64) * 1_000.0 / count as f64;
+    Backlog { call_ms, health_ms: stall.wait_ms }
+}
+
+fn wait_for_successes(agent: &Agent) {
+    wait_until(3 * START_DEADLINE, "all jobs have succeeded", || {
+        pass(Duration::from_secs(1));
+        (agent.get("/v1/jobs?_end=0").header("x-total-count") == Some("0")).then_some(())
+    });
+}
+
 pub(crate) fn has_nginx() -> bool {
     Command::new("nginx").arg("-v").output().is_ok()
 }
@@ -60,10 +103,7 @@ fn last_arrival(flags: &[&str], scheme: &str, count: usize) -> f64 {
     let receiver = Receiver::start(scheme, "return 200 ok");
     let agent = Agent::builder().args(flags.iter().copied()).start();
     let due = receiver.schedule(&agent, count, "");
-    wait_until(START_DEADLINE, "all jobs have succeeded", || {
-        pass(Duration::from_secs(1));
-        (agent.get("/v1/jobs?_end=0").header("x-total-count") == Some("0")).then_some(())
-    });
+    wait_for_successes(&agent);
     let arrivals = receiver.arrivals();
     assert_eq!(arrivals.len(), count);
     arrivals[count - 1] - due as f64
@@ -146,7 +186,7 @@ impl Receiver {
 
     /// Stores `count` callbacks, and returns their due time.
     fn schedule(&self, agent: &Agent, count: usize, timeout: &str) -> u64 {
-        let due = unix_time().as_secs() + 4;
+        let due = unix_time().as_secs() + 4 + count as u64 / 10_000;
         let at = jiff::Timestamp::from_second(due as i64).expect("a time");
         let mut jobs = Vec::new();
         for number in 0..count {

@@ -14,6 +14,7 @@ use bellwether_base::ident::{BootId, Instance, NodeId, RunId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::{Mono, Now, Wall};
 
+use super::receiver::Call;
 use super::witness::{ProcessEnd, Witness};
 
 /// No simulated process lasts longer, whatever a clock that was set makes of it.
@@ -56,6 +57,8 @@ pub(super) struct Launcher {
     pub(super) fresh: Vec<RunId>,
     /// What the processes have done whose jobs say how they behave.
     pub(super) witnesses: BTreeMap<RunId, Witness>,
+    /// The requests that processes have sent.
+    pub(super) calls: BTreeMap<RunId, Call>,
 }
 
 /// The launchers of a simulation, by node.
@@ -114,6 +117,7 @@ impl Launcher {
             messages: Vec::new(),
             fresh: Vec::new(),
             witnesses: BTreeMap::new(),
+            calls: BTreeMap::new(),
         }
     }
 
@@ -304,6 +308,8 @@ impl Launcher {
             };
             let entry = if killed {
                 ended(slot, ExitStatus::Signal(15), EndCause::Killed, now)
+            } else if let Some(call) = self.calls.get(&run) {
+                ended_with(slot, ExitStatus::Code(0), EndCause::Own, call.output(), now)
             } else if let Some(end) = end {
                 ended(slot, end.status(), end.cause(), now)
             } else {
@@ -358,7 +364,10 @@ impl Launcher {
             return self.deliver(order, rng, now);
         }
         let witness = Witness::of(&order, now.wall, rng);
-        if witness.is_none() && self.lasts.is_none() && rng.chance(1, 20) {
+        let call = Call::of(&order, now.wall);
+        let lasts = witness.as_ref().map(|witness| witness.lasts);
+        let lasts = lasts.or(call.as_ref().map(|call| call.lasts)).or(self.lasts);
+        if lasts.is_none() && rng.chance(1, 20) {
             // The run gets no entry in the table, so a repeated order would be refused again.
             let failure = StartFailure { stage: StartStage::Refused, errno: 11, at: now.wall };
             self.events.push_back(LauncherEvent::Run(run, ListedRun::Failed(failure)));
@@ -372,7 +381,7 @@ impl Launcher {
         let slot = Slot { process, started: now.wall, told: false, over: None };
         alive.table.insert(run, slot);
         self.fresh.push(run);
-        let lasts = witness.as_ref().map(|witness| witness.lasts).or(self.lasts);
+        self.calls.extend(call.map(|call| (run, call)));
         self.witnesses.extend(witness.map(|witness| (run, witness)));
         let ends = match rng.below(4) {
             _ if lasts.is_some() => now.mono + lasts.unwrap_or_default(),
@@ -438,6 +447,16 @@ fn ending(slot: &Slot, fails: Option<bool>, rng: &mut Rng, now: Now) -> ListedRu
 }
 
 fn ended(slot: &Slot, status: ExitStatus, cause: EndCause, now: Now) -> ListedRun {
+    ended_with(slot, status, cause, b"out\n".to_vec(), now)
+}
+
+fn ended_with(
+    slot: &Slot,
+    status: ExitStatus,
+    cause: EndCause,
+    tail: Vec<u8>,
+    now: Now,
+) -> ListedRun {
     ListedRun::Ended(Exit {
         status,
         cause,
@@ -446,7 +465,7 @@ fn ended(slot: &Slot, status: ExitStatus, cause: EndCause, now: Now) -> ListedRu
         duration_ms: (now.wall.0 - slot.started.0).clamp(1, DURATION_MAX_MS) as u64,
         cpu_ms: 1,
         max_rss_bytes: 0,
-        output_bytes: 4,
-        tail: b"out\n".to_vec(),
+        output_bytes: tail.len() as u64,
+        tail,
     })
 }

@@ -11,6 +11,7 @@ mod jobs;
 mod launcher;
 mod one_offs;
 mod oracle;
+mod receiver;
 mod shipping;
 mod slots;
 mod turns;

@@ -2,6 +2,7 @@
 
 mod calls;
 mod clients;
+mod delivery;
 pub(crate) mod process;
 pub(crate) mod receiver;
 

@@ -39,6 +39,7 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
                 }
                 1 => Record::Rollback(Box::new(Rollback { to: rng.below(9), put })),
                 2 => any_return(rng, put),
+                3 => Record::Withdrawal(as_callback(put)),
                 _ => Record::JobPut(put),
             }
         }
@@ -125,6 +126,16 @@ fn put_of(rng: &mut Rng, job: Option<&Job>) -> JobPut {
         mark: maybe(rng, |_| job.map_or(Second(500), |job| job.decided_until.plus(5))),
         anchor: maybe(rng, |rng| Second(rng.below(1_000) as i64)),
     }
+}
+
+fn as_callback(mut put: JobPut) -> JobPut {
+    if let Ok(mut spec) = bellwether_job::Spec::from_bytes(&put.spec) {
+        spec.executor = bellwether_job::Executor::Http;
+        spec.schedule = "@at 1970-01-01T00:20:00Z".into();
+        put.timing.schedule.clone_from(&spec.schedule);
+        put.spec = spec.to_bytes();
+    }
+    put
 }
 
 fn pick_job<'a>(rng: &mut Rng, state: &'a State) -> Option<&'a Job> {

@@ -30,7 +30,7 @@ pub(super) struct Clock {
     mono_at_boot: u64,
     booted: u64,
     /// The drift, in parts per million.
-    drift: i64,
+    pub(super) drift: i64,
     /// How far the wall clock was set off, in milliseconds.
     pub(super) offset: i64,
 }
@@ -109,6 +109,7 @@ pub(super) struct Machine {
     /// The earliest time of the next turn of the agent's loop.
     pub(super) turn_at: u64,
     pub(super) running_max: usize,
+    pub(super) callbacks_max: usize,
     pub(super) remove_after: Option<std::time::Duration>,
     /// The newest record schema that its version can read.
     pub(super) schema: u16,
@@ -148,6 +149,7 @@ impl Machine {
             node: None,
             clock,
             running_max: [1, 3, 100][own.below(3) as usize],
+            callbacks_max: 0,
             remove_after: None,
             schema: SCHEMA,
             rng: own,

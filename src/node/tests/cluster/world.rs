@@ -480,6 +480,7 @@ impl World {
             disk_budget: Default::default(),
             values: Settings {
                 running_max: machine.running_max,
+                callbacks_max: machine.callbacks_max,
                 remove_after: machine.remove_after,
                 snapshot_bytes: Some(self.snapshot_bytes),
                 metrics_jobs: self.metrics_jobs,

@@ -223,3 +223,16 @@ fn the_lock_timeout_of_a_retry_begins_after_its_delay() {
     leader.take(Record::Retry(retry), 30);
     assert_eq!(leader.dispatch.queued.next_deadline(), Some(at(550).mono));
 }
+
+#[test]
+fn too_many_callbacks_leave_no_room_for_manual_runs_until_one_ends() {
+    let mut dispatch = Dispatch::default();
+    let run = |group| RunId { group: Index(group as u64), node: NodeId::MIN, attempt: 1 };
+    for group in 0..contacts::CALLS_MAX {
+        assert!(dispatch.has_room_for_manual());
+        dispatch.receivers.add(run(group), "http://shop", Wall(0), Duration::ZERO);
+    }
+    assert!(!dispatch.has_room_for_manual());
+    dispatch.receivers.remove(run(0));
+    assert!(dispatch.has_room_for_manual());
+}

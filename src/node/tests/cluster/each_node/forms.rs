@@ -19,9 +19,9 @@ use bellwether_base::seeds::Seeds;
 use bellwether_http::Method;
 
 use super::super::files::reload;
+use super::super::fleet::{Fleet, HOUR_MS, Message, items, ms_of, node_name, text};
 use super::super::machine::MS;
 use super::super::plan::Fault;
-use super::fleet::{Fleet, HOUR_MS, Message, items, ms_of, node_name, text};
 use crate::tests::witness::{EDITION, ENDS, FAILS_PERCENT, FATE_SEED, IDLE_CODE};
 use crate::tests::witness::{LASTS_MAX_MS, LASTS_MIN_MS};
 

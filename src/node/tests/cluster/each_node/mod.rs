@@ -3,9 +3,7 @@
 //!
 //! `forms` compares such a job with the same job in a file on each node. `scenarios` has the cases
 //! in which the two rightly differ, and `remedies` runs the commands that the cluster recommends.
-//! All use a `fleet`.
 
-mod fleet;
 mod forms;
 mod remedies;
 mod scenarios;

@@ -15,10 +15,10 @@ use bellwether_base::rng::{Rng, mix};
 use bellwether_base::seeds::Seeds;
 use bellwether_http::Method;
 
+use super::super::fleet::{Fleet, items, node_name, text};
 use super::super::injected_faults::is_detection;
 use super::super::machine::{MS, SECOND};
 use super::super::plan::Fault;
-use super::fleet::{Fleet, items, node_name, text};
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS, PARAMETER};
 
 const SEEDS: u64 = 30;

@@ -14,9 +14,9 @@ use bellwether_core::store::{Gate, SCHEMA};
 use bellwether_http::Method;
 
 use super::super::files::reload;
+use super::super::fleet::{Fleet, HOUR_MS, Message, text};
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
-use super::fleet::{Fleet, HOUR_MS, Message, text};
 use crate::tests::witness::{EDITION, ENDS, FAILS_PERCENT, IDLE_CODE, LASTS_MAX_MS, LASTS_MIN_MS};
 
 const FOR_GOOD: u64 = 100_000;

@@ -7,9 +7,9 @@ use bellwether_cron::civil::parse_rfc3339;
 use bellwether_http::Method;
 use bellwether_job::NotificationRule;
 
-use super::super::machine::{MS, SECOND};
-use super::super::plan::Plan;
-use super::super::world::{Crew, World};
+use super::machine::{MS, SECOND};
+use super::plan::Plan;
+use super::world::{Crew, World};
 use crate::Input;
 use crate::tests::witness::Witness;
 use crate::tests::world::BEGIN;

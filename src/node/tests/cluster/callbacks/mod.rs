@@ -1,0 +1,69 @@
+//! Callbacks to receivers that are slow, refuse them or are down. The tests judge by the calls that
+//! arrive, and by the messages that the operator gets.
+
+mod endings;
+mod limit;
+
+use serde_json::{Value, json};
+
+use bellwether_base::time::Wall;
+use bellwether_cron::civil::format_utc;
+
+use super::fleet::{Fleet, Message};
+use crate::tests::receiver::Call;
+use crate::tests::world::BEGIN;
+
+/// The second at which the callbacks are due.
+const DUE: u64 = 60;
+
+/// A cluster with this `max-callbacks`.
+fn cluster(voters: usize, workers: usize, limit: usize, seed: u64) -> Fleet {
+    let mut fleet = Fleet::new(voters, workers, seed);
+    // That oracle takes the exit code of a process for the result of its run.
+    fleet.world.watch.is_passive = true;
+    for machine in &mut fleet.world.machines {
+        machine.callbacks_max = limit;
+        // The times of calls from different nodes are compared.
+        machine.clock.drift = 0;
+    }
+    fleet.pass_seconds(10);
+    fleet
+}
+
+fn schedule(second: u64) -> String {
+    format!("@at {}", format_utc(Wall(BEGIN + 1_000 * second as i64)))
+}
+
+/// Stores the callback `name`, which has these further `keys`, for `http://HOST/NAME?QUERY`.
+fn add(fleet: &mut Fleet, name: &str, host: &str, query: &str, keys: &Value) {
+    let mut job = json!({
+        "name": name, "schedule": schedule(DUE), "ephemeral": true, "run_on": "any",
+        "retries": 35, "idempotent": true, "start_deadline": "30s", "executor": "http",
+        "executor_config": {"url": format!("http://{host}/{name}?{query}"), "finalCode": "410"},
+    });
+    job.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
+    fleet.post("/v1/jobs", &job);
+}
+
+/// The calls whose target begins with `start`, in the order of their arrival.
+fn calls(fleet: &Fleet, start: &str) -> Vec<Call> {
+    let all = fleet.world.machines.iter().flat_map(|machine| machine.launcher.calls.values());
+    let mut calls = Vec::from_iter(all.filter(|call| call.target.starts_with(start)).cloned());
+    calls.sort_by_key(|call| call.at_ms);
+    calls
+}
+
+/// The messages about jobs.
+fn messages(fleet: &mut Fleet) -> Vec<Message> {
+    fleet.deliver_all();
+    let mut messages = fleet.messages();
+    messages.retain(|message| !message.event().starts_with("node_"));
+    messages
+}
+
+/// The events about the job `name`.
+fn events(fleet: &mut Fleet, name: &str) -> String {
+    let all = messages(fleet);
+    let own = all.iter().filter(|message| message.json["job_name"] == name);
+    Vec::from_iter(own.map(Message::event)).join(" ")
+}
