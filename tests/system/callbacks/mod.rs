@@ -146,13 +146,15 @@ fn the_recipes_of_the_manual_work() {
         .replace("-m 640 -g bellwether", "-m 600");
     let blocks = page.split("```").skip(1).step_by(2);
     let blocks = Vec::from_iter(blocks.map(|block| block.split_once('\n').expect("a language").1));
-    let [token, settings, create, postpone, cancel] = blocks[..] else { panic!("{blocks:?}") };
+    let [token, settings, create, postpone, cancel, search] = blocks[..] else {
+        panic!("{blocks:?}")
+    };
     let shell = |script: &str| {
         let programs = program().with_file_name("");
         let script = format!("PATH={}:$PATH\n{script}", programs.display());
         let output = Command::new("sh").args(["-ec", &script]).output().expect("it starts");
         assert!(output.status.success(), "{script}: {output:?}");
-        String::from_utf8_lossy(&output.stderr).into_owned()
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
     let said = shell(token);
     let token = said.split_whitespace().find(|word| word.starts_with("bw_")).expect("a token");
@@ -162,7 +164,7 @@ fn the_recipes_of_the_manual_work() {
     let agent = Agent::builder().flag("--config", &config.display().to_string()).start();
     let send = |script: &str| {
         let script = script.replace("127.0.0.1:8080", &agent.address().to_string());
-        shell(&format!("TOKEN={token}\n{script}"));
+        shell(&format!("TOKEN={token}\n{script}"))
     };
     let minutes_left = || {
         let job = agent.unix().get("/v1/jobs/shop-remind-1042").json();
@@ -173,12 +175,16 @@ fn the_recipes_of_the_manual_work() {
         send(script);
         assert_eq!(minutes_left(), wanted, "{script}");
     }
+    assert!(!send(search).contains("has succeeded"));
     send(&create.replace("+10 minutes", "now"));
     wait_until(DEADLINE, "the retry has succeeded", || {
         (agent.unix().get("/v1/jobs/shop-remind-1042").status == 404).then_some(())
     });
     let requests = receiver.take();
     assert!(requests.len() == 2 && requests[1].ends_with(r#"{"order": 1042}"#), "{requests:?}");
+    wait_until(DEADLINE, "the log says so", || {
+        send(search).contains("has succeeded").then_some(())
+    });
 }
 
 #[test]
