@@ -167,7 +167,7 @@ impl Editor {
         job: &ValidJob,
         times: Times,
     ) -> Result<Authorized<JobPut>, ApiError> {
-        self.check_scope(view, job.spec())?;
+        self.check_scope(view, job)?;
         let stored = view.state.job_named(&job.spec().name);
         if let Some(stored) = stored {
             self.change(view, stored)?;
@@ -233,11 +233,18 @@ impl Editor {
     }
 
     /// Refuses a definition that is outside the scope, or has effects there.
-    fn check_scope(&self, view: &ApiView<'_>, spec: &Spec) -> Result<(), ApiError> {
+    fn check_scope(&self, view: &ApiView<'_>, job: &ValidJob) -> Result<(), ApiError> {
         if !self.scope.is_limited() {
             return Ok(());
         }
+        let spec = job.spec();
         self.check_name(view, &spec.name)?;
+        if let Err(error) = self.scope.check_call(job.canonical()) {
+            let mut error = ApiError::from(error).of_job(&*spec.name);
+            error.code = ErrorCode::Forbidden;
+            return Err(error);
+        }
+        view.within(&self.scope).check_only_calls(&spec.name)?;
         if let Some(key) = self.scope.key_outside(spec) {
             return Err(self.outside(key, &spec.name));
         }

@@ -50,8 +50,8 @@ export const mayDefine = (job) => !job.source_file && may("write", job);
  * @param {"read" | "audit" | "write" | "admin"} right
  * @returns {boolean}
  */
-export const mayForAll = (right) => identity.roles.some(({ role, jobs, user, node }) =>
-  ROLES[right].includes(role) && !jobs?.length && !user && !node);
+export const mayForAll = (right) => identity.roles.some(({ role, jobs, user, node, urls }) =>
+  ROLES[right].includes(role) && !jobs?.length && !user && !node && !urls);
 
 const isInScope = (job, { jobs: patterns, user, node }) =>
   (!patterns?.length || patterns.some((pattern) => matches(job.name, pattern)))

@@ -22,4 +22,5 @@ mod scoped_view;
 pub(super) mod sign_on;
 pub(super) mod token_check;
 pub(super) mod tokens;
+pub(super) mod urls;
 pub(super) mod whoami;

@@ -14,7 +14,9 @@ use bellwether_core::schedule::{Budget, NODE_TAG};
 use bellwether_core::store::Job;
 use bellwether_job::fields::process::check_user;
 use bellwether_job::fields::value::Texts;
-use bellwether_job::{Spec, SpecReader};
+use bellwether_job::{DefinitionError, Spec, SpecReader};
+
+use super::urls::{CallLimits, UrlPrefix, parse_prefixes};
 
 /// Most patterns of a scope.
 const PATTERNS_MAX: usize = 16;
@@ -38,6 +40,8 @@ struct Limits {
     uid: Option<u32>,
     /// The tag `node` of a job.
     node: Option<String>,
+    /// A job must only call one of these, unless there is none.
+    urls: Vec<UrlPrefix>,
 }
 
 impl Scope {
@@ -97,13 +101,24 @@ impl Scope {
         Ok(Self::limited_to(Limits { node: Some(node.into()), ..self.into_limits() }))
     }
 
+    /// Limits the scope to HTTP jobs that only call a URL below one of `prefixes`, which are
+    /// separated by commas.
+    ///
+    /// # Errors
+    /// A clause without the text, if a prefix is invalid or if there are too many.
+    #[doc(hidden)]
+    pub fn with_urls(self, prefixes: &str) -> Result<Self, String> {
+        Ok(Self::limited_to(Limits { urls: parse_prefixes(prefixes)?, ..self.into_limits() }))
+    }
+
     /// The jobs of the scope that run as `user`.
     ///
     /// # Errors
     /// Those of [`Scope::with_user`].
     pub(crate) fn of_user(&self, user: &str) -> Result<Self, String> {
         let mut limits = self.clone().with_user(user)?.into_limits();
-        if self.user().is_some_and(|own| own != user) {
+        // A scope with URLs has jobs of a user only if it names that user.
+        if self.user().map_or(self.has_urls(), |own| own != user) {
             limits.patterns = vec![NO_NAME.into()];
         }
         Ok(Self::limited_to(limits))
@@ -137,6 +152,18 @@ impl Scope {
         self.0.as_ref()?.node.as_deref()
     }
 
+    /// The prefixes of the URLs that the jobs call; empty if that is not limited.
+    #[doc(hidden)]
+    pub fn urls(&self) -> Vec<&str> {
+        self.prefixes().iter().map(|prefix| &*prefix.text).collect()
+    }
+
+    /// Whether the jobs may only call some URLs.
+    #[doc(hidden)]
+    pub fn has_urls(&self) -> bool {
+        !self.prefixes().is_empty()
+    }
+
     /// Whether `job`, which may be deleted, is in the scope.
     pub fn contains(&self, job: &Job) -> bool {
         self.allows_name(&job.name) && self.allows_definition(&job.spec)
@@ -144,6 +171,9 @@ impl Scope {
 
     /// Whether the definition with the canonical form `spec` is in the scope, apart from its name.
     pub(crate) fn allows_definition(&self, spec: &[u8]) -> bool {
+        if self.check_call(spec).is_err() {
+            return false;
+        }
         if self.user().is_none() && self.node().is_none() {
             return true;
         }
@@ -170,6 +200,10 @@ impl Scope {
             budget.scan_entries(1 + self.patterns().len());
             budget.scan_bytes(job.spec.len());
         }
+        if self.has_urls() {
+            // Parsing the URL and the headers.
+            budget.spend(2 + job.spec.len() / 128);
+        }
         self.contains(job)
     }
 
@@ -188,6 +222,20 @@ impl Scope {
             return Some("tags.node");
         }
         None
+    }
+
+    /// Checks the canonical form `spec` against the URLs of the scope, if it has any.
+    pub(crate) fn check_call(&self, spec: &[u8]) -> Result<(), DefinitionError> {
+        if !self.has_urls() {
+            return Ok(());
+        }
+        let may_sign_with = &|name: &str| !self.patterns().is_empty() && self.allows_name(name);
+        let has_user = self.user().is_some();
+        CallLimits { prefixes: self.prefixes(), has_user, may_sign_with }.check(spec)
+    }
+
+    fn prefixes(&self) -> &[UrlPrefix] {
+        self.0.as_ref().map_or(&[], |limits| &limits.urls)
     }
 
     fn allows_tags(&self, tags: &Texts) -> bool {
@@ -211,6 +259,9 @@ impl fmt::Display for Scope {
         if !self.patterns().is_empty() {
             write!(f, " named {}", self.patterns().join(" or "))?;
         }
+        if self.has_urls() {
+            write!(f, " calling {}", self.urls().join(" or "))?;
+        }
         match (self.user(), self.node()) {
             (Some(user), Some(node)) => write!(f, " that run as {user} on {node}"),
             (Some(user), None) => write!(f, " that run as {user}"),
@@ -220,7 +271,7 @@ impl fmt::Display for Scope {
     }
 }
 
-/// The form that released versions know, which does not have [`Scope::uid`].
+/// The form that released versions know, which has neither [`Scope::uid`] nor the URLs.
 impl Codec for Scope {
     fn encode(&self, out: &mut Encoder) {
         let patterns = self.patterns().join(",");

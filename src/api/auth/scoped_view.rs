@@ -5,7 +5,8 @@ use bellwether_core::run::blocked::{Blockage, HasFailed};
 use bellwether_core::store::Job;
 
 use super::scope::Scope;
-use crate::ApiView;
+use super::urls::ONLY_CALLS;
+use crate::{ApiError, ApiView, ErrorCode};
 
 /// How many parent jobs above a job may block it.
 const ANCESTORS_MAX: usize = 16;
@@ -44,6 +45,16 @@ impl<'a> ApiView<'a> {
     /// Whether the job `parent` has a child job outside the scope.
     pub(crate) fn has_hidden_child(&self, parent: &str) -> bool {
         self.scope.is_limited() && self.state.children(parent).any(|job| !self.scope.contains(job))
+    }
+
+    /// Refuses to start or change the job `name` if the caller may only call URLs, and a success
+    /// would start other work.
+    pub(crate) fn check_only_calls(&self, name: &str) -> Result<(), ApiError> {
+        if !self.scope.has_urls() || !self.has_hidden_child(name) {
+            return Ok(());
+        }
+        let detail = format!("{ONLY_CALLS}, but this is the parent_job of a job that is not yours");
+        Err(ApiError::new(ErrorCode::Forbidden, detail).of_job(name))
     }
 
     /// What blocks `job`. `None` also if a job above it is outside the scope, because the reason

@@ -72,6 +72,9 @@ impl TokenRights {
         if let Some(user) = self.scope.user() {
             line += &format!(" user={user}");
         }
+        if self.scope.has_urls() {
+            line += &format!(" urls={}", self.scope.urls().join(","));
+        }
         if let Some(at) = self.expires {
             line += &format!(" expires={}", format_utc(at));
         }
@@ -117,9 +120,9 @@ impl fmt::Display for TokenFileError {
 }
 
 /// Reads a token file. Each line has a name, a role and the SHA-256 of the token in hexadecimal
-/// digits. `jobs=PATTERNS`, `user=NAME` and `expires=TIME` may follow; released versions refuse a
-/// line that has them. Blank lines and comments after `#` are ignored. A file without tokens lets
-/// nobody in. A name may have several tokens, so that one can replace the other.
+/// digits. `jobs=PATTERNS`, `user=NAME`, `urls=PREFIXES` and `expires=TIME` may follow; a version
+/// that does not know one refuses the line. Blank lines and comments after `#` are ignored. A file
+/// without tokens lets nobody in. A name may have several tokens, so that one can replace another.
 ///
 /// # Errors
 /// The first mistake.
@@ -206,13 +209,16 @@ fn read_limit(mut rights: TokenRights, word: &str) -> Result<TokenRights, String
         Some(("user", user)) if rights.scope.user().is_none() => {
             rights.scope = rights.scope.with_user(user).map_err(|why| format!("user {why}"))?;
         }
+        Some(("urls", prefixes)) if !rights.scope.has_urls() => {
+            rights.scope = rights.scope.with_urls(prefixes).map_err(|why| format!("urls {why}"))?;
+        }
         Some(("expires", time)) if rights.expires.is_none() => {
             let why = "expires must be a time in the form YYYY-MM-DDThh:mm:ssZ";
             rights.expires = Some(parse_rfc3339_strict(time).ok_or(why)?);
         }
         Some(_) | None => {
             return Err("a line has a name, a role and the SHA-256 of a token, and then only \
-                        jobs=, user= and expires=, each at most once"
+                        jobs=, user=, urls= and expires=, each at most once"
                 .into());
         }
     }

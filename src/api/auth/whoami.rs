@@ -26,5 +26,6 @@ fn role_object(grant: &Grant) -> CallerRole<'_> {
         jobs: JsonStr::all(grant.scope.patterns().iter().map(String::as_str)),
         user: grant.scope.user().map(Into::into),
         node: grant.scope.node().map(Into::into),
+        urls: JsonStr::all(grant.scope.urls()),
     }
 }

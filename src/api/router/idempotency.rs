@@ -83,6 +83,9 @@ fn stored_key<'k>(key: &'k str, scope: &Scope) -> Cow<'k, str> {
     }
     let mut both = Encoder::new();
     both.put(scope).str(key);
+    for prefix in scope.urls() {
+        both.str(prefix);
+    }
     format!("scoped:{}", to_base64(&hash_of(both.into_bytes()))).into()
 }
 

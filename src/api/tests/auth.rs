@@ -112,6 +112,9 @@ fn a_file_with_an_error_can_narrow_a_token_but_not_widen_it() {
         ("a run t jobs=x", "a run t", "run for jobs named x"),
         ("a run t jobs=x", "a read t jobs=x", "read for jobs named x"),
         ("a run t jobs=x", "a run t jobs=x,y", "Wrong"),
+        ("a run t", "a run t urls=http://h/", "run for jobs calling http://h/"),
+        ("a run t urls=http://h/", "a run t", "run for jobs calling http://h/"),
+        ("a run t jobs=x urls=http://h/", "a run t jobs=x", "Wrong"),
         ("a write t", "a write t user=root", "Wrong"),
         ("a run t", "a audit t", "read a from 192.0.2.1"),
         ("a run t", "a run t expires=2026-01-01T00:00:00Z", expired),
@@ -242,6 +245,8 @@ fn a_request_is_revoked_unless_its_caller_keeps_all_rights_that_it_had() {
     let jobs = Scope::default().with_jobs("a*").unwrap();
     let user = Scope::default().with_user("ann").unwrap();
     let all = Scope::default();
+    let calls = jobs.clone().with_urls("http://h/").unwrap();
+    let fewer_calls = jobs.clone().with_urls("http://h/a").unwrap();
     for (before, after, status) in [
         ((Role::Write, &all), (Some(Role::Write), &all), None),
         ((Role::Run, &jobs), (Some(Role::Write), &all), None),
@@ -251,6 +256,9 @@ fn a_request_is_revoked_unless_its_caller_keeps_all_rights_that_it_had() {
         ((Role::Run, &all), (Some(Role::Audit), &all), Some(403)),
         ((Role::Write, &all), (Some(Role::Write), &jobs), Some(403)),
         ((Role::Read, &jobs), (Some(Role::Read), &user), Some(403)),
+        ((Role::Write, &calls), (Some(Role::Write), &calls), None),
+        ((Role::Write, &jobs), (Some(Role::Write), &calls), Some(403)),
+        ((Role::Write, &calls), (Some(Role::Write), &fewer_calls), Some(403)),
         ((Role::Read, &all), (None, &all), Some(401)),
     ] {
         let admitted = peer(Some(before.0)).with_scope(before.1.clone());

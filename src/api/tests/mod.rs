@@ -46,6 +46,7 @@ mod streams;
 mod suspensions;
 mod timeline;
 mod triage;
+mod urls;
 mod versions;
 mod voters;
 mod why;

@@ -278,6 +278,10 @@ To replace a server-key, give the workers their new keys between steps 2 and 3."
                 "Limits the token to the jobs that run as USER. With the role write, it may change \
                  them, and its new jobs run as USER.",
             ),
+            Opt::value("urls", "PREFIXES").help(
+                "Limits the token to HTTP jobs that only call a URL below one of these, which are \
+                 separated by commas.",
+            ),
             Opt::value("expires", "TIME").help(
                 "Refuses the token after a duration such as 90d, or from a time such as 2030-01-31 \
                  on, which is in UTC.",
@@ -290,7 +294,7 @@ prints a line with its hash for the token-file of the agents:
   bellwether keygen token ci run --jobs 'shop-*' --expires 90d
 
 Then send SIGHUP to the agents. ROLE is read (the default), audit, run, write or admin. A token
-with --jobs or --user cannot see other jobs.
+with --jobs, --user or --urls cannot see other jobs.
 
 Clients send the token as \"Authorization: Bearer TOKEN\". This program reads it from
 $BELLWETHER_TOKEN_FILE or ~/.config/bellwether/token, which only its owner may read.",

@@ -165,8 +165,8 @@ settings! {
     path("token-file", "FILE").help(
         "Lets only clients with a token use the TCP addresses of the API. Each line of FILE has a \
          name, a role, and the SHA-256 of a token, as bellwether keygen token prints it; jobs=, \
-         user= and expires= may follow. Only the user of the agent or root may have access to the \
-         file, but a group of the agent may read a file of root. SIGHUP reads it again.",
+         user=, urls= and expires= may follow. Only the user of the agent or root may have access \
+         to the file, but a group of the agent may read a file of root. SIGHUP reads it again.",
     ) => token_file: Option<PathBuf>;
     path("cert-file", "FILE").help(
         "Serves the TCP addresses of the API with TLS only. FILE has the certificate in the PEM \

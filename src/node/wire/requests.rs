@@ -33,23 +33,29 @@ const ROLES: [Role; 5] = [Role::Read, Role::Run, Role::Write, Role::Admin, Role:
 const SCOPED: u8 = 0x80;
 /// Added as well if the ID of a user follows that scope, which needs `Feature::Accounts`.
 const WITH_UID: u8 = 0x40;
+/// Added as well if prefixes of URLs come last, which needs `Gate::CALLBACKS`.
+const WITH_URLS: u8 = 0x20;
 
 /// The origin is sent as a boolean: false if a browser may have sent the request over the network.
 /// Forwarded requests are decoded with the origin `Forwarded`.
 pub(super) mod sent_caller {
     use super::{
-        Caller, CallerOrigin, Decoded, Decoder, Encoder, Grant, ROLES, SCOPED, WITH_UID,
+        Caller, CallerOrigin, Decoded, Decoder, Encoder, Grant, ROLES, SCOPED, WITH_UID, WITH_URLS,
         decode_grant, position_of,
     };
 
     pub(crate) fn encode(caller: &Caller, out: &mut Encoder) {
         out.option(caller.active_grant(), |out, Grant { role, scope }| {
+            let scoped = if scope.has_urls() { SCOPED | WITH_URLS } else { SCOPED };
             if let Some(uid) = scope.uid() {
-                out.u8(position_of(&ROLES, role) | SCOPED | WITH_UID).put(scope).put(&uid);
+                out.u8(position_of(&ROLES, role) | scoped | WITH_UID).put(scope).put(&uid);
             } else if scope.is_limited() {
-                out.u8(position_of(&ROLES, role) | SCOPED).put(scope);
+                out.u8(position_of(&ROLES, role) | scoped).put(scope);
             } else {
                 out.u8(position_of(&ROLES, role));
+            }
+            if scope.has_urls() {
+                out.str(&scope.urls().join(","));
             }
         });
         out.put(&caller.who.to_string()).bool(caller.origin != CallerOrigin::Network);
@@ -65,13 +71,16 @@ pub(super) mod sent_caller {
 
 fn decode_grant(input: &mut Decoder<'_>) -> Decoded<Grant> {
     let number = input.u8()?;
-    let flags = if number & SCOPED == 0 { 0 } else { SCOPED | WITH_UID };
+    let flags = if number & SCOPED == 0 { 0 } else { SCOPED | WITH_UID | WITH_URLS };
     let role = *ROLES.get(usize::from(number & !flags)).ok_or(DecodeError::Invalid("role"))?;
     if number & SCOPED == 0 {
         return Ok(Grant::for_all_jobs(role));
     }
-    let scope: Scope = input.get()?;
+    let mut scope: Scope = input.get()?;
     let uid = if number & WITH_UID == 0 { None } else { Some(input.get()?) };
+    if number & WITH_URLS != 0 {
+        scope = scope.with_urls(input.str()?).map_err(|_| DecodeError::Invalid("scope"))?;
+    }
     if !scope.is_limited() || uid.is_some() && scope.user().is_none() {
         return Err(DecodeError::Invalid("scope"));
     }

@@ -38,5 +38,8 @@ json_struct! {
         /// A job must have this tag `node`.
         #[serde(skip_serializing_if = "is_default")]
         pub node: Option<JsonStr<'a>>,
+        /// A job may only call a URL below one of these.
+        #[serde(skip_serializing_if = "is_default")]
+        pub urls: Vec<JsonStr<'a>>,
     }
 }

@@ -52,6 +52,7 @@ fn check_each_route(agent: &Agent, file: &TokenFile) {
         ("another role", &[403]),
         // A job outside the scope does not exist, and the body is wrong for some routes.
         ("another scope", &[400, 403, 404]),
+        ("only URLs", &[400, 403, 404]),
     ] {
         reload(agent, file, &admin);
         let open = routes.iter().map(|route| begin(agent, &route.method, &route.path_for("quiet")));
@@ -62,6 +63,7 @@ fn check_each_route(agent: &Agent, file: &TokenFile) {
             "removed" => String::new(),
             "expired" => line(Role::Admin, &format!("expires={soon}")),
             "another role" => line(Role::Read, ""),
+            "only URLs" => line(Role::Write, "urls=https://shop.example/"),
             _ => line(Role::Write, "jobs=other-*"),
         };
         reload(agent, file, &lines);

@@ -248,6 +248,7 @@ fn claim(
     rerun: Option<&Rerun>,
     inputs: Inputs,
 ) -> Result<Claim, ApiError> {
+    view.check_only_calls(&job.name)?;
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
         let message =
             format!("{BY_HAND_MAX} manual runs are waiting to start; try again in a moment");

@@ -8,9 +8,10 @@ use bellwether_http::Response;
 use bellwether_job::fields::recipient::Recipient;
 use bellwether_json::object::ToJson;
 
+use crate::auth::urls::ONLY_CALLS;
 use crate::response::pretty;
 use crate::types::NotifyResult;
-use crate::{ApiAction, Call, Handled};
+use crate::{ApiAction, ApiError, Call, ErrorCode, Handled};
 use recipients::KnownRecipients;
 
 /// A request to send a test to everybody who is notified about a job.
@@ -73,6 +74,10 @@ impl NotificationTest {
 /// Sends a test to everybody who is notified about a job.
 pub(crate) fn test(call: &Call<'_>) -> Handled {
     let job = call.job()?.id;
+    if call.view.scope.has_urls() {
+        let message = format!("{ONLY_CALLS}, so it cannot test the recipients of notifications");
+        return Err(ApiError::new(ErrorCode::Forbidden, message));
+    }
     let known = KnownRecipients::of(call.view, call.job_style().secrets);
     Ok(ApiAction::TestNotifications(NotificationTest { job, sends: true, is_pretty: false, known }))
 }

@@ -29,10 +29,12 @@ pub(crate) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     cx.print(lines.concat().as_bytes()).map(|()| ExitCode::SUCCESS)
 }
 
-fn in_words(CallerRole { role, jobs, user, node }: &CallerRole<'_>) -> String {
+fn in_words(CallerRole { role, jobs, user, node, urls }: &CallerRole<'_>) -> String {
     let names = Vec::from_iter(jobs.iter().map(ToString::to_string)).join(" or ");
+    let prefixes = Vec::from_iter(urls.iter().map(ToString::to_string)).join(" or ");
     let limits = [
         if jobs.is_empty() { None } else { Some(format!(" named {names}")) },
+        if urls.is_empty() { None } else { Some(format!(" calling {prefixes}")) },
         user.as_ref().map(|user| format!(" that run as {user}")),
         node.as_ref().map(|node| format!(" on {node}")),
     ];

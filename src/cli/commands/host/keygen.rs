@@ -58,6 +58,9 @@ pub(crate) fn parse_token(line: &CommandLine) -> Result<TokenCommand, String> {
     if let Some(user) = line.option("user") {
         scope = scope.with_user(user).map_err(|why| format!("--user: {} {why}", quoted(user)))?;
     }
+    if let Some(urls) = line.option("urls") {
+        scope = scope.with_urls(urls).map_err(|why| format!("--urls: {why}"))?;
+    }
     let rights = TokenRights { role, scope, expires: None };
     rights.check()?;
     let expires = line.option("expires");
@@ -119,7 +122,8 @@ pub(crate) fn make_token(
     let line = api::token_line(name, TokenRights { expires, ..rights.clone() }, &token)?;
     let mut text =
         include_str!("../../help/token.txt").replace("{token}", &token).replace("{name}", name);
-    if rights.role == Role::Write && rights.scope.is_limited() && rights.scope.user().is_none() {
+    let is_confined = rights.scope.user().is_some() || rights.scope.has_urls();
+    if rights.role == Role::Write && rights.scope.is_limited() && !is_confined {
         text.insert_str(0, SHARED_USER);
     }
     let shown = err.write_all(text.as_bytes()).and_then(|()| err.flush());

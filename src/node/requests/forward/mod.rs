@@ -13,7 +13,7 @@ use std::time::Duration;
 use bellwether_api::{self as api, ErrorCode};
 use bellwether_base::ident::{Epoch, Index, NodeId, RequestId};
 use bellwether_base::time::Mono;
-use bellwether_core::store::Feature;
+use bellwether_core::store::{Feature, Gate};
 use bellwether_http::{Body, Method, Request, Response};
 
 use super::table::{ClientRequest, Forwarder, Origin, PeerRequest, Wait};
@@ -189,8 +189,14 @@ impl Responder<'_> {
         }
         let (mut caller, request) =
             api::forwarded(client.caller.clone(), (*client.request).clone());
+        let member = self.view.state().member(leader.0);
+        if caller.scope().has_urls() && !member.is_some_and(|it| it.supports(Gate::CALLBACKS)) {
+            let message = "the leader is of an older version, which cannot limit you to some URLs; \
+                           upgrade all servers first";
+            return Err(api::unavailable(ErrorCode::NotUpgraded, message));
+        }
         // No job has `run_as_uid` while such a leader is in the cluster.
-        if !self.view.state().member(leader.0).is_some_and(|it| it.supports(Feature::Accounts)) {
+        if !member.is_some_and(|it| it.supports(Feature::Accounts)) {
             caller.set_scope(caller.scope().clone().with_uid(None));
         }
         let forwarded = if self.checks_epoch(leader.0) {

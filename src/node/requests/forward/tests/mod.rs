@@ -522,3 +522,20 @@ fn a_person_is_forwarded_only_if_all_servers_read_that_author_alike() {
         assert_eq!(forwards(&mut node)[0].1.caller.who.to_string(), wanted);
     }
 }
+
+#[test]
+fn a_limit_to_urls_reaches_the_leader_or_the_request_does_not() {
+    let schema = Gate::CALLBACKS.schema();
+    let alone = api::Scope::default().with_urls("http://a/,https://b/c").unwrap();
+    for scope in [alone.clone(), alone.with_jobs("a*").unwrap().with_user("ann").unwrap()] {
+        let caller =
+            Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken).with_scope(scope);
+        let read = Request { method: Method::Get, ..request("/v1/jobs/a", "") };
+        for request in [request("/v1/jobs/a/run", ""), request("/v1/restore", ""), read] {
+            assert_eq!(forwarded_for(caller.clone(), schema - 1, request.clone()), Err(vec![503]));
+            let message = forwarded_for(caller.clone(), schema, request);
+            let Ok(PeerMessage::Forward(_, sent)) = message else { panic!("{message:?}") };
+            assert_eq!(sent.caller.scope(), caller.scope());
+        }
+    }
+}
