@@ -169,6 +169,14 @@ impl Caller {
         self.has(Role::Write)
     }
 
+    /// Whether the caller may search the audit log for changes of the job `name`. An entry does not
+    /// say which user and node the job had.
+    pub(crate) fn may_audit(&self, name: &str) -> bool {
+        let scope = self.scope();
+        let is_by_name = scope.user().is_none() && scope.node().is_none();
+        self.has(Role::Audit) && is_by_name && scope.allows_name(name)
+    }
+
     /// Makes the best grant for a request the active one. The request needs the role `needed`, and
     /// may name a `job`. If no grant has that role, nothing changes.
     pub(crate) fn activate_grant_for(&mut self, needed: Role, job: Option<&str>) {

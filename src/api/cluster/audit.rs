@@ -53,6 +53,16 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
 }
 
 pub(crate) fn changes(call: &Call<'_>) -> Handled {
+    let scope = call.peer.scope();
+    let names_own_job = subject(call)?.is_some_and(|name| call.peer.may_audit(name));
+    // A search for an author would reveal what the entries leave out.
+    if scope.is_limited() && (!names_own_job || call.text(&WHO).is_some()) {
+        let message = format!(
+            "your role is for {scope}; such a role can only search for one of its jobs by name, \
+             not for an author, and not if it is limited to a user"
+        );
+        return Err(ApiError::new(ErrorCode::Forbidden, message));
+    }
     search(call, LogName::Changes)
 }
 
@@ -107,6 +117,7 @@ fn search(call: &Call<'_>, log: LogName) -> Handled {
         action: call.word(&ACTION)?,
         since,
         until: call.end_time(&LOGGED_UNTIL, Direction::Past, since)?,
+        is_scoped: call.peer.scope().is_limited(),
     };
     if log.is_shared() && !call.view.state.has_audit_log() {
         let message = "the audit log begins when all servers have version 0.2.0 or later";

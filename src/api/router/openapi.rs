@@ -73,6 +73,7 @@ fn operation(route: &Route) -> Value {
     let role = route.role.map_or("This needs no role.".to_owned(), |role| {
         let scope = match route.scoping {
             Scoping::Refused => " A caller that is limited to some jobs is refused.",
+            Scoping::ByName => " A caller that is limited to some jobs must name one of them.",
             Scoping::Filtered | Scoping::Jobless => "",
         };
         format!("This needs the role {}.{scope}", role.name())

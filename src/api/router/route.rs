@@ -52,6 +52,8 @@ pub(crate) struct Route {
 pub(crate) enum Scoping {
     /// The handler responds as if the other jobs did not exist.
     Filtered,
+    /// The handler wants the name of a job, and compares only that with the scope.
+    ByName,
     /// The response tells nothing of any job.
     Jobless,
     /// The caller gets 403, because the route concerns all jobs or the cluster.

@@ -22,7 +22,7 @@ use super::params::{
     SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER,
     VERSION, WAIT, WITHDRAW, WITHOUT_NEXT,
 };
-use super::route::Scoping::{Filtered, Jobless, Refused};
+use super::route::Scoping::{ByName, Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
 use crate::auth::role::Role;
 use crate::auth::whoami;
@@ -426,7 +426,7 @@ fn audit_routes() -> Vec<Route> {
             .does("List the last changes, and who requested them", Refused)
             .takes(&PAGE),
         searches("/v1/audit/changes", audit::changes)
-            .does("Search the audit log for changes of jobs and of the cluster", Refused),
+            .does("Search the audit log for changes of jobs and of the cluster", ByName),
         searches("/v1/audit/runs", audit::runs)
             .does("Search the audit log for runs that were started or killed on request", Refused),
         Route { on_worker: true, ..searches("/v1/audit/refusals", audit::refusals) }

@@ -96,6 +96,11 @@ fn pair() -> [World; 2] {
     [planted, plain]
 }
 
+/// Whether a caller with a scope is refused, unless its query names a job.
+fn is_refused(route: &Route) -> bool {
+    matches!(route.scoping, Scoping::Refused | Scoping::ByName)
+}
+
 fn as_scoped(mut world: World, role: Role, scope: Scope) -> World {
     world.peer = peer(Some(role)).with_scope(scope);
     world
@@ -149,7 +154,7 @@ fn no_response_depends_on_a_job_outside_the_scope() {
             let [with, without] = ask_both(&mut worlds, &caller, &text);
             let shown = if text.contains("hidden") { "hidden output" } else { "hidden" };
             assert!(!with.contains(shown) || route.path.ends_with(".json"), "{what}: {with}");
-            if route.scoping == Scoping::Refused || route.role.is_some_and(|it| !caller.has(it)) {
+            if is_refused(route) || route.role.is_some_and(|it| !caller.has(it)) {
                 assert!(with.starts_with("403") && with == without, "{what}: {with}");
             } else if route.scoping == Scoping::Jobless {
                 assert_eq!([&with, &without], [&of_admin; 2], "{what}");
@@ -174,8 +179,7 @@ fn no_response_depends_on_a_job_outside_the_scope() {
 #[test]
 fn each_route_serves_the_jobs_in_the_scope() {
     for (text, _, status, _) in ROUTES {
-        let is_refused =
-            table::find(&request(text)).ok().unwrap().route.scoping == Scoping::Refused;
+        let is_refused = is_refused(table::find(&request(text)).ok().unwrap().route);
         for scope in scopes() {
             let wanted = if is_refused { 403 } else { *status };
             as_scoped(plain(), Role::Write, scope).talk(&[(text, &wanted.to_string())]);
@@ -540,5 +544,26 @@ fn a_scope_has_only_the_standing_problems_of_its_jobs() {
         world.talk(&[("GET /v1/summary", wanted), ("GET /v1/summary", own)]);
         world.talk(&[("GET /v1/jobs/a/why", &format!("{own} | ! hidden | ! bob"))]);
         world.talk(&[("GET /v1/jobs/a?fields=standing_problems", &format!("{own} | ! bob"))]);
+    }
+}
+
+#[test]
+fn a_scope_without_user_or_node_searches_the_changes_of_its_names() {
+    let calls = named("c*").with_urls("http://h/").unwrap();
+    for (role, scope, target, wanted) in [
+        (Role::Write, named("c*"), "audit/changes?job=c1", "200"),
+        (Role::Write, calls.clone(), "audit/changes?name=c1&action=delete", "200"),
+        (Role::Write, calls.clone(), "audit/changes?job=a", "403"),
+        (Role::Write, calls.clone(), "audit/changes?job=", "403"),
+        (Role::Write, calls.clone(), "audit/changes?job=c1&name=a", "400"),
+        (Role::Write, calls.clone(), "audit/changes?job=c1&who=ann", "403"),
+        (Role::Write, calls.clone(), "audit/runs?job=c1", "403"),
+        (Role::Write, of_ann(), "audit/changes?job=c1", "403"),
+        (Role::Write, named("c*").with_node("n1").unwrap(), "audit/changes?job=c1", "403"),
+        (Role::Run, named("c*"), "audit/changes?job=c1", "403"),
+        (Role::Write, calls, "jobs/c1/why", "404 | ~ see /v1/audit/changes?job=c1"),
+        (Role::Write, of_ann(), "jobs/c1/why", "404 | ! audit"),
+    ] {
+        as_scoped(routes::world(), role, scope).talk(&[(&format!("GET /v1/{target}"), wanted)]);
     }
 }

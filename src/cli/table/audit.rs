@@ -44,7 +44,7 @@ regardless of the filters:
   bellwether audit --log refusals --since yesterday
   bellwether audit -o json --cursor-file audit.cursor >> audit.jsonl
 
-This needs the role audit, write or admin.",
+This needs the role audit, write or admin. A token with --jobs or --urls must name a JOB.",
         )
         .remote(audit::show),
     reads("audit verify", "check that the audit log is unchanged")

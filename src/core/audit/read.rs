@@ -14,11 +14,28 @@ use super::LogName;
 use super::actor::{Actor, ActorFields};
 use super::entry::{DAMAGED, EXPIRED, LogEntry};
 use super::files::{Log, lines, parse};
+use crate::store::AuditAction;
 
 /// A page ends with the line that reaches this size, in bytes.
 pub const PAGE_BYTES: usize = 512 * 1024;
 /// A search ends with the segment that reaches this number of bytes read.
 const SEARCHED_BYTES: usize = 2 * 1024 * 1024;
+
+/// The changes whose subject is a job. A node, or the note of a pause, may have the same name.
+const JOB_ACTIONS: [AuditAction; 12] = [
+    AuditAction::Create,
+    AuditAction::Change,
+    AuditAction::Enable,
+    AuditAction::Disable,
+    AuditAction::Delete,
+    AuditAction::Rollback,
+    AuditAction::ClearHistory,
+    AuditAction::ClearVersions,
+    AuditAction::Forget,
+    AuditAction::Silence,
+    AuditAction::Unsilence,
+    AuditAction::Acknowledge,
+];
 
 /// A search.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,6 +74,10 @@ pub struct AuditFilter {
     pub since: Option<Wall>,
     /// The latest time.
     pub until: Option<Wall>,
+    /// Whether the caller has a scope. It gets only entries about jobs, and of these only the
+    /// time, the action and the note.
+    #[doc(hidden)]
+    pub is_scoped: bool,
 }
 
 /// The result of a search.
@@ -88,6 +109,17 @@ impl AuditFilter {
             && self.action.is_none_or(|action| entry.action == action)
             && self.since.is_none_or(|since| entry.time >= Some(since))
             && self.until.is_none_or(|until| entry.time <= Some(until))
+            && (!self.is_scoped || JOB_ACTIONS.iter().any(|action| entry.action == action.name()))
+    }
+
+    /// What the caller gets of `entry`, which is stored as `line`.
+    fn shown(&self, entry: &LogEntry, line: &[u8]) -> Vec<u8> {
+        if !self.is_scoped {
+            return line.to_vec();
+        }
+        // Among the changes, only a gap has a count and a reason.
+        let LogEntry { number, log, time, action, note, count, reason, .. } = entry.clone();
+        LogEntry { number, log, time, action, note, count, reason, ..LogEntry::default() }.to_json()
     }
 }
 
@@ -199,7 +231,7 @@ impl Log {
                 items.push(self.gap(next..=entry.first() - 1, DAMAGED));
             }
             let is_wanted = entry.is_gap() || filter.admits(&entry);
-            let line = if is_wanted { Some(line.to_vec()) } else { None };
+            let line = if is_wanted { Some(filter.shown(&entry, line)) } else { None };
             items.push(Item { numbers: entry.first()..=entry.number, line });
             next = next.max(entry.number + 1);
         }

@@ -12,6 +12,7 @@ mod revocation;
 mod scopes;
 mod strangers;
 pub(crate) mod tokens;
+mod urls;
 mod users;
 
 use crate::common::{Agent, Client, Reply};

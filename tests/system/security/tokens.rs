@@ -25,7 +25,7 @@ pub(crate) fn make(name: &str, role: &str) -> Made {
     Made { token: token.to_owned(), line: String::from_utf8(made.stdout).expect("text") }
 }
 
-fn bellwether(args: &[&str], env: &[(&str, &str)]) -> Output {
+pub(super) fn bellwether(args: &[&str], env: &[(&str, &str)]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
     command.args(args).env_clear().envs(env.iter().copied()).output().expect("the program runs")
 }

@@ -1,5 +1,7 @@
 //! The job, the time and the schedule that a question is about.
 
+use bellwether_base::ident::check_job_name;
+use bellwether_base::text::percent_encoded;
 use bellwether_base::time::Second;
 use bellwether_core::store::{Job, JobTiming};
 use bellwether_cron::moment::{self, Direction, Form, Moment};
@@ -34,7 +36,8 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
     let name = call.segment(0);
     let view = call.view;
     let deleted = || view.deleted_named(name);
-    let newest = call.job().or_else(|error| deleted().last().ok_or(error))?;
+    let newest =
+        call.job().or_else(|error| deleted().last().ok_or_else(|| with_audit_hint(call, error)))?;
     let Some(text) = call.text(&AT) else { return Ok((newest, Subject::Latest)) };
     let zone = zone_of(view, &newest.timing);
     let (at, form) = match moment::parse(text, view.now.wall, &zone, Direction::Past) {
@@ -64,6 +67,16 @@ pub(super) fn subject<'a>(call: &Call<'a>) -> Result<(&'a Job, Subject<'a>), Api
         && !newest.due_times().any(|due| (at..=last).contains(&due.at));
     let former = if is_earlier { began().find(existed).or_else(|| began().last()) } else { None };
     Ok((former.unwrap_or(newest), subject))
+}
+
+/// Only the last deleted jobs are kept, but the audit log says what has become of the others.
+fn with_audit_hint(call: &Call<'_>, mut unknown: ApiError) -> ApiError {
+    let name = call.segment(0);
+    if check_job_name(name).is_ok() && call.peer.may_audit(name) {
+        let name = percent_encoded(name);
+        unknown.message += &format!("; if there was one, see /v1/audit/changes?job={name}");
+    }
+    unknown
 }
 
 /// Whether a range of due times without a run meets the seconds from `first` to `last`.

@@ -3,7 +3,8 @@
 use std::io::Read as _;
 use std::time::Duration;
 
-use bellwether_api::{AGE_FIELD, ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD};
+use bellwether_api::types::Identity;
+use bellwether_api::{AGE_FIELD, ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD, Role};
 use bellwether_core::audit::{Bound, LogName, PAGE_BYTES};
 
 use crate::client::Request;
@@ -42,6 +43,10 @@ pub(super) fn selected(cx: &Context<'_>) -> Vec<LogName> {
 pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
     let mut logs = selected(cx);
     if !cx.line.has("log") {
+        // Trying the other logs would put refusals into one of them.
+        if cx.line.has("job") && has_only_scopes(cx) {
+            return vec![LogName::Changes];
+        }
         logs.retain(|log| {
             let target = format!("/v1/audit/{}?count=1&before=0", log.name());
             let Err(failure) = cx.client.send(Request::get(&target)) else { return true };
@@ -50,6 +55,13 @@ pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
         });
     }
     logs
+}
+
+/// Whether each role with which the caller may read the log is for some names or URLs.
+fn has_only_scopes(cx: &Context<'_>) -> bool {
+    let Ok(Identity { mut roles, .. }) = cx.client.get("/v1/whoami") else { return false };
+    roles.retain(|it| Role::from_name(it.role.raw()).is_some_and(|it| it.includes(Role::Audit)));
+    roles.iter().all(|role| !role.jobs.is_empty() || !role.urls.is_empty())
 }
 
 /// Requests at most `count` entries, with the filters of the command line.

@@ -281,6 +281,10 @@ fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
         return format!("{time}  gap  {}", gap(entry));
     }
     let LogEntry { user, from, action, name, request, status, count, .. } = entry;
+    // A caller with a scope gets neither the author nor the name.
+    if entry.log == LogName::Changes.name() && entry.version == 0 {
+        return format!("{time}  {action}  {}", entry.note).trim_end().to_owned();
+    }
     let caller = match (user.is_empty(), from.is_empty()) {
         (true, true) => "various".to_owned(),
         _ if !entry.login.is_empty() => format!("{user} for {}", entry.login),

@@ -86,7 +86,14 @@ fn path(job: &str, query: &str) -> String {
 fn jobs_meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Vec<String>, Failure> {
     if !cx.client.has_job(name)? && cx.client.group(name)?.is_empty() {
         match cx.client.open(&path(name, query)) {
-            Err(failure) if failure.is(ErrorCode::NotFound) => {}
+            Err(failure) if failure.is(ErrorCode::NotFound) => {
+                return cx.client.jobs_named(name).map_err(|mut unknown| {
+                    let name = escape_control(name);
+                    unknown.message +=
+                        &format!("\nIf it has existed, see: bellwether audit {name}");
+                    unknown
+                });
+            }
             deleted => return deleted.map(|_| vec![name.to_owned()]),
         }
     }
