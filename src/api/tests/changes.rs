@@ -517,3 +517,20 @@ fn a_time_zone_is_checked_only_when_it_changes() {
         (&format!("PATCH /v1/jobs/a\n\n{{{paris}}}"), unknown),
     ]);
 }
+
+#[test]
+fn a_patch_of_an_unknown_job_creates_a_whole_one_or_finds_none() {
+    let unknown = r#"404 | ~ there is no job named \"a\""#;
+    for (keys, wanted) in [
+        (r#""schedule":"@daily""#, unknown),
+        (r#""command":"x""#, unknown),
+        (r#""schedule":"@daily","executor_config":{"body":"x"}"#, unknown),
+        (r#""schedule":"@daily","command":"x""#, "201"),
+        (r#""schedule":"@daily","executor_config":{"command":"x"}"#, "201"),
+        (r#""schedule":"@dayly","command":"x""#, "400 | ~ schedule"),
+    ] {
+        for path in ["/v1/jobs", "/v1/jobs/a"] {
+            World::new().talk(&[(&format!("PATCH {path}\n\n{{\"name\":\"a\",{keys}}}"), wanted)]);
+        }
+    }
+}

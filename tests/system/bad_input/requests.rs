@@ -22,6 +22,8 @@ fn a_malformed_or_invalid_job_is_refused_with_what_would_be_right() {
     let long_name = format!(r#""name":"{}","schedule":"@daily","command":"true""#, "x".repeat(129));
     let big = with(&format!(r#""owner":"o","note":"{}""#, "n".repeat(4097)));
     let huge = with(&format!(r#""env":{{"A":"{}"}}"#, "v".repeat(65 * 1024)));
+    // As a PATCH, these change a job that does not exist.
+    let partial = [r#"{"name":"x","command":"true"}"#, r#"{"name":"x","schedule":"@daily"}"#];
     for (body, part) in [
         // No JSON, or not of the strict kind.
         ("", "the input is empty"),
@@ -99,7 +101,12 @@ fn a_malformed_or_invalid_job_is_refused_with_what_would_be_right() {
         let shown: String = body.chars().take(80).collect();
         for method in ["POST", "PATCH"] {
             let reply = calm.agent.tcp().request(method, "/v1/jobs", Some(body));
-            check_refusal(&reply, 400, part, &format!("{method} {shown}"));
+            let what = format!("{method} {shown}");
+            if method == "PATCH" && partial.contains(&body) {
+                check_refusal(&reply, 404, "there is no job named", &what);
+            } else {
+                check_refusal(&reply, 400, part, &what);
+            }
         }
     }
     calm.check("bad jobs");
@@ -223,14 +230,14 @@ fn each_size_is_refused_from_its_limit_on_and_not_before() {
     let body = |length: usize| {
         let padding = " ".repeat(length - empty.len());
         format!(
-            "PATCH /v1/jobs/nobody HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+            "PUT /v1/jobs/nobody HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
              Content-Length: {length}\r\n\r\n{empty}{padding}"
         )
     };
     let chunks = |length: usize| {
         let padding = " ".repeat(length - empty.len());
         format!(
-            "PATCH /v1/jobs/nobody HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+            "PUT /v1/jobs/nobody HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
              Transfer-Encoding: chunked\r\n\r\n\
              {:x}\r\n{empty}\r\n{:x}\r\n{padding}\r\n0\r\n\r\n",
             empty.len(),

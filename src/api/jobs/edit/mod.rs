@@ -67,7 +67,7 @@ pub(crate) fn replace(call: &Call<'_>) -> Handled {
     })
 }
 
-/// PATCH: changes only the keys in the body, or creates the job if it does not exist.
+/// PATCH: changes only the keys in the body, or creates the job if they define a whole one.
 pub(crate) fn merge(call: &Call<'_>) -> Handled {
     definition::read(call, Mode::Merge, |draft, warnings| put(call, Mode::Merge, draft, warnings))
 }
@@ -125,7 +125,6 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     call.editor().prepare(view, (&name, mode), &mut draft)?;
     let stored = view.job_named(&name);
     check_version(call, stored)?;
-    check_count(view, stored)?;
     let old = match stored.map(stored_spec).transpose() {
         // A whole definition repairs a job that can't be read.
         Err(_) if mode == Mode::Replace => None,
@@ -138,8 +137,14 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     let may_take_over = mode == Mode::Merge && takeover::names_user(&draft);
     let sent = if may_take_over { Some(draft.clone()) } else { None };
     let has_default_run_on = round_trip::keep_edits(view, &name, mode, &mut draft, &mut warnings);
+    let is_partial = mode == Mode::Merge && !is_whole(&draft);
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
+    if is_partial && job.is_err() {
+        // What the client lacks may be the job, and not a key.
+        call.job_named(&name)?;
+    }
     let mut job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
+    check_count(view, stored)?;
     job.has_default_run_on = Some(has_default_run_on);
     let checked = job.spec().check_new(stored.map(|job| &*job.spec));
     checked.map_err(|error| ApiError::from(error).of_job(&name))?;
@@ -188,6 +193,12 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
         None => {}
     }
     store(call, job, times, then, kind)
+}
+
+/// Whether `draft` says both when and what to run, as a new job must.
+fn is_whole(draft: &Draft) -> bool {
+    let has_any = |keys: &[&str]| keys.iter().any(|key| draft.has(key));
+    has_any(&["schedule", "parent_job"]) && has_any(&["command", "unit", "executor"])
 }
 
 /// Refuses to create a job beyond [`JOBS_MAX`]. `stored` is the job that would be replaced.
