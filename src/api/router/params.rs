@@ -259,7 +259,8 @@ pub(crate) const WITHDRAW: Param =
 pub(crate) const FORCE: Param = flag("force", "Run the job even if the cluster is paused");
 pub(crate) const FORCE_RERUN: Param =
     flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");
-pub(crate) const DUE_AT: Param = time("at", "The due time to repeat, or its day");
+pub(crate) const DUE_AT: Param =
+    time("at", "The due time to repeat, or its day; a callback needs none");
 pub(crate) const ALL_DUE: Param =
     flag("all", "Take each past due time of the schedule, whatever has become of it");
 pub(crate) const DUE_SINCE: Param = time("since", "Only due times then or later");

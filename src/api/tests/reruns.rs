@@ -579,3 +579,56 @@ fn a_node_that_has_taken_a_name_has_the_work_of_its_predecessor() {
         ]);
     }
 }
+
+const AT_ONE: &str = r#""schedule":"@at 2026-06-01T13:00:00Z""#;
+const CALL: &str = r#""executor":"http","executor_config":{"url":"http://h/"}"#;
+
+#[test]
+fn a_rerun_of_a_callback_needs_no_time() {
+    let callback = define("a", &format!("{AT_ONE},{CALL}"));
+    for (job, end, wanted) in [
+        (&callback, Some(Failed), "200"),
+        (&callback, Some(Lost), "200"),
+        (&callback, Some(FinalState::Missed), "200"),
+        (&callback, Some(Succeeded), "409 | ~ has succeeded"),
+        (&callback, None, "409 | ~ has no due time"),
+        (&define("a", AT_ONE), Some(Failed), "400"),
+        (&hourly(&format!(",{CALL}")), Some(Failed), "400"),
+    ] {
+        let mut world = world();
+        world.talk(&[(job, "201")]);
+        match end {
+            Some(FinalState::Missed) => miss(&mut world, 1, 1),
+            Some(end) => fire(&mut world, 1, &[end]),
+            None => {}
+        }
+        world.talk(&[("POST /v1/jobs/a/rerun", wanted)]);
+        if wanted == "200" {
+            world.talk(&[("POST /v1/jobs/a/rerun", "409 | ~ 13:00:00Z is still open")]);
+        }
+    }
+}
+
+#[test]
+fn a_lost_call_needs_no_force_once_it_must_have_timed_out() {
+    let slow = &*format!(r#"{CALL},"timeout":"1h""#);
+    for (then, now, minutes, wanted) in [
+        (CALL, CALL, 1, "409"),
+        (CALL, CALL, 2, "200"),
+        (slow, slow, 60, "409"),
+        (slow, CALL, 2, "409"),
+        ("", "", 60, "409"),
+    ] {
+        let mut world = world();
+        world.talk(&[
+            (&put("a", then), "201"),
+            ("POST /v1/jobs/a", "200"),
+            (&put("a", now), "201"),
+        ]);
+        let run = RunId { group: Index(5), node: node(1), attempt: 1 };
+        let ending = Ending::decided(Lost, store::Reason::Forgotten, NOON);
+        world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+        pass(&mut world, minutes);
+        world.talk(&[("POST /v1/jobs/a/executions/5-n1-1/rerun", wanted)]);
+    }
+}

@@ -190,6 +190,20 @@ fn a_rerun_of_a_job_repeats_its_failure_and_no_success() {
 }
 
 #[test]
+fn the_name_of_a_callback_is_enough_to_repeat_a_call_that_may_have_arrived() {
+    let agent = Agent::start();
+    let mute = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let request = json!({"url": format!("http://{}/", mute.local_addr().expect("an address"))});
+    let now = format!("@at {:.0}", jiff::Timestamp::now());
+    add(&agent, "a", json!({"schedule": now, "executor": "http", "executor_config": request}));
+    wait_for_stdout(&agent, "runs a", "running");
+    succeed(&agent, "kill a", &[], &[]);
+    wait_for_stdout(&agent, "runs a", "killed");
+    succeed(&agent, "rerun a", &[], &[]);
+    assert!(agent.get("/v1/jobs/a/executions").text().contains(r#""trigger":"rerun""#));
+}
+
+#[test]
 fn a_miss_is_repeated_only_by_its_time_once_a_manual_run_has_succeeded() {
     let agent = Agent::start();
     add(&agent, "a", json!({"schedule": "@every 1s", "tags": {"role": "none"}}));

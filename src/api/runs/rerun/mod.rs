@@ -16,9 +16,11 @@ use bellwether_core::schedule::{
     RERUNS_MAX, Repeated, Unsuccessful, after_parent, is_open, next_of_second,
 };
 use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job, SkipReason};
-use bellwether_cron::civil::FIRST;
+use bellwether_cron::civil::{FIRST, LAST};
 use bellwether_cron::moment::{Direction, Form};
+use bellwether_cron::one_off_time;
 use bellwether_http::Response;
+use bellwether_job::{Executor, SpecReader};
 use bellwether_json::object::ToJson;
 
 use super::outcomes::decisive;
@@ -261,7 +263,7 @@ fn add_past(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, preview: &mut Reru
 fn named_due_time<'a>(call: &Call<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
     let view = call.view;
     let Some(moment) = call.moment(&DUE_AT, view.now.wall, Direction::Past)? else {
-        return Err(DUE_AT.invalid("is missing; give the due time to repeat"));
+        return due_time_of_callback(view, job);
     };
     let first = moment.at.second();
     let range = first..=last_second(moment.at, moment.form);
@@ -288,6 +290,19 @@ fn named_due_time<'a>(call: &Call<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiE
         return Err(conflict(&message).of_job(&*job.name));
     }
     Ok(next_of_second(view.state, job, at).unwrap_or(due))
+}
+
+/// The due time that a request without one means. A callback has several only if it was moved.
+fn due_time_of_callback<'a>(view: &ApiView<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
+    let is_http = SpecReader::new(&job.spec).executor().try_get() == Some(Executor::Http);
+    if !is_http || one_off_time(&job.timing.schedule).is_none() {
+        return Err(DUE_AT.invalid("is missing; give the due time to repeat"));
+    }
+    let Some((_, newest)) = view.past().due_times(job, &(FIRST..=LAST), 1).pop_last() else {
+        let message = "the history of the job has no due time; to call now, run the job";
+        return Err(conflict(message).of_job(&*job.name));
+    };
+    Ok(newest)
 }
 
 /// The error if `subject` has no due time in `range`, which is a second or a day.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
@@ -10,6 +11,8 @@ use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open};
 use bellwether_core::store::{Claim, DueTime, Execution, Feature, FireTrigger, Job};
 use bellwether_cron::civil::format_utc;
+use bellwether_job::Executor;
+use bellwether_job::fields::http::DEFAULT_TIMEOUT;
 
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode, Remedy};
@@ -19,6 +22,9 @@ use crate::runs::dropped;
 use crate::runs::history::id_of;
 use crate::runs::render::HistoryEntry;
 use crate::types::{ExecutionState, FailedDueTime, JsonStr};
+
+/// Well above the lease of an order, after which a node that is cut off starts no run.
+const START_MARGIN: Duration = Duration::from_secs(60);
 
 /// What a rerun is to do.
 pub(super) struct Work {
@@ -72,7 +78,9 @@ impl Work {
         if job.open_reruns().count() >= RERUNS_MAX {
             return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
         }
-        let may_be_alive = |run: &&Execution| view.state.lost_run(run.id()).is_some();
+        let may_be_alive = |run: &&Execution| {
+            view.state.lost_run(run.id()).is_some() && !is_expired_call(view, job, run)
+        };
         if !force && let Some(lost) = self.repeated.runs.iter().find(may_be_alive) {
             let lost = execution_id(view.state, lost.id());
             let message = format!("the run {lost} is lost, and may still be running");
@@ -94,6 +102,17 @@ impl Work {
         }
         Ok(claim)
     }
+}
+
+/// Whether the `lost` run is an HTTP request that has timed out, however late it has started.
+fn is_expired_call(view: &ApiView<'_>, job: &Job, lost: &Execution) -> bool {
+    let Some(ending) = lost.run.outcome() else { return false };
+    let Ok(spec) = stored_spec(job) else { return false };
+    let had_this_definition = job.version < lost.group.0;
+    let longest = START_MARGIN + spec.timeout.unwrap_or(DEFAULT_TIMEOUT) + spec.kill_grace;
+    had_this_definition
+        && spec.executor == Executor::Http
+        && ending.finished + longest < view.now.wall
 }
 
 /// The due times in `range` that may need a rerun, each once, oldest first.

@@ -151,6 +151,13 @@ fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {
     let doubtful: Vec<String> = undone.doubtful.iter().map(only_by_id).collect();
     if undone.due_times.is_empty() {
         if !doubtful.is_empty() {
+            // The name of a callback names its due time. For another job, the agent wants `at`.
+            if cx.line.args.iter().any(|word| word == name) {
+                match request(cx, name, &format!("{}/rerun?", job_path(name))) {
+                    Err(failure) if failure.is(ErrorCode::BadQuery) => {}
+                    response => return conclude_start(cx, (name, ""), response?).map(Some),
+                }
+            }
             return Err(Failure::usage(doubtful.join("\n")));
         }
         if undone.open + undone.without_node == 0 && !undone.more && !undone.incomplete {
