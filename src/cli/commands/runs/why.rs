@@ -172,13 +172,19 @@ fn incident_lines(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     }
     let preview = cx.client.get::<RerunPreview>(&format!("{}/rerun", job_path(name.raw())));
     let mut remedies = preview.ok().and_then(|it| it.undone).unwrap_or_default().remedies;
-    remedies.retain(|remedy| !why.advice.raw().contains(remedy.command.raw()));
+    remedies.retain(|remedy| !has_command(why.advice.raw(), remedy.command.raw()));
     let (of_nodes, others): (Vec<_>, Vec<_>) =
         remedies.iter().partition(|remedy| remedy.kind.is(RemedyKind::AcknowledgeNode));
     lines.extend(others.into_iter().map(incidents::remedy_line));
     lines += &format!("  If nothing is left to do: bellwether ack {name} --reason TEXT\n");
     lines.extend(of_nodes.into_iter().map(incidents::remedy_line));
     lines
+}
+
+/// Whether `advice` has `command` as a whole, and not only as the beginning of another one.
+fn has_command(advice: &str, command: &str) -> bool {
+    let mut clauses = advice.split([',', ';']).flat_map(|part| part.split(". "));
+    clauses.any(|clause| clause.ends_with(command))
 }
 
 fn job_on(group: &JobGroup, host: &JsonStr<'_>) -> String {
@@ -265,4 +271,21 @@ fn started(cx: &Context<'_>, why: &Explanation<'_>) -> Vec<String> {
         }
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_has_a_command_only_as_a_whole() {
+        for (advice, wanted) in [
+            ("To repeat it: bellwether rerun a", true),
+            ("To start it: bellwether rerun a. It runs on n1.", true),
+            ("To repeat it: bellwether rerun a --at 2026-06-01T13:00:00Z", false),
+            ("To start it: bellwether rerun a.b", false),
+        ] {
+            assert_eq!(has_command(advice, "bellwether rerun a"), wanted, "{advice}");
+        }
+    }
 }
