@@ -30,7 +30,7 @@ use bellwether_agent::{AgentSettings, RereadSettings};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and those of clients.
-const NO_SETTINGS: [&str; 12] = [
+const NO_SETTINGS: [&str; 14] = [
     "TEST",
     "ADDR",
     "CA_FILE",
@@ -43,6 +43,8 @@ const NO_SETTINGS: [&str; 12] = [
     "ATTEMPT",
     "OUTPUT_FILE",
     "SUCCESS_CODES",
+    "SKIP_CODES",
+    "PARENT_SCHEDULED_FOR",
 ];
 
 /// How long stopping may take.
@@ -221,7 +223,8 @@ impl Sum {
             let Some(short) = name.strip_prefix(VARIABLE_PREFIX) else { continue };
             // A run gets the name of its node in a variable. An agent that a job starts must not
             // use this name.
-            if NO_SETTINGS.contains(&short) || (in_a_job && short == "NODE_NAME") {
+            let is_of_outer_node = in_a_job && short == "NODE_NAME";
+            if NO_SETTINGS.contains(&short) || short.starts_with("PARAM_") || is_of_outer_node {
                 continue;
             }
             match (settings::all().find(|setting| setting.variable() == name), text.to_str()) {

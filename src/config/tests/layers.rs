@@ -219,6 +219,9 @@ fn unknown_variables_are_warned_of() {
         ("BELLWETHER_JOB_NAME", None),
         ("BELLWETHER_OUTPUT_FILE", None),
         ("BELLWETHER_SUCCESS_CODES", None),
+        ("BELLWETHER_SKIP_CODES", None),
+        ("BELLWETHER_PARENT_SCHEDULED_FOR", None),
+        ("BELLWETHER_PARAM_DAY", None),
         ("BELLWETHER_TRIGGER", None),
         ("bellwether_node_name", None),
         (
