@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    Execution, ExecutionState, FailedDueTime, Job, JobProblems, JobState, JobStateName, Keyword,
-    RerunPlan, Summary, UndoneDueTime, UndoneWork,
+    ConsequenceKind, Execution, ExecutionState, FailedDueTime, Job, JobProblems, JobState,
+    JobStateName, JsonStr, Keyword, RerunPlan, Summary, UndoneDueTime, UndoneWork,
 };
 use bellwether_core::store::FinalState;
 use bellwether_cron::civil;
 
 use crate::client::failure::Failure;
-use crate::client::{in_path, job_path};
+use crate::client::{Request, in_path, job_path};
 use crate::commands::runs::lookup::run_with_id;
 use crate::context::Context;
 
@@ -43,6 +43,19 @@ pub(crate) fn undone_of_older_agent(cx: &Context<'_>, name: &str) -> Result<Undo
         }
     }
     Ok(undone)
+}
+
+/// An agent of version 0.5 or older tells only in a dry run that a miss may be done already.
+pub(crate) fn repetition_of_older_agent(
+    cx: &Context<'_>,
+    name: &str,
+    undone: &UndoneWork,
+) -> Option<JsonStr<'static>> {
+    let missed = ExecutionState::Ended(FinalState::Missed);
+    let newest = undone.due_times.iter().rfind(|due| due.state.is(missed))?;
+    let at = in_path(&civil::format_utc(newest.scheduled_for));
+    let rerun = Request::post(&format!("{}/rerun?at={at}", job_path(name)));
+    Some(cx.client.foresee(rerun, ConsequenceKind::Repeat).first()?.text.clone())
 }
 
 /// An agent of version 0.2 or older has no states, but its lists name the jobs.

@@ -632,3 +632,17 @@ fn a_lost_call_needs_no_force_once_it_must_have_timed_out() {
         world.talk(&[("POST /v1/jobs/a/executions/5-n1-1/rerun", wanted)]);
     }
 }
+
+#[test]
+fn the_preview_says_if_a_manual_run_may_have_done_missed_work() {
+    let mut world = world();
+    world.talk(&[(&hourly(r#","catchup":"all""#), "201")]);
+    miss(&mut world, 1, 2);
+    world.talk(&[
+        ("GET /v1/jobs/a/rerun", r#"200 | ~ "repetition":"" | ~ bellwether rerun a"#),
+        ("POST /v1/jobs/a", "200"),
+    ]);
+    world.end(world.state.applied().0, 1, Succeeded, b"");
+    let refused = r#"200 | ~ "repetition":"a manual run has | ! bellwether rerun a"#;
+    world.talk(&[("GET /v1/jobs/a/rerun", refused)]);
+}

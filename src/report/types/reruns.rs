@@ -50,6 +50,10 @@ json_struct! {
         pub left_out_nodes: Vec<JsonStr<'static>>,
         /// Lost and killed runs, which are repeated only by their ids.
         pub doubtful: Vec<FailedDueTime>,
+        /// Why the work of the newest miss may be done already, so that a user must name a time;
+        /// usually empty. Missing up to version 0.5.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub repetition: Option<JsonStr<'static>>,
         /// The commands that would work now, apart from an acknowledgement for all nodes.
         pub remedies: Vec<JobRemedy>,
     }

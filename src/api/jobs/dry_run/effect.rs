@@ -70,11 +70,11 @@ pub(crate) fn children_in_pause(view: &ApiView<'_>) -> Option<String> {
     Some(format!("a success within the pause does not start {names}"))
 }
 
-/// Whether the rerun `claim` may do work that has been done already.
-pub(crate) fn may_do_work_again(view: &ApiView<'_>, job: &Job, claim: &Claim) -> bool {
+/// Why the rerun `claim` may do work that has been done already.
+pub(crate) fn why_twice(view: &ApiView<'_>, job: &Job, claim: &Claim) -> Option<String> {
     let mut found = Consequences::default();
     found.repeat(view, job, claim);
-    !found.0.is_empty()
+    Some(found.0.first()?.text.raw().to_owned())
 }
 
 /// The consequences of a change that were found so far.

@@ -20,7 +20,6 @@ use super::planner::{Work, shown};
 use super::undone;
 use crate::ApiView;
 use crate::jobs::control::trigger::{claim_manually, is_reachable, lacks_node};
-use crate::jobs::dry_run::effect::may_do_work_again;
 use crate::jobs::stored::stored_spec;
 use crate::runs::dropped::{due_time_of, is_dropped};
 use crate::runs::render::HistoryEntry;
@@ -150,30 +149,23 @@ fn starts(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, work: &Work, force: 
 fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
     let mut planned = BTreeSet::new();
     let mut starts_any = false;
-    let mut has_miss = false;
     let mut wanted = undone::wanted(view, job);
     wanted.retain(|due| !is_open(job, due));
     for due in wanted.iter().take(RERUNS_MAX).rev() {
         let work = Work::only(Unsuccessful::of(job, due).lacking);
         let rerun = work.rerun(view, job, due);
-        let is_newest_miss = !has_miss && undone::is_listed_as_missed(view, job, due);
         // Most due times lack the same nodes, and the newest one stands for them.
-        if work.repeated.is_empty() || (planned.contains(&rerun) && !is_newest_miss) {
+        if work.repeated.is_empty() || planned.contains(&rerun) {
             continue;
         }
         if let Ok(claim) = work.claim(view, job, due, false) {
-            // The command then wants the due time to be named.
-            if is_newest_miss && may_do_work_again(view, job, &claim) {
-                return false;
-            }
-            has_miss |= is_newest_miss;
             starts_any |= has_working_node(view, due, &claim);
         } else if !lacks_node(view, job, &rerun) {
             return false;
         }
         planned.insert(rerun);
     }
-    starts_any
+    starts_any && undone::repetition(view, job, &wanted).is_none()
 }
 
 fn has_working_node(view: &ApiView<'_>, due: &DueTime<'_>, claim: &Claim) -> bool {

@@ -16,6 +16,7 @@ use bellwether_report::execution::other_values;
 use super::planner::{Work, add_left_out, candidates, listed};
 use crate::ApiView;
 use crate::jobs::control::trigger::lacks_node;
+use crate::jobs::dry_run::effect::why_twice;
 use crate::jobs::read::state::last_entry;
 use crate::runs::dropped::due_time_of;
 use crate::runs::outcomes::decisive;
@@ -40,6 +41,7 @@ pub(super) fn of(view: &ApiView<'_>, job: &Job) -> UndoneWork {
     let wanted = with_last_runs(job, misses);
     let known: BTreeSet<_> = wanted.iter().map(|due| identity(job, due)).collect();
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
+    undone.repetition = Some(repetition(view, job, &wanted).unwrap_or_default().into());
     undone.more = wanted.len() > EXAMINED_MAX;
     for due in wanted.iter().take(EXAMINED_MAX) {
         if is_open(job, due) {
@@ -60,6 +62,18 @@ pub(super) fn of(view: &ApiView<'_>, job: &Job) -> UndoneWork {
 /// The due times that a rerun of `job` repeats, unless they are open or have no node; oldest first.
 pub(super) fn wanted<'a>(view: &ApiView<'a>, job: &'a Job) -> Vec<DueTime<'a>> {
     with_last_runs(job, lacking(view, job, IncidentKind::Missed))
+}
+
+/// Why the newest miss that a rerun takes of `wanted` may be done already. That refuses the rerun.
+pub(super) fn repetition(view: &ApiView<'_>, job: &Job, wanted: &[DueTime<'_>]) -> Option<String> {
+    let taken = Vec::from_iter(wanted.iter().filter(|due| !is_open(job, due)).take(RERUNS_MAX));
+    for due in taken.into_iter().rev().filter(|due| is_listed_as_missed(view, job, due)) {
+        let work = Work::only(Unsuccessful::of(job, due).lacking);
+        if !work.repeated.is_empty() && !lacks_node(view, job, &work.rerun(view, job, due)) {
+            return why_twice(view, job, &work.claim(view, job, due, false).ok()?);
+        }
+    }
+    None
 }
 
 fn with_last_runs<'a>(job: &'a Job, misses: Vec<DueTime<'a>>) -> Vec<DueTime<'a>> {
@@ -160,7 +174,7 @@ fn add(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, undone: &mut UndoneWork
     }
 }
 
-pub(super) fn is_listed_as_missed(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> bool {
+fn is_listed_as_missed(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> bool {
     item(view, job, due).is_some_and(|it| it.state.is(ExecutionState::Ended(FinalState::Missed)))
 }
 

@@ -17,13 +17,13 @@ use bellwether_cron::moment::{self, Direction};
 use bellwether_job::Feature;
 
 use super::lookup::run_with_id;
-use super::start::{conclude_start, confirm_repetition, start, why_twice};
+use super::start::{conclude_start, confirm_repetition, start};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, in_path, job_path};
 use crate::commands::common::selection;
 use crate::commands::common::times::{foreign_zone, with_times};
-use crate::compat::undone_of_older_agent;
+use crate::compat::{repetition_of_older_agent, undone_of_older_agent};
 use crate::context::{Context, confirm};
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
@@ -173,9 +173,8 @@ fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {
         log::warn!("{message}");
     }
     let planned: Vec<_> = undone.due_times.iter().map(|it| Planned::of_undone(name, it)).collect();
-    if let Some(newest) = undone.due_times.iter().rfind(|due| due.state.is(MISSED))
-        && let Some(why) = why_twice(cx, Request::post(&due_path(name, newest.scheduled_for)))
-    {
+    let why = undone.repetition.clone().or_else(|| repetition_of_older_agent(cx, name, &undone));
+    if let Some(why) = why.filter(|why| !why.is_empty()) {
         let first = shown(cx, planned[0].at);
         return Err(Failure::refused(format!(
             "{shown_name} was missed, but {why}; to repeat it anyway: bellwether rerun \

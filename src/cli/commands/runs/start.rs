@@ -56,7 +56,7 @@ pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Why the run that `request` starts may do work a second time, as the agent says it.
-pub(super) fn why_twice(cx: &Context<'_>, request: Request) -> Option<String> {
+fn why_twice(cx: &Context<'_>, request: Request) -> Option<String> {
     Some(cx.client.foresee(request, ConsequenceKind::Repeat).first()?.text.to_string())
 }
 
