@@ -29,8 +29,8 @@ use super::index::job_lists::ListQuery;
 use super::response::incremental::{self, Outcome};
 use super::response::paging::{JobQuery, Page};
 use super::router::params::{CLUSTER, MEMBER_SORT};
+use super::runs::OpenRunList;
 use super::runs::contact::contact;
-use super::runs::open_runs;
 use super::types::{
     self, AgentStatus, Health, JsonStr, MemberCounts, MemberRole, MemberStatus, NodeCondition,
     NodeStatus, Problem, Readiness,
@@ -49,14 +49,15 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
     if !view.scope.is_limited() {
         return Ok(ApiAction::Now(Response::json(200, node_status(view, role).to_json())));
     }
-    Ok(incremental::start(view, move |view, _| {
+    let mut open = OpenRunList::default();
+    Ok(incremental::start(view, move |view, budget| {
+        let runs = open.step(view, budget)?;
         let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::default()))?.len();
-        let (runs, total) = open_runs(view);
-        let here = runs.filter(|(run, _)| run.node == view.me).count();
+        let here = runs.iter().filter(|(run, _)| run.node == view.me).count();
         let mut status = node_status(view, role);
         let agent = &mut status.agent;
         agent.jobs = jobs.to_string().into();
-        agent.open_runs = total.to_string().into();
+        agent.open_runs = runs.len().to_string().into();
         agent.processes = here.to_string().into();
         agent.remaining_runs = JsonStr::default();
         Ok(Outcome::Response(Response::json(200, status.to_json())))

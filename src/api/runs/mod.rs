@@ -25,6 +25,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use super::error::{ApiError, ErrorCode};
+use super::index::Pending;
 use super::response::etag::Responder;
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
@@ -37,6 +38,7 @@ use super::types;
 use super::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::sort::StableSort;
+use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Execution, Job, Member};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::{Body, Response};
@@ -176,25 +178,32 @@ pub(super) fn single(call: &Call<'_>, job: &Job, found: &HistoryEntry<'_>) -> Ha
 /// lost but are still alive.
 pub(super) fn busy(call: &Call<'_>) -> Handled {
     let page = Page::of(call, false)?;
-    let view = call.view;
     let list = RunList::of(call, true)?;
-    let (runs, total) = open_runs(view);
+    let is_by_name = call.word(&OPEN_RUN_SORT)? == Some("job_name");
+    let mut open = OpenRunList::default();
+    Ok(incremental::start(call.view, move |view, budget| {
+        Ok(busy_page(open.step(view, budget)?, page, is_by_name, list.clone()))
+    }))
+}
+
+fn busy_page(runs: &[(RunId, JobId)], page: Page, is_by_name: bool, list: RunList) -> Outcome {
+    let total = runs.len();
     let mut positions = page.positions(total);
     if page.descending {
         positions = total - positions.end..total - positions.start;
     }
     let mut items = VecDeque::new();
     let push = if page.descending { VecDeque::push_front } else { VecDeque::push_back };
-    if call.word(&OPEN_RUN_SORT)? != Some("job_name") {
-        for (run, job) in runs.take(positions.end).skip(positions.start) {
+    if !is_by_name {
+        for &(run, job) in runs.iter().take(positions.end).skip(positions.start) {
             push(&mut items, (job, ExecutionItem::Run(run)));
         }
-        return Ok(list.into_action(view, items, total));
+        return list.respond(items, Some(total));
     }
-    let mut unsorted = runs.collect::<Vec<_>>().into_iter();
+    let mut unsorted = Vec::from(runs).into_iter();
     let mut sorted = BTreeSet::new();
     let mut unread = 0..total;
-    Ok(incremental::start(view, move |view, budget| {
+    Outcome::Next(Box::new(move |view, budget| {
         while let Some((run, job)) = next_within(budget, &mut unsorted)? {
             budget.spend(2);
             let name = view.state.job_or_deleted(job).map(|job| Rc::clone(&job.name));
@@ -212,27 +221,44 @@ pub(super) fn busy(call: &Call<'_>) -> Handled {
     }))
 }
 
-/// The open runs in the scope, and those that were given up as lost but are still alive, oldest
-/// first; and their number.
-pub(super) fn open_runs<'a>(
-    view: &ApiView<'a>,
-) -> (impl Iterator<Item = (RunId, JobId)> + use<'a>, usize) {
-    let state = view.state;
-    let scope = view.scope.clone();
-    let is_shown = move |&(_, job): &(RunId, JobId)| {
-        !scope.is_limited() || state.job_or_deleted(job).is_some_and(|job| scope.contains(job))
-    };
-    let found = state.lost_runs().filter(|&(run, _)| view.is_still_running(run)).filter(&is_shown);
-    let mut found = found.collect::<Vec<_>>().into_iter().peekable();
-    let all = state.open_runs();
-    let count = if view.scope.is_limited() { all.filter(&is_shown).count() } else { all.len() };
-    let mut open = state.open_runs().filter(is_shown).peekable();
-    let total = count + found.len();
+/// Finds the open runs in the scope, and those that were given up as lost but are still alive.
+#[derive(Default)]
+pub(super) struct OpenRunList {
+    /// `None` before the first step.
+    unread: Option<std::vec::IntoIter<(RunId, JobId)>>,
+    found: Vec<(RunId, JobId)>,
+}
+
+impl OpenRunList {
+    /// The last step returns those that were open at the first one, oldest first.
+    pub(super) fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        budget: &mut Budget,
+    ) -> Result<&[(RunId, JobId)], Pending> {
+        let unread = self.unread.get_or_insert_with(|| all_open_runs(view).into_iter());
+        if !view.scope.is_limited() {
+            return Ok(unread.as_slice());
+        }
+        while let Some((run, id)) = next_within(budget, unread)? {
+            let job = view.state.job_or_deleted(id);
+            if job.is_some_and(|job| view.scope.contains_within(job, budget)) {
+                self.found.push((run, id));
+            }
+        }
+        Ok(&self.found)
+    }
+}
+
+fn all_open_runs(view: &ApiView<'_>) -> Vec<(RunId, JobId)> {
+    let mut found =
+        view.state.lost_runs().filter(|&(run, _)| view.is_still_running(run)).peekable();
+    let mut open = view.state.open_runs().peekable();
     // Run ids increase with the time of the claim.
     let merged = std::iter::from_fn(move || {
         found.next_if(|lost| open.peek().is_none_or(|open| lost < open)).or_else(|| open.next())
     });
-    (merged, total)
+    merged.collect()
 }
 
 /// How a client wants a list of runs.

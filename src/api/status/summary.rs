@@ -25,8 +25,8 @@ use crate::response::incremental::once;
 use crate::response::paging::{JobQuery, Page};
 use crate::response::stream::ExecutionItem;
 use crate::router::params::WITHOUT_NEXT;
+use crate::runs::OpenRunList;
 use crate::runs::all_jobs::NewestRuns;
-use crate::runs::open_runs;
 use crate::runs::query::RunQuery;
 use crate::runs::render::Style;
 use crate::types::{BriefExecutions, JobProblems, JsonStr, MemberStatus, NextJob, Summary};
@@ -53,6 +53,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let mut triage = TriageList::default();
     let mut disabled = None;
     let mut silenced = SilencedCount::new(call.view);
+    let mut open = OpenRunList::default();
     // `once` keeps each result for the later steps, so the cache need not hold all lists of jobs at
     // the same time.
     Ok(incremental::start(call.view, move |view, budget| {
@@ -80,8 +81,9 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             let job_name = (&*view.job(first.id)?.name).into();
             Some(NextJob { job_name, next: Second(first.number).wall() })
         });
-        let (open, open_runs) = open_runs(view);
-        let open = open.take(SHOWN_MAX).map(|(run, job)| (job, ExecutionItem::Run(run)));
+        let open = open.step(view, budget)?;
+        let open_runs = open.len();
+        let open = open.iter().take(SHOWN_MAX).map(|&(run, job)| (job, ExecutionItem::Run(run)));
         let open: Vec<_> = open.collect();
         let undelivered = undelivered(view, SHOWN_MAX, style);
         problems.count = problems.count.max(blocked.count);

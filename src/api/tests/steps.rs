@@ -323,3 +323,18 @@ fn incidents_are_listed_in_turns_and_pages() {
         assert_eq!(page[0]["job_name"], name(first));
     }
 }
+
+#[test]
+fn a_token_for_urls_gets_its_jobs_and_their_open_runs_in_turns() {
+    let mut world = world_of(6_000, |number| {
+        let url = format!("http://h/{}", number % 2);
+        let executor_config = [("url".into(), url), ("redirects".into(), "false".into())].into();
+        let executor = bellwether_job::Executor::Http;
+        Spec { executor, executor_config, command: String::new(), ..scheduled("@manually") }
+    });
+    run_all(&mut world, None);
+    world.peer.set_scope(Scope::default().with_urls("http://h/1").unwrap());
+    assert_eq!(check(&mut world, "jobs?_end=1", 8)[0]["executor_config"]["url"], "http://h/1");
+    assert_eq!(check(&mut world, "busy?_end=1", 8)[0]["job_name"], name(1));
+    assert_eq!(check(&mut world, "summary", 8)["open_runs"], 3_000);
+}
