@@ -24,7 +24,7 @@ fn token(scope: Scope) -> Caller {
 fn callback(more: &Value) -> Value {
     let mut job = json!({
         "name": "a", "schedule": "@at 2026-06-01T13:00:00Z", "ephemeral": true, "run_on": "any",
-        "retries": 8, "start_deadline": "10m", "idempotent": true, "lock_timeout": "1h",
+        "retries": 35, "start_deadline": "10m", "idempotent": true, "lock_timeout": "1h",
         "secrets": {"shop-signing": "env:WEBHOOK_SIGNING_KEY"}, "executor": "http",
         "executor_config": {
             "method": "POST", "url": "https://shop.example/remind", "body": "{\"order\": 1}",

@@ -326,8 +326,7 @@ pub fn has_final_status(spec: &Spec, output: &[u8]) -> bool {
 }
 
 /// Whether the job has `redirects = false`.
-#[doc(hidden)]
-pub fn forbids_redirects(spec: &Spec) -> bool {
+pub(super) fn forbids_redirects(spec: &Spec) -> bool {
     !get(spec, REDIRECTS).is_empty() && is_on(spec, REDIRECTS).is_ok_and(|is_on| !is_on)
 }
 

@@ -18,9 +18,8 @@ use bellwether_core::schedule::{
 use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job, SkipReason};
 use bellwether_cron::civil::{FIRST, LAST};
 use bellwether_cron::moment::{Direction, Form};
-use bellwether_cron::one_off_time;
 use bellwether_http::Response;
-use bellwether_job::{Executor, SpecReader};
+use bellwether_job::callback::is_callback;
 use bellwether_json::object::ToJson;
 
 use super::outcomes::decisive;
@@ -294,8 +293,7 @@ fn named_due_time<'a>(call: &Call<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiE
 
 /// The due time that a request without one means. A callback has several only if it was moved.
 fn due_time_of_callback<'a>(view: &ApiView<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiError> {
-    let is_http = SpecReader::new(&job.spec).executor().try_get() == Some(Executor::Http);
-    if !is_http || one_off_time(&job.timing.schedule).is_none() {
+    if !is_callback(&job.spec) {
         return Err(DUE_AT.invalid("is missing; give the due time to repeat"));
     }
     let Some((_, newest)) = view.past().due_times(job, &(FIRST..=LAST), 1).pop_last() else {
