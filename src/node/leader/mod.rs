@@ -139,8 +139,7 @@ impl Leader {
             notifier: Notifier::new(cx.view()),
             notification_tests: NotificationTests::default(),
         };
-        let callbacks_max = cx.local.settings.values.callbacks_max;
-        leader.dispatch.limit_callbacks(cx.replica.state(), callbacks_max, now);
+        leader.dispatch.limit_callbacks(cx.local.settings.values.callbacks_max);
         for (from, message) in early_messages {
             leader.receive(cx, from, message);
         }
@@ -277,6 +276,10 @@ impl Leader {
             self.problems.begin_soon(cx.now.mono);
         }
         self.hand_over_for_zones(cx);
+    }
+
+    pub(crate) fn adopt_callbacks(&mut self, cx: &Context<'_>) {
+        self.dispatch.adopt_callbacks(cx.replica.state(), cx.scheduler, cx.now);
     }
 
     /// Reruns what the nodes that can work again have missed, as far as one step goes.

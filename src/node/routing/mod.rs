@@ -183,6 +183,7 @@ impl Node {
         leader.decide(&mut cx);
         // One turn of the event loop may bring hundreds of messages, but has only one tick.
         if is_tick {
+            leader.adopt_callbacks(&cx);
             leader.catch_up(&mut cx);
         }
         // A restore replaces the jobs only when nothing is due.

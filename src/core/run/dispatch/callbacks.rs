@@ -16,7 +16,7 @@ use crate::run::launch;
 use crate::store::{FinalState, Fire, Job, Reason, Run, State};
 
 /// Most slots that are granted in one turn.
-const GRANTS_PER_TURN: usize = 1_024;
+const GRANTS_PER_TURN: usize = 256;
 /// For how long after a success its receiver counts as working, beyond the start deadline. A new
 /// leader waits this long for the first success.
 const SUCCESS_WITHIN: Duration = Duration::from_secs(60);
@@ -24,15 +24,8 @@ const SUCCESS_WITHIN: Duration = Duration::from_secs(60);
 impl Dispatch {
     /// Sets `max-callbacks`. Call this directly after [`Dispatch::new`].
     #[doc(hidden)]
-    pub fn limit_callbacks(&mut self, state: &State, limit: usize, now: Now) {
+    pub fn limit_callbacks(&mut self, limit: usize) {
         self.receivers.limit = limit;
-        for (run, _) in state.open_runs().filter(|&(run, _)| !state.is_queued(run)) {
-            if self.add_call(state, run) {
-                // Its node has yet to say whether it is open, or has been waiting.
-                self.receivers.set_slot(run, Slot::Held);
-                self.extend_deadline(state, run, now);
-            }
-        }
     }
 
     /// The receiver at which `run` waits for a slot.
@@ -45,17 +38,24 @@ impl Dispatch {
         self.receivers.slot(run) == Some(Slot::Awaited)
     }
 
-    /// Applies the limit to `run` if it is a callback. Returns whether it does.
-    pub(super) fn add_call(&mut self, state: &State, run: RunId) -> bool {
+    /// Applies the limit to `run` if it is a callback.
+    pub(super) fn add_call(&mut self, state: &State, run: RunId) {
         if self.receivers.limit == 0 {
-            return false;
+            return;
         }
-        let Some((fire, stored)) = find(state, run) else { return false };
-        let Some(receiver) = callback::receiver(&fire.spec) else { return false };
+        let Some((fire, stored)) = find(state, run) else { return };
+        let Some(receiver) = callback::receiver(&fire.spec) else { return };
         let start_deadline = SpecReader::new(&fire.spec).start_deadline().get();
         let since = stored.not_before.unwrap_or(fire.claimed);
         self.receivers.add(run, &receiver, since, start_deadline);
-        true
+    }
+
+    /// Counts a call of an earlier leader as open, until its node says that it has been waiting.
+    pub(super) fn inherit_call(&mut self, state: &State, run: RunId, now: Now) {
+        if self.needs_slot(run) {
+            self.receivers.set_slot(run, Slot::Held);
+            self.extend_deadline(state, run, now);
+        }
     }
 
     /// Whether `run` must not be ordered, because it has no slot.

@@ -20,6 +20,9 @@ use crate::store::{Condition, Execution, Fire, Impairment, State};
 pub const WAITING_PER_NODE: usize = 2_048;
 /// Most runs that wait, for however many nodes.
 const WAITING_MAX: usize = 65_536;
+/// Most claims that await their commit in a burst of callbacks. Nothing else slows their claims
+/// down, since they wait for no node, and one turn applies all that is committed.
+const CLAIMED_AT_ONCE: usize = 64;
 /// Most waiting runs that users have started. They do not count for the other two limits, so that
 /// nobody can keep schedules from being followed.
 pub const BY_HAND_MAX: usize = 4_096;
@@ -72,7 +75,8 @@ impl Dispatch {
     /// How many runs may be claimed now if `per_node` of them may wait for each node.
     pub fn room(&self, per_node: usize) -> usize {
         let enough = per_node.saturating_mul(self.sessions.len().max(1));
-        enough.min(WAITING_MAX).saturating_sub(self.waiting.others)
+        let room = enough.min(WAITING_MAX).saturating_sub(self.waiting.others);
+        if self.receivers.call_count() > CLAIMED_AT_ONCE { room.min(CLAIMED_AT_ONCE) } else { room }
     }
 
     /// Whether another run may be started by hand.
@@ -204,6 +208,9 @@ impl Dispatch {
 
     /// Whether `node` has an open run that may have a process.
     pub fn may_have_process(&self, state: &State, node: NodeId) -> bool {
+        if self.untracked.contains_key(&node) {
+            return true;
+        }
         let mut open = self.runs_of(node).into_iter().filter(|run| state.open_run(*run).is_some());
         open.any(|run| !matches!(self.contact(run), RunContact::Unsent | RunContact::Concluding))
     }
@@ -211,6 +218,7 @@ impl Dispatch {
     /// Whether the node of `run` may have an order for it, and has reported no process.
     pub fn may_start_later(&self, run: RunId) -> bool {
         self.runs.get(&(run.node, run)).is_some_and(Tracked::may_start_later)
+            || self.is_untracked(run)
     }
 
     /// How long `node` has had no session, as far as this leader knows.

@@ -76,7 +76,9 @@ impl Dispatch {
         let Some(member) = state.member(node) else { return };
         let mut runs = BTreeSet::from_iter(self.runs_of(node));
         for job in state.jobs_of_files(&member.name) {
-            runs.extend(job.open_runs().filter(|run| self.files.unchecked.contains(run)));
+            let is_unchecked =
+                |run: &RunId| self.files.unchecked.contains(run) || self.is_untracked(*run);
+            runs.extend(job.open_runs().filter(is_unchecked));
         }
         for run in runs {
             let Some(job) = state.open_run(run) else { continue };

@@ -8,6 +8,7 @@
 mod callbacks;
 mod contacts;
 mod files;
+mod inherited;
 mod load;
 mod moves;
 mod queued;
@@ -20,8 +21,8 @@ mod unwanted;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use contacts::WaitingRuns;
 pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
-use contacts::{WaitingRuns, is_manual};
 use files::FileChecks;
 use load::Loads;
 use moves::PendingMoves;
@@ -145,6 +146,8 @@ pub struct Dispatch {
     runs: BTreeMap<(NodeId, RunId), Tracked>,
     /// How many of them are [`RunContact::Ordered`].
     waiting: WaitingRuns,
+    /// The callbacks of earlier leaders that are not in `runs` yet. No set is empty.
+    untracked: BTreeMap<NodeId, BTreeSet<RunId>>,
     /// How long queued runs may wait.
     queued: QueueDeadlines,
     retries: PendingRetries,
@@ -186,24 +189,9 @@ impl Dispatch {
         let mut new =
             Self { epoch, began: now.mono, inherited: state.applied(), ..Self::default() };
         new.inherit_conditions(state);
-        let open = state.open_runs().filter(|&(run, _)| !state.is_queued(run));
-        let runs = open.chain(state.lost_runs());
-        for (run, job) in runs.filter(|&(run, _)| rules::is_queried(run)) {
-            let deadline = now.mono + launch::late_time_left(state, scheduler, job, run, now.wall);
-            let contact = RunContact::Nothing;
-            let not_before = not_before(state, job, run, now);
-            let manual = is_manual(state, job, run);
-            new.track(state, run, Tracked::new(contact, manual, not_before, deadline));
-            new.checks.arm(now.mono + LOST_GRACE, run);
-            if state.lost_run(run).is_some() {
-                new.lost.insert(run);
-            }
-        }
+        new.inherit_runs(state, scheduler, now);
         if rules::retries_are_owed() {
             new.retry_all(state, now);
-        }
-        for (run, job) in state.open_runs().filter(|&(run, _)| state.is_queued(run)) {
-            new.limit_wait(state, job, run, now);
         }
         new
     }
@@ -283,13 +271,7 @@ impl Dispatch {
                 RunContact::Nothing
                 | RunContact::Ordered
                 | RunContact::Starting
-                | RunContact::Running(_) => {
-                    let must_end = state.is_to_end(run) && rules::kill_is_repeated();
-                    self.send(
-                        run,
-                        if must_end { SessionBody::Kill } else { SessionBody::Question },
-                    );
-                }
+                | RunContact::Running(_) => self.ask(state, run),
                 RunContact::Concluding => {}
             }
         }
@@ -332,8 +314,12 @@ impl Dispatch {
         if self.receivers.may_grant() {
             return Some(self.began);
         }
-        let next =
-            [self.checks.next_deadline(), self.queued.next_deadline(), self.moves.next_relief()];
+        let next = [
+            self.checks.next_deadline(),
+            self.queued.next_deadline(),
+            self.moves.next_relief(),
+            self.next_adoption(),
+        ];
         next.into_iter().flatten().min()
     }
 
@@ -348,7 +334,8 @@ impl Dispatch {
         self.end_late_waits(state, now);
         self.search_moves(state, now);
         self.relieve_full_nodes(state, now);
-        while self.tasks.len() < ORDERS_PER_TURN {
+        // A check may read a definition without adding a task.
+        for _ in self.tasks.len()..ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
             if self.awaits_slot(run) {
                 continue;
@@ -550,6 +537,12 @@ impl Dispatch {
     pub(crate) fn runs_of(&self, node: NodeId) -> Vec<RunId> {
         let first = (node, RunId { group: Index(0), node, attempt: 0 });
         self.runs.range(first..).map(|(key, _)| key.1).take_while(|run| run.node == node).collect()
+    }
+
+    /// Asks the node of `run` about it. Do this only once in a session.
+    fn ask(&mut self, state: &State, run: RunId) {
+        let must_end = state.is_to_end(run) && rules::kill_is_repeated();
+        self.send(run, if must_end { SessionBody::Kill } else { SessionBody::Question });
     }
 
     /// Sends the node of `run` a message about it.

@@ -14,7 +14,7 @@ use super::{Dispatch, ORDERS_PER_TURN, RunContact, SESSIONS_WITHIN, Tracked};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
 use crate::schedule::{choose_other, wanted_nodes};
-use crate::store::{Feature, Record, State};
+use crate::store::{Feature, Fire, Job, Overlap, Record, State};
 
 /// The shortest time between two searches of all open runs. A thousand nodes may come at once.
 const SEARCH_EVERY: Duration = Duration::from_millis(250);
@@ -73,6 +73,7 @@ impl Dispatch {
         self.moves.next_search = now.mono + SEARCH_EVERY;
         // Reading a definition is slow, and a job may have thousands of queued runs.
         let mut bound = BTreeSet::<(JobId, NodeId)>::new();
+        let mut without_node = BTreeSet::<&[u8]>::new();
         for (run, job) in state.open_runs() {
             if self.tasks.len() >= ORDERS_PER_TURN {
                 return;
@@ -80,9 +81,17 @@ impl Dispatch {
             if !self.must_leave(state, run, now) || bound.contains(&(job, run.node)) {
                 continue;
             }
-            match self.other_node(state, job, run, &|_| true) {
-                Some(node) => self.leave(state, run, node),
-                None => drop(bound.insert((job, run.node))),
+            let Some(fire) = state.fire(job, run.group) else { continue };
+            let tags = SpecReader::new(&fire.spec).tags().json();
+            if without_node.contains(tags) {
+                continue;
+            }
+            if let Some(node) = self.other_node(state, job, run, &|_| true) {
+                self.leave(state, run, node);
+            } else if state.job(job).is_some_and(|job| only_tags_select(job, fire)) {
+                without_node.insert(tags);
+            } else {
+                bound.insert((job, run.node));
             }
         }
         self.moves.is_search_wanted = false;
@@ -304,4 +313,13 @@ impl Dispatch {
         };
         choose_other(state, &spec, job, run.group.0 as i64, &is_free)
     }
+}
+
+/// Whether a run of `fire` may move to any node with its tags. If it finds none, neither does
+/// another run with these tags.
+fn only_tags_select(job: &Job, fire: &Fire) -> bool {
+    fire.targets() == 1
+        && !fire.is_rerun()
+        && job.facts.overlap == Overlap::Allow
+        && job.source().is_none()
 }

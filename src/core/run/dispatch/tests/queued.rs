@@ -236,3 +236,34 @@ fn too_many_callbacks_leave_no_room_for_manual_runs_until_one_ends() {
     dispatch.receivers.remove(run(0));
     assert!(dispatch.has_room_for_manual());
 }
+
+#[test]
+fn a_new_leader_asks_about_many_callbacks_in_steps_and_about_each_once() {
+    let schedule = "@at 2026-06-01T00:00:10Z".into();
+    let executor_config = [("url".to_owned(), "http://shop/".to_owned())].into();
+    let spec = Spec { executor: Executor::Http, executor_config, schedule, ..spec() };
+    let Leader { mut state, job, run, .. } = leader(&spec);
+    for _ in 0..inherited::ADOPTED_PER_TURN {
+        let claim = Claim {
+            job,
+            version: job.0,
+            due: None,
+            clock_era: 0,
+            trigger: FireTrigger::Manual,
+            targets: vec![run.node],
+            parent: None,
+            inputs: Inputs::default(),
+        };
+        apply(&mut state, Record::Claim(claim), at(10));
+    }
+    let mut dispatch = Dispatch::new(Epoch(2), &state, &Scheduler::default(), at(20));
+    assert!(dispatch.may_have_process(&state, run.node) && dispatch.may_start_later(run));
+    assert_eq!(dispatch.poll_timeout(), Some(at(20).mono + LOST_GRACE));
+    dispatch.session_began(&state, run.node, at(21));
+    let mut asked = vec![polled(&mut dispatch).matches("ask").count()];
+    while dispatch.poll_timeout().is_some_and(|next| next <= at(21).mono) {
+        dispatch.adopt_callbacks(&state, &Scheduler::default(), at(21));
+        asked.push(polled(&mut dispatch).matches("ask").count());
+    }
+    assert_eq!(asked, [0, inherited::ADOPTED_PER_TURN, 1]);
+}

@@ -93,6 +93,19 @@ fn a_single_node_keeps_its_queue_and_the_limit_through_a_restart() {
 }
 
 #[test]
+fn the_calls_of_a_leader_that_never_returns_are_sent_by_other_nodes() {
+    let mut fleet = cluster(3, 0, LIMIT, 1);
+    add_many(&mut fleet, 30, "shop", "ms=5000", &json!({}));
+    fleet.pass_until(1_000 * (DUE + 2));
+    let leader = fleet.world.leader().unwrap();
+    let open = fleet.world.machines[leader].launcher.calls.len();
+    fleet.world.fault(Fault::Machine(leader, 100_000 * SECOND));
+    fleet.pass_seconds(250);
+    assert_eq!(calls(&fleet, "shop").len(), 30 + open);
+    assert_eq!(fleet.get("/v1/jobs"), json!([]));
+}
+
+#[test]
 fn each_callback_arrives_once_unless_its_host_dies_during_the_call() {
     for seed in Seeds::choose(env!("CARGO_PKG_NAME"), "CALLBACK", 12, 4).iter() {
         check_faults(seed);

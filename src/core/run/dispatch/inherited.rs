@@ -1,0 +1,88 @@
+//! Takes over the runs that earlier leaders have left open.
+//!
+//! Callbacks are taken over in steps. 100,000 may wait, and a leader that read all their
+//! definitions in one turn would miss its beats. So would each of its successors.
+
+use bellwether_base::ident::{NodeId, RunId};
+use bellwether_base::time::{Mono, Now};
+use bellwether_job::callback::is_callback;
+
+use super::contacts::is_manual;
+use super::{Dispatch, RunContact, Tracked, not_before};
+use crate::run::launch;
+use crate::run::rules::{self, LOST_GRACE};
+use crate::schedule::Scheduler;
+use crate::store::{Run, State};
+
+/// Most callbacks that are taken over in one turn.
+pub(super) const ADOPTED_PER_TURN: usize = 128;
+
+impl Dispatch {
+    pub(super) fn inherit_runs(&mut self, state: &State, scheduler: &Scheduler, now: Now) {
+        for (run, job) in state.open_runs() {
+            let Some(fire) = state.fire(job, run.group) else { continue };
+            if fire.run(run).is_some_and(Run::is_queued) {
+                self.limit_wait(state, job, run, now);
+            } else if is_callback(&fire.spec) {
+                self.untracked.entry(run.node).or_default().insert(run);
+            } else {
+                self.adopt(state, scheduler, run, now);
+            }
+        }
+        for (run, _) in state.lost_runs() {
+            self.adopt(state, scheduler, run, now);
+        }
+    }
+
+    /// Takes over further callbacks, oldest first. Call this once in each turn.
+    #[doc(hidden)]
+    pub fn adopt_callbacks(&mut self, state: &State, scheduler: &Scheduler, now: Now) {
+        let mut nodes = Vec::from_iter(self.untracked.keys().copied());
+        nodes.retain(|node| self.adoption_time(*node) <= now.mono);
+        nodes.truncate(ADOPTED_PER_TURN);
+        for node in &nodes {
+            let mut runs = self.untracked.remove(node).unwrap_or_default();
+            for _ in 0..ADOPTED_PER_TURN / nodes.len() {
+                let Some(run) = runs.pop_first() else { break };
+                self.adopt(state, scheduler, run, now);
+            }
+            if !runs.is_empty() {
+                self.untracked.insert(*node, runs);
+            }
+        }
+    }
+
+    pub(super) fn next_adoption(&self) -> Option<Mono> {
+        self.untracked.keys().map(|node| self.adoption_time(*node)).min()
+    }
+
+    pub(super) fn is_untracked(&self, run: RunId) -> bool {
+        self.untracked.get(&run.node).is_some_and(|runs| runs.contains(&run))
+    }
+
+    /// Waiting for the session of `node` spreads the questions to it over the steps, too.
+    fn adoption_time(&self, node: NodeId) -> Mono {
+        if self.sessions.contains(&node) { self.began } else { self.began + LOST_GRACE }
+    }
+
+    /// Begins to track `run`, unless it is over.
+    fn adopt(&mut self, state: &State, scheduler: &Scheduler, run: RunId, now: Now) {
+        let Some(job) = state.open_run(run).or(state.lost_run(run)) else { return };
+        if !rules::is_queried(run) {
+            return;
+        }
+        let deadline = now.mono + launch::late_time_left(state, scheduler, job, run, now.wall);
+        let not_before = not_before(state, job, run, now);
+        let manual = is_manual(state, job, run);
+        self.track(state, run, Tracked::new(RunContact::Nothing, manual, not_before, deadline));
+        self.inherit_call(state, run, now);
+        if state.lost_run(run).is_some() {
+            self.lost.insert(run);
+        }
+        if self.sessions.contains(&run.node) {
+            self.ask(state, run);
+        } else {
+            self.checks.arm(self.began + LOST_GRACE, run);
+        }
+    }
+}
