@@ -320,13 +320,16 @@ fn about_effects(
     }
     let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
     if kind == PutKind::Withdrawal {
-        let is_over =
-            cron::one_off_time(&new.schedule).is_some_and(|at| at <= stored.decided_until);
-        if is_over && !stored.runs_to_withdraw(&put.spec).is_empty() {
+        if let Some(at) = cron::one_off_time(&new.schedule)
+            && cron::one_off_time(&stored.timing.schedule) == Some(at)
+            && at <= stored.decided_until
+            && !stored.runs_to_withdraw(&put.spec).is_empty()
+        {
             let name = &stored.name;
+            let at = civil::format_utc(at.wall());
             warnings.push(format!(
-                "kill: the callback has no new time; to send a withdrawn call: bellwether run \
-                 {name}"
+                "kill: the callback has no new time; to send a withdrawn call: bellwether rerun \
+                 {name} --at {at}"
             ));
         }
     } else if new.disabled || is_edited {

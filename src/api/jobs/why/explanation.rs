@@ -18,7 +18,7 @@ pub(super) struct Explained {
     /// What holds for the job as a whole, the most general first.
     pub(super) circumstances: Vec<Circumstance>,
     pub(super) account: Account,
-    /// The last failure or miss of a job that is no longer due.
+    /// The last failure or miss of a job that is no longer due, or is being retried.
     pub(super) last_problem: Option<Account>,
     pub(super) remedy: Option<Remedy>,
 }

@@ -13,6 +13,7 @@ use bellwether_core::store::{
     Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
 };
 use bellwether_job::Catchup;
+use bellwether_job::callback::is_callback;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::{Lock, Spec, Status, ValidJob};
 
@@ -70,6 +71,14 @@ impl<'a> WhyQuestion<'a> {
     /// The due time that a question without a time is about: the newest one without a success.
     /// If a success has followed that, work that is still undone says more.
     pub(super) fn most_telling(&self) -> Option<DueTime<'a>> {
+        // A time from which a callback was moved without an incident no longer matters.
+        if is_callback(&self.job.spec)
+            && !self.job.has_open_fire()
+            && self.job.incidents().open().is_empty()
+        {
+            let last = self.job.due_times().next();
+            return last.filter(|due| due.is_done() || !self.job.is_postponed_from(due.at));
+        }
         let newest = self.newest(..).filter(|due| !self.is_postponed(due));
         if self.job.has_open_fire()
             || self.job.due_times().next().is_some_and(|it| !is_ended_and_done(&it))
@@ -164,6 +173,16 @@ impl<'a> WhyQuestion<'a> {
         let mut account = self.of_due_time(&due);
         account.notes.insert(0, Note::Due { at: due.at, is_manual: is_manual(&due) });
         Some(account)
+    }
+
+    /// The attempt whose retry `due` waits for.
+    pub(super) fn failed_attempt(&self, due: &DueTime<'_>) -> Option<Account> {
+        let HistoryEntry::Run(retry) = decisive(due)? else { return None };
+        if retry.run.outcome().is_some() || !retry.run.is_retry() {
+            return None;
+        }
+        let failed = self.job.attempt_before(retry.id())?;
+        Some(self.of_run(&failed, &[]).event.into())
     }
 
     /// The due time of the question, or a manual run at that time, if it has runs.

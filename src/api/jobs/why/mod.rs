@@ -133,7 +133,9 @@ impl WhyQuestion<'_> {
             return (self, self.explained(obstacle, self.last_problem(), true));
         }
         let mut question = self;
+        let mut last_problem = None;
         let account = if let Some(due) = self.most_telling() {
+            last_problem = self.failed_attempt(&due);
             question = self.about(due.at, 1);
             question.of_latest(&due)
         } else if self.is_deleted() {
@@ -148,7 +150,7 @@ impl WhyQuestion<'_> {
         } else {
             self.never()
         };
-        (question, question.explained(account, None, true))
+        (question, question.explained(account, last_problem, true))
     }
 
     /// Narrows a day to its newest due time without a success, its newest one, or its first one.

@@ -30,7 +30,8 @@ impl Job {
     }
 
     /// Whether the job is a callback that was moved from `due` to a later time.
-    pub(crate) fn is_postponed_from(&self, due: Second) -> bool {
+    #[doc(hidden)]
+    pub fn is_postponed_from(&self, due: Second) -> bool {
         is_callback(&self.spec) && one_off_time(&self.timing.schedule) > Some(due)
     }
 }

@@ -187,11 +187,28 @@ fn a_call_that_is_withdrawn_without_a_new_time_is_reported() {
         let mut fleet = in_phase(phase);
         let url = json!({"executor_config": {"url": "http://shop/right?ms=10"}});
         let warnings = patch(&mut fleet, "?kill", &url);
-        assert!(warnings.contains("bellwether run a"), "{phase:?}: {warnings}");
+        let at = schedule(DUE).replace("@at ", "");
+        assert!(warnings.contains(&format!("rerun a --at {at}")), "{phase:?}: {warnings}");
         fleet.pass_seconds(200);
         assert!(calls(&fleet, "shop/a").iter().all(|call| call.status == 500), "{phase:?}");
-        fleet.post("/v1/jobs/a/run", &Value::Null);
+        fleet.post(&format!("/v1/jobs/a/rerun?at={at}"), &Value::Null);
         assert_eq!(events(&mut fleet, "a"), wanted, "{phase:?}");
         assert_eq!(calls(&fleet, "shop/right").len(), 1, "{phase:?}");
     }
+}
+
+fn check_why(fleet: &mut Fleet, wanted: &[&str]) {
+    let text = fleet.get("/v1/jobs/a/why")["text"].to_string();
+    assert!(wanted.iter().all(|part| text.contains(part)), "{wanted:?}: {text}");
+}
+
+#[test]
+fn why_names_the_failure_before_a_retry_and_follows_a_move() {
+    let mut fleet = in_phase(Phase::Backoff);
+    check_why(&mut fleet, &["retried at", "status 500"]);
+    patch(&mut fleet, "?kill", &json!({"schedule": schedule(LATER)}));
+    fleet.pass_seconds(5);
+    check_why(&mut fleet, &["It is due at"]);
+    fleet.pass_seconds(LATER);
+    check_why(&mut fleet, &["succeeded"]);
 }
