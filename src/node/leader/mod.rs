@@ -117,7 +117,13 @@ impl Leader {
         let others = cx.replica.state().members().filter(|member| !is_sent_records(member.id));
         let mut leader = Self {
             epoch,
-            dispatch: Dispatch::new(epoch, cx.replica.state(), cx.scheduler, now),
+            dispatch: Dispatch::with_callback_limit(
+                epoch,
+                cx.replica.state(),
+                cx.scheduler,
+                cx.local.settings.values.callbacks_max,
+                now,
+            ),
             sessions: Sessions::new(epoch, now.mono),
             conditions: ConditionWatch::new(cx.view()),
             catchups: NodeCatchups::new(cx.replica.state(), SESSIONS_WITHIN, now),
@@ -139,7 +145,6 @@ impl Leader {
             notifier: Notifier::new(cx.view()),
             notification_tests: NotificationTests::default(),
         };
-        leader.dispatch.limit_callbacks(cx.local.settings.values.callbacks_max);
         for (from, message) in early_messages {
             leader.receive(cx, from, message);
         }

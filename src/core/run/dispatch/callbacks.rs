@@ -22,12 +22,6 @@ const GRANTS_PER_TURN: usize = 256;
 const SUCCESS_WITHIN: Duration = Duration::from_secs(60);
 
 impl Dispatch {
-    /// Sets `max-callbacks`. Call this directly after [`Dispatch::new`].
-    #[doc(hidden)]
-    pub fn limit_callbacks(&mut self, limit: usize) {
-        self.receivers.limit = limit;
-    }
-
     /// The receiver at which `run` waits for a slot.
     #[doc(hidden)]
     pub fn awaited_receiver(&self, run: RunId) -> Option<&str> {

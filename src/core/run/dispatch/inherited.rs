@@ -66,7 +66,7 @@ impl Dispatch {
     }
 
     /// Begins to track `run`, unless it is over.
-    fn adopt(&mut self, state: &State, scheduler: &Scheduler, run: RunId, now: Now) {
+    pub(super) fn adopt(&mut self, state: &State, scheduler: &Scheduler, run: RunId, now: Now) {
         let Some(job) = state.open_run(run).or(state.lost_run(run)) else { return };
         if !rules::is_queried(run) {
             return;

@@ -186,8 +186,26 @@ pub struct Dispatch {
 impl Dispatch {
     /// What a new leader of `epoch` knows. It asks about every run that may be alive.
     pub fn new(epoch: Epoch, state: &State, scheduler: &Scheduler, now: Now) -> Self {
+        let mut new = Self::with_callback_limit(epoch, state, scheduler, 0, now);
+        for run in std::mem::take(&mut new.untracked).into_values().flatten() {
+            new.adopt(state, scheduler, run, now);
+        }
+        new
+    }
+
+    /// Like [`Dispatch::new`], with `max-callbacks`. It leaves the open callbacks to
+    /// [`Dispatch::adopt_callbacks`].
+    #[doc(hidden)]
+    pub fn with_callback_limit(
+        epoch: Epoch,
+        state: &State,
+        scheduler: &Scheduler,
+        limit: usize,
+        now: Now,
+    ) -> Self {
         let mut new =
             Self { epoch, began: now.mono, inherited: state.applied(), ..Self::default() };
+        new.receivers.limit = limit;
         new.inherit_conditions(state);
         new.inherit_runs(state, scheduler, now);
         if rules::retries_are_owed() {

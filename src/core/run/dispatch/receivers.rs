@@ -1,26 +1,26 @@
 //! Counts the open calls to each receiver, and queues the callbacks beyond `max-callbacks`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Mono, Wall};
 
-/// The open runs of callbacks, by their receivers.
+/// The open runs of callbacks, by their receivers. `Dispatch` was released as `Send` and `Sync`.
 #[derive(Debug, Default)]
 pub(super) struct Receivers {
     /// The slots of each receiver. With 0, there is no limit, and no call is added.
     pub(super) limit: usize,
     calls: BTreeMap<RunId, Call>,
-    by_name: BTreeMap<Rc<str>, Receiver>,
+    by_name: BTreeMap<Arc<str>, Receiver>,
     /// The receivers that may have both a free slot and a call that waits.
-    changed: BTreeSet<Rc<str>>,
+    changed: BTreeSet<Arc<str>>,
 }
 
 #[derive(Debug)]
 struct Call {
-    receiver: Rc<str>,
+    receiver: Arc<str>,
     /// Its earliest start, by which it is queued. So a retry goes to the end of the queue.
     since: Wall,
     start_deadline: Duration,
@@ -55,7 +55,7 @@ impl Receivers {
     ) {
         self.remove(run);
         let entry = self.by_name.entry(receiver.into());
-        let receiver = Rc::clone(entry.key());
+        let receiver = Arc::clone(entry.key());
         entry.or_default().calls += 1;
         self.calls.insert(run, Call { receiver, since, start_deadline, slot: Slot::Unneeded });
     }
@@ -98,7 +98,7 @@ impl Receivers {
         }
         call.slot = slot;
         if !receiver.queue.is_empty() {
-            self.changed.insert(Rc::clone(&call.receiver));
+            self.changed.insert(Arc::clone(&call.receiver));
         }
     }
 
@@ -106,7 +106,7 @@ impl Receivers {
     pub(super) fn node_changed(&mut self, node: NodeId) {
         for (name, receiver) in &self.by_name {
             if receiver.held.contains_key(&node) {
-                self.changed.insert(Rc::clone(name));
+                self.changed.insert(Arc::clone(name));
             }
         }
     }

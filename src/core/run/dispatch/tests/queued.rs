@@ -256,7 +256,13 @@ fn a_new_leader_asks_about_many_callbacks_in_steps_and_about_each_once() {
         };
         apply(&mut state, Record::Claim(claim), at(10));
     }
-    let mut dispatch = Dispatch::new(Epoch(2), &state, &Scheduler::default(), at(20));
+    // A program for a released version takes no steps.
+    let mut at_once = Dispatch::new(Epoch(2), &state, &Scheduler::default(), at(20));
+    at_once.session_began(&state, run.node, at(21));
+    assert_eq!(polled(&mut at_once).matches("ask").count(), inherited::ADOPTED_PER_TURN + 1);
+
+    let mut dispatch =
+        Dispatch::with_callback_limit(Epoch(2), &state, &Scheduler::default(), 0, at(20));
     assert!(dispatch.may_have_process(&state, run.node) && dispatch.may_start_later(run));
     assert_eq!(dispatch.poll_timeout(), Some(at(20).mono + LOST_GRACE));
     dispatch.session_began(&state, run.node, at(21));
