@@ -194,7 +194,7 @@ impl Node {
         if is_tick {
             leader.record_problems(&mut cx);
         }
-        leader.send_notifications(&mut cx);
+        leader.send_notifications(&mut cx, is_tick);
         if is_tick {
             self.store_files();
         }

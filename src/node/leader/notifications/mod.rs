@@ -124,14 +124,16 @@ impl Leader {
     }
 
     /// Decides notifications, and begins and ends the delivery of messages.
-    pub(crate) fn send_notifications(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn send_notifications(&mut self, cx: &mut Context<'_>, is_tick: bool) {
         if self.has_no_notifications(cx.view()) {
             return;
         }
         self.respond_to_tests(cx);
         if cx.view().may_notify() {
             self.take_results(cx);
-            if cx.replica.state().supports(Feature::Notifications) {
+            // Many jobs may share a deadline, and one turn must examine only one batch of them.
+            let awaits_tick = self.notifications_alarm().is_some_and(|at| at.wall() <= cx.now.wall);
+            if cx.replica.state().supports(Feature::Notifications) && (is_tick || !awaits_tick) {
                 self.decide_notifications(cx);
             }
         }
