@@ -198,6 +198,11 @@ fn a_webhook_hears_the_truth_about_each_node() {
     let further = hosts.messages_about("renew")[1]["text"].as_str().expect("a text");
     assert!(further.starts_with("renew failed on n3 "), "{further}");
     assert!(further.ends_with(" It is failing on 2 nodes, newly on 1: n3."), "{further}");
+
+    // If it is killed, libfaketime leaves a semaphore that fails the next faketime with that PID.
+    for agent in hosts.cluster.agents.iter_mut().rev() {
+        agent.stop();
+    }
 }
 
 #[test]
