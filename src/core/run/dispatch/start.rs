@@ -7,7 +7,7 @@ use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::SpecReader;
 
-use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked};
+use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked, UNABLE_BEFORE};
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::{Scheduler, gives_way};
@@ -134,7 +134,9 @@ impl Dispatch {
             if was_queued && has_lock {
                 let unable_for = self.unable_for(run.node, now);
                 let silent_for = self.silent_for(run.node, now);
-                tracked.deadline = now.mono + time_left.saturating_sub(unable_for);
+                if unable_for >= UNABLE_BEFORE {
+                    tracked.deadline = now.mono + time_left.saturating_sub(unable_for);
+                }
                 tracked.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
             }
             let waits_until = tracked.waits_until(state, run.node, now);
