@@ -81,8 +81,9 @@ impl Failures {
         self.open.retain(|run, failure| run.node != node || !failure.is_of_node);
     }
 
-    /// Forgets the failures that the success of the fire `group` makes up for.
-    fn recovered(&mut self, group: Index, now: Second) {
+    /// Forgets the failures that the success of the fire `group` makes up for. `is_per_node` says
+    /// whether its job still runs on each node.
+    fn recovered(&mut self, group: Index, is_per_node: bool, now: Second) {
         let success = &self.fires[&group];
         self.open.retain(|run, failure| {
             let failed = &self.fires[&run.group];
@@ -92,7 +93,8 @@ impl Failures {
             } else {
                 group > run.group || success.due > failed.due
             };
-            let is_left_out = failure.is_of_node && success.without_success.contains(&run.node);
+            let is_left_out =
+                is_per_node && failure.is_of_node && success.without_success.contains(&run.node);
             failed.job != success.job || run.group == group || !is_later || is_left_out
         });
     }
@@ -132,9 +134,11 @@ impl Oracle {
     /// A success counts when its fire is over.
     pub(super) fn note_recoveries(&mut self, wall: Wall) {
         for group in self.failures.succeeding.clone() {
-            if self.state.fire(self.failures.fires[&group].job, group).is_none() {
+            let job = self.failures.fires[&group].job;
+            if self.state.fire(job, group).is_none() {
+                let is_per_node = self.state.job(job).is_some_and(|job| job.facts.per_node);
                 self.failures.succeeding.remove(&group);
-                self.failures.recovered(group, wall.second());
+                self.failures.recovered(group, is_per_node, wall.second());
             }
         }
     }
