@@ -1,8 +1,21 @@
 //! Stands in for `engine` in a program without the Cargo feature `tls`.
 
+use std::sync::Arc;
+
 use bellwether_base::time::Wall;
 
 use super::{Client, HandshakeError, Identity, NOT_BUILT, Pem, Server, Stream, Trusted};
+
+/// Certificates that no handshake will use.
+#[doc(hidden)]
+pub struct Roots;
+
+impl Roots {
+    /// Drops them.
+    pub fn new(_: Trusted) -> Arc<Self> {
+        Arc::new(Self)
+    }
+}
 
 /// Refuses to make a server.
 ///
@@ -30,5 +43,19 @@ pub fn handshake(
     _: Option<Trusted>,
     _: Option<&Identity>,
 ) -> Result<Box<dyn Stream>, HandshakeError> {
+    Err(HandshakeError::Protocol(NOT_BUILT.into()))
+}
+
+/// Refuses to make a handshake.
+///
+/// # Errors
+/// Always.
+#[doc(hidden)]
+pub fn shared_handshake(
+    _: &str,
+    _: Box<dyn Stream + Send>,
+    _: Option<Arc<Roots>>,
+    _: Option<&Identity>,
+) -> Result<Box<dyn Stream + Send>, HandshakeError> {
     Err(HandshakeError::Protocol(NOT_BUILT.into()))
 }

@@ -9,12 +9,12 @@
 #[cfg(feature = "tls")]
 mod engine;
 #[cfg(feature = "tls")]
-pub use engine::{client, handshake, server};
+pub use engine::{Roots, client, handshake, server, shared_handshake};
 
 #[cfg(not(feature = "tls"))]
 mod absent;
 #[cfg(not(feature = "tls"))]
-pub use absent::{client, handshake, server};
+pub use absent::{Roots, client, handshake, server, shared_handshake};
 
 use std::fmt::Debug;
 use std::io::{self, Read, Write};

@@ -142,12 +142,12 @@ impl RustlsClient {
 
 /// A blocking connection. Unlike that of rustls, it can be read after a write has failed: a server
 /// may refuse a long body and close, and its response says why.
-pub(super) struct RustlsStream {
+pub(super) struct RustlsStream<S> {
     pub(super) tls: ClientConnection,
-    pub(super) socket: Box<dyn Stream>,
+    pub(super) socket: S,
 }
 
-impl Read for RustlsStream {
+impl<S: Stream> Read for RustlsStream<S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.tls.wants_read() && self.tls.read_tls(&mut self.socket)? > 0 {
             self.tls.process_new_packets().map_err(io::Error::other)?;
@@ -160,7 +160,7 @@ impl Read for RustlsStream {
     }
 }
 
-impl Write for RustlsStream {
+impl<S: Stream> Write for RustlsStream<S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.tls.writer().write(bytes)?;
         self.flush().map(|()| count)

@@ -1,4 +1,4 @@
-//! The side of a process that makes one request. It reads no more of the trust store than that
+//! The side of the request of a job. It reads no more of the trust store than one handshake
 //! takes, and keeps nothing of it while it waits for the response.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{CertificateError, ClientConnection, Error};
 
 use super::client::{RustlsStream, config, wrong_name};
-use super::trust::OneServer;
+use super::trust::{OneServer, Roots};
 use super::{PROVIDER, identity, listed};
 use crate::{HandshakeError, Identity, Stream, Trusted};
 
@@ -20,11 +20,34 @@ use crate::{HandshakeError, Identity, Stream, Trusted};
 /// If there is no connection. Nothing but the handshake was sent then.
 pub fn handshake(
     host: &str,
-    mut socket: Box<dyn Stream>,
+    socket: Box<dyn Stream>,
     trusted: Option<Trusted>,
     identity: Option<&Identity>,
 ) -> Result<Box<dyn Stream>, HandshakeError> {
-    let trusted_name = trusted.as_ref().map_or("", Trusted::name).to_owned();
+    Ok(Box::new(connect(host, socket, trusted.map(Roots::new), identity)?))
+}
+
+/// Like [`handshake`], for threads that share certificates and connections.
+///
+/// # Errors
+/// Those of [`handshake`].
+#[doc(hidden)]
+pub fn shared_handshake(
+    host: &str,
+    socket: Box<dyn Stream + Send>,
+    trusted: Option<Arc<Roots>>,
+    identity: Option<&Identity>,
+) -> Result<Box<dyn Stream + Send>, HandshakeError> {
+    Ok(Box::new(connect(host, socket, trusted, identity)?))
+}
+
+fn connect<S: Stream>(
+    host: &str,
+    mut socket: S,
+    trusted: Option<Arc<Roots>>,
+    identity: Option<&Identity>,
+) -> Result<RustlsStream<S>, HandshakeError> {
+    let trusted_name = trusted.as_deref().map_or("", Roots::name).to_owned();
     let own = identity.map(|files| identity::load(files, listed::wall(UnixTime::now())));
     let own = own.transpose().map_err(HandshakeError::Identity)?;
     let server = Arc::new(OneServer::new(trusted));
@@ -39,7 +62,7 @@ pub fn handshake(
             Some(_) | None => failed(error),
         });
     }
-    Ok(Box::new(RustlsStream { tls, socket }))
+    Ok(RustlsStream { tls, socket })
 }
 
 /// Prefers the key exchanges that curl prefers. rustls begins with P-384, which costs a receiver

@@ -16,8 +16,9 @@ mod trust;
 mod x509;
 
 pub use client::client;
-pub use handshake::handshake;
+pub use handshake::{handshake, shared_handshake};
 pub use server::server;
+pub use trust::Roots;
 
 use std::sync::{Arc, LazyLock};
 

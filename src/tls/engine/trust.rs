@@ -28,12 +28,26 @@ pub(super) struct TrustedServers {
     is_pinned: bool,
 }
 
+/// Trusted certificates that handshakes can share.
+#[doc(hidden)]
+pub struct Roots {
+    trusted: Trusted,
+    /// Searching the files is a quarter of a handshake, and a burst brings the same chain again.
+    last_search: Mutex<Option<Arc<Search>>>,
+}
+
+/// The certificates that may vouch for a chain. Whether they do is checked in each handshake.
+struct Search {
+    chain: Vec<Certificate>,
+    found: TrustedServers,
+}
+
 /// The server that a single handshake accepts.
 pub(super) enum OneServer {
     /// Any that has the key of its certificate.
     Any,
-    /// The check takes the files, and so frees their memory.
-    Trusted(Mutex<Option<Trusted>>),
+    /// The check takes the files, and so frees their memory unless they are shared.
+    Trusted(Mutex<Option<Arc<Roots>>>),
 }
 
 /// The clients that a server accepts.
@@ -87,8 +101,34 @@ impl TrustedServers {
     }
 }
 
+impl Roots {
+    /// Parses nothing yet.
+    pub fn new(trusted: Trusted) -> Arc<Self> {
+        Arc::new(Self { trusted, last_search: Mutex::default() })
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.trusted.name()
+    }
+
+    fn search(&self, chain: Vec<Certificate>, now: Wall) -> Result<Arc<Search>, String> {
+        let last = self.last_search.lock().ok().and_then(|last| last.clone());
+        if let Some(last) = last
+            && last.chain.iter().map(|link| &link.der).eq(chain.iter().map(|link| &link.der))
+        {
+            return Ok(last);
+        }
+        let found = TrustedServers::for_chain(&self.trusted, &chain, now)?;
+        let search = Arc::new(Search { chain, found });
+        if let Ok(mut last) = self.last_search.lock() {
+            *last = Some(Arc::clone(&search));
+        }
+        Ok(search)
+    }
+}
+
 impl OneServer {
-    pub(super) fn new(trusted: Option<Trusted>) -> Self {
+    pub(super) fn new(trusted: Option<Arc<Roots>>) -> Self {
         if trusted.is_some() { Self::Trusted(Mutex::new(trusted)) } else { Self::Any }
     }
 }
@@ -236,8 +276,8 @@ impl ServerCertVerifier for OneServer {
         let trusted = trusted.ok_or(CertificateError::UnknownIssuer)?;
         let chain: Vec<Certificate> =
             between.iter().chain([own]).filter_map(|der| Certificate::parse(der)).collect();
-        let servers = TrustedServers::for_chain(&trusted, &chain, wall(now));
-        servers.map_err(Error::General)?.verify_server_cert(own, between, name, ocsp_response, now)
+        let search = trusted.search(chain, wall(now)).map_err(Error::General)?;
+        search.found.verify_server_cert(own, between, name, ocsp_response, now)
     }
 
     check_signatures!();
