@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use bellwether_base::exec::REQUEST;
+use bellwether_base::exec::{CALLER, REQUEST};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_sys::logger;
 use getopts::{Matches, Options};
@@ -33,8 +33,8 @@ const CANNOT_EXECUTE: u8 = 126;
 enum Command {
     Run(LauncherSettings, Option<PathBuf>),
     Reload(PathBuf),
-    /// An order names the program of the launcher as the wrapper of curl. This process is the job
-    /// then, and has the rights of its user.
+    /// An order names the program of the launcher as the HTTP client. This process is a job or a
+    /// caller then, and has the rights of its user.
     JobRequest,
     Help,
     Version,
@@ -89,7 +89,7 @@ pub fn arguments(settings: &LauncherSettings, policy: Option<&Path>) -> Vec<OsSt
 }
 
 fn parse(args: &[OsString]) -> Result<Command, String> {
-    if args == &REQUEST[1..] {
+    if args == &REQUEST[1..] || args == &CALLER[1..] {
         return Ok(Command::JobRequest);
     }
     let mut options = Options::new();
@@ -184,6 +184,7 @@ mod tests {
             ("--data-dir /d", Ok(Command::Run(settings("/d"), None))),
             ("reload --data-dir /d", Ok(Command::Reload("/d".into()))),
             ("job-request", Ok(Command::JobRequest)),
+            ("job-caller", Ok(Command::JobRequest)),
             ("-h", Ok(Command::Help)),
             ("--version", Ok(Command::Version)),
             ("", Err("--data-dir: must be given")),

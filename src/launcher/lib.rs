@@ -16,12 +16,12 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | [`protocol`] | decodes the requests of the agent |
+//! | [`protocol`] | decodes the requests of the agent, and the replies of callers |
 //! | `policy` | decides which users, units and secrets an order may have |
 //! | `rights` | switches between the file access rights of the agent, a job and root |
 //! | `table` | keeps the state of each run; uses no process, clock or socket |
 //! | `secrets` | hands secrets to a run, and masks them in its output |
-//! | `process` | starts, signals and measures the processes of runs |
+//! | `process` | starts, signals and measures the processes of runs, and callers |
 //! | `unit` | starts and follows units of systemd |
 //! | [`spool`] | writes the output of runs to files |
 //! | `compat` | rewrites replies for an agent of an older version |

@@ -317,6 +317,16 @@ pub fn resident_bytes() -> io::Result<u64> {
     Ok(kib * 1_024)
 }
 
+/// The largest resident set that this process has had, in KiB.
+#[doc(hidden)]
+pub fn peak_resident_kib() -> u32 {
+    // SAFETY: a rusage contains only numbers, so all-zero bytes are a valid value.
+    let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
+    // SAFETY: the kernel writes one rusage into `usage`. With these arguments, it never fails.
+    unsafe { libc::getrusage(libc::RUSAGE_THREAD, &raw mut usage) };
+    u32::try_from(usage.ru_maxrss).unwrap_or(u32::MAX)
+}
+
 fn resident_kib(status: &str) -> Option<u64> {
     let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     value.trim().strip_suffix(" kB")?.parse().ok()

@@ -5,7 +5,7 @@ use std::fs::Permissions;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
-use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::net::{UnixDatagram, UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use super::file::{Dir, FILE_MODE, parent_of};
@@ -72,6 +72,21 @@ pub fn connect(dir: &Dir, name: &str) -> io::Result<UnixStream> {
     let stream = UnixStream::connect(path_of(dir, name)?)?;
     stream.set_nonblocking(true)?;
     Ok(stream)
+}
+
+/// Two connected sockets of the type `SOCK_SEQPACKET`, which block. Each message arrives whole, and
+/// a read returns 0 when the other end is closed.
+///
+/// # Errors
+/// Those of socketpair(2).
+#[doc(hidden)]
+pub fn packet_pair() -> io::Result<[UnixDatagram; 2]> {
+    let mut fds = [-1; 2];
+    let kind = libc::SOCK_SEQPACKET | libc::SOCK_CLOEXEC;
+    // SAFETY: the kernel writes two numbers into `fds`.
+    check(unsafe { libc::socketpair(libc::AF_UNIX, kind, 0, fds.as_mut_ptr()) })?;
+    // SAFETY: the kernel has opened the descriptors for this call, so nothing else owns them.
+    Ok(fds.map(|fd| unsafe { UnixDatagram::from_raw_fd(fd) }))
 }
 
 /// The user that the process at the other end had when the connection was made.

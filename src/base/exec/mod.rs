@@ -26,6 +26,16 @@ pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
 /// The launcher's own program as an HTTP client, with the input and the output of [`CURL`].
 /// `bellwether-launcher` passes this on to `bellwether`.
 pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
+/// The same program as a *caller*: a resident process that sends the requests of many runs.
+#[doc(hidden)]
+pub const CALLER: [&str; 2] = ["/proc/self/exe", "job-caller"];
+/// The variable that marks an order for [`REQUEST`] which a caller may carry out. The variables
+/// before it are those of the node. Older launchers ignore it.
+#[doc(hidden)]
+pub const CALL_MARK: &str = "BELLWETHER_CALL";
+/// The value of [`CALL_MARK`] for a call that may share a connection.
+#[doc(hidden)]
+pub const KEEP_ALIVE: &str = "keep-alive";
 /// Begins an input of [`REQUEST`] that must be signed, or must not be redirected. An older client
 /// would ignore that, so it gets no such order.
 #[doc(hidden)]

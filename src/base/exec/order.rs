@@ -121,6 +121,15 @@ impl SpawnOrder {
     pub fn is_strict_request(&self) -> bool {
         self.program.wraps_curl() && self.extras.input.starts_with(super::STRICT_REQUEST)
     }
+
+    /// Where [`CALL_MARK`](super::CALL_MARK) is in `env`, if a caller may carry out the order.
+    #[doc(hidden)]
+    pub fn call_mark(&self) -> Option<usize> {
+        if !self.program.wraps_curl() {
+            return None;
+        }
+        self.env.iter().position(|(name, _)| name == super::CALL_MARK)
+    }
 }
 
 impl SpawnExtras {

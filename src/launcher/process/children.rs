@@ -163,17 +163,9 @@ impl Children {
         self.serial_of_pid(pid) == self.serial_of_run(run)
     }
 
-    /// The process of the run, with the data that distinguishes it from later processes with the
-    /// same number. `boot` is the id of the current boot of the system.
+    /// The process of the run. `boot` is the id of the current boot of the system.
     pub(crate) fn process_of(&self, run: RunId, boot: BootId) -> Option<Process> {
-        let pid = self.pid_of(run)?;
-        // The process is missing only if the leader was reaped before the rest of its run ended.
-        // The start time is then 0, which no running process has.
-        let start_ticks = match process::stat(pid) {
-            Ok(Some(stat)) => stat.start_ticks,
-            Ok(None) | Err(_) => 0,
-        };
-        Some(Process { pid: pid.get(), start_ticks, boot })
+        Some(identify(self.pid_of(run)?, boot))
     }
 
     /// Notes that the process was reaped. The kernel may now reuse its number.
@@ -227,6 +219,17 @@ impl Children {
             *self = Self { next_serial, left_open_max, ..Self::default() };
         }
     }
+}
+
+/// The child `pid`, with the data that distinguishes it from later processes with that number.
+pub(super) fn identify(pid: Pid, boot: BootId) -> Process {
+    // The process is missing only if the leader was reaped before the rest of its run ended. The
+    // start time is then 0, which no running process has.
+    let start_ticks = match process::stat(pid) {
+        Ok(Some(stat)) => stat.start_ticks,
+        Ok(None) | Err(_) => 0,
+    };
+    Process { pid: pid.get(), start_ticks, boot }
 }
 
 #[cfg(test)]

@@ -9,15 +9,16 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use bellwether_base::exec::order::{Program, SpawnOrder, StartStage};
-use bellwether_base::exec::{NICE_MAX, OUTPUT_FILE, ProcessLimits, is_delivery};
+use bellwether_base::exec::{CALLER, NICE_MAX, OUTPUT_FILE, ProcessLimits, is_delivery};
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
 use bellwether_sys::limits::Resource;
 use bellwether_sys::spawn::{
     self, Containment, DirFallback, Image, SpawnReport, SpawnStep, Spawned, StartError,
 };
-use bellwether_sys::{clock, file, limits, signal};
+use bellwether_sys::{clock, file, limits, signal, unix_socket};
 
+use super::caller::{Caller, Profile};
 use super::children::Child;
 use super::mounts;
 use crate::policy::Policy;
@@ -203,6 +204,24 @@ impl Spawner {
         };
         let input = input.map_err(|error| SpawnError::from_io(StartStage::Descriptors, &error))?;
         Ok(Stdio { input, output_reader, output_writer })
+    }
+
+    /// Starts a caller for `order` and others like it. Nothing of that run is in its environment.
+    pub(crate) fn start_caller(&self, order: &SpawnOrder, profile: Profile) -> io::Result<Caller> {
+        let own_order = SpawnOrder {
+            program: Program::of(&CALLER),
+            env: profile.env.clone(),
+            // A resident process would keep a home directory from being unmounted.
+            cwd: Some("/".into()),
+            extras: Box::default(),
+            ..*order
+        };
+        let image = self.image(&own_order, &profile.user)?;
+        let [socket, input] = unix_socket::packet_pair()?;
+        socket.set_nonblocking(true)?;
+        let child = spawn::spawn(image, input.as_fd(), self.null.as_fd())
+            .map_err(|error| io::Error::from_raw_os_error(error.errno))?;
+        Ok(Caller::started(child, socket, profile))
     }
 
     /// Starts this program as root with `args`, as the supervisor for `run`. It does not miss a

@@ -1,7 +1,7 @@
 //! Holds orders back until they can start, and reports the state of the policy.
 //!
-//! An *order* asks for the process of one run. It waits here for the lookup of its user and for a
-//! turn of the event loop, and only then enters the [table of runs](crate::table). It is *refused*
+//! An *order* asks for the process of one run. It waits here for the lookup of its user, for its
+//! caller and for a turn, and only then enters the [table of runs](crate::table). It is *refused*
 //! if a kill for its run arrives first, or if its deadline has passed when its turn comes. That is
 //! not final: it tells the agent that nothing has started, so the run may be ordered again.
 //!
@@ -22,9 +22,9 @@ use crate::table::RUNS_MAX;
 
 /// An order that is not in the table yet.
 pub(super) struct WaitingOrder {
-    order: SpawnOrder,
+    pub(super) order: SpawnOrder,
     /// When it is refused if it has not started.
-    deadline: Option<Mono>,
+    pub(super) deadline: Option<Mono>,
 }
 
 impl Service {
@@ -81,6 +81,10 @@ impl Service {
             if self.table.is_stopping {
                 return;
             }
+            // The earlier orders may have filled the socket.
+            if self.awaits_caller(run) {
+                continue;
+            }
             let Some(WaitingOrder { order, deadline }) = self.waiting.remove(&run) else {
                 continue;
             };
@@ -96,7 +100,7 @@ impl Service {
         }
     }
 
-    /// Starts the lookups that waiting orders need, and returns the orders for one turn, earliest
+    /// Starts what waiting orders need, and returns the orders for one turn, earliest
     /// deadline first. Those without one go before all others: the agent gives none to a
     /// *delivery*, the process that sends a notification.
     pub(super) fn poll_waiting(&mut self) -> Vec<RunId> {
@@ -112,7 +116,8 @@ impl Service {
             }
         }
         ready.sort_unstable();
-        ready.into_iter().take(ORDERS_PER_TURN).map(|(_, run)| run).collect()
+        let runs = ready.into_iter().map(|(_, run)| run);
+        runs.filter(|run| !self.awaits_caller(*run)).take(ORDERS_PER_TURN).collect()
     }
 
     /// Refuses the orders that have waited while the launcher was stopping, so that their runs can

@@ -124,7 +124,10 @@ impl Service {
     /// Sends the replies of the table until the socket is full.
     pub(super) fn reply(&mut self) {
         let Some(link) = &mut self.link else { return };
-        let identify = |run| self.children.process_of(run, self.boot);
+        let identify = |run| match self.callers.iter().find(|caller| caller.runs.contains(&run)) {
+            Some(caller) => Some(caller.process),
+            None => self.children.process_of(run, self.boot),
+        };
         loop {
             while link.has_room() {
                 let Some(reply) = self.table.poll_reply(&identify) else { break };

@@ -5,6 +5,7 @@
 
 mod admit;
 mod agent;
+mod calls;
 mod end;
 mod endpoint;
 mod link;
@@ -35,6 +36,7 @@ use bellwether_sys::{clock, limits, random};
 
 use crate::policy::Policy;
 use crate::policy::file::PolicyFile;
+use crate::process::caller::Caller;
 use crate::process::cgroups::Cgroups;
 use crate::process::children::Children;
 use crate::process::leftovers::Leftovers;
@@ -67,6 +69,8 @@ const LISTENER: Token = Token(0);
 const SIGNALS: Token = Token(1);
 const LINK: Token = Token(2);
 const POLICY: Token = Token(3);
+/// There are few callers, so they share a token.
+const CALLERS: Token = Token(4);
 /// The first token of a child. Each child has two: see [`output_token`] and [`report_token`].
 const FIRST_CHILD_TOKEN: usize = 16;
 
@@ -88,6 +92,7 @@ pub(super) struct Service {
     /// When the result of a reload is reported, even if lookups are still in progress.
     reload_report_deadline: Option<Mono>,
     children: Children,
+    callers: Vec<Caller>,
     spool: Spool,
     secrets: RunSecrets,
     units: UnitRuns,
@@ -146,6 +151,21 @@ fn create_poll(
     Ok(poll)
 }
 
+/// Masks what `run` has printed, and keeps it.
+fn add_output(
+    run: RunId,
+    bytes: &[u8],
+    secrets: &mut RunSecrets,
+    table: &mut Table,
+    spool: &mut Spool,
+) {
+    let masked = secrets.mask(run).map(|mask| mask.push(bytes));
+    let bytes = masked.as_deref().unwrap_or(bytes);
+    if let Some(position) = table.output(run, bytes) {
+        spool.write(run, position, bytes);
+    }
+}
+
 impl Service {
     /// Opens the directory; `None` if another launcher serves it.
     pub(super) fn open(
@@ -174,7 +194,7 @@ impl Service {
         let Some(Endpoint { lock, listener }) = endpoint else { return Ok(None) };
         let mut listener = UnixListener::from_std(listener);
         let poll = create_poll(&mut listener, &signals, &policy)?;
-        let secrets = upgrade_state.as_ref().and_then(|state| state.secrets);
+        let secrets = upgrade_state.as_ref().and_then(|state| state.trailer.secrets);
         let (units, origins) = UnitRuns::open(&dir, policy.rights())?;
         let mut service = Self {
             poll,
@@ -191,6 +211,7 @@ impl Service {
             policy_report: ReloadReport::default(),
             reload_report_deadline: None,
             children: Children::new(descriptors.soft),
+            callers: Vec::new(),
             unread_output: VecDeque::new(),
             cgroups: Cgroups::open(policy.rights()),
             tracker: Tracker::default(),
@@ -282,7 +303,7 @@ impl Service {
         let unread_count = self.unread_output.len();
         for event in events {
             match event.token() {
-                LISTENER | LINK => {}
+                LISTENER | LINK | CALLERS => {}
                 SIGNALS => had_signal = true,
                 POLICY => self.policy.files_changed(clock::mono()),
                 token => self.child_is_ready(token),
@@ -295,6 +316,7 @@ impl Service {
                 self.read_output(serial);
             }
         }
+        self.serve_callers(events.iter().any(|event| event.token() == CALLERS));
         if had_signal {
             self.handle_signals()?;
         }
@@ -333,6 +355,7 @@ impl Service {
     fn poll_timeout(&self, now: Mono) -> Option<Duration> {
         let may_have_requests = self.link.as_ref().is_some_and(AgentLink::may_have_more);
         let has_work = !self.unread_output.is_empty()
+            || self.callers.iter().any(|caller| caller.is_readable)
             || self.has_ready_orders
             || (may_have_requests && self.table.accepts_commands());
         if has_work {
@@ -349,6 +372,7 @@ impl Service {
             self.cgroups.poll_timeout(),
             self.policy.poll_timeout(),
             self.spool.poll_timeout(),
+            self.callers.iter().filter_map(Caller::idle_deadline).min(),
         ];
         let earliest = deadlines.into_iter().flatten().min()?;
         Some(earliest.since(now))
@@ -374,6 +398,10 @@ impl Service {
     /// Reaps all children that have ended. These include orphans, whose parents were our children.
     fn reap(&mut self) -> io::Result<()> {
         while let Some(pid) = process::next_ended()? {
+            if let Some(index) = self.callers.iter().position(|caller| caller.pid == Some(pid)) {
+                self.reap_caller(index, pid)?;
+                continue;
+            }
             let serial = self.children.serial_of_pid(pid);
             if let Some(serial) = serial {
                 self.read_report(serial);
@@ -415,11 +443,13 @@ impl Service {
             match output.read(&mut self.buffer) {
                 Ok(count) if count > 0 => {
                     let bytes = &self.buffer[..count];
-                    let masked = self.secrets.mask(child.run).map(|mask| mask.push(bytes));
-                    let bytes = masked.as_deref().unwrap_or(bytes);
-                    if let Some(position) = self.table.output(child.run, bytes) {
-                        self.spool.write(child.run, position, bytes);
-                    }
+                    add_output(
+                        child.run,
+                        bytes,
+                        &mut self.secrets,
+                        &mut self.table,
+                        &mut self.spool,
+                    );
                     total += count;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
@@ -452,7 +482,7 @@ impl Service {
             match effect {
                 LauncherEffect::Spawn(order) => self.spawn(&order),
                 LauncherEffect::EndOrphan(run, process) => self.end_orphan(run, process),
-                LauncherEffect::Signal(run, signal) => self.tracker.signal(run, signal),
+                LauncherEffect::Signal(run, signal) => self.signal(run, signal),
                 LauncherEffect::Release(run) => {
                     self.release_processes(run);
                     self.secrets.release(run);

@@ -16,8 +16,11 @@ use crate::process::spawner::{SpawnError, stage_of};
 use crate::process::tracker::{TrackedRun, label_of};
 
 impl Service {
-    /// Starts the process of `order`.
+    /// Starts the process of `order`, unless a caller takes it.
     pub(super) fn spawn(&mut self, order: &SpawnOrder) {
+        if self.start_call(order) {
+            return;
+        }
         match self.start(order) {
             Ok(Some(child)) => {
                 let serial = self.children.insert(child);

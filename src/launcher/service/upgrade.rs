@@ -20,8 +20,9 @@ use bellwether_sys::spawn::{DirFallback, Image, SpawnReport, Spawned, spawn};
 use bellwether_sys::{clock, limits, signal};
 
 use super::Service;
-use super::upgrade_state::{Header, UpgradeState};
+use super::upgrade_state::{Header, Trailer, UpgradeState};
 use crate::policy::users::LOOKUP_TIMEOUT;
+use crate::process::caller::Caller;
 use crate::programs::LAUNCHER_PROGRAM;
 use crate::table::{RunCounts, Table};
 use crate::{RELOAD_SOCKET, ReloadReport, Resume};
@@ -55,7 +56,8 @@ impl Service {
             let serial = self.children.resume(&saved)?;
             self.watch(serial);
         }
-        self.resume_tracking(upgrade_state.tracked);
+        self.resume_tracking(upgrade_state.trailer.tracked);
+        self.resume_callers(upgrade_state.header.callers)?;
         // The signals of children that have ended in the meantime were dropped.
         self.reap()
     }
@@ -135,6 +137,11 @@ impl Service {
         let state = self.upgrade_state(secrets.as_ref().map(number)).write()?;
         let mut descriptors = self.children.descriptors();
         descriptors.extend([state.as_fd(), self.lock.as_fd(), self.listener.as_fd()]);
+        for caller in &self.callers {
+            if caller.save().is_some() {
+                descriptors.push(caller.socket.as_fd());
+            }
+        }
         if let Some(secrets) = &secrets {
             descriptors.push(secrets.as_fd());
         }
@@ -182,9 +189,12 @@ impl Service {
 
     fn upgrade_state(&self, secrets: Option<u32>) -> UpgradeState {
         let descriptors = self.spawner.descriptors;
+        let callers = Vec::from_iter(self.callers.iter().filter_map(Caller::save));
         UpgradeState {
             header: Header {
-                format: UpgradeState::FORMAT,
+                // Without an open call, version 0.5.0 can take over again.
+                format: if callers.is_empty() { 3 } else { UpgradeState::FORMAT },
+                callers,
                 kills_leftovers: self.table.kills_leftovers.iter().copied().collect(),
                 leftovers: self.leftovers.runs.clone().into_iter().collect(),
             },
@@ -198,8 +208,7 @@ impl Service {
             agent: self.policy.rights().agent(),
             spool: self.spool.limits(),
             has_earlier_ends: self.has_earlier_ends,
-            tracked: self.tracker.runs(),
-            secrets,
+            trailer: Trailer { tracked: self.tracker.runs(), secrets },
         }
     }
 }

@@ -11,7 +11,7 @@ use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fiel
 use bellwether_base::ident::{Instance, RunId};
 use bellwether_sys::{file, process};
 
-use crate::policy::grants::TrailingList;
+use crate::process::caller::SavedCaller;
 use crate::process::children::SavedChild;
 use crate::process::leftovers::LeftoverRun;
 use crate::process::tracker::TrackedRun;
@@ -41,11 +41,7 @@ pub struct UpgradeState {
     pub(crate) spool: Option<SpoolLimits>,
     /// Whether the table has runs from the file of an earlier launcher.
     pub(crate) has_earlier_ends: bool,
-    /// What is known about the processes of open runs. Format 1 ends before this.
-    pub(crate) tracked: Vec<(RunId, TrackedRun)>,
-    /// The descriptor of a file in memory with the secrets of open runs, if one has any. These runs
-    /// are also in `tracked`.
-    pub(crate) secrets: Option<u32>,
+    pub(crate) trailer: Trailer,
 }
 
 fields!(UpgradeState {
@@ -60,17 +56,18 @@ fields!(UpgradeState {
     agent,
     spool,
     has_earlier_ends,
-    tracked: TrailingList,
-    secrets: TrailingOption,
+    trailer,
 });
 
 /// The beginning of the state.
 #[derive(Debug, Default)]
 pub(crate) struct Header {
-    /// [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
+    /// At most [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
     pub(crate) format: u32,
     pub(crate) kills_leftovers: Vec<RunId>,
     pub(crate) leftovers: Vec<(RunId, LeftoverRun)>,
+    /// From format 4 on.
+    pub(crate) callers: Vec<SavedCaller>,
 }
 
 impl Codec for Header {
@@ -79,40 +76,61 @@ impl Codec for Header {
         if self.format >= 3 {
             out.put(&self.kills_leftovers).put(&self.leftovers);
         }
+        if self.format >= 4 {
+            out.put(&self.callers);
+        }
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        let format = input.get()?;
-        match format {
-            1 | 2 => Ok(Self { format, ..Self::default() }),
-            3 => Ok(Self { format, kills_leftovers: input.get()?, leftovers: input.get()? }),
-            _ => Err(DecodeError::Invalid("number of its format")),
+        let mut header = Self { format: input.get()?, ..Self::default() };
+        if !(1..=UpgradeState::FORMAT).contains(&header.format) {
+            return Err(DecodeError::Invalid("number of its format"));
         }
+        if header.format >= 3 {
+            header.kills_leftovers = input.get()?;
+            header.leftovers = input.get()?;
+        }
+        if header.format >= 4 {
+            header.callers = input.get()?;
+        }
+        Ok(header)
     }
 }
 
-/// A number at the end of the state. `None` has no bytes.
-enum TrailingOption {}
+/// The end of the state, which format 1 lacks. Empty fields at its end have no bytes.
+#[derive(Debug, Default)]
+pub(crate) struct Trailer {
+    /// What is known about the processes of open runs.
+    pub(crate) tracked: Vec<(RunId, TrackedRun)>,
+    /// The descriptor of a file in memory with the secrets of open runs, if one has any.
+    pub(crate) secrets: Option<u32>,
+}
 
-impl TrailingOption {
-    fn encode(number: &Option<u32>, out: &mut Encoder) {
-        if let Some(number) = number {
-            number.encode(out);
+impl Codec for Trailer {
+    fn encode(&self, out: &mut Encoder) {
+        if let Some(descriptor) = self.secrets {
+            out.put(&self.tracked).u32(descriptor);
+        } else if !self.tracked.is_empty() {
+            out.put(&self.tracked);
         }
     }
 
-    fn decode(input: &mut Decoder<'_>) -> Decoded<Option<u32>> {
-        if input.remaining() == 0 {
-            return Ok(None);
+    fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
+        let mut trailer = Self::default();
+        if input.remaining() > 0 {
+            trailer.tracked = input.get()?;
+            if input.remaining() > 0 || trailer.tracked.is_empty() {
+                trailer.secrets = Some(input.get()?);
+            }
         }
-        Ok(Some(input.get()?))
+        Ok(trailer)
     }
 }
 
 impl UpgradeState {
     /// The number of this format. Raise it with each change of these fields, or of those inside
     /// them: a program that can't read the state does not take over.
-    pub const FORMAT: u32 = 3;
+    pub const FORMAT: u32 = 4;
 
     /// Reads the state, as [`UpgradeState::write`] wrote it.
     ///

@@ -46,6 +46,10 @@ pub(super) const START_WAIT: Duration = Duration::from_secs(1);
 pub(super) const OUTPUT_WAIT: Duration = Duration::from_secs(2);
 /// The time between two attempts to kill the processes that have outlived the leader of a run.
 pub(super) const KILL_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// After this time, a call counts as running. Of a shorter one, the agent stores only the end.
+const CALL_START_WAIT: Duration = Duration::from_millis(20);
+/// The shortest grace period of a call. Its SIGKILL ends the other calls of the caller too.
+const CALL_GRACE_MIN: Duration = Duration::from_secs(5);
 
 pub use stop::STOP_GRACE_MAX;
 
@@ -200,6 +204,14 @@ impl Table {
         if self.slots.get(&run).is_some_and(|slot| matches!(slot.state, SlotState::Starting)) {
             self.mark_running(run);
         }
+    }
+
+    /// Notes that a caller has taken the run.
+    pub(super) fn called(&mut self, run: RunId) {
+        let Some(slot) = self.slots.get_mut(&run) else { return };
+        slot.kill_grace = slot.kill_grace.max(CALL_GRACE_MIN);
+        let at = slot.started.mono + CALL_START_WAIT;
+        self.arm(run, at);
     }
 
     /// Notes that the child could not execute its program. The child still has to be reaped. The

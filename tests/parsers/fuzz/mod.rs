@@ -82,6 +82,11 @@ fn a_policy_with_an_error_never_grants_more() {
 }
 
 #[test]
+fn the_messages_of_a_caller_have_one_encoding() {
+    fuzz("launcher_caller", SEEDS, &[], launcher::launcher_caller);
+}
+
+#[test]
 fn the_upgrade_state_has_one_encoding() {
     fuzz("launcher_upgrade", SEEDS, &[], launcher::launcher_upgrade);
 }

@@ -3,6 +3,7 @@
 use super::checks::{check_message, decode_canonical, in_pieces, split_once};
 use bellwether::codec::Codec;
 use bellwether::exec::order::{LauncherEvent, ListedRun, TAIL_MAX_BYTES};
+use bellwether::launcher::protocol::caller::{CallerReply, CallerRequest};
 use bellwether::launcher::protocol::{
     self, EventReader, LauncherReply, LauncherRequest, PAYLOAD_MAX_BYTES, RequestReader, VERSION,
     VERSION_MIN,
@@ -119,6 +120,15 @@ pub(crate) fn launcher_upgrade(bytes: &[u8]) {
     if decode_canonical::<UpgradeState>(bytes).is_some() {
         assert!((1..=UpgradeState::FORMAT).any(|format| bytes.starts_with(&format.to_le_bytes())));
         assert!(UpgradeState::from_bytes(&bytes[..bytes.len() - 1]).is_err());
+    }
+}
+
+/// Each message has one encoding and one direction, and none is valid if a read has cut it.
+pub(crate) fn launcher_caller(bytes: &[u8]) {
+    let request = decode_canonical::<CallerRequest>(bytes);
+    if decode_canonical::<CallerReply>(bytes).is_some() {
+        assert!(request.is_none());
+        assert!(CallerReply::from_bytes(&bytes[..bytes.len() - 1]).is_err());
     }
 }
 
