@@ -116,6 +116,8 @@ pub enum Invocation {
     HelpAll,
     /// Explain the states of jobs and runs.
     HelpStates,
+    /// Send the requests of many HTTP jobs, for a launcher.
+    JobCaller,
 }
 
 /// Why a command line or its settings are refused.
@@ -141,6 +143,9 @@ pub fn try_parse_from(args: impl IntoIterator<Item = OsString>) -> Result<Invoca
     }
     if words == exec::REQUEST[1..] {
         return Ok(Invocation::JobRequest);
+    }
+    if words == exec::CALLER[1..] {
+        return Ok(Invocation::JobCaller);
     }
     let Some((first, rest)) = words.split_first() else {
         return Err(UsageError::of(None, "a command is missing, such as agent or jobs"));
@@ -219,6 +224,7 @@ pub fn run(
         Invocation::Completion(shell) => Ok(print(&completion::text(shell), out)),
         Invocation::Candidates(line) => Ok(print(&candidates::lines(line, world), out)),
         Invocation::JobRequest => Ok(request::run(world, out)),
+        Invocation::JobCaller => Ok(request::caller::run(world)),
         Invocation::Version => {
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
         }

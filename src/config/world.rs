@@ -10,6 +10,7 @@ use bellwether_cron::Zones;
 use bellwether_agent::{Account, FileZones};
 
 /// Everything that determines the settings, apart from the flags.
+#[derive(Clone)]
 pub struct World {
     /// The environment.
     pub variables: Vec<(OsString, OsString)>,

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs};
-use std::sync::mpsc;
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use mio::{Events, Interest, Poll, Token};
+
+use super::lock;
 
 /// How long an address may be silent before the next one is tried beside it.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
@@ -112,17 +114,29 @@ fn blocking(socket: TcpStream) -> io::Result<TcpStream> {
     Ok(socket)
 }
 
-/// A connection whose reads and writes fail with `TimedOut` after the deadline.
+/// A handle to a connection whose reads and writes fail with `TimedOut` after the deadline.
+#[derive(Clone)]
 pub(crate) struct TimedStream {
-    pub(crate) socket: TcpStream,
-    pub(crate) deadline: Deadline,
+    pub(crate) socket: Arc<TcpStream>,
+    deadline: Arc<Mutex<Deadline>>,
+}
+
+impl TimedStream {
+    pub(crate) fn new(socket: TcpStream, deadline: Deadline) -> Self {
+        Self { socket: Arc::new(socket), deadline: Arc::new(Mutex::new(deadline)) }
+    }
+
+    /// Sets the deadline of all handles.
+    pub(crate) fn set_deadline(&self, deadline: Deadline) {
+        *lock(&self.deadline) = deadline;
+    }
 }
 
 impl Read for TimedStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            self.socket.set_read_timeout(self.deadline.left()?)?;
-            match self.socket.read(buffer) {
+            self.socket.set_read_timeout(lock(&self.deadline).left()?)?;
+            match self.socket.as_ref().read(buffer) {
                 Err(error) if is_temporary(&error) => {}
                 result => return result,
             }
@@ -133,8 +147,8 @@ impl Read for TimedStream {
 impl Write for TimedStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
-            self.socket.set_write_timeout(self.deadline.left()?)?;
-            match self.socket.write(bytes) {
+            self.socket.set_write_timeout(lock(&self.deadline).left()?)?;
+            match self.socket.as_ref().write(bytes) {
                 Err(error) if is_temporary(&error) => {}
                 result => return result,
             }

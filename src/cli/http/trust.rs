@@ -20,12 +20,8 @@ const TRUST_STORES: [&str; 4] = [
 
 /// The CAs of the system; `None` if it has none. As for OpenSSL, the directories add to the file.
 pub(crate) fn of_system(world: &World) -> Result<Option<Trusted>, String> {
-    let path = match world.variable("SSL_CERT_FILE").filter(|path| !path.is_empty()) {
-        Some(path) => Some(PathBuf::from(path)),
-        None => TRUST_STORES.iter().map(PathBuf::from).find(|path| path.exists()),
-    };
     let mut files = Vec::new();
-    if let Some(path) = path {
+    if let Some(path) = system_file(world) {
         files.push(certificates::read_public(&path)?);
     }
     let mut names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
@@ -42,4 +38,17 @@ pub(crate) fn of_system(world: &World) -> Result<Option<Trusted>, String> {
         return Ok(None);
     }
     Ok(Some(Trusted::System { name: any_of(names), files }))
+}
+
+/// The file with all CAs of the system, unless directories add to it.
+pub(crate) fn only_file(world: &World) -> Option<PathBuf> {
+    let directories = world.variable("SSL_CERT_DIR").unwrap_or_default();
+    if directories.is_empty() { system_file(world) } else { None }
+}
+
+fn system_file(world: &World) -> Option<PathBuf> {
+    match world.variable("SSL_CERT_FILE").filter(|path| !path.is_empty()) {
+        Some(path) => Some(PathBuf::from(path)),
+        None => TRUST_STORES.iter().map(PathBuf::from).find(|path| path.exists()),
+    }
 }

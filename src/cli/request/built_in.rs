@@ -1,13 +1,13 @@
 //! Sends a hop over an open connection, and prints its response.
 
-use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::net::SocketAddr;
 
 use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
 use bellwether_tls::Stream;
 
-use super::connect::Connection;
+use super::connect::Prepared;
 use super::failure::{Code, Failure, text_of};
 use super::hop::{Hop, HopEnd, Output};
 use super::url;
@@ -27,6 +27,8 @@ struct Progress {
     framing: Option<Framing>,
     body_bytes: u64,
     redirect: Option<(u16, String)>,
+    /// Whether the connection can carry another request.
+    is_reusable: bool,
 }
 
 enum Stop {
@@ -37,15 +39,22 @@ enum Stop {
 
 pub(super) fn exchange(
     hop: &Hop<'_>,
-    connection: Connection,
+    Prepared { mut connection, message }: Prepared,
     output: &mut Output<'_>,
 ) -> io::Result<HopEnd> {
-    let mut progress = Progress { address: connection.address, ..Progress::default() };
-    let end = match progress.exchange(hop, connection, output) {
+    let address = connection.transport.socket.peer_addr().ok();
+    let mut progress = Progress { address, ..Progress::default() };
+    let end = match progress.exchange(hop, &mut connection.stream, &message, output) {
         Ok(()) => HopEnd::default(),
         Err(Stop::Failed(failure)) => failure.into(),
         Err(Stop::Unread(error)) => return Err(error),
     };
+    if progress.is_reusable
+        && let Some(pool) = hop.context.pool
+    {
+        hop.context.canceller.release_socket();
+        pool.put(connection);
+    }
     let status_line = progress.status_line(hop);
     Ok(HopEnd { status_line, redirect: progress.redirect, head: progress.head, ..end })
 }
@@ -59,7 +68,8 @@ impl Progress {
     fn exchange(
         &mut self,
         hop: &Hop<'_>,
-        Connection { mut stream, message, .. }: Connection,
+        stream: &mut dyn Stream,
+        message: &str,
         output: &mut Output<'_>,
     ) -> Result<(), Stop> {
         // A server may respond and close before it has read the body.
@@ -73,10 +83,10 @@ impl Progress {
         if hop.request.has("head") {
             output.print_body(&heads).map_err(Stop::Unread)?;
         }
-        let head = match (head, sent) {
+        let head = match (head, &sent) {
             (Ok(head), _) => self.head.insert(head),
             (Err(HeadError::Empty), Err(error)) => {
-                return Err(failed(Code::NotSent, format!("Send failure: {}", text_of(&error))));
+                return Err(failed(Code::NotSent, format!("Send failure: {}", text_of(error))));
             }
             (Err(error), _) => return Err(self.head_failure(hop, error)),
         };
@@ -91,16 +101,20 @@ impl Progress {
         if hop.request.has("compressed") {
             encodings.extend(head.items("Content-Encoding"));
         }
+        let stays_open = sent.is_ok() && keeps_connection(head);
         let framing = head.framing(!hop.request.has("head"));
         let framing = framing.map_err(|error| self.head_failure(hop, error))?;
         self.framing = Some(framing);
-        let mut body = FusedBody { inner: Body::new(reader, framing), error: None };
+        let mut body = FusedBody { inner: Body::new(&mut reader, framing), error: None };
         let printed = print_body(&mut body, &encodings, hop, output);
         self.body_bytes = body.inner.received;
-        match body.error {
-            Some(error) => Err(self.read_failure(hop, &error)),
-            None => printed,
+        if let Some(error) = body.error {
+            return Err(self.read_failure(hop, &error));
         }
+        printed?;
+        self.is_reusable =
+            stays_open && framing != Framing::UntilClose && reader.buffer().is_empty();
+        Ok(())
     }
 
     fn head_failure(&self, hop: &Hop<'_>, error: HeadError) -> Stop {
@@ -152,7 +166,7 @@ impl Progress {
             ("%{remote_ip}", self.address.map(|it| it.ip().to_string()).unwrap_or_default()),
             ("%{remote_port}", self.address.map_or(0, |it| it.port()).to_string()),
             ("%{size_download}", self.body_bytes.to_string()),
-            ("%{time_total}", format!("{:.6}", hop.started.elapsed().as_secs_f64())),
+            ("%{time_total}", format!("{:.6}", hop.context.started.elapsed().as_secs_f64())),
             // Last, because a server can put anything into it.
             ("%{url_effective}", hop.url().to_owned()),
         ] {
@@ -160,6 +174,14 @@ impl Progress {
         }
         line
     }
+}
+
+/// Whether the server expects another request. After an error, it may not have read all of this
+/// one, and would take the rest for the beginning of the next.
+fn keeps_connection(head: &Head) -> bool {
+    (200..300).contains(&head.status)
+        && head.minor_version == 1
+        && !head.items("Connection").any(|option| option == "close")
 }
 
 /// Prints `body` without its `encodings`, which are in the order in which they were applied.
@@ -174,7 +196,7 @@ fn print_body(
     if body.read_exact(&mut first).is_err() {
         return Ok(());
     }
-    let mut decoded = decoder(Box::new(first.chain(&mut *body)), encodings)?;
+    let mut decoded = decoder(Box::new(first.chain(&mut *body)), encodings, hop)?;
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut has_printed = false;
     loop {
@@ -183,11 +205,9 @@ fn print_body(
             Ok(length) => output.print_body(&buffer[..length]).map_err(Stop::Unread)?,
             // As for curl, only HTTP says whether a body is complete.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof && has_printed => break,
-            Err(error) => return Err(damaged(&error)),
+            Err(error) => return Err(unpack_failure(hop, &error)),
         }
         has_printed = true;
-        // A few bytes can take hours to unpack.
-        hop.deadline().left().map_err(|_| timed_out(hop, ""))?;
     }
     drop(decoded);
     // A `FusedBody` keeps its own error.
@@ -198,6 +218,7 @@ fn print_body(
 fn decoder<'a>(
     mut body: Box<dyn Read + 'a>,
     encodings: &[String],
+    hop: &'a Hop<'_>,
 ) -> Result<Box<dyn Read + 'a>, Stop> {
     // The leader knows these words, and lets such a run succeed.
     let unknown = || failed(Code::BadEncoding, "Unrecognized content encoding type");
@@ -207,7 +228,11 @@ fn decoder<'a>(
     for encoding in encodings.iter().rev() {
         body = match encoding.as_str() {
             "" | "identity" | "none" => body,
-            "gzip" | "x-gzip" | "deflate" => unpacked(body, encoding)?,
+            "gzip" | "x-gzip" | "deflate" => {
+                let inner =
+                    unpacked(body, encoding).map_err(|error| unpack_failure(hop, &error))?;
+                Box::new(Interruptible { inner, hop })
+            }
             _ => return Err(unknown()),
         };
     }
@@ -215,9 +240,9 @@ fn decoder<'a>(
 }
 
 /// Servers confuse the three formats, so the first bytes decide.
-fn unpacked<'a>(mut body: Box<dyn Read + 'a>, encoding: &str) -> Result<Box<dyn Read + 'a>, Stop> {
+fn unpacked<'a>(mut body: Box<dyn Read + 'a>, encoding: &str) -> io::Result<Box<dyn Read + 'a>> {
     let mut start = [0; 2];
-    body.read_exact(&mut start).map_err(|error| damaged(&error))?;
+    body.read_exact(&mut start)?;
     let body = io::Cursor::new(start).chain(body);
     // RFC 1950, section 2.2.
     let is_zlib = start[0] & 0x8f == 8 && u16::from_be_bytes(start).is_multiple_of(31);
@@ -230,13 +255,28 @@ fn unpacked<'a>(mut body: Box<dyn Read + 'a>, encoding: &str) -> Result<Box<dyn 
     })
 }
 
+/// A decoder that stops with its hop. Nested ones can work for hours on a few bytes, and return
+/// nothing meanwhile.
+struct Interruptible<'a> {
+    inner: Box<dyn Read + 'a>,
+    hop: &'a Hop<'a>,
+}
+
+impl Read for Interruptible<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.hop.context.canceller.check()?;
+        self.hop.deadline().left()?;
+        self.inner.read(buffer)
+    }
+}
+
 /// A body that ends at its first error, and keeps that apart from those of a decoder.
-struct FusedBody {
-    inner: Body<BufReader<Closable>>,
+struct FusedBody<R> {
+    inner: Body<R>,
     error: Option<io::Error>,
 }
 
-impl Read for FusedBody {
+impl<R: BufRead> Read for FusedBody<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.error.is_none() {
             match self.inner.read(buffer) {
@@ -249,9 +289,9 @@ impl Read for FusedBody {
 }
 
 /// A connection that may end without the last record of TLS, which many servers leave out.
-struct Closable(Box<dyn Stream>);
+struct Closable<'a>(&'a mut dyn Stream);
 
-impl Read for Closable {
+impl Read for Closable<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self.0.read(buffer) {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
@@ -264,7 +304,10 @@ fn failed(code: Code, message: impl Into<String>) -> Stop {
     Stop::Failed(Failure::new(code, message))
 }
 
-fn damaged(error: &io::Error) -> Stop {
+fn unpack_failure(hop: &Hop<'_>, error: &io::Error) -> Stop {
+    if error.kind() == ErrorKind::TimedOut {
+        return timed_out(hop, "");
+    }
     failed(Code::BadEncoding, format!("cannot unpack the body: {error}"))
 }
 

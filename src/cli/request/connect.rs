@@ -1,32 +1,33 @@
 //! All that the built-in client does before the first byte of a hop.
 
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, TcpStream};
-use std::path::Path;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_agent::certificates::read_public;
-use bellwether_tls::{self as tls, HandshakeError, Identity, Stream, Trusted};
+use bellwether_tls::{self as tls, HandshakeError, Identity, Roots, Stream};
 
 use super::failure::{Code, Failure, text_of};
-use super::hop::Hop;
-use super::message;
+use super::hop::{Context, Hop};
+use super::pool::{Connection, Route};
 use super::url::Target;
+use super::{message, roots};
 use crate::http::tcp::{self, TimedStream};
 use crate::http::trust;
 
 /// The time between keepalive probes, as in curl.
 const KEEPALIVE: Duration = Duration::from_secs(60);
 
-/// A connection on which nothing was sent yet.
-pub(super) struct Connection {
-    pub(super) stream: Box<dyn Stream>,
-    pub(super) address: Option<SocketAddr>,
+/// A hop of which nothing was sent yet.
+pub(super) struct Prepared {
+    pub(super) connection: Connection,
     /// The head and the body of the request.
     pub(super) message: String,
 }
 
-pub(super) fn open(hop: &Hop<'_>) -> Result<Connection, Failure> {
+pub(super) fn open(hop: &Hop<'_>) -> Result<Prepared, Failure> {
     let target = Target::parse(hop.url())
         .map_err(|why| Failure::new(Code::BadUrl, format!("the URL {why}")))?;
     let message = message::write(hop.request, &target)?;
@@ -34,15 +35,28 @@ pub(super) fn open(hop: &Hop<'_>) -> Result<Connection, Failure> {
         let why = "this program was built without TLS, so HTTPS needs curl";
         return Err(Failure::new(Code::NotBuiltIn, why));
     }
-    let socket = connect(hop, &target)?;
-    let address = socket.peer_addr().ok();
-    // The request works without it.
-    let _ = bellwether_sys::tcp::keep_alive(&socket, KEEPALIVE);
-    let mut stream: Box<dyn Stream> = Box::new(TimedStream { socket, deadline: hop.deadline() });
-    if target.is_https {
-        stream = handshake(hop, &target, stream)?;
+    let route = Route {
+        is_https: target.is_https,
+        host: target.host.clone(),
+        port: target.port,
+        is_insecure: hop.request.has("insecure"),
+        ca_file: hop.request.get("cacert").map(str::to_owned),
+    };
+    if let Some(connection) = hop.context.pool.and_then(|pool| pool.take(&route)) {
+        connection.transport.set_deadline(hop.deadline());
+        hop.context.canceller.register_socket(&connection.transport.socket);
+        return Ok(Prepared { connection, message });
     }
-    Ok(Connection { stream, address, message })
+    let transport = TimedStream::new(connect(hop, &target)?, hop.deadline());
+    hop.context.canceller.register_socket(&transport.socket);
+    // The request works without it.
+    let _ = bellwether_sys::tcp::keep_alive(&transport.socket, KEEPALIVE);
+    let mut stream: Box<dyn Stream + Send> = Box::new(transport.clone());
+    if route.is_https {
+        stream = handshake(hop, &route, stream)?;
+    }
+    let connection = Connection { stream, transport, route, since: hop.context.started };
+    Ok(Prepared { connection, message })
 }
 
 fn connect(hop: &Hop<'_>, target: &Target) -> Result<TcpStream, Failure> {
@@ -66,12 +80,13 @@ fn connect(hop: &Hop<'_>, target: &Target) -> Result<TcpStream, Failure> {
 
 fn handshake(
     hop: &Hop<'_>,
-    target: &Target,
-    socket: Box<dyn Stream>,
-) -> Result<Box<dyn Stream>, Failure> {
-    let trusted = trusted(hop).map_err(|why| Failure::new(Code::TrustStore, why))?;
+    route: &Route,
+    socket: Box<dyn Stream + Send>,
+) -> Result<Box<dyn Stream + Send>, Failure> {
+    let trusted = trusted(hop.context, route).map_err(|why| Failure::new(Code::TrustStore, why))?;
     let identity = identity(hop).map_err(|why| Failure::new(Code::OwnCertificate, why))?;
-    tls::handshake(&target.host, socket, trusted, identity.as_ref()).map_err(|error| match error {
+    let stream = tls::shared_handshake(&route.host, socket, trusted, identity.as_ref());
+    stream.map_err(|error| match error {
         _ if hop.deadline().left().is_err() => {
             let why = format!("Connection timed out after {} milliseconds", hop.elapsed_ms());
             Failure::new(Code::TimedOut, why)
@@ -85,17 +100,21 @@ fn handshake(
 }
 
 /// `None` if the job accepts any certificate.
-fn trusted(hop: &Hop<'_>) -> Result<Option<Trusted>, String> {
-    if hop.request.has("insecure") {
+fn trusted(context: Context<'_>, route: &Route) -> Result<Option<Arc<Roots>>, String> {
+    if route.is_insecure {
         return Ok(None);
     }
-    let bundle = hop.world.variable("CURL_CA_BUNDLE").filter(|path| !path.is_empty());
-    let trusted = match hop.request.get("cacert").or(bundle.as_deref()) {
-        Some(path) => Trusted::Authorities(read_public(Path::new(path))?),
-        None => trust::of_system(hop.world)?
-            .ok_or("this host has no trust store; install ca-certificates")?,
+    let bundle = context.world.variable("CURL_CA_BUNDLE").filter(|path| !path.is_empty());
+    let named = route.ca_file.clone().or(bundle).map(PathBuf::from);
+    let Some(path) = named.or_else(|| trust::only_file(context.world)) else {
+        let system = trust::of_system(context.world)?;
+        let system = system.ok_or("this host has no trust store; install ca-certificates")?;
+        return Ok(Some(Roots::new(system)));
     };
-    Ok(Some(trusted))
+    match context.roots {
+        Some(shared) => shared.get(&path).map(Some),
+        None => roots::read(&path).map(Some),
+    }
 }
 
 fn identity(hop: &Hop<'_>) -> Result<Option<Identity>, String> {

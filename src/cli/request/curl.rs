@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{ChildStderr, ChildStdout, Command, Stdio};
 use std::thread;
 
 use bellwether_job::fields::http::{CURL, SIGNING_KEY, STATUS};
@@ -16,7 +16,14 @@ const REPORT_MAX_BYTES: usize = 256 << 10;
 /// The fields of a head that matter here. Only the first of each name is kept.
 const FIELDS: [&str; 3] = ["location", "retry-after", "date"];
 
-pub(super) fn start(hop: &Hop<'_>) -> io::Result<Child> {
+/// The pipes of a curl that sends a hop. The canceller of the call has its process.
+pub(super) struct Curl {
+    stdout: Option<ChildStdout>,
+    stderr: Option<ChildStderr>,
+}
+
+pub(super) fn start(hop: &Hop<'_>) -> io::Result<Curl> {
+    hop.context.canceller.check()?;
     let [program, arguments @ ..] = CURL;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -24,22 +31,25 @@ pub(super) fn start(hop: &Hop<'_>) -> io::Result<Child> {
         // The heads would also fill the standard output, which is read only after them.
         command.args(["--output", "/dev/null"]);
     }
-    let mut curl = command.env_remove(SIGNING_KEY).spawn()?;
-    if let Some(mut input) = curl.stdin.take() {
+    let mut process = command.env_remove(SIGNING_KEY).spawn()?;
+    let input = process.stdin.take();
+    let curl = Curl { stdout: process.stdout.take(), stderr: process.stderr.take() };
+    hop.context.canceller.register_curl(process);
+    if let Some(mut input) = input {
         // If curl does not read its options, it says why and fails.
-        let _ = input.write_all(hop.request.config(hop.started.elapsed()).as_bytes());
+        let _ = input.write_all(hop.request.config(hop.context.started.elapsed()).as_bytes());
     }
     Ok(curl)
 }
 
 /// Prints the response, and waits for the end of `curl`.
-pub(super) fn finish(
-    hop: &Hop<'_>,
-    mut curl: Child,
-    output: &mut Output<'_>,
-) -> io::Result<HopEnd> {
-    let received = receive(hop, &mut curl, output);
-    let exit = curl.wait()?;
+pub(super) fn finish(hop: &Hop<'_>, curl: Curl, output: &mut Output<'_>) -> io::Result<HopEnd> {
+    let received = receive(hop, curl, output);
+    let mut process = hop.context.canceller.release_curl().ok_or(io::ErrorKind::BrokenPipe)?;
+    if received.is_err() {
+        process.kill()?;
+    }
+    let exit = process.wait()?;
     let code = exit.code().or(exit.signal().map(|signal| 128 + signal)).unwrap_or(1);
     let (head, report) = received?;
     let CurlReport { error, location, status_line } = CurlReport::read(&report);
@@ -64,10 +74,10 @@ fn is_followed(hop: &Hop<'_>, head: &Head) -> bool {
 /// curl.
 fn receive(
     hop: &Hop<'_>,
-    curl: &mut Child,
+    curl: Curl,
     output: &mut Output<'_>,
 ) -> io::Result<(Option<Head>, String)> {
-    let pipes = curl.stdout.take().zip(curl.stderr.take());
+    let pipes = curl.stdout.zip(curl.stderr);
     let (mut stdout, stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
     let mut stderr = BufReader::new(stderr);
     let mut report = LastBytes::new(REPORT_MAX_BYTES);

@@ -12,6 +12,7 @@ pub(super) enum Code {
     NoConnection = 7,
     BadResponse = 8,
     CutBody = 18,
+    NoResources = 27,
     TimedOut = 28,
     Handshake = 35,
     BadArgument = 43,

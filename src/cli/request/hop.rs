@@ -8,15 +8,31 @@ use bellwether_config::World;
 use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::EmptyingRedirect;
 
+use super::cancel::Canceller;
 use super::failure::Failure;
+use super::pool::Pool;
+use super::roots::RootFiles;
 use crate::http::head::Head;
 use crate::http::tcp::Deadline;
 
-pub(super) struct Hop<'a> {
-    pub(super) request: &'a HttpRequest,
+/// What a request gets from the process in which it is sent.
+#[derive(Clone, Copy)]
+pub(super) struct Context<'a> {
     pub(super) world: &'a World,
     /// When the first hop began.
     pub(super) started: Instant,
+    /// Applies to a request without `max-time`.
+    pub(super) time_limit: Option<Duration>,
+    pub(super) canceller: &'a Canceller,
+    /// `None` if the hop needs a connection of its own.
+    pub(super) pool: Option<&'a Pool>,
+    /// `None` in a process for one request, which keeps no roots while it waits.
+    pub(super) roots: Option<&'a RootFiles>,
+}
+
+pub(super) struct Hop<'a> {
+    pub(super) request: &'a HttpRequest,
+    pub(super) context: Context<'a>,
     /// The status to report if there is no response.
     pub(super) last_status: u16,
 }
@@ -29,11 +45,12 @@ impl Hop<'_> {
     /// Without one, the launcher ends the process at the `timeout` of the job.
     pub(super) fn deadline(&self) -> Deadline {
         let seconds = self.request.get("max-time").and_then(|text| text.parse().ok());
-        Deadline(seconds.and_then(|it| self.started.checked_add(Duration::from_secs(it))))
+        let limit = seconds.map(Duration::from_secs).or(self.context.time_limit);
+        Deadline(limit.and_then(|limit| self.context.started.checked_add(limit)))
     }
 
     pub(super) fn elapsed_ms(&self) -> u128 {
-        self.started.elapsed().as_millis()
+        self.context.started.elapsed().as_millis()
     }
 
     /// Whether the heads of the responses belong to the output.

@@ -1,18 +1,22 @@
-//! The process of an HTTP job, a webhook or a heartbeat, see [`HttpRequest`]. The launcher starts
-//! it as the user of the job. It exits as curl would, and prints what curl would print, with the
-//! further lines of [`response`].
+//! Sends the request of an HTTP job, a webhook or a heartbeat, see [`HttpRequest`]. That happens as
+//! the user of the job, in a process of its own or in a thread of the [`caller`]. It exits as curl
+//! would, and prints what curl would print, with the further lines of [`response`].
 //!
 //! A request has one *hop* for each URL that it is redirected to. `built_in` sends a hop. If that
 //! cannot `connect`, for a reason that curl may overcome, `curl` gets this hop. No byte of it has
 //! been sent then, so nothing arrives twice.
 
 mod built_in;
+pub(crate) mod caller;
+mod cancel;
 mod connect;
 mod curl;
 mod failure;
 mod hop;
 mod message;
+mod pool;
 mod retry_after;
+mod roots;
 mod signature;
 mod url;
 
@@ -30,8 +34,9 @@ use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::{self, BODY_END_BYTES, EmptyingRedirect};
 use bellwether_sys::clock;
 
+use cancel::Canceller;
 use failure::{Code, Failure};
-use hop::{Hop, HopEnd, LastBytes, Output};
+use hop::{Context, Hop, HopEnd, LastBytes, Output};
 
 /// How many of the last bytes of a body are searched.
 const BODY_MAX_BYTES: usize = 16 << 20;
@@ -40,16 +45,25 @@ const BODY_MAX_BYTES: usize = 16 << 20;
 pub(super) fn run(world: &World, out: &mut dyn Write) -> ExitCode {
     let mut input = String::new();
     let read = io::stdin().take(OPTIONS_MAX_BYTES as u64).read_to_string(&mut input);
-    let code = read.and_then(|_| send(HttpRequest::read(&input), world, out));
+    let context = Context {
+        world,
+        started: Instant::now(),
+        time_limit: None,
+        canceller: &Canceller::default(),
+        pool: None,
+        roots: None,
+    };
+    let code = read.and_then(|_| send(&input, context, out));
     ExitCode::from(code.unwrap_or(WRITE_FAILED) as u8)
 }
 
-fn send(mut request: HttpRequest, world: &World, out: &mut dyn Write) -> io::Result<i32> {
+fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i32> {
+    let mut request = HttpRequest::read(input);
     let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
     let body = LastBytes::new(if expression.is_some() { BODY_MAX_BYTES } else { 0 });
     let mut output = Output { out, body, end: LastBytes::new(BODY_END_BYTES), redirect: None };
-    let end = match add_secrets(&mut request, world) {
-        Ok(()) => send_hops(request, world, &mut output)?,
+    let end = match add_secrets(&mut request, context.world) {
+        Ok(()) => send_hops(request, context, &mut output)?,
         Err(why) => Failure::new(Code::BadArgument, why).into(),
     };
     let match_line = match expression {
@@ -76,16 +90,15 @@ fn add_secrets(request: &mut HttpRequest, world: &World) -> Result<(), String> {
 /// Follows the redirects, and returns the end of the last hop.
 fn send_hops(
     mut request: HttpRequest,
-    world: &World,
+    mut context: Context<'_>,
     output: &mut Output<'_>,
 ) -> io::Result<HopEnd> {
-    let needs_curl = why_only_curl(world);
+    let needs_curl = why_only_curl(context.world);
     let is_like_curl = request.follow_in_place_of_curl();
-    let started = Instant::now();
     let mut last_status = 0;
     loop {
-        request.make_well_formed();
-        let hop = Hop { request: &request, world, started, last_status };
+        request.make_well_formed(context.pool.is_some() && needs_curl.is_none());
+        let hop = Hop { request: &request, context, last_status };
         let end = match &needs_curl {
             Some(why) => send_with_curl(&hop, why, output)?,
             None => send_hop(&hop, output)?,
@@ -96,6 +109,8 @@ fn send_hops(
         }
         // The heads name the redirects of a webhook.
         let may_be_emptied = has_method_or_body(&request) && !hop.prints_heads();
+        // If a later hop failed on a used connection, the retry would repeat the first one.
+        context.pool = None;
         if request.follow(*status, location) {
             if may_be_emptied && !has_method_or_body(&request) {
                 output.redirect = Some(EmptyingRedirect::new(*status, location));
@@ -124,7 +139,7 @@ fn send_hop(hop: &Hop<'_>, output: &mut Output<'_>) -> io::Result<HopEnd> {
         return curl::finish(hop, curl, output);
     }
     let failure = match connect::open(hop) {
-        Ok(connection) => return built_in::exchange(hop, connection, output),
+        Ok(prepared) => return built_in::exchange(hop, prepared, output),
         Err(failure) => failure,
     };
     if failure.code.may_work_with_curl()

@@ -10,7 +10,7 @@ use bellwether_base::exec::OUTPUT_FILE;
 use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use bellwether_base::exec::{CURL, REQUEST, STRICT_REQUEST};
+use bellwether_base::exec::{CALL_MARK, CURL, KEEP_ALIVE, REQUEST, STRICT_REQUEST};
 use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
@@ -179,6 +179,19 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
             unit: spec.unit.clone(),
         }),
     })
+}
+
+/// Lets a caller carry out `order`, if its job allows that. `has_waited` says whether it is a
+/// callback that has waited for a slot.
+pub(super) fn mark_call(order: &mut SpawnOrder, fire: &Fire, spec: &Spec, has_waited: bool) {
+    if !order.program.wraps_curl() || !request::can_share_process(spec) {
+        return;
+    }
+    // A server may close a used connection at any moment, and only a retry sends the call again.
+    let has_retry = order.run.attempt <= u32::from(fire.retries);
+    let may_reuse = has_waited && has_retry && !request::has_header(spec, "connection");
+    let value = if may_reuse { KEEP_ALIVE } else { "close" };
+    order.env.insert(0, (CALL_MARK.to_owned(), value.to_owned()));
 }
 
 /// A program with its standard input.
@@ -355,7 +368,8 @@ fn environment(
 
 /// Whether a job can't set the variable `key`.
 fn is_reserved(key: &str) -> bool {
-    RUN_VARIABLES.contains(&key) || [OUTPUT_FILE, SUCCESS_CODES, SKIP_CODES].contains(&key)
+    RUN_VARIABLES.contains(&key)
+        || [OUTPUT_FILE, SUCCESS_CODES, SKIP_CODES, CALL_MARK].contains(&key)
 }
 
 /// The time that `run` stands for. A rerun has that of the run which it repeats.

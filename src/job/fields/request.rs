@@ -10,6 +10,7 @@ use bellwether_base::exec::STRICT_REQUEST;
 
 use super::config::HEADERS;
 use super::http::{self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header};
+use super::limits::Limits;
 use super::secrets::Secrets;
 use super::url::Url;
 use crate::error::DefinitionError;
@@ -106,9 +107,10 @@ impl HttpRequest {
         self.secret_headers.push(format!("{name}: {value}"));
     }
 
-    /// Corrects what a user may have copied from another request, or written without escapes.
+    /// Corrects what a user may have copied from another request, or written without escapes. The
+    /// server is asked to close the connection, unless it `is_kept`.
     #[doc(hidden)]
-    pub fn make_well_formed(&mut self) {
+    pub fn make_well_formed(&mut self, is_kept: bool) {
         let has_body = self.has("data-raw");
         self.remove_headers(|line| match &*line.to_ascii_lowercase() {
             "connection: close" | "connection: keep-alive" => true,
@@ -116,7 +118,9 @@ impl HttpRequest {
             "content-length: 0" => has_body,
             _ => header_name(line) == "content-length",
         });
-        self.options.push(("header".into(), Some("Connection: close".into())));
+        if !is_kept {
+            self.options.push(("header".into(), Some("Connection: close".into())));
+        }
         if let Some((_, Some(text))) = self.options.iter_mut().rfind(|(name, _)| name == "url")
             && let Ok(url) = Url::parse(text)
             && let Some(server) = text.strip_suffix(url.path)
@@ -305,8 +309,23 @@ pub fn input(spec: &Spec, id: u128, attempt: u32) -> Result<String, DefinitionEr
     Ok(own)
 }
 
+/// Whether the request needs nothing that only a process of its own has.
+#[doc(hidden)]
+pub fn can_share_process(spec: &Spec) -> bool {
+    let signing_keys = usize::from(spec.secrets.has_variable(http::SIGNING_KEY));
+    spec.env.is_empty()
+        && spec.cwd.is_empty()
+        && spec.limits == Limits::default()
+        && spec.processors.files.is_empty()
+        && spec.secrets.requests().len() == spec.secrets.headers().count() + signing_keys
+        // A search takes much memory, and cannot be interrupted.
+        && http::get(spec, "expectBody").is_empty()
+        && http::get(spec, "tlsCertificateFile").is_empty()
+}
+
 /// Whether the job sets the header `name`, which is in lower case.
-pub(crate) fn has_header(spec: &Spec, name: &str) -> bool {
+#[doc(hidden)]
+pub fn has_header(spec: &Spec, name: &str) -> bool {
     let plain = http::headers(http::get(spec, HEADERS)).unwrap_or_default();
     let secret = spec.secrets.headers().map(|(.., start)| start);
     plain.into_iter().chain(secret).any(|line| header_name(&line) == name)

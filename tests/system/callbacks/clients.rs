@@ -1,4 +1,5 @@
-//! The built-in client and curl send the same requests, and make the same of the responses.
+//! The built-in client and curl send the same requests, and make the same of the responses, in a
+//! process of their own and in a caller.
 
 use std::io::{Read, Write};
 use std::net::{Ipv6Addr, TcpListener, TcpStream};
@@ -9,7 +10,7 @@ use bellwether_needs::{Need, has};
 use flate2::Compression;
 use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 
-use super::process::{BOTH, HttpClient, impatient, job, webhook};
+use super::process::{HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook};
 use super::receiver::Response::{self, Close, Endless, Hold};
 use super::receiver::{OK, Receiver, redirect};
 use crate::common::program;
@@ -25,12 +26,12 @@ struct Exchange {
     requests: Vec<String>,
 }
 
-/// Sends `input` with both clients, whose results must be equal.
+/// Sends `input` with all senders, whose results must be equal.
 #[track_caller]
 fn exchange(input: &str, receivers: &[&Receiver]) -> Exchange {
-    let [built_in, curl] = BOTH.map(|client| {
-        let (code, output) = client.send(input, &[]);
-        let name = if client == HttpClient::Curl { "curl" } else { "bellwether" };
+    let [first, others @ ..] = SENDERS.map(|sender| {
+        let (code, output) = sender.send(input, &[]);
+        let name = if sender.client() == HttpClient::Curl { "curl" } else { "bellwether" };
         let is_other = |line: &&str| !line.starts_with(&format!("User-Agent: {name}/"));
         let requests = receivers.iter().flat_map(|receiver| receiver.take());
         let requests = requests.map(|it| it.split_inclusive('\n').filter(is_other).collect());
@@ -41,8 +42,10 @@ fn exchange(input: &str, receivers: &[&Receiver]) -> Exchange {
             requests: requests.collect(),
         }
     });
-    assert_eq!(built_in, curl, "{input}");
-    built_in
+    for (other, sender) in others.iter().zip(&SENDERS[1..]) {
+        assert_eq!(first, *other, "{sender:?}: {input}");
+    }
+    first
 }
 
 /// One request gets `response`, and ends with this exit code, body and status.
@@ -306,7 +309,7 @@ fn a_name_whose_ipv6_address_is_dead_is_reached_by_ipv4() {
     for (host, code, output) in
         [("app.test", 0, SUCCESS), ("other.test", 6, "curl: (6)\nHTTP status 000\n")]
     {
-        for client in BOTH {
+        for client in SENDERS {
             let mut command = Command::new("/usr/bin/unshare");
             command.args(["-m", "/bin/sh", "-ec", script, "sh"]).arg(program()).current_dir(&dir);
             let found =
@@ -331,9 +334,11 @@ fn curl_gets_what_is_unusual_and_without_it_nothing_is_sent() {
         (job(&url.replace("127.0.0.1", "%6cocalhost"), &[]), &[], 3),
     ] {
         assert_eq!(HttpClient::BuiltIn.send(&input, env).0, code_without_curl, "{input}");
-        assert_eq!(HttpClient::Either.send(&input, env), (0, SUCCESS.into()), "{input}");
-        let requests = receiver.take();
-        assert!(matches!(&requests[..], [only] if only.contains("curl/")), "{requests:?}");
+        for sender in WITH_FALLBACK {
+            assert_eq!(sender.send(&input, env), (0, SUCCESS.into()), "{input}");
+            let requests = receiver.take();
+            assert!(matches!(&requests[..], [only] if only.contains("curl/")), "{requests:?}");
+        }
     }
     let file = tempfile::NamedTempFile::new().expect("a file");
     let to_file = Receiver::always(&redirect(302, &format!("file://{}", file.path().display())));

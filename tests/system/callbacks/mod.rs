@@ -1,10 +1,12 @@
 //! An application's callbacks: HTTP jobs that run once.
 
 mod calls;
+mod cancel;
 mod clients;
 mod delivery;
 pub(crate) mod process;
 pub(crate) mod receiver;
+mod reuse;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -9,6 +9,7 @@ use super::program;
 use crate::callbacks::Receivers;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use crate::notify::incidents::Alerts;
+use crate::processes::callers::{OpenCalls, only_caller};
 use crate::processes::programs::check_upgrade_from;
 use crate::survival::audit::{Job, Losses, audit};
 use crate::survival::jobs::{by_hand, every_second, is_busy};
@@ -539,4 +540,29 @@ fn the_released_launcher_with_a_policy_becomes_the_separate_one() {
     if baseline().upgrades_launcher {
         check_upgrade_from(&Version::Released.program());
     }
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn open_calls_outlast_an_upgrade_and_a_downgrade_of_their_node() {
+    if !baseline().has_incidents {
+        return;
+    }
+    let mut cluster = Cluster::found();
+    cluster.replace(0, Version::This, false);
+    cluster.transfer_to(0);
+    let keys = json!({"tags": {"node": "n4"}});
+    let mut calls = OpenCalls::new();
+    calls.open(&cluster.agents[0], "released", &keys);
+    for (name, version, line) in [
+        ("upgraded", Version::This, "the launcher is upgraded"),
+        ("downgraded", Version::Released, "the new program cannot take over"),
+    ] {
+        cluster.replace(3, version, false);
+        let log = cluster.agents[3].data_dir().join("launcher.log");
+        wait_until(DEADLINE, line, || fs::read_to_string(&log).ok()?.find(line));
+        calls.open(&cluster.agents[0], name, &keys);
+        only_caller(&cluster.agents[3]);
+    }
+    calls.finish(&cluster.agents[0]);
 }

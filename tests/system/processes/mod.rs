@@ -2,6 +2,7 @@
 //! they continue when their agent stops.
 
 mod accounts;
+pub(crate) mod callers;
 mod crashes;
 mod demands;
 mod descendants;

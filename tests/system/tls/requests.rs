@@ -5,7 +5,9 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use bellwether_needs::{Need, has};
 
 use super::{DAY_S, Site, free_address};
-use crate::callbacks::process::{BOTH, HttpClient, impatient, job, webhook};
+use crate::callbacks::process::{
+    Caller, HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook,
+};
 use crate::callbacks::receiver::{OK, Receiver, redirect};
 use crate::common::{Certificate, DEADLINE, Keeper, LOCAL, wait_until};
 
@@ -55,6 +57,8 @@ fn both_clients_accept_and_refuse_the_same_certificates() {
     site.check("cat expired.crt leaf.crt ca.crt long.crt > roots.pem", 0, "");
     let roots = site.file("roots.pem");
     let for_clients = format!("{LOCAL} -addext extendedKeyUsage=clientAuth");
+    // It has seen the chains of the earlier rows.
+    let mut caller = Caller::start();
     for (age_days, options, issuer, sends_issuer, code) in [
         (0, LOCAL, &ca, false, 0),
         (0, LOCAL, &long, false, 0),
@@ -74,11 +78,13 @@ fn both_clients_accept_and_refuse_the_same_certificates() {
             site.check(&format!("cat {} >> own.crt", issuer.file), 0, "");
         }
         let front = Front::start(&site, &own, "", &receiver);
-        for client in [HttpClient::BuiltIn, HttpClient::Curl, HttpClient::Either] {
+        for client in SENDERS.into_iter().chain(WITH_FALLBACK) {
             let found = client.send(&job(&front.url, &[("tlsRootCAsFile", &roots)]), &[]).0;
             let wanted = (code, usize::from(code == 0));
             assert_eq!((found, receiver.take().len()), wanted, "{client:?} {age_days} {options}");
         }
+        let found = caller.send(&job(&front.url, &[("tlsRootCAsFile", &roots)]), "close").0;
+        assert_eq!((found, receiver.take().len()), (code, usize::from(code == 0)), "{options}");
     }
 }
 
@@ -102,7 +108,7 @@ fn both_clients_find_the_roots_and_their_own_certificate() {
         (&[("tlsNoVerifyPeer", "true")], &[], 0),
         (&[("tlsNoVerifyPeer", "true"), ("tlsCertificateFile", "/none")], &[], 58),
     ] {
-        for client in BOTH {
+        for client in SENDERS {
             let found = client.send(&job(&front.url, &[&own, keys].concat()), env).0;
             let wanted = (code, usize::from(code == 0));
             assert_eq!((found, receiver.take().len()), wanted, "{client:?} {keys:?} {env:?}");
@@ -127,15 +133,20 @@ fn curl_gets_only_the_hop_whose_handshake_has_failed() {
         let front = Front::start(&site, &own, more, &second);
         let first = Receiver::always(&redirect(301, &front.url));
         let env = [("CURL_CA_BUNDLE", &*own.file)];
-        let (code, output) = HttpClient::Either.send(&webhook(&first.url()), &env);
-        assert_eq!((code, output.matches("HTTP/1.1 ").count()), (0, 3), "{output}");
-        assert!(output.ends_with(&format!("ok\nHTTP status 200 2 {}\n", last.url())), "{output}");
-        for (receiver, agent) in
-            [(&first, "bellwether/"), (&second, "curl/"), (&last, "bellwether/")]
-        {
-            let requests = receiver.take();
-            let [only] = &requests[..] else { panic!("{options} {more}: {requests:?}") };
-            assert!(only.contains(agent) && only.ends_with("{}"), "{options} {more}: {only}");
+        for sender in WITH_FALLBACK {
+            let (code, output) = sender.send(&webhook(&first.url()), &env);
+            assert_eq!((code, output.matches("HTTP/1.1 ").count()), (0, 3), "{output}");
+            assert!(
+                output.ends_with(&format!("ok\nHTTP status 200 2 {}\n", last.url())),
+                "{output}"
+            );
+            for (receiver, agent) in
+                [(&first, "bellwether/"), (&second, "curl/"), (&last, "bellwether/")]
+            {
+                let requests = receiver.take();
+                let [only] = &requests[..] else { panic!("{options} {more}: {requests:?}") };
+                assert!(only.contains(agent) && only.ends_with("{}"), "{options} {more}: {only}");
+            }
         }
         let found = HttpClient::BuiltIn.send(&webhook(&front.url), &env).0;
         assert_eq!((found, second.take().len()), (code_without_curl, 0), "{options} {more}");
@@ -150,4 +161,27 @@ fn a_stalled_handshake_times_out_and_is_not_handed_over() {
     assert_eq!(HttpClient::Either.send(&input, &[]).0, 28);
     silent.set_nonblocking(true).expect("it is ours");
     assert_eq!(silent.incoming().map_while(Result::ok).count(), 1);
+}
+
+#[test]
+fn a_caller_checks_each_call_against_its_own_and_present_roots() {
+    let Some(site) = site() else { return };
+    let receiver = Receiver::always(OK);
+    let other = Certificate::new(site.path(), "other", "");
+    let front = Front::start(&site, &site.certificate, "", &receiver);
+    let roots = site.file("roots.pem");
+    let mut caller = Caller::start();
+    for (change, key, connection, code) in [
+        ("", ("tlsNoVerifyPeer", "true"), "keep-alive", 0),
+        ("", ("tlsNoVerifyPeer", "false"), "keep-alive", 60),
+        ("cp tls.crt roots.pem", ("tlsRootCAsFile", &*roots), "keep-alive", 0),
+        ("", ("tlsRootCAsFile", &roots), "keep-alive", 0),
+        ("", ("tlsRootCAsFile", &other.file), "keep-alive", 60),
+        ("cat other.crt > roots.pem", ("tlsRootCAsFile", &roots), "close", 60),
+        ("rm roots.pem", ("tlsRootCAsFile", &roots), "close", 77),
+    ] {
+        site.check(change, 0, "");
+        let found = caller.send(&job(&front.url, &[key]), connection).0;
+        assert_eq!((found, receiver.take().len()), (code, usize::from(code == 0)), "{key:?}");
+    }
 }

@@ -597,6 +597,11 @@ impl Dispatch {
                 if self.may_use_reserve(state, run.node) && !spawn.program.sends_request() {
                     spawn.tail_max_bytes = launch::TAIL_MIN_BYTES as u32;
                 }
+                if let Some(spec) = spec
+                    && let Some(fire) = state.fire(job, run.group)
+                {
+                    launch::mark_call(&mut spawn, fire, spec, self.receivers.has_waited(run));
+                }
                 let order = Order { epoch: self.epoch, deadline, spawn };
                 let message = SessionBody::Order(Box::new(order));
                 self.tasks.push_back(DispatchTask::Send(run.node, message));

@@ -25,6 +25,8 @@ struct Call {
     since: Wall,
     start_deadline: Duration,
     slot: Slot,
+    /// Whether it has found all slots held or awaited.
+    has_waited: bool,
 }
 
 /// Whether a call needs a slot, and has one.
@@ -57,7 +59,10 @@ impl Receivers {
         let entry = self.by_name.entry(receiver.into());
         let receiver = Arc::clone(entry.key());
         entry.or_default().calls += 1;
-        self.calls.insert(run, Call { receiver, since, start_deadline, slot: Slot::Unneeded });
+        self.calls.insert(
+            run,
+            Call { receiver, since, start_deadline, slot: Slot::Unneeded, has_waited: false },
+        );
     }
 
     pub(super) fn remove(&mut self, run: RunId) {
@@ -80,6 +85,10 @@ impl Receivers {
         Some(self.calls.get(&run)?.slot)
     }
 
+    pub(super) fn has_waited(&self, run: RunId) -> bool {
+        self.calls.get(&run).is_some_and(|call| call.has_waited)
+    }
+
     pub(super) fn set_slot(&mut self, run: RunId, slot: Slot) {
         let Some(call) = self.calls.get_mut(&run).filter(|call| call.slot != slot) else { return };
         let Some(receiver) = self.by_name.get_mut(&call.receiver) else { return };
@@ -93,7 +102,11 @@ impl Receivers {
         }
         match slot {
             Slot::Unneeded => {}
-            Slot::Awaited => drop(receiver.queue.insert((call.since, run))),
+            Slot::Awaited => {
+                let held: usize = receiver.held.values().sum();
+                call.has_waited = held + receiver.queue.len() >= self.limit;
+                receiver.queue.insert((call.since, run));
+            }
             Slot::Held => *receiver.held.entry(run.node).or_default() += 1,
         }
         call.slot = slot;
