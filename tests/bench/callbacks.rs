@@ -22,6 +22,8 @@ const BACKLOG_CALLS: usize = 100_000;
 const OPEN_CALLS: usize = 300;
 /// With more, curl does not finish its handshakes in time.
 const CURL_RUNNING_MAX: &str = "--max-running=300";
+/// The setting of a new installation.
+pub(crate) const LIMIT: &str = "--max-callbacks=32";
 const START_DEADLINE: Duration = Duration::from_secs(600);
 const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
@@ -42,8 +44,12 @@ pub(crate) fn measure(runs: usize) {
     }
     println!("\n{OPEN_CALLS} open calls over https: proportional set size of all processes, in MB");
     compare(runs, || open_memory(&built_in), || open_memory(&curl));
-    let last = Spread::of((0..runs).map(|_| last_arrival(&built_in, "https", MANY_CALLS)));
-    println!("\n{MANY_CALLS} calls over https in one second: the last arrives after {last} s");
+    println!("\ncalls over https with {LIMIT}: the last arrives after, in seconds");
+    let trial = |_| [CALLS, MANY_CALLS].map(|count| last_arrival(&[LIMIT], "https", count));
+    let pairs = Vec::from_iter((0..runs).map(trial));
+    println!("{CALLS:<15} {}", Spread::of(pairs.iter().map(|[few, _]| *few)));
+    println!("{MANY_CALLS:<15} {}", Spread::of(pairs.iter().map(|[_, many]| *many)));
+    println!("ratio           {}", Spread::of(pairs.iter().map(|[few, many]| many / few)));
 }
 
 /// Whether a long queue for one receiver slows the calls or the API down.
@@ -52,7 +58,7 @@ pub(crate) fn measure_backlog(runs: usize) {
         return println!("\nbacklog: needs nginx");
     }
     let pairs = Vec::from_iter((0..runs).map(|_| [MANY_CALLS, BACKLOG_CALLS].map(clear_backlog)));
-    println!("\ncalls over http in one second, with max-callbacks = 32");
+    println!("\ncalls over http in one second, with {LIMIT}");
     for (at, count) in [MANY_CALLS, BACKLOG_CALLS].into_iter().enumerate() {
         let call = Spread::of(pairs.iter().map(|pair| pair[at].call_ms));
         let health = Spread::of(pairs.iter().map(|pair| pair[at].health_ms));
@@ -70,7 +76,7 @@ struct Backlog {
 fn clear_backlog(count: usize) -> Backlog {
     let receiver = Receiver::start("http", "return 200 ok");
     let hook = Receiver::start("http", "return 200 ok");
-    let agent = Agent::builder().flag("--max-callbacks", "32");
+    let agent = Agent::builder().args([LIMIT]);
     let agent = agent.flag("--notify-webhook", &hook.url).start();
     let due = receiver.schedule(&agent, count, "");
     let stall = probe::watch(&agent, || wait_for_successes(&agent));
@@ -193,7 +199,7 @@ impl Receiver {
             jobs.push(json!({
                 "name": format!("job-{number}"), "schedule": format!("@at {at}"),
                 "ephemeral": true, "start_deadline": "10m", "timeout": timeout, "executor": "http",
-                "executor_config": self.request(number),
+                "retries": 3, "executor_config": self.request(number),
             }));
         }
         agent.post("/v1/restore", json!(jobs)).expect(200);

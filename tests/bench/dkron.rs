@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::callbacks::{Receiver, has_nginx};
+use super::callbacks::{LIMIT, Receiver, has_nginx};
 use super::cluster::SERVERS;
 use super::idle::field;
 use super::lateness::{Tools, unix_time};
@@ -59,8 +59,12 @@ pub(crate) fn measure(tools: &Tools, runs: usize) {
     compare_bursts(&dkron, runs, |program, lead_s| starts(program, tools, lead_s));
     for scheme in ["http", "https"] {
         if has_nginx() {
-            println!("{BURST_JOBS} calls over {scheme} that are due at once");
-            compare_bursts(&dkron, runs, |program, lead_s| calls(program, scheme, lead_s));
+            for (limit, retries) in [(LIMIT, 3), (LIMIT, 0), ("--max-callbacks=0", 3)] {
+                println!("{BURST_JOBS} calls over {scheme} at once, {limit}, {retries} retries");
+                compare_bursts(&dkron, runs, |program, lead_s| {
+                    calls(&program.start(&[limit]), scheme, retries, lead_s)
+                });
+            }
         } else {
             println!("calls over {scheme}: needs nginx");
         }
@@ -110,7 +114,7 @@ fn print_row([name, ours, theirs, ratio]: [&str; 4]) {
 }
 
 fn idle_and_posts(program: &Program) -> [f64; 2] {
-    let server = program.start();
+    let server = program.start(&[]);
     pass(SETTLE);
     let idle_mb = resident_kib(server.agent.pid()) as f64 * 1_024.0 / 1e6;
     let job = json!({
@@ -129,19 +133,22 @@ fn starts(program: &Program, tools: &Tools, lead_s: u64) -> Option<[f64; 3]> {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("stamps");
     burst(
-        program,
+        &program.start(&[]),
         lead_s,
         |_| stamp_job(tools, &file),
         || stamps(&file).into_iter().map(|(time, _)| time).collect(),
     )
 }
 
-fn calls(program: &Program, scheme: &str, lead_s: u64) -> Option<[f64; 3]> {
+fn calls(server: &Server, scheme: &str, retries: u8, lead_s: u64) -> Option<[f64; 3]> {
     let receiver = Receiver::start(scheme, "return 200 ok");
     burst(
-        program,
+        server,
         lead_s,
-        |number| json!({ "executor": "http", "executor_config": receiver.request(number) }),
+        |number| {
+            let request = receiver.request(number);
+            json!({ "executor": "http", "retries": retries, "executor_config": request })
+        },
         || receiver.arrivals(),
     )
 }
@@ -149,12 +156,11 @@ fn calls(program: &Program, scheme: &str, lead_s: u64) -> Option<[f64; 3]> {
 /// Seconds from the due time to the last and to the median arrival, and the number of arrivals.
 /// `None` if the jobs could not be stored in `lead_s`.
 fn burst(
-    program: &Program,
+    server: &Server,
     lead_s: u64,
     job: impl Fn(usize) -> Value + Sync,
     arrivals: impl Fn() -> Vec<f64>,
 ) -> Option<[f64; 3]> {
-    let server = program.start();
     let due = unix_time().as_secs() + lead_s;
     let at = jiff::Timestamp::from_second(due as i64).expect("a time");
     let schedule = format!("@at {at}");
@@ -223,9 +229,12 @@ fn failover(program: &Program, tools: &Tools, offset: Duration) -> [f64; 2] {
 }
 
 impl Program {
-    fn start(&self) -> Server {
+    /// Only bellwether gets the `flags`.
+    fn start(&self, flags: &[&str]) -> Server {
         match self {
-            Self::Bellwether => Server::bellwether(Agent::start()),
+            Self::Bellwether => {
+                Server::bellwether(Agent::builder().args(flags.iter().copied()).start())
+            }
             Self::Dkron(path) => {
                 let server = Server::dkron(path, &Net::draw(), 1, 1);
                 wait_until(ELECTION_DEADLINE, "Dkron leads", || server.leads().then_some(()));
