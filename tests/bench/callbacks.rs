@@ -192,7 +192,7 @@ impl Receiver {
 
     /// Stores `count` callbacks, and returns their due time.
     fn schedule(&self, agent: &Agent, count: usize, timeout: &str) -> u64 {
-        let due = unix_time().as_secs() + 4 + count as u64 / 10_000;
+        let due = unix_time().as_secs() + 4 + count as u64 / 3_000;
         let at = jiff::Timestamp::from_second(due as i64).expect("a time");
         let mut jobs = Vec::new();
         for number in 0..count {
