@@ -189,7 +189,7 @@ pub(super) fn mark_call(order: &mut SpawnOrder, fire: &Fire, spec: &Spec, has_wa
     }
     // A server may close a used connection at any moment, and only a retry sends the call again.
     let has_retry = order.run.attempt <= u32::from(fire.retries);
-    let may_reuse = has_waited && has_retry && !request::has_header(spec, "connection");
+    let may_reuse = has_waited && has_retry && request::can_share_connection(spec);
     let value = if may_reuse { KEEP_ALIVE } else { "close" };
     order.env.insert(0, (CALL_MARK.to_owned(), value.to_owned()));
 }

@@ -310,7 +310,7 @@ fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
 }
 
 /// The status codes that `executor_config` lists under `key`.
-fn statuses(spec: &Spec, key: &str) -> Result<Vec<u16>, DefinitionError> {
+pub(super) fn statuses(spec: &Spec, key: &str) -> Result<Vec<u16>, DefinitionError> {
     let text = get(spec, key);
     let codes = text.split(',').map(str::trim).filter(|code| !code.is_empty());
     let codes = codes.map(|code| code.parse().ok().filter(|code| (100..1_000).contains(code)));

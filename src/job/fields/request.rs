@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bellwether_base::exec::STRICT_REQUEST;
 
-use super::config::HEADERS;
+use super::config::{FINAL_CODE, HEADERS};
 use super::http::{self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header};
 use super::limits::Limits;
 use super::secrets::Secrets;
@@ -35,6 +35,9 @@ const PRIVATE_HEADERS: [&str; 3] = ["authorization", "cookie", "host"];
 /// The headers that describe a body.
 const BODY_HEADERS: [&str; 4] =
     ["content-type", "content-length", "content-encoding", "transfer-encoding"];
+/// What a server sends if it has given up on a connection, or takes the unread body of an earlier
+/// request for the beginning of the next.
+const STALE_STATUSES: [u16; 4] = [400, 405, 408, 501];
 
 /// A request, as the options of curl.
 pub struct HttpRequest {
@@ -323,9 +326,16 @@ pub fn can_share_process(spec: &Spec) -> bool {
         && http::get(spec, "tlsCertificateFile").is_empty()
 }
 
-/// Whether the job sets the header `name`, which is in lower case.
+/// Whether the job accepts a used connection, and would retry each failure that this can cause.
 #[doc(hidden)]
-pub fn has_header(spec: &Spec, name: &str) -> bool {
+pub fn can_share_connection(spec: &Spec) -> bool {
+    let final_statuses = http::statuses(spec, FINAL_CODE).unwrap_or_default();
+    !has_header(spec, "connection")
+        && !final_statuses.iter().any(|status| STALE_STATUSES.contains(status))
+}
+
+/// Whether the job sets the header `name`, which is in lower case.
+pub(crate) fn has_header(spec: &Spec, name: &str) -> bool {
     let plain = http::headers(http::get(spec, HEADERS)).unwrap_or_default();
     let secret = spec.secrets.headers().map(|(.., start)| start);
     plain.into_iter().chain(secret).any(|line| header_name(&line) == name)

@@ -139,7 +139,7 @@ impl Service {
         }
         let Some(Reaped { ended, max_rss_bytes, .. }) = process::reap(pid)? else { return Ok(()) };
         let runs = self.callers[index].reaped();
-        log::warn!(end:? = ended, open_calls = runs.len(); "a caller has ended unexpectedly");
+        log::warn!(end:? = ended, open_calls = runs.len(); "a caller has died or hung");
         for run in runs {
             self.end_call(run, LeaderExit { status: ended.into(), cpu_ms: 0, max_rss_bytes });
         }

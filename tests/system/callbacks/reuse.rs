@@ -116,12 +116,13 @@ fn a_connection_is_closed_soon_whether_it_is_busy_or_idle() {
 
 #[test]
 fn each_attempt_arrives_once_and_the_last_one_has_a_new_connection() {
-    for (limit, retries, headers, may_reuse) in [
-        ("2", 1, "", true),
-        ("2", 0, "", false),
-        ("2", 1, r#"["Connection: close"]"#, false),
-        ("40", 1, "", false),
-        ("0", 1, "", false),
+    for (limit, retries, (key, value), may_reuse) in [
+        ("2", 1, ("finalCode", "410"), true),
+        ("2", 0, ("finalCode", "410"), false),
+        ("2", 1, ("headers", r#"["Connection: close"]"#), false),
+        ("2", 1, ("finalCode", "400,410"), false),
+        ("40", 1, ("finalCode", "410"), false),
+        ("0", 1, ("finalCode", "410"), false),
     ] {
         let (url, arrivals) = serve(vec![OK.into()]);
         let agent = Agent::builder().flag("--max-callbacks", limit).start();
@@ -130,7 +131,7 @@ fn each_attempt_arrives_once_and_the_last_one_has_a_new_connection() {
             let mut job = callback(&format!("{url}{number}"), Timestamp::now());
             job["name"] = format!("a{number}").into();
             job["retries"] = retries.into();
-            job["executor_config"]["headers"] = headers.into();
+            job["executor_config"][key] = value.into();
             agent.post("/v1/jobs", job).expect(201);
         }
         pass(SECOND);
@@ -147,6 +148,6 @@ fn each_attempt_arrives_once_and_the_last_one_has_a_new_connection() {
             assert!(*earlier > 0 || served.insert(line), "{head}");
         }
         let found = (served.len(), arrivals.len() > CALLBACKS);
-        assert_eq!(found, (CALLBACKS, may_reuse), "{limit} {retries} {headers}");
+        assert_eq!(found, (CALLBACKS, may_reuse), "{limit} {retries} {value}");
     }
 }
