@@ -93,6 +93,8 @@ impl Trial {
     fn await_belief(&mut self, ms: i64) {
         let Some(&(when, error_ms)) = self.wrong_clocks.last() else { return };
         if error_ms > 0 && self.now() < when.until + GRID_MS {
+            // A leader that distrusts its clock decides nothing, not even a notification.
+            self.shaky.add(span(self.now(), self.now() + ms + BELIEF_MS));
             self.pass(ms + BELIEF_MS);
             self.wrong_clocks.push((span(when.until, self.now()), error_ms));
         }
