@@ -117,13 +117,18 @@ impl Oracle {
     /// never started. Whoever kills a run knows of it.
     pub(super) fn note_result(&mut self, job: JobId, run: RunId, ending: &Ending) {
         let has_started = ending.end.may_have_started() || ending.reason == Some(Reason::SkipCode);
-        if has_started && let Some(before) = self.attempt_before(run) {
-            self.failures.open.remove(&before);
+        let is_of_node = self.state.job(job).is_some_and(|job| job.facts.per_node);
+        if let Some(before) = self.attempt_before(run) {
+            if has_started {
+                self.failures.open.remove(&before);
+            } else if let Some(failure) = self.failures.open.get_mut(&before) {
+                // It is final only now, and the job may have changed since.
+                failure.is_of_node = is_of_node;
+            }
         }
         match ending.end {
             FinalState::Succeeded => self.failures.succeeded(run),
             FinalState::Failed | FinalState::TimedOut | FinalState::Lost => {
-                let is_of_node = self.state.job(job).is_some_and(|job| job.facts.per_node);
                 self.failures.open.insert(run, Failure { at: ending.finished, is_of_node });
             }
             FinalState::Skipped if has_started => self.failures.was_idle(run),
