@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::quoted;
-use bellwether_core::run::dispatch::BY_HAND_MAX;
+use bellwether_core::run::dispatch::{BY_HAND_MAX, CALLS_MAX};
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
     NODES_WITHIN, NodeReach, Rerun, TargetChoice, choose_targets, nodes_after_parent, rerun_inputs,
@@ -250,8 +250,10 @@ fn claim(
 ) -> Result<Claim, ApiError> {
     view.check_only_calls(&job.name)?;
     if view.leads.is_some_and(|leads| !leads.dispatch.has_room_for_manual()) {
-        let message =
-            format!("{BY_HAND_MAX} manual runs are waiting to start; try again in a moment");
+        let message = format!(
+            "{BY_HAND_MAX} manual runs are waiting to start, or {CALLS_MAX} callbacks are open; \
+             try again in a moment"
+        );
         return Err(ApiError::new(ErrorCode::Overloaded, message));
     }
     let claim = Claim {

@@ -27,7 +27,8 @@ const CLAIMED_AT_ONCE: usize = 64;
 /// nobody can keep schedules from being followed.
 pub const BY_HAND_MAX: usize = 4_096;
 /// While so many callbacks are open or wait, users can start no further run.
-pub(super) const CALLS_MAX: usize = 1_000_000;
+#[doc(hidden)]
+pub const CALLS_MAX: usize = 1_000_000;
 
 /// How long a node that is back needs to ask its launcher, and to record what has ended.
 const ENDS_REPORTED_WITHIN: Duration = Duration::from_secs(3);

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use contacts::WaitingRuns;
-pub use contacts::{BY_HAND_MAX, OpenRunCounts, WAITING_PER_NODE};
+pub use contacts::{BY_HAND_MAX, CALLS_MAX, OpenRunCounts, WAITING_PER_NODE};
 use files::FileChecks;
 use load::Loads;
 use moves::PendingMoves;

@@ -228,7 +228,7 @@ fn the_lock_timeout_of_a_retry_begins_after_its_delay() {
 fn too_many_callbacks_leave_no_room_for_manual_runs_until_one_ends() {
     let mut dispatch = Dispatch::default();
     let run = |group| RunId { group: Index(group as u64), node: NodeId::MIN, attempt: 1 };
-    for group in 0..contacts::CALLS_MAX {
+    for group in 0..CALLS_MAX {
         assert!(dispatch.has_room_for_manual());
         dispatch.receivers.add(run(group), "http://shop", Wall(0), Duration::ZERO);
     }
