@@ -28,6 +28,7 @@ const CALLERS_MAX: usize = 64;
 const REPLIES_PER_TURN: usize = 256;
 /// A cancelled call ends as its own process would: with SIGTERM.
 const CANCELLED: ExitStatus = ExitStatus::Signal(15);
+const CALLER_DIED: &[u8] = b"\nthe caller, which this request shared, has died or hung\n";
 
 impl Service {
     /// Starts the caller that the waiting order for `run` needs. Returns whether the order must
@@ -141,6 +142,7 @@ impl Service {
         let runs = self.callers[index].reaped();
         log::warn!(end:? = ended, open_calls = runs.len(); "a caller has died or hung");
         for run in runs {
+            add_output(run, CALLER_DIED, &mut self.secrets, &mut self.table, &mut self.spool);
             self.end_call(run, LeaderExit { status: ended.into(), cpu_ms: 0, max_rss_bytes });
         }
         Ok(())

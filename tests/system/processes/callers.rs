@@ -189,7 +189,9 @@ fn the_calls_of_a_caller_that_dies_or_hangs_fail_and_are_retried_as_their_jobs_s
             send(caller, signal).expect("it runs");
         }
         for name in ["once", "again"] {
-            assert_eq!(calls.ended(&agent, name, "failed")["signal"], libc::SIGKILL);
+            let run = calls.ended(&agent, name, "failed");
+            assert_eq!(run["signal"], libc::SIGKILL);
+            assert!(run["output"].to_string().contains("has died or hung"), "{run}");
         }
         assert!(calls.accept().contains("bellwether-attempt: 2"));
         assert_ne!(only_caller(&agent), caller);
