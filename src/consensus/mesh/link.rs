@@ -79,6 +79,15 @@ impl PeerLink {
         }
     }
 
+    /// Whether the stream uses a key that `ring` does not accept.
+    pub(super) fn is_revoked(&self, ring: &Keyring) -> bool {
+        match &self.stage {
+            LinkStage::Connecting => false,
+            LinkStage::Proving(handshake) => handshake.is_revoked(ring),
+            LinkStage::Open(session) => !ring.accepts(&session.proof, session.key),
+        }
+    }
+
     pub(super) fn is_accepted(&self) -> bool {
         self.purpose == StreamPurpose::Accepted
     }

@@ -11,13 +11,15 @@
 //! |---|---|
 //! | `gossip/` | which nodes exist, and whether they respond (SWIM) |
 //! | `seal/` | keys, handshakes, and encryption |
-//! | `streams` | which streams a node opens, and what arrives over them |
+//! | `dial` | which streams a node opens, and to which address |
+//! | `streams` | which streams it accepts, and what arrives over them |
 //! | `link` | one stream |
 //! | `genesis` | how several empty servers found a cluster together |
 //! | `joining` | how a new node founds or joins a cluster |
 //! | `succession` | how a cluster recognises the one that was recovered from it |
 //! | `rules` | which nodes and datagrams are accepted |
 
+mod dial;
 pub mod genesis;
 pub mod gossip;
 mod joining;
@@ -292,11 +294,8 @@ impl Mesh {
         self.sealer.set_keys(ring.gossip.as_ref());
         self.opener.set_keys(ring.gossip.clone());
         self.ring = ring;
-        let is_over = |link: &PeerLink| {
-            link.session().is_some_and(|session| !self.ring.accepts(&session.proof, session.key))
-        };
-        let over = self.links.iter().filter(|(_, link)| is_over(link)).map(|(&id, _)| id);
-        for id in over.collect::<Vec<_>>() {
+        let revoked = self.links.iter().filter(|(_, link)| link.is_revoked(&self.ring));
+        for id in revoked.map(|(&id, _)| id).collect::<Vec<_>>() {
             self.close(id);
         }
     }

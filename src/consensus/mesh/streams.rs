@@ -1,4 +1,4 @@
-//! Opens and closes the streams of a node, and handles the frames that arrive over them.
+//! Accepts and closes the streams of a node, and handles the frames that arrive over them.
 //!
 //! The first frame of a stream states its purpose. Either node may open a stream to the other. Each
 //! of them sends all its frames over one stream, so that they arrive in order. Workers, and nodes
@@ -14,13 +14,12 @@ use bellwether_base::time::{Mono, Now};
 use super::link::{LinkStage, PeerLink, StreamPurpose, Taken};
 use super::{Lane, LinkId, Mesh, MeshAction, NodeIdentity, ProvenRole};
 use crate::cluster::wire::FrameHeader;
-use crate::mesh::gossip::Meta;
 use crate::mesh::seal::{Handshake, Proof, RANDOM_BYTES};
 
 /// The kinds of frames that this module handles itself. Frames with lower kinds are passed on
 /// unread.
-const TALK: u8 = 48;
-const BULK: u8 = 49;
+pub(super) const TALK: u8 = 48;
+pub(super) const BULK: u8 = 49;
 const LIST: u8 = 50;
 const LIST_RESPONSE: u8 = 51;
 pub(super) const GENESIS: u8 = 52;
@@ -31,14 +30,6 @@ const REFUSAL: u8 = 53;
 /// limit applies to the whole exchange.
 pub(super) const OPEN_WITHIN: Duration = Duration::from_secs(3);
 const LIST_WITHIN: Duration = Duration::from_secs(10);
-/// The least time between two attempts to open a stream to a node.
-const TRY_EVERY: Duration = Duration::from_millis(250);
-/// How often a stream is opened again that a server has closed, and the wait after the first try,
-/// which doubles with each further one.
-const REOPEN_TRIES: u32 = 6;
-const REOPEN_AFTER: Duration = Duration::from_millis(10);
-/// How often this node tries to open missing streams to servers.
-const CONNECT_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of bytes of a refusal that are logged.
 const REFUSAL_MAX_BYTES: usize = 512;
 /// Maximum number of streams that another node may open to this one. The oldest is closed for a new
@@ -53,8 +44,7 @@ pub(super) const LINKS_MAX: usize = 4_096;
 
 impl Mesh {
     /// Sends `frame` to a node. If `role` is given, the node must have proved that it has it.
-    /// `known` is its registered address, which is used if the gossip does not know the node. The
-    /// frame is lost if it can't be sent soon.
+    /// `known` is its registered address. The frame is lost if it can't be sent soon.
     pub fn send(
         &mut self,
         to: NodeId,
@@ -67,6 +57,8 @@ impl Mesh {
             && role == Some(&ProvenRole::Server)
         {
             self.registered.insert(to, address);
+        } else if let Some(ProvenRole::Worker(_)) = role {
+            self.registered.remove(&to);
         }
         let mut current = self.current.get(&(to, lane)).copied();
         if let Some(id) = current.filter(|&id| !self.has_role(id, role)) {
@@ -76,6 +68,9 @@ impl Mesh {
         }
         if let Some(id) = current.or_else(|| self.open(to, lane, known, now)) {
             self.send_over(id, frame);
+        }
+        if current.is_some_and(|id| self.is_detour(id)) && self.begin_attempt(to, lane, now) {
+            self.dial_registered(to, lane, now);
         }
     }
 
@@ -87,7 +82,7 @@ impl Mesh {
         random: [u8; RANDOM_BYTES],
         now: Mono,
     ) -> Option<LinkId> {
-        if self.links.len() >= LINKS_MAX || self.is_superseded {
+        if self.is_superseded || !self.make_room() {
             return None;
         }
         let id = self.add(from, StreamPurpose::Accepted);
@@ -176,17 +171,6 @@ impl Mesh {
         }
     }
 
-    /// Notes that the machine of the peer has refused a stream: no process listens at its address.
-    pub fn connection_refused(&mut self, id: LinkId) {
-        if let Some(StreamPurpose::Frames(_, node)) = self.links.get(&id).map(|link| &link.purpose)
-        {
-            self.lost.remove(node);
-            self.registered.remove(node);
-            self.actions.push_back(MeshAction::Gone(*node));
-        }
-        self.ended(id);
-    }
-
     /// Refuses all streams with a node, for this reason.
     pub fn turn_away(&mut self, node: NodeId, why: &str, now: Mono) {
         let is_with = |link: &PeerLink| {
@@ -236,53 +220,6 @@ impl Mesh {
         }
     }
 
-    /// Opens streams again that servers have closed. If the process of a server has ended, its
-    /// machine refuses the stream, so this node learns it at once. While the process is ending, the
-    /// machine may still accept a stream, so this takes several tries.
-    fn reopen(&mut self, now: Mono) {
-        let current = &self.current;
-        self.lost.retain(|_, (tries, _)| *tries < REOPEN_TRIES);
-        let lost =
-            self.lost.iter().filter(|(node, _)| !current.contains_key(&(**node, Lane::Talk)));
-        let lost: Vec<_> = lost.map(|(&node, &(tries, at))| (node, tries, at)).collect();
-        for (node, tries, at) in lost {
-            if at > now {
-                self.connect_at = Some(self.connect_at.map_or(at, |other| other.min(at)));
-                continue;
-            }
-            let described = self.gossip.member(node).and_then(|member| member.meta);
-            let known = self.registered.get(&node).copied();
-            if described.map_or(known.is_some(), |meta| meta.server) {
-                self.tried.remove(&(node, Lane::Talk));
-                self.open(node, Lane::Talk, known, now);
-            }
-            self.lost.insert(node, (tries + 1, now + REOPEN_AFTER * 2u32.pow(tries)));
-        }
-    }
-
-    /// Opens the missing streams to servers. A server of a cluster opens only those again that were
-    /// closed.
-    pub(super) fn connect_to_servers(&mut self, now: Mono) {
-        self.connect_at = None;
-        self.reopen(now);
-        let mine = self.me.cluster;
-        let is_server = self.gossip.me().meta.is_some_and(|m| m.server);
-        if is_server && mine != ClusterId(0) {
-            return;
-        }
-        let is_wanted = |meta: &Meta| {
-            meta.server
-                && meta.cluster != ClusterId(0)
-                && (mine == ClusterId(0) || meta.cluster == mine)
-        };
-        for node in self.live_nodes(is_wanted) {
-            if !self.current.contains_key(&(node, Lane::Talk)) {
-                self.open(node, Lane::Talk, None, now);
-                self.connect_at = Some(now + CONNECT_EVERY);
-            }
-        }
-    }
-
     /// Exchanges member lists with the node at `address`.
     pub(super) fn exchange(&mut self, address: SocketAddr, list: Vec<u8>, now: Mono) {
         if self.is_superseded {
@@ -311,38 +248,16 @@ impl Mesh {
     }
 
     /// Opens a stream, which is closed if it is not ready at `deadline`.
-    fn connect(&mut self, to: SocketAddr, purpose: StreamPurpose, deadline: Mono) -> LinkId {
+    pub(super) fn connect(
+        &mut self,
+        to: SocketAddr,
+        purpose: StreamPurpose,
+        deadline: Mono,
+    ) -> LinkId {
         let id = self.add(to, purpose);
         self.deadlines.arm(deadline, id);
         self.actions.push_back(MeshAction::Connect(id, to));
         id
-    }
-
-    /// Opens a stream to a node, unless the last attempt was less than [`TRY_EVERY`] ago.
-    fn open(
-        &mut self,
-        node: NodeId,
-        lane: Lane,
-        known: Option<SocketAddr>,
-        now: Mono,
-    ) -> Option<LinkId> {
-        self.tried.retain(|_, at| now.since(*at) < TRY_EVERY);
-        let is_full = self.links.len() >= LINKS_MAX;
-        if self.tried.contains_key(&(node, lane)) || is_full || self.is_superseded {
-            return None;
-        }
-        let described = self.gossip.member(node).and_then(|member| member.meta);
-        // Workers can't check the key of a server, so they open the streams.
-        if self.ring.server.is_some() && described.is_some_and(|meta| !meta.server) {
-            return None;
-        }
-        let address = described.map(|meta| meta.address).or(known)?;
-        self.tried.insert((node, lane), now);
-        let id = self.connect(address, StreamPurpose::Frames(lane, node), now + OPEN_WITHIN);
-        self.current.insert((node, lane), id);
-        let first = self.own_frame(if lane == Lane::Talk { TALK } else { BULK }, &[]);
-        self.send_over(id, first);
-        Some(id)
     }
 
     pub(super) fn send_over(&mut self, id: LinkId, frame: Vec<u8>) {
@@ -387,6 +302,7 @@ impl Mesh {
         for oldest in theirs.into_iter().take(too_many) {
             self.close(oldest);
         }
+        self.end_detours(id);
         self.met(&peer, &role);
     }
 
@@ -468,6 +384,9 @@ impl Mesh {
             TALK..=REFUSAL => self.close(id),
             _ if link.lane.is_none() => self.close(id),
             _ if peer.cluster == self.me.cluster && peer.cluster != ClusterId(0) => {
+                if role == ProvenRole::Server && accepted {
+                    self.follow_peer(id, peer.node);
+                }
                 self.actions.push_back(MeshAction::Frame(peer, role, frame));
             }
             // One of the two nodes has not joined the cluster.
@@ -483,6 +402,29 @@ impl Mesh {
             link.lane = Some(lane);
         }
         self.current.entry((node, lane)).or_insert(id);
+    }
+
+    /// Of the streams that `node` has opened, uses the one over which it sends. It has closed the
+    /// others, but a detour may hide that.
+    fn follow_peer(&mut self, id: LinkId, node: NodeId) {
+        if let Some(lane) = self.links.get(&id).and_then(|link| link.lane)
+            && let Some(current) = self.current.get_mut(&(node, lane))
+            && self.links.get(current).is_some_and(PeerLink::is_accepted)
+        {
+            *current = id;
+        }
+    }
+
+    /// Whether there is room for another stream, if need be at the cost of one that is no server's.
+    pub(super) fn make_room(&mut self) -> bool {
+        let is_of_other =
+            |id: &LinkId| self.peer(*id).is_some_and(|(_, role)| role != ProvenRole::Server);
+        if self.links.len() >= LINKS_MAX
+            && let Some(newest) = self.links.keys().copied().rfind(is_of_other)
+        {
+            self.close(newest);
+        }
+        self.links.len() < LINKS_MAX
     }
 
     /// Forgets a stream.

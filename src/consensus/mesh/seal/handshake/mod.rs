@@ -192,6 +192,16 @@ impl Handshake {
         }
     }
 
+    /// Whether the handshake has begun with a key that `ring` does not accept.
+    pub(crate) fn is_revoked(&self, ring: &Keyring) -> bool {
+        match &self.state {
+            HandshakeState::Reply(transcript) | HandshakeState::Finish(transcript) => {
+                !ring.accepts(&transcript.proof, transcript.key.as_ref().map(|key| key.id))
+            }
+            HandshakeState::Hello(_) | HandshakeState::Over => false,
+        }
+    }
+
     fn advance(
         &mut self,
         state: HandshakeState,

@@ -1,5 +1,7 @@
 //! Meshes in one thread, with a network that loses datagrams and breaks streams.
 
+mod stolen_keys;
+
 use bellwether_base::ident::{Boot, Epoch, Index, Lineage, StoreId};
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
@@ -57,6 +59,10 @@ struct World {
     /// One in so many datagrams is lost, and one in so many pieces of a stream breaks it; 0 none.
     loss: u64,
     breaks: u64,
+    /// Streams to the first address are passed on to the second.
+    relay: Option<(SocketAddr, SocketAddr)>,
+    /// The initiators of these streams.
+    relayed: Vec<(usize, LinkId)>,
 }
 
 fn address(at: usize) -> SocketAddr {
@@ -92,6 +98,8 @@ impl World {
             ends: BTreeMap::new(),
             loss: 0,
             breaks: 0,
+            relay: None,
+            relayed: Vec::new(),
         }
     }
 
@@ -186,7 +194,10 @@ impl World {
     fn cut(&mut self, end: (usize, LinkId)) {
         if let Some(other) = self.ends.remove(&end) {
             self.ends.remove(&other);
-            self.later(MS, Event::Closed(other.0, other.1));
+            // A relay need not pass the end on.
+            if !self.relayed.contains(&end) {
+                self.later(MS, Event::Closed(other.0, other.1));
+            }
         }
     }
 
@@ -260,7 +271,13 @@ impl World {
                 mesh.datagram(address(from), &mut bytes, now);
                 at
             }
-            Event::Connect(at, id, to) => {
+            Event::Connect(at, id, mut to) => {
+                if let Some((relay, target)) = self.relay
+                    && to == relay
+                {
+                    self.relayed.push((at, id));
+                    to = target;
+                }
                 let from = SocketAddr::new(address(at).ip(), 40_000);
                 let there = self.at(to).and_then(|to| Some((to, self.machines[to].mesh.as_mut()?)));
                 let taken =
@@ -693,66 +710,6 @@ fn a_copied_directory_is_refused_while_the_first_one_runs() {
     world.pass(SECOND);
     deliver(&mut world, 4);
     assert_eq!(world.received(0, 1), [1, 3, 4]);
-}
-
-/// Who had the key of one worker could go by the number of a server: its streams were closed, and
-/// what was for it, the journal too, went to the worker.
-#[test]
-fn a_worker_key_never_receives_frames_for_a_server() {
-    let server = Keyring { server: keys(7, KeyPurpose::Server), ..gossip_key() };
-    let line = keys(7, KeyPurpose::Server).unwrap().worker_line("n2");
-    let worker = Keyring { worker: Keys::parse(&line, KeyPurpose::Worker).ok(), ..gossip_key() };
-    let mut world = World::new(8);
-    world.add(0, true, 5, server.clone());
-    world.add(0, true, 5, server);
-    world.pass(10 * SECOND);
-    let deliver = |world: &mut World, count| {
-        let to = world.machines[1].identity.node;
-        let now = world.now().mono;
-        let mesh = world.machines[0].mesh.as_mut().unwrap();
-        mesh.send(to, Lane::Talk, numbered_frame(0, count), (Some(&ProvenRole::Server), None), now);
-        world.act(0);
-        world.pass(SECOND);
-    };
-    deliver(&mut world, 1);
-    let thief = world.add_copy(1, false, worker);
-    world.pass(10 * SECOND);
-    deliver(&mut world, 2);
-    assert_eq!(world.received(1, 0), [1, 2]);
-    world.stop(1);
-    world.pass(5 * SECOND);
-    (3..6).for_each(|count| deliver(&mut world, count));
-    assert!(world.received(thief, 0).is_empty());
-}
-
-/// A stolen key was taken out of the file, and the thief's stream stayed open.
-#[test]
-fn streams_are_closed_when_their_key_is_removed() {
-    let ring = |numbers: &[u8]| {
-        let lines: Vec<String> = numbers.iter().map(|&number| generate([number; 32])).collect();
-        Keyring { gossip: Keys::parse(&lines.join("\n"), KeyPurpose::Gossip).ok(), ..gossip_key() }
-    };
-    let mut world = World::new(9);
-    world.add(0, true, 5, ring(&[1]));
-    world.add(0, true, 5, ring(&[1]));
-    world.pass(10 * SECOND);
-    let mut count = 0;
-    for (numbers, stays) in [(&[1, 2][..], true), (&[2, 1], true), (&[2], false)] {
-        world.send(0, 1, count);
-        world.pass(SECOND);
-        let before = world.machines[0].mesh.as_ref().unwrap().current.clone();
-        for at in [0, 1] {
-            world.machines[at].mesh.as_mut().unwrap().set_ring(ring(numbers));
-            world.act(at);
-        }
-        let after = &world.machines[0].mesh.as_ref().unwrap().current;
-        assert_eq!(*after == before, stays, "{numbers:?}");
-        world.pass(SECOND);
-        count += 1;
-    }
-    world.send(0, 1, count);
-    world.pass(SECOND);
-    assert_eq!(world.received(1, 0), [0, 1, 2, 3]);
 }
 
 #[test]
