@@ -158,6 +158,10 @@ pub fn read_directory(path: &Path) -> Result<(Vec<Pem>, Vec<String>), String> {
     let mut errors = Vec::new();
     let mut bytes = 0;
     for path in paths {
+        if !has_name_of_certificate(&path) {
+            errors.push(format!("{}: is ignored: its name must end in .crt or .pem", shown(&path)));
+            continue;
+        }
         match read_public(&path) {
             Ok(file) => {
                 bytes += file.bytes.len();
@@ -170,6 +174,14 @@ pub fn read_directory(path: &Path) -> Result<(Vec<Pem>, Vec<String>), String> {
         }
     }
     Ok((files, errors))
+}
+
+/// Whether the file ends in `.crt` or `.pem`, or has a name from `openssl rehash`.
+fn has_name_of_certificate(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let Some((stem, ending)) = name.rsplit_once('.') else { return false };
+    let is_hash = stem.len() == 8 && stem.bytes().all(|byte| byte.is_ascii_hexdigit());
+    matches!(ending, "crt" | "pem") || is_hash && ending.parse::<u32>().is_ok()
 }
 
 /// Refuses a file with certificates that every user can change, or that the agent cannot read.
@@ -243,7 +255,8 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             for number in 0..count {
-                File::create(dir.path().join(number.to_string())).unwrap().set_len(bytes).unwrap();
+                let file = File::create(dir.path().join(format!("{number}.pem"))).unwrap();
+                file.set_len(bytes).unwrap();
             }
             let found = read_directory(dir.path()).map(|(files, _)| files.len());
             let error = |limit| format!("{}: has more than {limit}", dir.path().display());

@@ -10,6 +10,8 @@ pub mod exec;
 pub mod fault;
 pub mod ident;
 pub mod key_value;
+#[doc(hidden)]
+pub mod mask;
 pub mod rng;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]

@@ -57,6 +57,8 @@ pub use format::schema::{definition_schema, job_schema};
 pub use lock::Lock;
 pub use mask::MaskRules;
 pub use mask::command::masked as masked_command;
+#[doc(hidden)]
+pub use mask::response::response_mask;
 pub use new::script;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};
 pub use spec::{ALL_FIELDS, AddedKeys, JobField, Spec};

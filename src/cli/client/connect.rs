@@ -181,7 +181,7 @@ impl<'a> Connector<'a> {
             Some(path) => Trusted::Exactly(certificates::read_public(path)?),
             None => match self.given(CA_FILE.name) {
                 Some(path) => Trusted::Authorities(certificates::read_public(Path::new(&path))?),
-                None => trust::of_system(self.world)?.ok_or(NO_TRUST_STORE)?,
+                None => trust::TrustStore::of_system(self.world).read()?.ok_or(NO_TRUST_STORE)?,
             },
         };
         let identity = match (self.given(CLIENT_CERT.name), self.given(CLIENT_KEY.name)) {

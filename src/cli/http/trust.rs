@@ -18,37 +18,52 @@ const TRUST_STORES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// The CAs of the system; `None` if it has none. As for OpenSSL, the directories add to the file.
-pub(crate) fn of_system(world: &World) -> Result<Option<Trusted>, String> {
-    let mut files = Vec::new();
-    if let Some(path) = system_file(world) {
-        files.push(certificates::read_public(&path)?);
-    }
-    let mut names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
-    let directories = world.variable("SSL_CERT_DIR").unwrap_or_default();
-    for directory in directories.split(':').filter(|directory| !directory.is_empty()) {
-        let (found, errors) = certificates::read_directory(Path::new(directory))?;
-        for error in errors {
-            log::debug!(target: CLIENT, "{error}");
+/// Where the trusted CAs are. As for OpenSSL, the directories add to the file.
+pub(crate) struct TrustStore {
+    /// Replaces the file of the system.
+    pub(crate) named_file: Option<String>,
+    /// Separated by colons.
+    pub(crate) directories: String,
+}
+
+impl TrustStore {
+    pub(crate) fn of_system(world: &World) -> Self {
+        Self {
+            named_file: world.variable("SSL_CERT_FILE").filter(|path| !path.is_empty()),
+            directories: world.variable("SSL_CERT_DIR").unwrap_or_default(),
         }
-        files.extend(found);
-        names.push(escape_control(directory));
     }
-    if names.is_empty() {
-        return Ok(None);
+
+    /// `None` if there is neither a file nor a directory.
+    pub(crate) fn read(&self) -> Result<Option<Trusted>, String> {
+        let mut files = Vec::new();
+        if let Some(path) = self.file() {
+            files.push(certificates::read_public(&path)?);
+        }
+        let mut names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
+        for directory in self.directories.split(':').filter(|directory| !directory.is_empty()) {
+            let (found, errors) = certificates::read_directory(Path::new(directory))?;
+            for error in errors {
+                log::debug!(target: CLIENT, "{error}");
+            }
+            files.extend(found);
+            names.push(escape_control(directory));
+        }
+        if names.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(Trusted::System { name: any_of(names), files }))
     }
-    Ok(Some(Trusted::System { name: any_of(names), files }))
-}
 
-/// The file with all CAs of the system, unless directories add to it.
-pub(crate) fn only_file(world: &World) -> Option<PathBuf> {
-    let directories = world.variable("SSL_CERT_DIR").unwrap_or_default();
-    if directories.is_empty() { system_file(world) } else { None }
-}
+    /// The file with all CAs, unless directories add to it.
+    pub(crate) fn only_file(&self) -> Option<PathBuf> {
+        if self.directories.is_empty() { self.file() } else { None }
+    }
 
-fn system_file(world: &World) -> Option<PathBuf> {
-    match world.variable("SSL_CERT_FILE").filter(|path| !path.is_empty()) {
-        Some(path) => Some(PathBuf::from(path)),
-        None => TRUST_STORES.iter().map(PathBuf::from).find(|path| path.exists()),
+    fn file(&self) -> Option<PathBuf> {
+        match &self.named_file {
+            Some(path) => Some(PathBuf::from(path)),
+            None => TRUST_STORES.iter().map(PathBuf::from).find(|path| path.exists()),
+        }
     }
 }

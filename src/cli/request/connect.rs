@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,12 +10,11 @@ use bellwether_agent::certificates::read_public;
 use bellwether_tls::{self as tls, HandshakeError, Identity, Roots, Stream};
 
 use super::failure::{Code, Failure, text_of};
-use super::hop::{Context, Hop};
+use super::hop::Hop;
 use super::pool::{Connection, Route};
 use super::url::Target;
 use super::{message, roots};
 use crate::http::tcp::{self, TimedStream};
-use crate::http::trust;
 
 /// The time between keepalive probes, as in curl.
 const KEEPALIVE: Duration = Duration::from_secs(60);
@@ -83,7 +82,7 @@ fn handshake(
     route: &Route,
     socket: Box<dyn Stream + Send>,
 ) -> Result<Box<dyn Stream + Send>, Failure> {
-    let trusted = trusted(hop.context, route).map_err(|why| Failure::new(Code::TrustStore, why))?;
+    let trusted = trusted(hop, route).map_err(|why| Failure::new(Code::TrustStore, why))?;
     let identity = identity(hop).map_err(|why| Failure::new(Code::OwnCertificate, why))?;
     let stream = tls::shared_handshake(&route.host, socket, trusted, identity.as_ref());
     stream.map_err(|error| match error {
@@ -100,18 +99,17 @@ fn handshake(
 }
 
 /// `None` if the job accepts any certificate.
-fn trusted(context: Context<'_>, route: &Route) -> Result<Option<Arc<Roots>>, String> {
+fn trusted(hop: &Hop<'_>, route: &Route) -> Result<Option<Arc<Roots>>, String> {
     if route.is_insecure {
         return Ok(None);
     }
-    let bundle = context.world.variable("CURL_CA_BUNDLE").filter(|path| !path.is_empty());
-    let named = route.ca_file.clone().or(bundle).map(PathBuf::from);
-    let Some(path) = named.or_else(|| trust::only_file(context.world)) else {
-        let system = trust::of_system(context.world)?;
+    let store = hop.trust_store();
+    let Some(path) = store.only_file() else {
+        let system = store.read()?;
         let system = system.ok_or("this host has no trust store; install ca-certificates")?;
         return Ok(Some(Roots::new(system)));
     };
-    match context.roots {
+    match hop.context.roots {
         Some(shared) => shared.get(&path).map(Some),
         None => roots::read(&path).map(Some),
     }

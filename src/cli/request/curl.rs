@@ -5,11 +5,12 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{ChildStderr, ChildStdout, Command, Stdio};
 use std::thread;
 
-use bellwether_job::fields::http::{CURL, SIGNING_KEY, STATUS};
+use bellwether_job::fields::http::{CURL, SIGNING_KEY, STATUS, config, trust_only};
 use bellwether_job::fields::request::CurlReport;
 
 use super::hop::{Hop, HopEnd, LastBytes, Output};
 use crate::http::head::{Head, is_interim};
+use crate::http::trust::TrustStore;
 
 /// How many of the last bytes that curl prints after a head are kept.
 const REPORT_MAX_BYTES: usize = 256 << 10;
@@ -36,8 +37,12 @@ pub(super) fn start(hop: &Hop<'_>) -> io::Result<Curl> {
     let curl = Curl { stdout: process.stdout.take(), stderr: process.stderr.take() };
     hop.context.canceller.register_curl(process);
     if let Some(mut input) = input {
+        let mut options = hop.request.config(hop.context.started.elapsed());
+        if let TrustStore { named_file: Some(file), directories } = hop.trust_store() {
+            options += &config(trust_only(&file, &directories));
+        }
         // If curl does not read its options, it says why and fails.
-        let _ = input.write_all(hop.request.config(hop.context.started.elapsed()).as_bytes());
+        let _ = input.write_all(options.as_bytes());
     }
     Ok(curl)
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
+use bellwether_base::mask::OutputMask;
 use bellwether_config::World;
 use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::EmptyingRedirect;
@@ -14,6 +15,7 @@ use super::pool::Pool;
 use super::roots::RootFiles;
 use crate::http::head::Head;
 use crate::http::tcp::Deadline;
+use crate::http::trust::TrustStore;
 
 /// What a request gets from the process in which it is sent.
 #[derive(Clone, Copy)]
@@ -49,6 +51,16 @@ impl Hop<'_> {
         Deadline(limit.and_then(|limit| self.context.started.checked_add(limit)))
     }
 
+    /// The CAs that either client trusts.
+    pub(super) fn trust_store(&self) -> TrustStore {
+        let world = self.context.world;
+        let bundle = world.variable("CURL_CA_BUNDLE").filter(|path| !path.is_empty());
+        match self.request.get("cacert").map(str::to_owned).or(bundle) {
+            Some(file) => TrustStore { named_file: Some(file), directories: String::new() },
+            None => TrustStore::of_system(world),
+        }
+    }
+
     pub(super) fn elapsed_ms(&self) -> u128 {
         self.context.started.elapsed().as_millis()
     }
@@ -82,6 +94,8 @@ impl From<Failure> for HopEnd {
 /// The output of the run.
 pub(super) struct Output<'a> {
     pub(super) out: &'a mut dyn Write,
+    /// Applies only to the body, so that no credential can hide the status.
+    pub(super) mask: OutputMask,
     /// The part of the body in which `expectBody` is searched.
     pub(super) body: LastBytes,
     /// The end of all that was printed.
@@ -98,8 +112,15 @@ impl Output<'_> {
     }
 
     pub(super) fn print_body(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.print(bytes)?;
+        let masked = self.mask.push(bytes);
+        self.print(&masked)?;
         self.body.write_all(bytes)
+    }
+
+    /// Prints what the mask has held back.
+    pub(super) fn end_body(&mut self) -> io::Result<()> {
+        let rest = self.mask.finish();
+        self.print(&rest)
     }
 }
 

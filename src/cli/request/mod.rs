@@ -32,6 +32,7 @@ use bellwether_job::fields::http::{
 };
 use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::{self, BODY_END_BYTES, EmptyingRedirect};
+use bellwether_job::response_mask;
 use bellwether_sys::clock;
 
 use cancel::Canceller;
@@ -61,11 +62,16 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
     let mut request = HttpRequest::read(input);
     let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
     let body = LastBytes::new(if expression.is_some() { BODY_MAX_BYTES } else { 0 });
-    let mut output = Output { out, body, end: LastBytes::new(BODY_END_BYTES), redirect: None };
-    let end = match add_secrets(&mut request, context.world) {
+    let prepared = add_secrets(&mut request, context.world);
+    let url = request.get("url").unwrap_or_default();
+    let mask = response_mask(url, request.headers(), request.secret_values());
+    let mut output =
+        Output { out, mask, body, end: LastBytes::new(BODY_END_BYTES), redirect: None };
+    let end = match prepared {
         Ok(()) => send_hops(request, context, &mut output)?,
         Err(why) => Failure::new(Code::BadArgument, why).into(),
     };
+    output.end_body()?;
     let match_line = match expression {
         Some(_) if end.code != 0 => "",
         Some(expression) if expression.is_match(&output.body.text()) => BODY_MATCHES,

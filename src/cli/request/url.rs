@@ -29,17 +29,12 @@ impl Target {
             None if url.host().bytes().all(is_of_name) => url.host(),
             Some(_) | None => return Err("has an unusual host, which needs curl"),
         };
-        let credentials = match url.credentials {
-            "" => None,
-            pair if pair.contains(':') => Some(decoded(pair)),
-            user => Some(decoded(&format!("{user}:"))),
-        };
         let (path, query) = path_and_query(url.path);
         Ok(Self {
             is_https: url.is_https(),
             host: host.to_owned(),
             port: url.port(),
-            credentials,
+            credentials: url.basic_credentials(),
             path: without_dots(path) + query,
         })
     }
@@ -120,25 +115,6 @@ fn encoded(bytes: &[u8]) -> String {
         }
     }
     text
-}
-
-/// Percent-decodes `text`. A percent sign without two hexadecimal digits stands for itself.
-fn decoded(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        if let Some((digits, rest)) = part.split_at_checked(2)
-            && !digits.starts_with('+')
-            && let Ok(byte) = u8::from_str_radix(digits, 16)
-        {
-            bytes.push(byte);
-            bytes.extend(rest.bytes());
-        } else {
-            bytes.push(b'%');
-            bytes.extend(part.bytes());
-        }
-    }
-    bytes
 }
 
 #[cfg(test)]

@@ -90,6 +90,14 @@ pub fn works_with_curl(spec: &Spec) -> bool {
 /// An option of curl without its dashes, and its value. An option without a value is a flag.
 pub type CurlOption = (&'static str, Option<String>);
 
+/// The options with which curl trusts only the CAs in `file` and in `directories`. By default it
+/// adds a directory of the system.
+#[doc(hidden)]
+pub fn trust_only(file: &str, directories: &str) -> [CurlOption; 2] {
+    let directories = if directories.is_empty() { "/dev/null" } else { directories };
+    [("cacert", Some(file.into())), ("capath", Some(directories.into()))]
+}
+
 /// `options` as the configuration file of curl has them.
 pub fn config<'a>(options: impl IntoIterator<Item = (&'a str, Option<String>)>) -> String {
     let mut text = String::new();

@@ -44,6 +44,7 @@ pub struct HttpRequest {
     options: Vec<(String, Option<String>)>,
     /// The headers with secrets. Only the server in the job's URL gets them.
     secret_headers: Vec<String>,
+    secret_values: Vec<String>,
     redirects: u32,
     /// Whether redirects follow the rules of curl, and not those of Go.
     is_like_curl: bool,
@@ -70,6 +71,7 @@ impl HttpRequest {
         Self {
             options: text.lines().map(option).collect(),
             secret_headers: Vec::new(),
+            secret_values: Vec::new(),
             redirects: 0,
             is_like_curl: false,
         }
@@ -86,7 +88,9 @@ impl HttpRequest {
             let name = words.next().unwrap_or_default();
             let key = words.next().unwrap_or_default();
             let start = words.next().unwrap_or_default();
-            let line = variable(key).and_then(|value| header(&format!("{start} {}", value.trim())));
+            let value = variable(key).map(|value| value.trim().to_owned());
+            let line = value.as_ref().and_then(|value| header(&format!("{start} {value}")));
+            self.secret_values.extend(value);
             let why = || format!("secrets.{name}: a header needs one line of UTF-8 text");
             self.secret_headers.push(line.ok_or_else(why)?);
         }
@@ -95,6 +99,12 @@ impl HttpRequest {
             self.options.retain(|(name, _)| name != "location");
         }
         Ok(())
+    }
+
+    /// The values that [`Self::add_secrets`] has put into headers.
+    #[doc(hidden)]
+    pub fn secret_values(&self) -> &[String] {
+        &self.secret_values
     }
 
     /// The name of the secret that must sign the request.

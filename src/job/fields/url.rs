@@ -92,6 +92,16 @@ impl<'a> Url<'a> {
         Some(self.credentials_at + found.start..self.credentials_at + found.end)
     }
 
+    /// `USER:PASSWORD`, as the header `Authorization` encodes it.
+    #[doc(hidden)]
+    pub fn basic_credentials(&self) -> Option<Vec<u8>> {
+        match self.credentials {
+            "" => None,
+            pair if pair.contains(':') => Some(decoded(pair)),
+            user => Some(decoded(&format!("{user}:"))),
+        }
+    }
+
     /// What precedes the password in the credentials.
     pub(crate) fn user(&self) -> &'a str {
         let password = password_in(self.credentials);
@@ -132,6 +142,25 @@ pub(crate) fn password_in(credentials: &str) -> Option<Range<usize>> {
         Some((user, _)) => user.len() + ":".len()..credentials.len(),
     };
     if found.is_empty() { None } else { Some(found) }
+}
+
+/// `text` without its percent-encoding. Like curl, this keeps a `%` that begins no escape.
+pub(crate) fn decoded(text: &str) -> Vec<u8> {
+    let mut parts = text.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        if let Some((digits, rest)) = part.split_at_checked(2)
+            && !digits.starts_with('+')
+            && let Ok(byte) = u8::from_str_radix(digits, 16)
+        {
+            bytes.push(byte);
+            bytes.extend(rest.bytes());
+        } else {
+            bytes.push(b'%');
+            bytes.extend(part.bytes());
+        }
+    }
+    bytes
 }
 
 pub(crate) fn host_and_port(server: &str) -> (&str, Option<&str>) {

@@ -4,6 +4,7 @@ pub(super) mod command;
 mod harmless;
 mod names;
 mod passwords;
+pub(super) mod response;
 
 use serde_json::{Map, Value};
 

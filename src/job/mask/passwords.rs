@@ -152,7 +152,7 @@ impl Syntax {
 }
 
 /// Whether `text` ends in the name of a credential, as in `A=`, `--a `, `A: ` or `"a":`.
-fn ends_in_name(text: &[u8]) -> bool {
+pub(super) fn ends_in_name(text: &[u8]) -> bool {
     let separators: [&[u8]; 5] = [b"=", b": ", b"\":", b":", b" "];
     let Some(separator) = separators.into_iter().find(|it| text.ends_with(it)) else {
         return false;

@@ -3,8 +3,6 @@
 //! The files of a run are in a directory of their own, on a file system in memory. Its name tells
 //! the data directory of the launcher, so that the next launcher finds what a crash has left.
 
-mod mask;
-
 use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::{self, File, Permissions};
@@ -17,6 +15,7 @@ use bellwether_base::codec::{Codec, Encoder, fields};
 use bellwether_base::exec::order::{Process, SpawnOrder};
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
 use bellwether_base::ident::RunId;
+use bellwether_base::mask::OutputMask;
 use bellwether_base::text::BYTE_ORDER_MARK;
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{self, Access, Dir, TMPFS_MAGIC};
@@ -26,7 +25,6 @@ use crate::policy::Policy;
 use crate::policy::secret_source::{PathOwner, read_value};
 use crate::policy::users::JobUser;
 use crate::rights::FileRights;
-use mask::OutputMask;
 
 /// The directory with the secrets of a launcher without a policy, in the data directory.
 const OWN_SECRETS: &str = "secrets";

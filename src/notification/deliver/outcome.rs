@@ -7,6 +7,7 @@ use bellwether_job::fields::notify::addresses;
 use bellwether_job::fields::recipient::Recipient;
 use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::MASK;
+use bellwether_job::response_mask;
 use bellwether_job::shell_words::command_words;
 use bellwether_report::reason;
 
@@ -226,13 +227,22 @@ fn masked(body: &str, url: &str, settings: &NotificationSettings) -> String {
     let sent_path = Url::parse(url).map(|url| url.escaped_path()).unwrap_or_default();
     let formats = settings.webhook.iter().chain(&settings.start_webhook);
     let headers = formats.filter(|format| format.url == url).flat_map(|format| &format.headers);
-    let values = headers.filter_map(|header| Some(header.split_once(':')?.1));
+    let mut mask = response_mask(url, headers.clone().map(String::as_str), &[]);
+    // Unlike those of a job, the whole URL and the headers of a webhook are secret.
+    let fields = headers.filter_map(|header| header.split_once(':'));
+    let values = fields.filter(|(name, _)| !names_media_type(name)).map(|(_, value)| value);
     let parts = [path, &sent_path, credentials].into_iter().chain(values);
     let words = parts.flat_map(|part| part.split(['/', '?', '&', '=', ':', '@', ' ']));
     let words = words.filter(|word| word.len() >= SECRET_MIN_BYTES);
     let halves = path.splitn(2, '?').chain(sent_path.splitn(2, '?'));
-    let secrets = halves.filter(|part| part.len() > 1).chain(words);
-    secrets.fold(body.to_owned(), |body, secret| body.replace(secret, MASK))
+    for secret in halves.filter(|part| part.len() > 1).chain(words) {
+        mask.add(secret.as_bytes());
+    }
+    String::from_utf8_lossy(&[mask.push(body.as_bytes()), mask.finish()].concat()).into_owned()
+}
+
+fn names_media_type(header: &str) -> bool {
+    header.eq_ignore_ascii_case("Content-Type") || header.eq_ignore_ascii_case("Accept")
 }
 
 /// The start of `text`, in one line.
@@ -272,7 +282,8 @@ mod tests {
     /// `wanted` is empty if the message was delivered.
     #[track_caller]
     fn check(process: &ListedRun, recipient: &Recipient, wanted: &str) {
-        let headers = vec!["Authorization: Bearer abcdefgh".into()];
+        let headers =
+            vec!["Authorization: Bearer abcdefgh".into(), "Accept: application/json".into()];
         let webhook = Some(WebhookFormat { url: URL.into(), template: None, headers });
         let settings = NotificationSettings { webhook, ..NotificationSettings::default() };
         let wanted = if wanted.is_empty() { Ok(()) } else { Err(wanted.to_owned()) };
@@ -288,6 +299,8 @@ mod tests {
             (response(200, "\nHTTP status 500\n"), ""),
             (response(429, "slow\nRetry-After: 5"), "HTTP status 429: slow"),
             (response(500, ""), "HTTP status 500"),
+            (response(401, "Basic YW5uOnBhc3N3b3JkMQ=="), "HTTP status 401: Basic ********"),
+            (response(406, "no application/json"), "HTTP status 406: no application/json"),
             (response(400, "{\n  \"no\": 1\n}"), "HTTP status 400: { \"no\": 1 }"),
             (response(400, &format!("{long}y")), &format!("HTTP status 400: {long}…")),
             (Exit { output_bytes: 99_999, ..response(400, "</html>") }, "HTTP status 400"),

@@ -6,7 +6,7 @@
 use core::net::IpAddr;
 
 use bellwether_base::text::percent_encoded;
-use bellwether_job::fields::http::CurlOption;
+use bellwether_job::fields::http::{CurlOption, trust_only};
 
 use crate::settings::MailServer;
 use crate::wording::mail::NotificationMail;
@@ -60,7 +60,7 @@ fn tls(server: &MailServer) -> Vec<CurlOption> {
     let is_local = server.host == "localhost" || address.is_ok_and(|it| it.is_loopback());
     let wants_tls = !server.password.is_empty() || server.port == TLS_PORT;
     match &server.ca_file {
-        Some(file) => vec![("ssl-reqd", None), ("cacert", Some(file.clone()))],
+        Some(file) => [("ssl-reqd", None)].into_iter().chain(trust_only(file, "")).collect(),
         None if wants_tls && !is_local => vec![("ssl-reqd", None)],
         // Whoever can present a false certificate can also hide the offer of TLS (RFC 7435).
         None => vec![("ssl", None), ("insecure", None)],
@@ -139,7 +139,7 @@ mod tests {
             ("localhost", 25, "secret", None, "ssl insecure"),
             ("127.0.1.1", 465, "secret", None, "ssl insecure"),
             ("[::1]", 25, "secret", None, "ssl insecure"),
-            ("localhost", 25, "", Some("/ca".to_owned()), "ssl-reqd cacert"),
+            ("localhost", 25, "", Some("/ca".to_owned()), "ssl-reqd cacert capath"),
         ] {
             let host = host.to_owned();
             let password = password.to_owned();

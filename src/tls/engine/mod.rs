@@ -1,11 +1,14 @@
 //! TLS with rustls, on the cryptography of ring.
 //!
 //! `pem` reads the files, `x509` a certificate and `key` a private key. `identity` makes of them
-//! what one side shows, and `listed` what it accepts. `trust` gives that decision to rustls.
+//! what one side shows, and `listed` what it trusts. `chain` judges what the other side shows, and
+//! `trust` gives that decision to rustls.
 
 mod algorithms;
+mod chain;
 mod client;
 mod der;
+mod extensions;
 mod handshake;
 mod identity;
 mod key;

@@ -14,10 +14,10 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 
 use bellwether_base::time::Wall;
 
-use super::PROVIDER;
-use super::listed::{FOR_CLIENTS, FOR_SERVERS, Listed, unix_time, wall};
+use super::listed::{Listed, Purpose, unix_time, wall};
 use super::pem::Contents;
 use super::x509::Certificate;
+use super::{PROVIDER, chain};
 use crate::{ListedCertificate, Pem, Trusted};
 
 /// The servers that a client accepts.
@@ -75,12 +75,12 @@ impl TrustedServers {
             });
         }
         let is_pinned = matches!(trusted, Trusted::Exactly(_));
-        let mut listed = Listed::default();
+        let mut listed = Listed::new(Purpose::Servers);
         for file in &files {
             if is_pinned {
-                listed.0.extend(file.certificates.first().map(|it| it.certificate.clone()));
+                listed.trusted.extend(file.certificates.first().map(|it| it.certificate.clone()));
             } else {
-                warnings.extend(listed.add(file, FOR_SERVERS, now));
+                warnings.extend(listed.add(file, now));
             }
         }
         Ok(Self { listed, is_pinned })
@@ -93,9 +93,9 @@ impl TrustedServers {
         }
         let is_named =
             |name: &[u8]| chain.iter().any(|link| link.issuer == name || link.subject == name);
-        let mut listed = Listed::default();
+        let mut listed = Listed::new(Purpose::Servers);
         for file in files_of(trusted) {
-            listed.add(&Contents::read_subjects(file, &is_named), FOR_SERVERS, now);
+            listed.add(&Contents::read_subjects(file, &is_named), now);
         }
         Ok(Self { listed, is_pinned: false })
     }
@@ -152,20 +152,21 @@ impl TrustedClients {
         if file.certificates.is_empty() {
             return Err(file.lacks("certificate", "CERTIFICATE"));
         }
-        let mut listed = Listed::default();
-        warnings.extend(listed.add(&file, FOR_CLIENTS, now));
+        let mut listed = Listed::new(Purpose::Clients);
+        warnings.extend(listed.add(&file, now));
         Ok(Self { listed })
     }
 
     /// The part of the check that belongs to the handshake.
     pub(super) fn key_proof(&self) -> KeyProof {
-        let names = self.listed.0.iter().map(|it| DistinguishedName::in_sequence(&it.subject));
+        let names =
+            self.listed.trusted.iter().map(|it| DistinguishedName::in_sequence(&it.subject));
         KeyProof(names.collect())
     }
 
     pub(super) fn list(&self) -> Vec<ListedCertificate> {
         let mut list = Vec::new();
-        for certificate in &self.listed.0 {
+        for certificate in &self.listed.trusted {
             let hash = digest(&SHA256, &certificate.der);
             let pairs: Vec<_> = hash.as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
             let subject = certificate.name();
@@ -181,11 +182,11 @@ impl TrustedClients {
     /// Checks the certificate of a client, with those of the CAs between it and a trusted one.
     pub(super) fn check(&self, own: &[u8], between: &[&[u8]], now: Wall) -> Result<(), Error> {
         let between: Vec<_> = between.iter().map(|der| CertificateDer::from(*der)).collect();
-        self.listed.check(own, &between, now, |roots| {
+        chain::check(&self.listed, own, &between, now, |roots, between| {
             let chains =
                 WebPkiClientVerifier::builder_with_provider(Arc::new(roots), PROVIDER.clone());
             let chains = chains.build().map_err(|error| Error::General(error.to_string()))?;
-            chains.verify_client_cert(&own.into(), &between, unix_time(now)).map(drop)
+            chains.verify_client_cert(&own.into(), between, unix_time(now)).map(drop)
         })
     }
 }
@@ -245,17 +246,19 @@ impl ServerCertVerifier for TrustedServers {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.is_pinned && !self.listed.0.iter().any(|listed| listed.der == *own) {
-            return Err(CertificateError::UnknownIssuer.into());
+        if self.is_pinned {
+            if self.listed.trusted.iter().all(|listed| listed.der != *own) {
+                return Err(CertificateError::UnknownIssuer.into());
+            }
+            chain::parse_valid(own, wall(now))?;
+            return Ok(ServerCertVerified::assertion());
         }
-        self.listed.check(own, between, wall(now), |roots| {
+        chain::check(&self.listed, own, between, wall(now), |roots, between| {
             let parsed = ParsedCertificate::try_from(own)?;
             let algorithms = PROVIDER.signature_verification_algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, &roots, between, now, algorithms)
         })?;
-        if !self.is_pinned {
-            verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
-        }
+        verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -7,7 +7,8 @@ use bellwether_base::time::Wall;
 use bellwether_cron::civil::parse_rfc3339;
 
 use super::algorithms::{KeyKind, VERIFIED_KEYS};
-use super::der::{self, BIT_STRING, BOOLEAN, CONTEXT, INTEGER, OCTET_STRING, OID, SEQUENCE, SET};
+use super::der::{self, BIT_STRING, CONTEXT, INTEGER, OID, SEQUENCE, SET};
+use super::extensions::{Extensions, KEY_CERT_SIGN};
 use crate::Validity;
 
 /// Most bytes of a subject that are shown.
@@ -19,9 +20,6 @@ const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 const BMP_STRING: u8 = 0x1e;
 
-const KEY_USAGE: &[u8] = b"\x55\x1d\x0f";
-const KEY_CERT_SIGN: u8 = 0x04;
-const BASIC_CONSTRAINTS: &[u8] = b"\x55\x1d\x13";
 const ATTRIBUTES: [(&[u8], &str); 10] = [
     (b"\x55\x04\x03", "CN"),
     (b"\x55\x04\x05", "serialNumber"),
@@ -40,6 +38,7 @@ const ATTRIBUTES: [(&[u8], &str); 10] = [
 pub(super) struct Certificate {
     pub(super) der: CertificateDer<'static>,
     pub(super) version: u8,
+    serial_number: Vec<u8>,
     pub(super) signature_algorithm: Vec<u8>,
     pub(super) issuer: Vec<u8>,
     pub(super) validity: Validity,
@@ -48,6 +47,7 @@ pub(super) struct Certificate {
     pub(super) key: Vec<u8>,
     /// Whether its key may sign certificates.
     pub(super) is_ca: bool,
+    pub(super) extensions: Extensions,
 }
 
 impl Certificate {
@@ -60,36 +60,54 @@ impl Certificate {
             Some(&[INTEGER, 1, number @ 0..=2]) => number + 1,
             Some(_) => return None,
         };
-        let _serial_number = der::take(&mut fields, INTEGER)?;
+        let serial_number = der::take(&mut fields, INTEGER)?;
         let signature_algorithm = der::take(&mut fields, SEQUENCE)?;
         let issuer = der::take(&mut fields, SEQUENCE)?;
         let mut times = der::take(&mut fields, SEQUENCE)?;
         let subject = der::take(&mut fields, SEQUENCE)?;
         let mut key_info = der::take(&mut fields, SEQUENCE)?;
-        // Version 1 cannot say what it is. As for OpenSSL, it is a CA if it is a root.
-        let mut is_ca = version == 1 && issuer == subject;
+        let mut extensions = Extensions::default();
         while !fields.is_empty() {
             let (tag, mut content) = der::element(&mut fields)?;
             if tag == CONTEXT + 3 {
-                is_ca = allows_issuing(der::take(&mut content, SEQUENCE)?)?;
+                extensions = Extensions::parse(der::take(&mut content, SEQUENCE)?)?;
             }
         }
+        // Version 1 cannot say what it is. As for OpenSSL, it is a CA if it is a root.
+        let is_marked = extensions.is_ca.unwrap_or(version == 1 && issuer == subject);
         Some(Self {
             der: bytes[..bytes.len() - rest.len()].to_vec().into(),
             version,
+            serial_number: serial_number.into(),
             signature_algorithm: signature_algorithm.into(),
             issuer: issuer.into(),
             validity: Validity { from: time(&mut times)?, until: time(&mut times)? },
             subject: subject.into(),
             key_algorithm: der::take(&mut key_info, SEQUENCE)?.into(),
             key: der::take(&mut key_info, BIT_STRING)?.get(1..)?.into(),
-            is_ca,
+            is_ca: is_marked && extensions.allows_usage(KEY_CERT_SIGN),
+            extensions,
         })
     }
 
     /// Whether it names itself as its issuer.
     pub(super) fn is_self_issued(&self) -> bool {
         self.issuer == self.subject
+    }
+
+    /// Whether it is what `other` says of its issuer.
+    pub(super) fn may_have_issued(&self, other: &Self) -> bool {
+        let Extensions { issuer_key_id, issuer_serial_number, .. } = &other.extensions;
+        let key_ids = issuer_key_id.as_ref().zip(self.extensions.key_id.as_ref());
+        self.subject == other.issuer
+            && self.der != other.der
+            && key_ids.is_none_or(|(named, own)| named == own)
+            && issuer_serial_number.as_ref().is_none_or(|named| *named == self.serial_number)
+    }
+
+    /// Whether both have the same subject and key, as after a renewal.
+    pub(super) fn has_same_holder(&self, other: &Self) -> bool {
+        self.subject == other.subject && self.key == other.key
     }
 
     pub(super) fn key_kind(&self) -> KeyKind {
@@ -158,27 +176,6 @@ pub(super) fn subject_of(start: &[u8]) -> Option<&[u8]> {
     der::take(&mut fields, SEQUENCE)
 }
 
-/// Whether these extensions mark a CA, and none of them denies it.
-fn allows_issuing(mut extensions: &[u8]) -> Option<bool> {
-    let mut is_marked = false;
-    let mut is_denied = false;
-    while !extensions.is_empty() {
-        let mut extension = der::take(&mut extensions, SEQUENCE)?;
-        let id = der::take(&mut extension, OID)?;
-        let _is_critical = der::take(&mut extension, BOOLEAN);
-        let mut value = der::take(&mut extension, OCTET_STRING)?;
-        if id == BASIC_CONSTRAINTS {
-            is_marked = true;
-            let constraints = der::take(&mut value, SEQUENCE);
-            is_denied |= !matches!(constraints, Some([BOOLEAN, 1, 1..=0xff, ..]));
-        } else if id == KEY_USAGE {
-            let usages = der::take(&mut value, BIT_STRING).and_then(|bits| bits.get(1));
-            is_denied |= usages.is_none_or(|usages| usages & KEY_CERT_SIGN == 0);
-        }
-    }
-    Some(is_marked && !is_denied)
-}
-
 fn attribute(mut pair: &[u8]) -> Option<String> {
     let id = der::take(&mut pair, OID)?;
     let name = ATTRIBUTES.iter().find(|(known, _)| *known == id).map_or("?", |(_, name)| name);
@@ -213,7 +210,8 @@ fn time(input: &mut &[u8]) -> Option<Wall> {
 mod tests {
     use bellwether_cron::civil::format_utc;
 
-    use super::der::wrapped;
+    use super::super::extensions::{BASIC_CONSTRAINTS, KEY_USAGE};
+    use super::der::{BOOLEAN, OCTET_STRING, wrapped};
     use super::*;
 
     const VERSION_3: &[u8] = &[CONTEXT, 3, INTEGER, 1, 2];

@@ -3,6 +3,7 @@
 mod calls;
 mod cancel;
 mod clients;
+mod credentials;
 mod delivery;
 pub(crate) mod process;
 pub(crate) mod receiver;

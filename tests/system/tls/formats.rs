@@ -119,7 +119,7 @@ fn the_command_line_reads_its_files_in_the_same_way() {
             3,
             "ca.pem:1: is ignored: its trust settings",
         ),
-        (&format!("{trusted} -addtrust emailProtection"), 3, "is not issued by a CA in ca.pem"),
+        (&format!("{trusted} -addtrust emailProtection"), 3, "which is distrusted"),
         ("sed '1s/^/# /' root.crt; cat other.crt", 3, "ca.pem:1: is ignored: the block is in a"),
         ("head -n 3 other.crt; cat root.crt", 0, "ca.pem:1: is ignored: the block is truncated"),
     ] {
@@ -129,7 +129,7 @@ fn the_command_line_reads_its_files_in_the_same_way() {
     }
     let said = site.check(&format!("SSL_CERT_DIR=none:cas {jobs}"), 0, "");
     assert!(!said.contains("warning"), "{said}");
-    site.check(&format!("SSL_CERT_DIR=cas {jobs} --verbose"), 0, "cas/tls.key:1: is ignored");
+    site.check(&format!("SSL_CERT_DIR=cas {jobs} --verbose"), 0, "cas/tls.key: is ignored");
     site.check(
         &format!("SSL_CERT_FILE=other.crt SSL_CERT_DIR=none {jobs}"),
         3,

@@ -1,5 +1,6 @@
 //! TLS between the real program and real peers: curl, openssl, Chromium, Prometheus and nginx.
 
+mod chains;
 mod client;
 mod files;
 mod formats;

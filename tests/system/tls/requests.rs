@@ -1,24 +1,25 @@
 //! The requests of jobs to nginx, with the built-in client and with curl.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::Command;
 
-use bellwether_needs::{Need, has};
+use bellwether_needs::{Need, has, unshare_mounts};
 
-use super::{DAY_S, Site, free_address};
+use super::{Site, free_address};
 use crate::callbacks::process::{
     Caller, HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook,
 };
 use crate::callbacks::receiver::{OK, Receiver, redirect};
-use crate::common::{Certificate, DEADLINE, Keeper, LOCAL, wait_until};
+use crate::common::{Certificate, DEADLINE, Keeper, LOCAL, program, wait_until};
 
 /// nginx, which passes each request on to a receiver.
-struct Front {
-    url: String,
+pub(super) struct Front {
+    pub(super) url: String,
     _nginx: Keeper,
 }
 
 impl Front {
-    fn start(site: &Site, own: &Certificate, more: &str, receiver: &Receiver) -> Self {
+    pub(super) fn start(site: &Site, own: &Certificate, more: &str, receiver: &Receiver) -> Self {
         let address: SocketAddr = free_address();
         let Certificate { file, key } = own;
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
@@ -38,53 +39,62 @@ impl Front {
     }
 }
 
-fn site() -> Option<Site> {
+pub(super) fn site() -> Option<Site> {
     if has(&[Need::Program("nginx")]) { Site::new() } else { None }
 }
 
 #[test]
-fn both_clients_accept_and_refuse_the_same_certificates() {
-    let Some(site) = site() else { return };
-    let dir = site.path();
+fn a_named_ca_is_the_only_ca() {
+    let Some(site) = site().filter(|_| has(&[Need::MountNamespaces])) else { return };
     let receiver = Receiver::always(OK);
-    let ca = Certificate::new(dir, "ca", "");
-    let expired_ca = Certificate::made_at(-9 * DAY_S, dir, "expired", "-days 2");
-    let no_ca = Certificate::new(dir, "leaf", "-addext basicConstraints=CA:FALSE");
-    let namesake = Certificate::new(dir, "namesake", "-subj /CN=ca");
-    let between = Certificate::new(dir, "between", &format!("-CA {} -CAkey {}", ca.file, ca.key));
-    let long_name = format!("/OU={}", "x".repeat(60)).repeat(9);
-    let long = Certificate::new(dir, "long", &format!("-subj {long_name}"));
-    site.check("cat expired.crt leaf.crt ca.crt long.crt > roots.pem", 0, "");
-    let roots = site.file("roots.pem");
-    let for_clients = format!("{LOCAL} -addext extendedKeyUsage=clientAuth");
-    // It has seen the chains of the earlier rows.
-    let mut caller = Caller::start();
-    for (age_days, options, issuer, sends_issuer, code) in [
-        (0, LOCAL, &ca, false, 0),
-        (0, LOCAL, &long, false, 0),
-        (0, LOCAL, &between, true, 0),
-        (0, LOCAL, &between, false, 60),
-        (0, LOCAL, &namesake, true, 60),
-        (0, LOCAL, &expired_ca, false, 60),
-        (0, LOCAL, &no_ca, false, 60),
-        (100, LOCAL, &ca, false, 60),
-        (-9, LOCAL, &ca, false, 60),
-        (0, "-addext subjectAltName=IP:127.0.0.2", &ca, false, 60),
-        (0, &for_clients, &ca, false, 60),
+    let front = Front::start(&site, &site.certificate, "", &receiver);
+    let private = &*Certificate::new(site.path(), "private", "").file;
+    site.check("mkdir system; cp tls.crt system/ca-certificates.crt; openssl rehash system", 0, "");
+    let system = site.file("system");
+    let script = format!(
+        "own=$PATH; PATH=/usr/bin:/bin; exec {} sh -ec 'mount --bind {system} /etc/ssl/certs; \
+         PATH=$0 exec \"$@\"' \"$own\" \"$@\"",
+        unshare_mounts()
+    );
+    for (keys, env, code) in [
+        (&[][..], &[][..], 0),
+        (&[("tlsRootCAsFile", private)], &[], 60),
+        (&[("tlsRootCAsFile", private)], &[("SSL_CERT_DIR", &*system)], 60),
+        (&[], &[("CURL_CA_BUNDLE", private)], 60),
+        (&[], &[("SSL_CERT_FILE", private)], 60),
+        (&[], &[("SSL_CERT_FILE", private), ("SSL_CERT_DIR", "/none")], 60),
+        (&[], &[("SSL_CERT_FILE", private), ("SSL_CERT_DIR", &system)], 0),
     ] {
-        let options = format!("{options} {}", issuer.issues());
-        let own = Certificate::made_at(-age_days * DAY_S, dir, "own", &options);
-        if sends_issuer {
-            site.check(&format!("cat {} >> own.crt", issuer.file), 0, "");
-        }
-        let front = Front::start(&site, &own, "", &receiver);
-        for client in SENDERS.into_iter().chain(WITH_FALLBACK) {
-            let found = client.send(&job(&front.url, &[("tlsRootCAsFile", &roots)]), &[]).0;
+        for sender in SENDERS.into_iter().chain(WITH_FALLBACK) {
+            let mut command = Command::new("/bin/sh");
+            command.args(["-c", &script, "sh"]).arg(program());
+            let found = sender.send_through(command, &job(&front.url, keys), env).0;
             let wanted = (code, usize::from(code == 0));
-            assert_eq!((found, receiver.take().len()), wanted, "{client:?} {age_days} {options}");
+            assert_eq!((found, receiver.take().len()), wanted, "{sender:?} {keys:?} {env:?}");
         }
-        let found = caller.send(&job(&front.url, &[("tlsRootCAsFile", &roots)]), "close").0;
-        assert_eq!((found, receiver.take().len()), (code, usize::from(code == 0)), "{options}");
+    }
+}
+
+#[test]
+fn a_directory_trusts_only_files_with_the_name_of_a_certificate() {
+    let Some(site) = site() else { return };
+    let receiver = Receiver::always(OK);
+    let front = Front::start(&site, &site.certificate, "", &receiver);
+    let hash = site.check("openssl x509 -in tls.crt -noout -hash", 0, "");
+    for (name, wanted) in [
+        ("HASH.0", [0, 0]),
+        ("ca.crt", [0, 60]),
+        ("ca.pem", [0, 60]),
+        ("ca.crt.disabled", [60, 60]),
+        ("HASH.0.disabled", [60, 60]),
+        ("HASH.0~", [60, 60]),
+        ("ca.0", [60, 60]),
+    ] {
+        let name = name.replace("HASH", hash.trim());
+        site.check(&format!("rm -rf roots; mkdir roots; cp tls.crt roots/{name}"), 0, "");
+        let env = [("SSL_CERT_DIR", &*site.file("roots"))];
+        let clients = [HttpClient::BuiltIn, HttpClient::Curl];
+        assert_eq!(clients.map(|it| it.send(&job(&front.url, &[]), &env).0), wanted, "{name}");
     }
 }
 

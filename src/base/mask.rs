@@ -3,7 +3,7 @@
 //! Output arrives in pieces, so the end of a piece is held back while it may be the beginning of a
 //! secret. The search is that of Knuth, Morris and Pratt: no output makes it slower than linear.
 
-use bellwether_base::codec::fields;
+use crate::codec::fields;
 
 /// What replaces a secret.
 const MASK: &[u8] = b"********";
@@ -15,7 +15,7 @@ const LINES_MAX: usize = 128;
 
 /// The filter for the output of one run. It has no `Debug`, so that no log can show it.
 #[derive(Default)]
-pub(crate) struct OutputMask {
+pub struct OutputMask {
     needles: Vec<Needle>,
     /// The output that was not passed on yet.
     held: Vec<u8>,
@@ -44,7 +44,7 @@ fields!(Needle { bytes, borders, matched });
 impl OutputMask {
     /// Masks `value` from now on, with or without the white space around it. Also masks its long
     /// lines, and its words as a shell prints them if the variable has no quotes.
-    pub(crate) fn add(&mut self, value: &[u8]) {
+    pub fn add(&mut self, value: &[u8]) {
         self.add_needle(value.trim_ascii());
         let words = value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
         self.add_needle(&words.collect::<Vec<_>>().join(&b' '));
@@ -68,12 +68,12 @@ impl OutputMask {
     }
 
     /// The size of all values, in bytes.
-    pub(crate) fn size_bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         self.needles.iter().map(|needle| needle.bytes.len()).sum()
     }
 
     /// Adds output, and returns what can be passed on.
-    pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<u8> {
+    pub fn push(&mut self, bytes: &[u8]) -> Vec<u8> {
         let mut end = self.held.len() as u32;
         for &byte in bytes {
             end += 1;
@@ -91,7 +91,7 @@ impl OutputMask {
     }
 
     /// Returns what is held back, at the end of the output.
-    pub(crate) fn finish(&mut self) -> Vec<u8> {
+    pub fn finish(&mut self) -> Vec<u8> {
         self.release(self.held.len() as u32)
     }
 
@@ -143,8 +143,8 @@ fn merge(matches: &mut Vec<Match>, mut new: Match) {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::codec::Codec;
-    use bellwether_base::rng::Rng;
+    use crate::codec::Codec;
+    use crate::rng::Rng;
 
     use super::*;
 
