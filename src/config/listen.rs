@@ -1,7 +1,7 @@
 //! Determines the addresses on which the API listens, and who may call there. An address that other
 //! hosts can reach is refused unless the settings explicitly allow it.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use bellwether_api::{Role, SocketRole};
 
@@ -11,6 +11,16 @@ use bellwether_agent::{Account, Guests, TlsFiles};
 
 /// The default: loopback, and the port of Dkron.
 const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
+
+/// What a port alone listens on. It must include the address that the node advertises.
+pub(super) fn all_addresses(values: &Values) -> IpAddr {
+    match values.all("advertise-addr").next() {
+        Some((_, Value::Address(Address::Exact(SocketAddr::V6(_))))) => {
+            Ipv6Addr::UNSPECIFIED.into()
+        }
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    }
+}
 
 impl Findings {
     /// The addresses of the API, where `anonymous` is the role of everyone who can reach them.
@@ -32,7 +42,7 @@ impl Findings {
             let Value::Address(address) = value else { continue };
             let exact = match address {
                 Address::Exact(exact) => *exact,
-                Address::Port(port) if is_open => (Ipv4Addr::UNSPECIFIED, *port).into(),
+                Address::Port(port) if is_open => (all_addresses(values), *port).into(),
                 Address::Port(port) => {
                     self.warn(format!(
                         "{given}: listens on 127.0.0.1:{port} only, because neither token-file nor \

@@ -8,7 +8,7 @@ use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
 use bellwether_core::settings::PEERS_PORT;
 
 use super::given::{Findings, GivenSetting, SettingSource};
-use super::listen::is_loopback;
+use super::listen::{all_addresses, is_loopback};
 use super::value::{Address, Value, Values};
 use bellwether_agent::{KeyFiles, KeySource, NodeAddress, Peers, Secret};
 
@@ -144,9 +144,9 @@ impl Findings {
         });
         let (given, bind) = match address("bind-addr") {
             Some((given, Address::Exact(exact))) => (given, exact),
-            Some((given, Address::Port(port))) => (given, (Ipv4Addr::UNSPECIFIED, port).into()),
+            Some((given, Address::Port(port))) => (given, (all_addresses(values), port).into()),
             None if values.given("advertise-addr").is_some() => {
-                (enabling, (Ipv4Addr::UNSPECIFIED, PEERS_PORT).into())
+                (enabling, (all_addresses(values), PEERS_PORT).into())
             }
             None => (enabling, (Ipv4Addr::LOCALHOST, PEERS_PORT).into()),
         };

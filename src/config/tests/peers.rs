@@ -59,6 +59,8 @@ fn a_node_meets_others_only_if_a_setting_asks_for_them() {
             "--bind-addr 192.0.2.1 --join db1.example,DB2:7 --encrypt-file k",
             "192.0.2.1:8946 - db1.example:8946,db2:7 0 worker",
         ),
+        ("--advertise-addr fd00::5 --insecure", "[::]:8946 [fd00::5]:0 - 0 server"),
+        ("--bind-addr :7 --advertise-addr fd00::5 --insecure", "[::]:7 [fd00::5]:0 - 0 server"),
         ("--advertise-addr 192.0.2.1:9 --encrypt-file k", &format!("{any} 192.0.2.1:9 - 0 server")),
     ] {
         let found = peers(flags).unwrap_or_else(|why| panic!("{flags}: {why:?}")).0;
@@ -203,5 +205,14 @@ fn a_node_that_waits_for_others_is_created_as_a_newcomer() {
         (&["--join", "127.0.0.1", "--server"], Birth::Newcomer),
     ] {
         assert_eq!(load(flags, &[]).unwrap().birth(), birth, "{flags:?}");
+    }
+}
+
+#[test]
+fn the_api_listens_in_the_family_of_the_advertised_address() {
+    for (advertised, wanted) in [("192.0.2.1", "0.0.0.0:80"), ("fd00::5", "[::]:80")] {
+        let flags =
+            ["--http-addr=:80", "--anonymous=read", "--insecure", "--advertise-addr", advertised];
+        assert_eq!(load(&flags, &[]).unwrap().http_addrs, [wanted.parse().unwrap()]);
     }
 }

@@ -111,9 +111,9 @@ settings! {
         .help(
             "Serves the API at this address, in addition to the socket api.sock in the data \
              directory. Must be an IP address or localhost, which means 127.0.0.1. With port 0 \
-             the system chooses a port. A port alone, as in :8080, means 127.0.0.1, or all IPv4 \
-             addresses if token-file or anonymous is set. An address that is not loopback requires \
-             one of these two.",
+             the system chooses a port. A port alone, as in :8080, means 127.0.0.1, or all \
+             addresses if token-file or anonymous is set (see bind-addr). An address that is not \
+             loopback requires one of these two.",
         );
     path("jobs-dir", "DIR").help(
         "Defines the jobs of the files DIR/*.conf for this node: at the start, at each reload, \
@@ -201,12 +201,13 @@ settings! {
          token if token-file is set.",
     );
     text("bind-addr", "ADDRESS:PORT", ValueKind::Peer(PEERS_PORT))
-        .or_else("127.0.0.1:8946, or all IPv4 addresses if advertise-addr is set")
+        .or_else("127.0.0.1:8946, or all addresses if advertise-addr is set")
         .help(
             "Listens for other nodes at this address, over UDP and TCP. A node that has no \
              settings about other nodes does not open this port. Must be an IP address; the port \
              is optional. An address that is not loopback requires a key (see encrypt-file) or \
-             insecure.",
+             insecure. A port alone means all addresses: 0.0.0.0, or [::] if advertise-addr is an \
+             IPv6 address.",
         );
     text("advertise-addr", "ADDRESS:PORT", ValueKind::Peer(0))
         .or_else("the address in bind-addr")
@@ -471,7 +472,7 @@ settings! {
          file, but a group of the agent may read a file of root. SIGHUP reads it again.",
     );
     path("mail-ca-file", "FILE").help(
-        "Requires TLS, and trusts the certificates in FILE. FILE \
+        "Requires TLS, and trusts only the certificates in FILE. FILE \
          may hold the self-signed certificate of the server. The path must be absolute, and the \
          default user of jobs must be able to read the file.",
     );
