@@ -120,7 +120,8 @@ spec:
             timeoutSeconds: 10
             periodSeconds: 30
           readinessProbe:
-            httpGet: {path: /ready, port: http}
+            # A server that has lost its volume has no vote, and must not count for the budget.
+            httpGet: {path: "/ready?voter", port: http}
             timeoutSeconds: 5
           lifecycle:
             # The Service needs a moment to stop sending requests here.

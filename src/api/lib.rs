@@ -69,6 +69,8 @@ pub use response::group::group_of;
 pub use response::incremental::IncrementalRead;
 pub use response::stream::{ResponseStream, StreamProgress};
 pub use router::idempotency::{add_key, key_text};
+#[doc(hidden)]
+pub use router::ignored::IgnoredBody;
 pub use router::params::ACTIONS as AUDIT_ACTIONS;
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};

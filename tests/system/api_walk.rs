@@ -128,9 +128,7 @@ fn every_route_of_the_document_answers_as_it_says() {
             let is_rerun = (&*path, &**method) == ("/v1/jobs/a/rerun", "post");
             let query = if is_rerun { &due } else { query };
             let body = match (&*path, &**method) {
-                ("/v1/jobs" | "/v1/jobs/a", "post" | "put" | "patch") if !path.ends_with("run") => {
-                    Some(job)
-                }
+                ("/v1/jobs", "post") | ("/v1/jobs" | "/v1/jobs/a", "put" | "patch") => Some(job),
                 ("/v1/restore", _) => Some("[]"),
                 ("/v1/jobs/a/silence", _) => Some(r#"{"for":"1h"}"#),
                 ("/v1/jobs/a/ack", _) => Some(r#"{"reason":"done"}"#),
@@ -144,11 +142,66 @@ fn every_route_of_the_document_answers_as_it_says() {
             // One node can neither lose its only voter nor be given up.
             let is_refused = reply.status == 409 && reply.json()["code"] == "conflict";
             assert!(is_success || is_refused, "{method} {target}: {}", reply.text());
+            if is_success {
+                check_unknown_key(&client, &method.to_uppercase(), &target, body);
+            }
             seen += 1;
         }
     }
     assert!(seen > 40, "{seen}");
     assert_eq!(client.get("/v1/jobs").expect(200).json()[0]["success_count"], 2);
+}
+
+/// Adds an unknown key to the valid `body`. The response must name it, in an error or a warning.
+fn check_unknown_key(client: &Client, method: &str, target: &str, body: Option<&str>) {
+    let mut body: Value = serde_json::from_str(body.unwrap_or("{}")).expect("it is JSON");
+    let is_list = body.is_array();
+    if is_list {
+        body = json!([{"name": "b", "schedule": "@manually", "command": "x", "colour": 1}]);
+    } else {
+        body["colour"] = 1.into();
+    }
+    let reply = client.request(method, target, Some(&body.to_string()));
+    let shown = format!("{method} {target}: {}", reply.text());
+    if reply.status == 400 || is_list {
+        return assert!(reply.text().contains("colour"), "{shown}");
+    }
+    assert_eq!(reply.header("x-ignored-keys"), Some("colour"), "{shown}");
+    if method != "GET" && reply.json().is_object() {
+        assert!(reply.json()["warnings"].to_string().contains("colour"), "{shown}");
+    }
+}
+
+#[test]
+fn only_what_is_ignored_or_kept_gets_a_warning() {
+    let agent = agent();
+    let job = r#"{"name":"a","schedule":"@manually","command":"true"}"#;
+    agent.post("/v1/jobs", job).expect(201);
+    for (request, body, wanted) in [
+        ("POST /v1/members/n1/drain?pretty", r#"{"duration":"1h"}"#, &["takes for, until"][..]),
+        ("POST /v1/members/n1/drain", "for=1h", &["no JSON object"]),
+        ("POST /v1/members/n1/drain", r#"{"for":"1h"}"#, &[]),
+        ("POST /v1/members/n1/undrain", "null", &[]),
+        ("POST /v1/jobs/a/run", "[]", &[]),
+        ("POST /v1/pause", r#"{"note":"a"}"#, &[]),
+        ("POST /v1/pause", r#"{"note":"b","a\r\nb":1}"#, &["pause", "a??b: is ignored"]),
+        ("PATCH /v1/jobs", job, &[]),
+        ("POST /v1/jobs/a/disable", r#"{"disabled_reason":"a"}"#, &[]),
+        ("PATCH /v1/jobs/a", r#"{"retries":2}"#, &[]),
+        ("PATCH /v1/jobs", job, &["disabled, retries: kept"]),
+        ("PATCH /v1/jobs", &job.replace('}', r#","Disabled":false,"retries":2}"#), &["this ends"]),
+    ] {
+        let (method, target) = request.split_once(' ').expect("a request line");
+        let reply = agent.tcp().request(method, target, Some(body));
+        let shown = format!("{request} {body}: {}", reply.text());
+        assert!(reply.status < 300, "{shown}");
+        assert_eq!(reply.text().contains('\n'), target.ends_with("?pretty"), "{shown}");
+        let warnings = reply.json()["warnings"].as_array().cloned().unwrap_or_default();
+        assert_eq!(warnings.len(), wanted.len(), "{shown}");
+        for (warning, part) in warnings.iter().zip(wanted) {
+            assert!(warning.to_string().contains(part), "{shown}");
+        }
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::error::{ApiError, ErrorCode};
 
 /// The fields of a request that a page may set, apart from those that need no permission.
 const ALLOWED_FIELDS: &str =
-    "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range";
+    "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range, X-Dkron-Token";
 /// Fields of responses that pages may see in addition to [`RESPONSE_FIELDS`].
 const MORE_FIELDS: &str =
     "Content-Range, X-Stale, X-Whom, X-Audit-Age, X-Audit-Last, X-Audit-Next, X-Audit-Pending";

@@ -138,13 +138,19 @@ impl TokenCheck {
         from: IpAddr,
         now: Mono,
     ) -> Result<KnownToken, TokenError> {
-        let mut fields = request.headers.all("Authorization");
-        let Some(field) = fields.next() else { return Err(TokenError::Missing) };
-        let is_repeated = fields.next().is_some();
+        let mut sent: Vec<_> =
+            request.headers.all("Authorization").map(Credentials::parse).collect();
+        if sent.is_empty() {
+            let tokens = request.headers.all("X-Dkron-Token");
+            sent.extend(tokens.map(|token| Some(Credentials { name: None, token: token.into() })));
+        }
+        if sent.is_empty() {
+            return Err(TokenError::Missing);
+        }
 
         let mut found = None;
-        if !is_repeated && let Some(credentials) = Credentials::parse(field) {
-            found = find_token(&mut self.tokens, &credentials);
+        if let [Some(credentials)] = &sent[..] {
+            found = find_token(&mut self.tokens, credentials);
         }
         let is_known_client = found.as_ref().is_some_and(|token| token.seen_at == Some(from));
         if self.rate_limit.is_reached(from, now) && !is_known_client {
@@ -159,7 +165,7 @@ impl TokenCheck {
     }
 }
 
-/// What a client sends in `Authorization`.
+/// What a client sends in `Authorization` or `X-Dkron-Token`.
 struct Credentials {
     /// The name, which only the scheme Basic has.
     name: Option<String>,

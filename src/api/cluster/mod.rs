@@ -28,7 +28,7 @@ use super::host::{DEFINITION_UNREADABLE, ProblemKind};
 use super::index::job_lists::ListQuery;
 use super::response::incremental::{self, Outcome};
 use super::response::paging::{JobQuery, Page};
-use super::router::params::{CLUSTER, MEMBER_SORT};
+use super::router::params::{CLUSTER, MEMBER_SORT, VOTER};
 use super::runs::OpenRunList;
 use super::runs::contact::contact;
 use super::types::{
@@ -238,6 +238,11 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
         let message = health::why_no_commit(view, shows_details);
         readiness.problems.push(problem(health::NO_COMMIT, message));
     }
+    if call.has(&VOTER) && !view.state.servers().voters.contains(&view.me) {
+        readiness.ready = false;
+        readiness.reasons.push(NO_VOTE.into());
+        readiness.problems.push(problem(NO_VOTE, "this node is no voter; see bellwether voters"));
+    }
     let body = readiness.to_json();
     Ok(ApiAction::Now(if readiness.ready {
         Response::json(200, body)
@@ -246,6 +251,8 @@ pub(super) fn ready(call: &Call<'_>) -> Handled {
     }))
 }
 
+/// The reason in `/ready?voter` of a node that is no voter.
+const NO_VOTE: &str = "no_vote";
 /// The warning in `/ready` while the clock is earlier than the records.
 const CLOCK_BEHIND: &str = "clock_behind";
 
@@ -402,6 +409,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         tzdata: tzdata.map(Into::into),
         version: member.version.as_str().into(),
         tracking: tracking::method_of(member).map(|method| method.name().into()),
+        warnings: Vec::new(),
     }
 }
 

@@ -16,6 +16,7 @@ use bellwether_core::store::{
     Execution, Finished, Impairment, Job, Killed, MemberState, Operation, PAUSE_NOTE_MAX_BYTES,
     Queue, Reason, RunState,
 };
+use bellwether_cron::duration;
 use bellwether_http::Response;
 use bellwether_json::object::ToJson;
 
@@ -258,6 +259,14 @@ fn set_drained(call: &Call<'_>, drained: bool, end: Option<Second>) -> Handled {
     let mut object = member_object(call.view, member);
     object.drained = drained;
     object.drained_until = end.map(Second::wall);
+    if drained && let Some(limit) = member.remove_after() {
+        let warning = format!(
+            "{} has remove-after: if it is away for {}, it is removed, and returns undrained",
+            member.name,
+            duration::format(limit)
+        );
+        object.warnings.push(warning.into());
+    }
     let response = Response::json(200, object.to_json());
     if call.view.state.is_drained(member.id) == drained
         && call.view.state.drain_end(member.id) == end

@@ -29,6 +29,8 @@ pub(crate) const FILE: &str = "file";
 
 /// The header field with the version that a rollback has stored again.
 pub const ROLLBACK_FIELD: &str = "X-Rolled-Back-To";
+/// The header that lists the keys of a body that were ignored.
+pub(crate) const IGNORED_FIELD: &str = "X-Ignored-Keys";
 
 /// The data that the validation of a definition needs.
 pub(crate) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
@@ -188,7 +190,7 @@ impl StoredJobResponse {
         if self.ignored.is_empty() {
             return response;
         }
-        response.header("X-Ignored-Keys", self.ignored.join(", "))
+        response.header(IGNORED_FIELD, self.ignored.join(", "))
     }
 }
 

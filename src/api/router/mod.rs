@@ -6,6 +6,7 @@
 
 pub(super) mod call;
 pub(super) mod idempotency;
+pub(super) mod ignored;
 mod openapi;
 pub(super) mod params;
 pub(super) mod route;

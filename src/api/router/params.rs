@@ -283,6 +283,7 @@ pub(crate) const APPLY: Param = flag(
 pub(crate) const DELETE_UP_TO: Param =
     number("delete-up-to", "How many jobs prune may delete, even if they are most of the set");
 pub(crate) const PARTIAL: Param = flag("partial", "Skip invalid jobs, and restore the others");
+pub(crate) const VOTER: Param = flag("voter", "The node is ready only if it also has a vote");
 pub(crate) const CLUSTER: Param =
     flag("cluster", "Return the leader's view, which has more details of jobs and nodes");
 

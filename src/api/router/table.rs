@@ -20,7 +20,7 @@ use super::params::{
     NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE,
     PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
     SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER,
-    VERSION, WAIT, WITHDRAW, WITHOUT_NEXT,
+    VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
 };
 use super::route::Scoping::{ByName, Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
@@ -402,7 +402,8 @@ fn data_routes() -> Vec<Route> {
         open("/health", json::<Health>("the agent runs"), cluster::health)
             .does("Check that the agent is running", Jobless),
         open("/ready", ReplyBody::Readiness, cluster::ready)
-            .does("Check whether this node is ready", Filtered),
+            .does("Check whether this node is ready", Filtered)
+            .takes(&[VOTER]),
     ]
 }
 

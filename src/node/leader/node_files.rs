@@ -16,6 +16,7 @@ use bellwether_job::node_files::{FileFault, FileReceipt, NodeFiles};
 
 use super::changes::keep_decided_due_times;
 use super::{Context, Leader};
+use crate::BY_SCHEDULER;
 use crate::effect::{DiskSpace, Level};
 use crate::view::View;
 
@@ -25,8 +26,6 @@ const DELIVERY_EVERY: Duration = Duration::from_millis(250);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// How often the differences of a delivery are appended. Once is enough without a rival change.
 const ROUNDS_MAX: u8 = 3;
-/// The author of the deletions of the jobs whose node is gone.
-const BY_DEPARTURE: &str = "the removal or renaming of its node";
 /// Most invalid files of a node that the leader remembers.
 const INVALID_MAX: usize = 8;
 
@@ -249,7 +248,7 @@ impl Leader {
         for FileChange { name, author, mut record, .. } in changes {
             keep_decided_due_times(cx.view(), &mut record);
             // Without a node, no file has changed.
-            let author = if from.is_some() { &author } else { BY_DEPARTURE };
+            let author = if from.is_some() { &author } else { BY_SCHEDULER };
             let index = cx.append(record, author);
             self.changes.lock_until(ChangeKey::Job(name), index);
         }

@@ -190,6 +190,15 @@ impl Requests {
         &mut self.incremental.overview
     }
 
+    /// Notes what the route ignores in the body of a client of this node.
+    pub(crate) fn note_ignored(&mut self, client: &ClientRequest) {
+        if let Some(open) = self.table.get_mut(client.id)
+            && matches!(open.origin, Origin::Client(_))
+        {
+            open.ignored = api::IgnoredBody::of(&client.request);
+        }
+    }
+
     /// Notes why this node serves the read `id` instead of the leader; `None` if it need not say
     /// so.
     pub(crate) fn set_stale(&mut self, id: RequestId, why: Option<ErrorCode>) {
@@ -248,6 +257,9 @@ impl<'a> Responder<'a> {
             Origin::Node(forwarder) => return self.reply_to_node(forwarder, response),
             Origin::Client(attempt) => attempt,
         };
+        if let Some(ignored) = open.ignored {
+            response = ignored.warn(response);
+        }
         if let Some(why) = open.stale
             && response.status != 503
         {

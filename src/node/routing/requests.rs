@@ -38,6 +38,10 @@ impl Node {
             stale = api::staleness(&self.responder().api_view(), &client.request);
         }
         self.requests.set_stale(id, stale);
+        // The body of a refused caller is not parsed.
+        if !matches!(&action, ApiAction::Now(response) if response.status >= 400) {
+            self.requests.note_ignored(&client);
+        }
         let is_immediate = matches!(action, ApiAction::Now(_));
         match self.refusal(&action) {
             Some(response) => self.responder().reply(id, response),

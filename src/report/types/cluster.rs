@@ -174,6 +174,9 @@ json_struct! {
         pub version: JsonStr<'a>,
         /// How the node finds the processes of a run: `cgroup`, `session` or `process-group`.
         pub tracking: Option<JsonStr<'a>>,
+        /// In the response to a change: what may surprise.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub warnings: Vec<JsonStr<'a>>,
     }
 
     /// What keeps a node from working, or soon will.

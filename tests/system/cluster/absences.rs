@@ -98,6 +98,8 @@ fn a_transient_worker_that_leaves_reports_its_cut_run_and_is_removed() {
     });
     server.post("/v1/jobs?runoncreate", job).expect(201);
     wait_for_text(&worker, "status", "Running: 1 run");
+    let (_, said) = command(server, "node drain n2");
+    assert!(said.contains("n2 has remove-after"), "{said}");
     worker.post("/v1/leave", "").expect(200);
     assert!(worker.wait().success());
     wait_until(DEADLINE, "it is removed", || {

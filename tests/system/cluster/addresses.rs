@@ -4,6 +4,7 @@ use super::{AGAIN_WITHIN, Cluster};
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, wait_until};
 use std::fs;
+use std::time::Duration;
 
 /// Adds a node that knows only the address of the node with the number `through`.
 fn join(cluster: &mut Cluster, through: usize, is_server: bool) {
@@ -106,4 +107,31 @@ fn a_worker_names_the_remedy_if_its_server_has_begun_another_cluster() {
     assert_eq!(command(worker, "reset --rejoin DIR --yes").0, Some(0));
     worker.relaunch();
     worker.wait_until_ready_again();
+}
+
+#[test]
+fn a_wiped_server_fails_the_probe_of_the_manifest_until_it_votes_again() {
+    let manifest = include_str!("../../../packaging/container/kubernetes.yaml");
+    let (_, probe) = manifest.split_once("readinessProbe:").expect("servers have one");
+    let path = probe.split('"').nth(1).expect("a quoted path");
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let mut cluster = Cluster::of_one(home, Agent::builder());
+    for name in ["n2", "n3"] {
+        join(&mut cluster, 1, true);
+        change_voters(&cluster.agents[0], &format!("add {name}"));
+    }
+    let [first, _, wiped] = &mut cluster.agents[..] else { unreachable!() };
+    let await_status = |agent: &Agent, path: &str, status: u16| {
+        let has_status = || Some(agent.get(path)).filter(|reply| reply.status == status);
+        wait_until(Duration::from_secs(180), path, has_status)
+    };
+    await_status(wiped, path, 200);
+    wiped.stop();
+    assert_eq!(command(wiped, "reset --rejoin DIR --yes").0, Some(0));
+    wiped.relaunch();
+    wiped.wait_until_listening();
+    await_status(wiped, "/ready", 200);
+    assert_eq!(wiped.get(path).expect(503).json()["reasons"][0], "no_vote");
+    change_voters(first, "replace n3 n3");
+    await_status(wiped, path, 200);
 }

@@ -138,6 +138,12 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     let sent = if may_take_over { Some(draft.clone()) } else { None };
     let has_default_run_on = round_trip::keep_edits(view, &name, mode, &mut draft, &mut warnings);
     let is_partial = mode == Mode::Merge && !is_whole(&draft);
+    if let Some(old) = &old
+        && mode == Mode::Merge
+        && !is_partial
+    {
+        warnings.extend(round_trip::about_omitted(&draft, old));
+    }
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     if is_partial && job.is_err() {
         // What the client lacks may be the job, and not a key.

@@ -1,11 +1,35 @@
 //! Compares a job object that a client sends back with the version that it has read.
 
-use bellwether_job::{Draft, Mode, RunOn, Spec};
+use bellwether_job::{Concurrency, Draft, Mode, RunOn, Spec};
 
 use crate::ApiView;
 
 const NOW_ALL: &str = "run_on: is now \"all\", as for a new job with tags; for one node, end the \
                        value of a tag with \":1\"";
+
+/// A warning if the whole job in a `PATCH` omits what `old` has. Dkron's Go client omits false and
+/// empty values, and means to reset them.
+pub(super) fn about_omitted(draft: &Draft, old: &Spec) -> Option<String> {
+    let mut kept = Vec::new();
+    for (key, is_set) in [
+        ("disabled", old.disabled),
+        ("tags", !old.tags.is_empty()),
+        ("retries", old.retries > 0),
+        ("parent_job", !old.parent_job.is_empty()),
+        ("concurrency", old.concurrency != Concurrency::Allow),
+        ("ephemeral", old.ephemeral),
+        ("expires_at", old.expires_at.is_some()),
+    ] {
+        if is_set && !draft.has(key) {
+            kept.push(key);
+        }
+    }
+    if kept.is_empty() {
+        return None;
+    }
+    let why = "unlike in Dkron, PATCH changes only the given keys; POST replaces the job";
+    Some(format!("{}: kept as before; {why}", kept.join(", ")))
+}
 
 /// Removes from `draft` what would undo the client's edits of the job `name`. Returns whether the
 /// `run_on` of the result is left to `default-run-on`.

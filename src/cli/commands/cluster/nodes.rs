@@ -65,6 +65,9 @@ pub(crate) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let (node, _) = change::<Member<'_>>(cx, request())?;
     let name = escape_control(cx.line.arg(0));
     let until = until(cx, node.drained_until);
+    for warning in &node.warnings {
+        log::warn!("{warning}");
+    }
     cx.report(&format!("{name} gets no new runs{until}"), &format!("drain {name}{until}"))?;
     Ok(ExitCode::SUCCESS)
 }

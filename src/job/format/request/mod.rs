@@ -259,7 +259,7 @@ impl Draft {
         let has_mem_limit = given.has_only_mem_limit();
         spec.sent.values = sent_values(given, changed, &spec);
         let mut job = ValidJob { has_mem_limit, ..ValidJob::new(spec, stored)? };
-        job.ignored = object.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect();
+        job.ignored = listed_keys(&object);
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
     }
@@ -624,6 +624,12 @@ fn check_targets(spec: &mut Spec, run_on_given: bool, anew: bool) -> Result<(), 
         return Err(DefinitionError::new("run_on", detail));
     }
     Ok(())
+}
+
+/// The first keys of `unknown`, as a response lists them.
+#[doc(hidden)]
+pub fn listed_keys(unknown: &Map<String, Value>) -> Vec<String> {
+    unknown.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect()
 }
 
 /// Makes an unknown key safe for a header that lists keys with commas between them.

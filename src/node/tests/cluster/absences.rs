@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
-use bellwether_core::store::{FinalState, Subject};
+use bellwether_core::store::{FinalState, Record, Subject};
 use bellwether_http::Method;
 use bellwether_job::NotificationKind::{Failure, Missed, Recovery};
 use bellwether_job::NotificationRule;
@@ -25,6 +25,7 @@ use super::machine::{NEVER, SECOND};
 use super::plan::{Fault, Plan};
 use super::quiet::{decided, events};
 use super::world::{Crew, World};
+use crate::tests::disk::decode;
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS, Witness};
 use crate::tests::world::BEGIN;
 
@@ -486,6 +487,9 @@ fn transient_workers_are_replaced_without_a_message_and_hold_up_no_child() {
     }
     let state = &world.watch.oracle.state;
     assert_eq!((state.members().len(), state.jobs().len()), (3, 6));
+    let entries = world.watch.committed.iter().map(decode);
+    let deletions = entries.filter(|it| matches!(it.record, Record::JobDelete { .. }));
+    assert_eq!(Vec::from_iter(deletions.map(|entry| entry.actor)), ["scheduler"; 6]);
     assert!(state.jobs().all(|job| job.incidents().open().is_empty()));
 }
 

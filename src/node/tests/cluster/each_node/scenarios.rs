@@ -418,7 +418,7 @@ fn the_job_of_a_removed_node_is_not_deleted_by_its_file() {
     reload(&mut fleet.world, 2, &[("dump.conf", "[dump]")]);
     act(&mut fleet, "wait 2, stop 3, wait 30, remove 3, wait 2");
     let why = fleet.get("/v1/jobs/dump.n3/why");
-    assert!(text(&why["text"]).contains("by the removal or renaming of its node."), "{why}");
+    assert!(text(&why["text"]).contains("by scheduler."), "{why}");
 }
 
 #[test]
