@@ -87,16 +87,16 @@ FUZZ_TARGETS ?= $(basename $(notdir $(wildcard fuzz/fuzz_targets/*.rs)))
 SEEDS        ?= 100000
 
 # Every clock change of every zone against the oracle; each target from many seeds; and, where
-# cargo-fuzz is installed, guided by coverage. Its sanitizers ask for a nightly compiler, or for a
-# stable one that is told to be one.
+# cargo-fuzz is installed, guided by coverage. That asks for a nightly compiler, or for a stable
+# one that is told to be one. The parsers have no unsafe code, so a sanitizer would only cost time.
 fuzz:
 	CRON_ORACLE_ALL=1 $(CARGO) test --locked --release --test parsers cron_oracle:: -- --nocapture
 	TIMER_SEEDS=30 $(CARGO) test --locked --release --test parsers timer_oracle:: -- --nocapture
 	BELLWETHER_FUZZ_SEEDS=$(SEEDS) $(CARGO) test --locked --release --test parsers fuzz::
 	@if $(CARGO) fuzz --version >/dev/null 2>&1; then set -e; for target in $(FUZZ_TARGETS); do \
 		mkdir -p fuzz/corpus/$$target; \
-		RUSTC_BOOTSTRAP=1 $(CARGO) fuzz run $$target fuzz/corpus/$$target \
-			tests/testdata/fuzz/$$target -- -max_total_time=$(FUZZ_SECONDS); \
+		RUSTC_BOOTSTRAP=1 $(CARGO) fuzz run --sanitizer none --codegen-units 16 $$target \
+			fuzz/corpus/$$target tests/testdata/fuzz/$$target -- -max_total_time=$(FUZZ_SECONDS); \
 	done; else echo "for fuzzing guided by coverage: cargo install cargo-fuzz" >&2; fi
 
 # Requests made from GET /v1/openapi.json. Needs `pip install schemathesis`, best in a virtual
