@@ -258,7 +258,8 @@ impl<'a> Import<'a> {
         let spec = self.validate(job)?;
         let expression = cron::parse(&spec.schedule).map_err(|why| why.message)?;
         if cron::explain::about_seconds(&expression).is_some() {
-            job.remarks.push("the agent warns that it is due each second; so is the timer".into());
+            job.remarks
+                .push("the agent warns of a * in the schedule; the timer is due as often".into());
         }
         let Expression { schedule, warnings, .. } = expression;
         if !warnings.is_empty() {

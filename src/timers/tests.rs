@@ -100,7 +100,7 @@ fn a_calendar_becomes_a_schedule_with_the_same_times() {
     ] {
         check_calendars(calendar, values, "it is meant");
     }
-    check_calendars("22:42:*", "* 42 22 * * *", "so is the timer");
+    check_calendars("22:42:*", "* 42 22 * * *", "the timer is due as often");
     check_calendars("Mon..Fri 8:00 + Sat 10:30", "0 8 * * MON-FRI; 30 10 * * SAT", "has 2 jobs");
 }
 

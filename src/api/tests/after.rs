@@ -47,6 +47,9 @@ fn a_schedule_that_may_not_do_what_is_meant_gets_a_warning() {
         ("@at 2026-06-01T11:58:59Z", "use @after"),
         ("* */10 * * * *", "fires 60 times in each minute"),
         ("* * * * * *", "null"),
+        ("0 * */12 * * *", "fires 60 times in each hour"),
+        ("0 * 3 * * *", "fires 60 times in each hour"),
+        ("0 * 9-17 * * *", "null"),
     ] {
         let request = super::why::define("a", &format!(r#""schedule":"{schedule}""#));
         let warnings = world().body(&request, 201)["warnings"].to_string();

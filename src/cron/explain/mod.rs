@@ -31,11 +31,12 @@ pub fn explain(expression: &Expression, zone: &Zone, from: Second) -> Explanatio
     Explanation { sentence: in_words(expression, zone), warnings }
 }
 
-/// A warning if `expression` is due in each second of some minutes, which is seldom meant.
+/// A warning if `expression` is due in each second of some minutes, or in each minute of single
+/// hours. That is seldom meant.
 #[doc(hidden)]
 pub fn about_seconds(expression: &Expression) -> Option<String> {
     let ExpressionKind::Calendar(calendar) = &expression.schedule.0 else { return None };
-    traps::every_second(calendar)
+    traps::stray_star(calendar)
 }
 
 /// How Dkron reads `schedule`, if that differs.

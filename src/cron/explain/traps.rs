@@ -21,7 +21,7 @@ const HOUR: i64 = 3_600;
 pub(super) fn warnings(expression: &Expression, zone: &Zone, from: Second) -> Vec<String> {
     let mut found: Vec<String> = expression.warnings.iter().map(ToString::to_string).collect();
     if let ExpressionKind::Calendar(calendar) = &expression.schedule.0 {
-        found.extend(every_second(calendar));
+        found.extend(stray_star(calendar));
         found.extend(either_day(calendar));
     }
     found.extend(never(expression, zone, from));
@@ -31,7 +31,21 @@ pub(super) fn warnings(expression: &Expression, zone: &Zone, from: Second) -> Ve
     found
 }
 
-pub(super) fn every_second(calendar: &Calendar) -> Option<String> {
+pub(super) fn stray_star(calendar: &Calendar) -> Option<String> {
+    every_second(calendar).or_else(|| every_minute(calendar))
+}
+
+/// A range of hours, as in `* 9-17 * * *`, is usually meant.
+fn every_minute(calendar: &Calendar) -> Option<String> {
+    let hours = calendar.widest().plain(Field::Hour);
+    let has_range = hours & (hours >> 1) != 0;
+    if !calendar.is_full(Field::Minute) || has_range {
+        return None;
+    }
+    Some("* as the minute fires 60 times in each hour that matches; write 0 for once".to_owned())
+}
+
+fn every_second(calendar: &Calendar) -> Option<String> {
     let whole_day = calendar.is_full(Field::Minute) && calendar.is_full(Field::Hour);
     if !calendar.is_full(Field::Second) || whole_day {
         return None;
