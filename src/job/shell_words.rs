@@ -93,6 +93,11 @@ impl CommandWords {
         false
     }
 
+    /// Whether a word has `&>` outside of quotes.
+    pub(crate) fn redirects_like_bash(&self) -> bool {
+        self.words.iter().any(|word| word.redirects_like_bash)
+    }
+
     /// The first word of the program that means something else to a shell, and its position.
     pub fn shell_syntax(&self) -> Option<(usize, &str)> {
         let is_syntax = |(at, word): &(usize, &CommandWord)| {
@@ -143,6 +148,7 @@ struct CommandWord {
     is_syntax: bool,
     /// Whether a line has ended between the previous word and this one.
     begins_line: bool,
+    redirects_like_bash: bool,
 }
 
 impl CommandWord {
@@ -248,6 +254,7 @@ impl<'a> WordSplitter<'a> {
                     let is_comment = c == '#' && self.word.is_none();
                     let word = self.word();
                     word.is_syntax |= is_comment || part.contains(SHELL_SYNTAX);
+                    word.redirects_like_bash |= part.contains("&>");
                     word.text.push_str(part);
                 }
             }
@@ -284,6 +291,7 @@ impl<'a> WordSplitter<'a> {
             is_plain: true,
             is_syntax: begins_line,
             begins_line,
+            redirects_like_bash: false,
         })
     }
 

@@ -16,7 +16,7 @@ use super::fields::http;
 use super::fields::mailbox::mailboxes;
 use super::fields::part_names::shown_part;
 use super::fields::policy::{Catchup, Concurrency, RunOn};
-use super::fields::process::{Executor, RUN_VARIABLES};
+use super::fields::process::{Executor, RUN_VARIABLES, Shell};
 use super::fields::request::has_header;
 use super::fields::value::{MASK, Texts};
 use super::shell_words::command_words;
@@ -85,14 +85,14 @@ pub fn limited(warnings: impl IntoIterator<Item = String>) -> Vec<String> {
 pub fn lasting(stored: &[u8], has_node: TagLookup<'_>) -> Vec<String> {
     let mut spec = SpecReader::new(stored);
     let command = spec.command();
-    let has_shell = !spec.shell().is_default();
+    let shell = spec.shell();
     let tags = spec.tags();
     let mut warnings = Vec::new();
     if may_need_warning(command.json())
         && spec.executor().try_get() == Some(Executor::Shell)
         && let Some(command) = command.try_get()
     {
-        warnings.extend(about_command(&command, has_shell));
+        warnings.extend(about_command(&command, &shell.get()));
     }
     if !tags.is_default() && !has_node(tags.json()) {
         warnings.push(about_tags(&tags.get()));
@@ -126,8 +126,8 @@ fn may_need_warning(command: &[u8]) -> bool {
     SHELL_COMMANDS.iter().any(|name| name.as_bytes() == first) || command.iter().any(has_sign)
 }
 
-/// The warnings about a command, which a shell reads if `shell` is true.
-pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
+/// The warnings about a command that `shell` reads.
+pub(super) fn about_command(command: &str, shell: &Shell) -> Vec<String> {
     if !may_need_warning(command.as_bytes()) {
         return Vec::new();
     }
@@ -138,7 +138,10 @@ pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
         format!("command: it has {c}; write a plain character instead, or put the word in quotes")
     });
     let mut warnings = Vec::new();
-    if shell {
+    if let Some(shell) = shell.path() {
+        for warning in about_redirections(command, shell) {
+            warnings.push(format!("command: {warning}"));
+        }
         if command.contains("\r\n") || command.ends_with('\r') {
             let warning = "command: its lines end in carriage returns, which the shell takes for a \
                            part of the words; use Unix line ends";
@@ -162,6 +165,26 @@ pub(super) fn about_command(command: &str, shell: bool) -> Vec<String> {
         warnings.push(warning.to_owned());
     }
     warnings.extend(deceptive);
+    warnings
+}
+
+/// The warnings about redirections that go wrong in `script`, which the program at `shell` reads.
+#[doc(hidden)]
+pub fn about_redirections(script: &str, shell: &str) -> Vec<&'static str> {
+    let mut warnings = Vec::new();
+    let may_be_dash = matches!(shell.rsplit('/').next(), Some("sh" | "dash"));
+    if may_be_dash && command_words(script).is_ok_and(|words| words.redirects_like_bash()) {
+        warnings.push(
+            "in dash, the /bin/sh of Debian, &> puts the command in the background, so that its \
+             exit code is lost; write >FILE 2>&1",
+        );
+    }
+    if script.contains('>') && script.contains("/proc/1/fd/") {
+        warnings.push(
+            "a job may not write to /proc/1/fd if the agent is process 1, and its command then \
+             does not start; for the log of a container, use processors.log",
+        );
+    }
     warnings
 }
 
@@ -438,7 +461,7 @@ mod tests {
             ("backup # at night", argument("\"#\"")),
             ("LANG=C sort x", name("its word 1")),
         ] {
-            assert_eq!(about_command(command, false), wanted, "{command:?}");
+            assert_eq!(about_command(command, &Shell::None), wanted, "{command:?}");
         }
         let returns = "command: its lines end in carriage returns, which the shell takes for a \
                        part of the words; use Unix line ends";
@@ -447,7 +470,27 @@ mod tests {
             ("a\r\nb\r\n", vec![returns.to_owned()]),
             ("ls | wc \u{2013}l", deceptive("a dash (U+2013)")),
         ] {
-            assert_eq!(about_command(command, true), wanted, "{command:?}");
+            assert_eq!(about_command(command, &Shell::Standard), wanted, "{command:?}");
+        }
+    }
+
+    #[test]
+    fn a_redirection_that_goes_wrong_gets_a_warning() {
+        let at = |path: &str| Shell::At(path.into());
+        for (command, shell, wanted) in [
+            ("backup &> b.log", Shell::Standard, "exit code is lost"),
+            ("backup&>>\"$LOG\"", at("/usr/bin/dash"), "exit code is lost"),
+            ("backup &> b.log", at("/bin/bash"), ""),
+            ("bash -c 'backup &> b.log'", Shell::Standard, ""),
+            ("bash -c \"$HOME/backup &> b.log\"", Shell::Standard, ""),
+            ("backup >b.log 2>&1 && b", Shell::Standard, ""),
+            ("backup > /proc/1/fd/1 2>/proc/1/fd/2", at("/bin/bash"), "processors.log"),
+            ("ls /proc/1/fd/", Shell::Standard, ""),
+        ] {
+            let spec = Spec { command: command.into(), shell, ..Spec::default() };
+            let warnings = lasting(&spec.to_bytes(), &|_| true);
+            assert_eq!(warnings.len(), usize::from(!wanted.is_empty()), "{command}");
+            assert!(warnings.concat().contains(wanted), "{command}: {warnings:?}");
         }
     }
 
@@ -480,8 +523,9 @@ mod tests {
             let spec = Spec { command: command.into(), ..Spec::default() };
             assert_eq!(spec.argv().unwrap(), words, "{command:?}");
             let message = "so that its redirection is left out; set \"shell\": true";
-            let warns =
-                about_command(command, false).iter().any(|warning| warning.contains(message));
+            let warns = about_command(command, &Shell::None)
+                .iter()
+                .any(|warning| warning.contains(message));
             assert_eq!(warns, !left_out.is_empty(), "{command:?}");
         }
     }

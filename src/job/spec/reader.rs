@@ -11,6 +11,7 @@ use bellwether_json::compact::value_len;
 use super::{ALL_FIELDS, JobField};
 use crate::fields::notify::{NotificationRule, stored_rules};
 use crate::fields::policy::RunOn;
+use crate::fields::process::Shell;
 use crate::fields::value::{FieldType, Texts, Word};
 
 /// Finds fields in the canonical form of a definition. It has a method for each key of a job.
@@ -163,6 +164,14 @@ impl FromStored for RunOn {
         let mut run_on = Self::default();
         run_on.read(&serde_json::from_slice(json).ok()?, &()).ok()?;
         Some(run_on)
+    }
+}
+
+impl FromStored for Shell {
+    fn from_stored(json: &[u8]) -> Option<Self> {
+        let mut shell = Self::default();
+        shell.read(&serde_json::from_slice(json).ok()?, &()).ok()?;
+        Some(shell)
     }
 }
 

@@ -27,7 +27,7 @@ use crate::dkron::spelling::{FieldValues, GivenValues, Mode, is_config_text, sen
 use crate::dkron::{is_default_zone, match_keys, memory_limit, payload, variables};
 use crate::error::DefinitionError;
 use crate::fields::policy::{Concurrency, RunOn};
-use crate::fields::process::{Executor, Shell};
+use crate::fields::process::Executor;
 use crate::fields::request::check_secrets;
 use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
@@ -243,7 +243,7 @@ impl Draft {
         warnings.extend(check_starts(&spec, schedule, context.now)?);
         check_command(&spec, &object)?;
         if spec.executor == Executor::Shell {
-            warnings.extend(warnings::about_command(&spec.command, spec.shell != Shell::None));
+            warnings.extend(warnings::about_command(&spec.command, &spec.shell));
         }
         warnings.extend(warnings::about_request(&spec, &object));
         warnings.extend(warnings::about_values(&spec, context.nodes));
