@@ -81,10 +81,18 @@ configure "${login[@]}" 'mail-ca-file = /etc/ssl/certs/ssl-cert-snakeoil.pem'
 check "the test succeeds" bellwether job notify-test remote
 until_true 30 "Ann has the mail" has_mail '^Subject: \[test\] remote'
 
+step "a named CA is the only one, even if the system trusts the server"
+openssl rehash /etc/ssl/certs 2>/dev/null
+configure "${login[@]}"
+check "the system trusts it" bellwether job notify-test remote
+configure "${login[@]}" 'mail-ca-file = /etc/ssl/certs/ca-certificates.crt'
+check "the other CA does not" prints 'exit code 60' bellwether job notify-test remote
+
 step "sendmail takes the mail"
 configure "mail-from = Cron <cron@$name>"
 fails_for local '"notify": {"mail": "gone, ann"}'
 until_true 30 "Ann has the mail" has_mail '^  left'
+check "the envelope has the sender" has_mail "^Return-Path: <cron@$name>"
 
 step "the script names a rejected address"
 configure 'http-addr = 127.0.0.1:8080'

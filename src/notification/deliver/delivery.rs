@@ -252,8 +252,16 @@ fn send_mail(
     };
     let mail = NotificationMail::new(message, addresses, text);
     let Some(server) = &settings.mail_server else {
-        let program = Program::of(&SENDMAIL);
-        return Delivery { program, env: settings.env(), input: mail.to_message() };
+        let mut words = SENDMAIL.to_vec();
+        // Every second attempt is for a mail server that refuses the option.
+        if !mail.sender.is_empty() && !message.context.attempt.is_multiple_of(2) {
+            words.extend(["-f", &mail.sender]);
+        }
+        return Delivery {
+            program: Program::of(&words),
+            env: settings.env(),
+            input: mail.to_message(),
+        };
     };
     let mut options = smtp::options(server, &mail, addresses, message.context.attempt);
     options.push(("max-time", Some(SECONDS_MAX.into())));

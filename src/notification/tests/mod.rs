@@ -231,8 +231,11 @@ impl World {
     fn mail(&self, notifications: &[Notification], dropped: u32) -> String {
         let delivery =
             self.compose(&Recipient::Mail("ann@example.org".into()), notifications, dropped);
-        let words = ["sendmail", "-i", "-t"].map(str::to_owned);
-        assert_eq!(delivery.program, Program::Words(words.into()));
+        let mut words = vec!["sendmail", "-i", "-t"];
+        if let Some(from) = delivery.input.lines().next().and_then(|it| it.strip_prefix("From: ")) {
+            words.extend(["-f", from.rsplit('<').next().unwrap().trim_end_matches('>')]);
+        }
+        assert_eq!(delivery.program, Program::of(&words));
         assert!(delivery.input.len() <= 10 * 1024, "{}", delivery.input.len());
         assert!(delivery.input.is_ascii());
         delivery.input

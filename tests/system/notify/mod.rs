@@ -767,3 +767,22 @@ fn a_run_that_fails_after_its_job_was_deleted_is_notified() {
     assert_eq!(message["execution"]["job_deleted"], true);
     assert!(body.contains("status 3. The job has been deleted"), "{body}");
 }
+
+#[test]
+fn an_explicit_sender_is_that_of_the_envelope_unless_sendmail_refuses_it() {
+    for (check, wanted) in [(":", "-i -t -f cron@a.example\n"), ("[ $# = 2 ]", "-i -t\n")] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let script = format!("#!/bin/sh -e\n{check}\ncat >/dev/null\necho \"$*\" >>\"$0.log\"\n");
+        write_program(&dir.path().join("sendmail"), &script);
+        let agent = Agent::builder()
+            .env("PATH", &format!("{}:/usr/bin:/bin", dir.path().display()))
+            .flag("--notify-mail", "ann@a.example")
+            .flag("--mail-from", "Cron <cron@a.example>")
+            .start();
+        let job = json!({ "name": "backup", "schedule": "@manually", "command": "false" });
+        agent.post("/v1/jobs?runoncreate=true", &job).expect(201);
+        let log = || fs::read_to_string(dir.path().join("sendmail.log")).ok();
+        let log = wait_until(DEADLINE, "a mail is there", || log().filter(|it| !it.is_empty()));
+        assert_eq!(log, wanted);
+    }
+}
