@@ -284,4 +284,13 @@ fn the_summary_names_the_jobs_with_a_problem_that_nobody_is_notified_of() {
     world.body(&put("a", r#""notify":"none""#), 201);
     assert_eq!(warned(&mut world), "a");
     world.talk(&[("GET /v1/summary", "200 | ~ its key notify names nobody | ! notify-mail")]);
+
+    let moved = r#""notify":{"mail":"ann","on":"output"},"metadata":{"crontab_alerts":"settings"}"#;
+    world.talk(&[(&put("a", moved), "201 | ! reaches nobody")]);
+    assert_eq!(warned(&mut world), "");
+    world.notification_rules = vec![NotificationRule::default().into_fallback("root")];
+    world.talk(&[
+        (&put("a", moved), "201 | ~ reaches nobody; set notify-mail"),
+        ("GET /v1/summary", "200 | ~ about a; only its output is mailed; set notify-mail"),
+    ]);
 }

@@ -5,8 +5,8 @@ use bellwether_base::text::quoted;
 use bellwether_core::settings::Settings;
 use bellwether_core::store::{Job, Subject};
 use bellwether_job::fields::recipient::{
-    OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, program_label,
-    recipients, rules,
+    OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, own_rules,
+    program_label, recipients, rules,
 };
 use bellwether_job::shell_words::command_words;
 use bellwether_job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
@@ -16,6 +16,7 @@ use crate::ApiView;
 /// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
 /// minute, to share a message with others.
 const SHOWN_AFTER_MS: i64 = 90_000;
+const NAME_RECIPIENT: &str = "set notify-mail, notify-webhook or notify-command";
 
 /// Which recipients a caller may know.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -90,15 +91,16 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
     }
-    if mails_only_output(&spec.notify)
-        && !is_marked_like_cron(&spec.metadata)
-        && view.notification_rules.iter().any(|rule| !rule.each_run && !rule.is_fallback())
-    {
-        warnings.push(
-            "notify: has only the event output, so a failure without output reaches nobody, and no \
-             alert reaches the recipients in the settings; add the events failure and recovery"
-                .into(),
-        );
+    if mails_only_output(&spec.notify) {
+        let what = "notify: has only the event output, so a failure without output reaches nobody";
+        match (is_marked_like_cron(&spec.metadata), has_chosen_recipient(view)) {
+            (true, false) => warnings.push(format!("{what}; {NAME_RECIPIENT}")),
+            (false, true) => warnings.push(format!(
+                "{what}, and no alert reaches the recipients in the settings; add the events \
+                 failure and recovery"
+            )),
+            (true, true) | (false, false) => {}
+        }
     }
     let rules = if spec.notify.is_empty() { view.notification_rules } else { &spec.notify };
     let alerts = rules.iter().filter(|rule| !rule.each_run);
@@ -113,6 +115,11 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     warnings
 }
 
+/// Whether the settings send alerts to somebody else than `default-notify-mail`.
+fn has_chosen_recipient(view: &ApiView<'_>) -> bool {
+    view.notification_rules.iter().any(|rule| !rule.each_run && !rule.is_fallback())
+}
+
 pub(crate) fn settings_name_recipient(view: &ApiView<'_>) -> bool {
     view.notification_rules.iter().flat_map(recipients).next().is_some()
 }
@@ -123,17 +130,22 @@ pub(crate) fn without_recipient<'a>(
     jobs: impl Iterator<Item = &'a Job>,
 ) -> Option<String> {
     let has_recipient = |job: &Job| {
-        rules(&job.spec, view.notification_rules).iter().flat_map(recipients).next().is_some()
+        let rules = rules(&job.spec, view.notification_rules);
+        !mails_only_output(&rules) && rules.iter().flat_map(recipients).next().is_some()
     };
     let mut unheard = jobs.filter(|job| !has_recipient(job));
-    let name = &unheard.next()?.name;
+    let first = unheard.next()?;
     let others = if unheard.next().is_some() { " and other jobs" } else { "" };
-    let remedy = if settings_name_recipient(view) {
+    let remedy = if mails_only_output(&own_rules(&first.spec)) {
+        let remedy =
+            if has_chosen_recipient(view) { "add the event failure" } else { NAME_RECIPIENT };
+        &format!("only its output is mailed; {remedy}")
+    } else if settings_name_recipient(view) {
         "its key notify names nobody, as after MAILTO=\"\" in a crontab"
     } else {
-        "set notify-mail, notify-webhook or notify-command"
+        NAME_RECIPIENT
     };
-    Some(format!("nobody is notified about {name}{others}; {remedy}"))
+    Some(format!("nobody is notified about {}{others}; {remedy}", first.name))
 }
 
 /// The oldest notification that `to` should have got by now, about `job` or about anything. One
