@@ -4,6 +4,7 @@ use super::{check, run};
 use crate::common::{Agent, DEADLINE, Net, leader_of, wait_until};
 use bellwether::cron::civil::{format_utc, parse_rfc3339};
 use bellwether::time::Wall;
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -140,6 +141,9 @@ fn reruns_of_the_runs_of_one_second_have_the_values_and_the_time_of_their_own_or
 
 #[test]
 fn a_holiday_is_skipped_without_a_retry_a_child_or_a_problem() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
     let mut agent = Agent::start();
     apply(&agent, "payments", &[("send-payments", "echo sent")]);
     let keys = json!({"retries": 2}).to_string();
@@ -151,10 +155,12 @@ fn a_holiday_is_skipped_without_a_retry_a_child_or_a_problem() {
     fs::write(&holidays, "2020-12-25\n").expect("room");
     check(&agent, &["run", "payments", "-f"], 0, &["sent\n"], &[]);
     let first = ended(&agent, "b", 1).remove(0);
-    // The next run may be on the next day.
+    // Sydney is ten or eleven hours ahead, and the next run may be on the next day.
     let day = |ms: i64| format_utc(Wall(ms))[..10].to_owned();
     let now = millis(&first, "scheduled_for");
-    fs::write(&holidays, format!("{}\n{}\n", day(now), day(now + 86_400_000))).expect("room");
+    let hour = 3_600_000;
+    fs::write(&holidays, format!("{}\n{}\n", day(now + 10 * hour), day(now + 12 * hour)))
+        .expect("room");
     check(&agent, &["run", "payments", "-f"], 75, &[], &["which is among its skip_codes"]);
     let runs = ended(&agent, "payments", 2);
     let found = (runs.len(), text(&runs[1], "state"), &runs[1]["nothing_to_do"]);
