@@ -192,9 +192,11 @@ install-service:
 	$(INSTALL) -m 644 packaging/systemd/sysusers.conf "$(DESTDIR)$(sysusersdir)/bellwether.conf"
 	$(INSTALL) -m 644 packaging/needrestart.conf \
 		"$(DESTDIR)$(sysconfdir)/needrestart/conf.d/bellwether.conf"
+	$(INSTALL) -D -m 644 packaging/logcheck \
+		"$(DESTDIR)$(sysconfdir)/logcheck/ignore.d.server/bellwether"
 	cd "$(DESTDIR)$(sysconfdir)/bellwether" && { test -e launcher.conf || \
 		$(INSTALL) -m 644 "$(CURDIR)/packaging/launcher.conf" launcher.conf; }
-	$(INSTALL) -m 644 packaging/bellwether.conf packaging/defaults.conf \
+	$(INSTALL) -m 644 packaging/bellwether.conf packaging/defaults.conf packaging/launcher.conf \
 		"$(DESTDIR)$(datadir)/bellwether"
 	test -n "$(DESTDIR)" -o -e "$(sysconfdir)/bellwether/bellwether.conf" || \
 		$(INSTALL) -m 644 packaging/defaults.conf "$(sysconfdir)/bellwether"

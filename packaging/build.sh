@@ -118,8 +118,8 @@ stage() {
     writer=$(program "$native")
     make --silent install-files install-service DESTDIR="$stage" prefix=/usr sysconfdir=/etc \
         program="$program" writer="$writer"
-    # The scripts of the packages create it, so that no upgrade asks which version to keep.
-    rm "$stage/etc/bellwether/bellwether.conf"
+    # The scripts of the packages create them, so that no upgrade asks which version to keep.
+    rm "$stage/etc/bellwether/bellwether.conf" "$stage/etc/bellwether/launcher.conf"
     "$(tool "$1" strip)" -s -R .comment "$stage"/usr/bin/*
     glibc=$(readelf --version-info "$stage"/usr/bin/* |
         sed -n 's/.*Name: GLIBC_\([0-9][0-9.]*\).*/\1/p' | sort -V | tail -n 1)

@@ -32,8 +32,8 @@ cp -a %{stage}/. %{buildroot}
 systemd-sysusers --replace=/usr/lib/sysusers.d/bellwether.conf - <<'END'
 %(cat %{source}/packaging/systemd/sysusers.conf)
 END
-# An erase has renamed a changed policy, and up to 0.4.0 also changed settings. The data that it has
-# left needs them. A file that was put there since then goes first.
+# Up to 0.5.0 an erase has renamed a changed policy, and up to 0.4.0 also changed settings. The data
+# that it has left needs them. A file that was put there since then goes first.
 for file in %{settings}; do
     if [ $1 -eq 1 ] && [ -e $file.rpmsave ] && [ ! -e $file ]; then
         mv $file.rpmsave $file.rpmrestore
@@ -50,6 +50,10 @@ for file in %{settings}; do
         echo "bellwether: $file is restored from the last installation" >&2
     fi
 done
+file=/etc/bellwether/launcher.conf
+if [ $1 -eq 1 ] && [ ! -e $file ] && [ ! -L $file ]; then
+    install -m 644 /usr/share/bellwether/launcher.conf $file
+fi
 file=/etc/bellwether/bellwether.conf
 if [ ! -e $file ] && [ ! -L $file ]; then
     install -m 640 -g bellwether /usr/share/bellwether/bellwether.conf $file
@@ -142,10 +146,11 @@ fi
 %dir /etc/bellwether
 %dir /etc/bellwether/jobs.d
 %dir /etc/bellwether/cron.d
-# Without this line, an upgrade from 0.4.0 would rename the settings to .rpmsave.
+# Without these lines, an upgrade from a version that has the files would rename them to .rpmsave.
 %ghost %attr(640, root, bellwether) %config(noreplace) /etc/bellwether/bellwether.conf
-%config(noreplace) /etc/bellwether/launcher.conf
+%ghost %attr(644, root, root) %config(noreplace) /etc/bellwether/launcher.conf
 %ghost %attr(644, root, root) %config(noreplace) /etc/bellwether/defaults.conf
+%config(noreplace) /etc/logcheck/ignore.d.server/bellwether
 %config(noreplace) /etc/needrestart/conf.d/bellwether.conf
 /usr/bin/bellwether
 /usr/bin/bellwether-launcher

@@ -62,11 +62,24 @@ first_installation() {
 saved_settings() {
     step "the settings outlast an erase of the released version, even if it has renamed them"
     install_package released.rpm
-    echo '# changed' >>$etc/bellwether.conf
+    echo '# changed' | tee -a $etc/bellwether.conf >>$etc/launcher.conf
     settings >/root/settings
     erase
+    cp -p $etc/launcher.conf.rpmsave /root
     install_package new.rpm
     check "the files are the same" diff /root/settings <(settings)
+
+    step "a file that was written after the erase goes before the saved one"
+    erase
+    mv /root/launcher.conf.rpmsave $etc
+    echo '# newer' >>$etc/launcher.conf
+    install_package new.rpm
+    check "it stays" grep -x '# newer' $etc/launcher.conf
+
+    step "a policy that was deleted stays deleted"
+    rm $etc/launcher.conf
+    check "upgrade" rpm -U --replacepkgs --nodeps new.rpm
+    check "there is no policy" test ! -e $etc/launcher.conf
     erase
     rm -r $etc /var/lib/bellwether
 }
@@ -110,14 +123,6 @@ reinstallation() {
     install_package new.rpm
     has_old_settings
     check "the history" has long 'start.nend'
-
-    step "a file that was written after the erase goes before the saved one"
-    erase
-    { cat $etc/launcher.conf.rpmsave && echo '# newer'; } >$etc/launcher.conf
-    install_package new.rpm
-    check "it stays" grep -x '# newer' $etc/launcher.conf
-    rm $etc/launcher.conf.rpmsave
-    settings >/root/settings
 }
 
 if [ "$1" = 1 ]; then

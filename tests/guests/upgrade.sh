@@ -7,9 +7,10 @@ set -euo pipefail
 . ./common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock
 conf=/etc/bellwether/bellwether.conf
+policy=/etc/bellwether/launcher.conf
 
-# Any change to the settings, and any copy beside them, changes what this prints.
-settings() { stat -c '%n %i %z %U %G %a' $conf* && cat $conf; }
+# Any change to the settings or the policy, and any copy beside them, changes what this prints.
+settings() { stat -c '%n %i %z %U %G %a' $conf* $policy* && cat $conf $policy; }
 
 # pss UNIT: the proportional set size of its main process, in KiB.
 pss() { awk '/^Pss:/ { print $2 }' "/proc/$(property "$1" MainPID)/smaps_rollup"; }
@@ -26,6 +27,9 @@ rm /etc/bellwether/defaults.conf
 echo 'http-addr = 127.0.0.1:4445' >>$conf
 install -m 666 /dev/null /srv/messages
 echo 'notify-command = tee -a /srv/messages' >>$conf
+echo 'users = admin' >>$policy
+chgrp admin $policy
+chmod 640 $policy
 settings >/root/settings
 check "restart" systemctl restart bellwether
 until_true 10 "the agent is ready" bellwether status --quiet
@@ -72,13 +76,17 @@ until_true 20 "the agent is ready" bellwether status --quiet
 step "idle: agent $(pss bellwether) KiB, launcher $(pss bellwether-launcher) KiB"
 check "a job" timeout 30 bellwether run -f long
 
-# Up to 0.4.0 they were a conffile.
+# Up to 0.4.0 they were a conffile, and the policy up to 0.5.0.
 step "the settings outlast another upgrade and a removal, but not a purge"
 check "upgrade" dpkg -i new.deb
 check "remove" dpkg -r bellwether
 check "install" dpkg -i new.deb
 check "the settings are untouched" diff /root/settings <(settings)
 until_true 20 "they are in use" curl -fs 127.0.0.1:4445/health
+check "the policy is no conffile" fails prints launcher.conf dpkg-deb -I new.deb conffiles
+rm $policy
+check "upgrade" dpkg -i new.deb
+check "a deleted policy stays deleted" test ! -e $policy
 check "purge" dpkg -P bellwether
 check "nothing is left" test ! -e /etc/bellwether
 step "passed"

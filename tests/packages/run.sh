@@ -39,11 +39,11 @@ same_files() {
     dpkg-deb -c "$work/test/new.deb" | awk '{ print $1, $2, $3, substr($6, 2) }' |
         grep -v -e ^d -e /copyright -e /changelog.Debian -e /lintian/ |
         sed 's/vendor-completions/site-functions/' | sort >"$work/deb"
-    # Scripts write the settings and the defaults, which only rpm lists.
+    # Scripts write the settings, the defaults and the policy, which only rpm lists.
     rpm -qp "$work"/*.rpm --qf \
         '[%{FILEMODES:perms} %{FILEUSERNAME}/%{FILEGROUPNAME} %{FILESIZES} %{FILENAMES}\n]' |
         grep -v -e ^d -e /licenses/ -e ' /etc/bellwether/defaults.conf' \
-            -e ' /etc/bellwether/bellwether.conf' | sort >"$work/rpm"
+            -e ' /etc/bellwether/bellwether.conf' -e ' /etc/bellwether/launcher.conf' | sort >"$work/rpm"
     diff "$work/deb" "$work/rpm" >&2 || fail "the packages differ"
 }
 

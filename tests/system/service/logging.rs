@@ -107,3 +107,25 @@ fn only_a_backup_is_logged_as_restored() {
     let line = agent.wait_for_log(r#"msg="restored""#);
     assert!(line.contains(" created=1 "), "{line}");
 }
+
+#[test]
+fn the_rule_for_logcheck_hides_a_success_and_no_failure() {
+    let mut agent = Agent::start();
+    let mut lines = String::new();
+    for command in ["true", "false"] {
+        let job = json!({"name": command, "schedule": "@manually", "command": command});
+        agent.post("/v1/jobs?runoncreate", job).expect(201);
+        let line = agent.wait_for_log(&format!("\" job={command} run="));
+        let (_time, message) = line.split_once(' ').unwrap();
+        for time in ["Jan  2 03:04:05", "2026-01-02T03:04:05.123456+00:00"] {
+            lines += &format!("{time} db1 bellwether[7]: {message}\n");
+        }
+    }
+    agent.stop();
+    let log = agent.home().join("syslog");
+    fs::write(&log, lines).unwrap();
+    let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/logcheck");
+    let reported = Command::new("grep").args(["-Evf", rules]).arg(log).output().unwrap().stdout;
+    let reported = String::from_utf8(reported).unwrap();
+    assert_eq!(Vec::from_iter(reported.lines().map(|it| it.contains("run failed"))), [true; 2]);
+}
