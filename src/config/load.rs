@@ -30,7 +30,7 @@ use bellwether_agent::{AgentSettings, RereadSettings};
 
 /// Environment variables that have the prefix but are not settings: those that a run gets, the one
 /// that tests use to find their processes, and those of clients.
-const NO_SETTINGS: [&str; 14] = [
+const NO_SETTINGS: [&str; 15] = [
     "TEST",
     "ADDR",
     "CA_FILE",
@@ -45,6 +45,7 @@ const NO_SETTINGS: [&str; 14] = [
     "SUCCESS_CODES",
     "SKIP_CODES",
     "PARENT_SCHEDULED_FOR",
+    "CATCHUP",
 ];
 
 /// How long stopping may take.
@@ -60,15 +61,23 @@ const RUN_MARK: &str = "BELLWETHER_EXECUTION_ID";
 /// # Errors
 /// All errors, one clause each.
 pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Vec<String>> {
-    load_with_path(given, world).map(|(settings, _)| settings)
+    Sum::gather(given, world).settle(world).map(|(settings, _)| settings)
 }
 
-/// Like [`load`], with the path of the configuration file, which need not exist.
+/// The setting `follow-cron` of this host, as far as the caller may read its files.
+#[doc(hidden)]
+pub fn follows_cron(world: &World) -> bool {
+    Sum::gather(Vec::new(), world).choose(world).settings.follows_cron
+}
+
+/// Like [`load`], for a check: with the path of the configuration file, which need not exist, and
+/// with a warning for each of its lines that a flag overrides.
 pub fn load_with_path(
     given: Vec<GivenSetting>,
     world: &World,
 ) -> Result<(AgentSettings, PathBuf), Vec<String>> {
-    let sum = Sum::gather(given, world);
+    let mut sum = Sum::gather(given, world);
+    sum.warn_of_overridden();
     let file = sum.file.clone();
     sum.settle(world).map(|(settings, _)| (settings, file))
 }
@@ -195,6 +204,18 @@ impl Sum {
         }
         credentials::follow(&mut sum.given, world);
         sum
+    }
+
+    fn warn_of_overridden(&mut self) {
+        let flags = self.given.iter().filter(|given| given.place == SettingSource::Flag);
+        for line in self.given.iter().filter(|it| matches!(it.place, SettingSource::File(..))) {
+            let mut same = flags.clone().filter(|flag| flag.setting.name == line.setting.name);
+            if let Some(flag) = same.clone().next()
+                && same.all(|flag| flag.text != line.text)
+            {
+                self.found.warn(format!("{line}: has no effect, because the agent gets {flag}"));
+            }
+        }
     }
 
     /// Adds the settings that a new installation of the package has, unless they are given.

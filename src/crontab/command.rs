@@ -1,6 +1,7 @@
 //! The command of a line and its standard input.
 
 use bellwether_base::text::{character, quoted};
+use bellwether_job::guard::is_test;
 use bellwether_job::shell_words::command_words;
 
 use super::names::simple_commands;
@@ -8,6 +9,7 @@ use super::types::Dialect;
 
 /// The directories whose scripts the system's own crontab runs.
 const PERIODS: [&str; 5] = ["hourly", "daily", "weekly", "monthly", "yearly"];
+const GREPS: [&str; 3] = ["grep", "egrep", "fgrep"];
 
 /// What cron makes of the rest of a line.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -93,44 +95,35 @@ impl CronCommand {
             let c = character(c);
             warnings.push(format!("the command has {c}; it is kept as it is"));
         }
-        if let Some(when) = self.harmless_failure() {
-            warnings.push(format!(
-                "the exit code is 1 if {when}; cron ignores that, but a job fails unless its \
-                 command ends in || true, or outside cron-dir it has success_codes = 0, 1"
-            ));
+        if script.ends_with('&') && !script.ends_with("\\&") {
+            let why = "& puts the command in the background; unlike cron, the job drops what it \
+                       prints after two seconds";
+            warnings.push(why.into());
         }
         warnings
     }
 
-    /// The warning about a command that goes to the background. For dash, so does one with `&>`.
-    pub(super) fn about_background(&self, is_dash: bool) -> Option<String> {
-        let mut words = self.script.split_whitespace();
-        let sign = if self.script.ends_with('&') && !self.script.ends_with("\\&") {
-            "&"
-        } else if is_dash && words.any(|word| word.starts_with("&>")) {
-            "for /bin/sh, &>"
-        } else {
-            return None;
-        };
-        Some(format!(
-            "{sign} puts the command in the background; unlike cron, the job drops what it prints \
-             after two seconds"
-        ))
-    }
-
-    /// When the command exits with 1 although all is well.
-    fn harmless_failure(&self) -> Option<&'static str> {
+    /// The warning about a command that exits with 1 although all is well.
+    pub(super) fn about_exit_code(&self) -> Option<&'static str> {
         if self.script.contains("||") {
             return None;
         }
         let commands = simple_commands(&self.script);
         let mut programs = commands.iter().filter_map(|words| words.first()?.rsplit('/').next());
         let first = programs.next()?;
-        if ["grep", "egrep", "fgrep"].contains(&programs.next_back().unwrap_or(first)) {
-            return Some("grep prints no line");
+        if GREPS.contains(&programs.next_back().unwrap_or(first)) {
+            Some(
+                "the exit code is 1 if grep prints no line; cron ignores that, but a job fails; if \
+                 that is no failure, write { grep … || [ $? = 1 ]; }",
+            )
+        } else if (is_test(first) || GREPS.contains(&first)) && self.script.contains("&&") {
+            Some(
+                "the exit code is 1 if the test before && is false; cron ignores that, but a job \
+                 fails; write if TEST; then COMMAND; fi",
+            )
+        } else {
+            None
         }
-        let is_guard = ["test", "[", "[["].contains(&first) && self.script.contains("&&");
-        is_guard.then_some("the test before && is false")
     }
 }
 
@@ -151,32 +144,29 @@ mod tests {
     #[test]
     fn a_command_that_exits_with_1_when_all_is_well_gets_a_remark() {
         for (text, wanted) in [
-            ("php cron:run 2>&1 | grep -v 'Ran jobs' >> /tmp/cron.log", "grep"),
-            (r"test -x /bin/true -a \! -d /proc && /bin/true renew", "test"),
-            ("[ -x /a ] && /a", "test"),
+            ("php cron:run 2>&1 | grep -v 'Ran jobs' >> /tmp/cron.log", "if grep prints"),
+            (r"test -x /bin/true -a \! -d /proc && /bin/true renew", "if TEST"),
+            ("[ -x /a ] && /a", "if TEST"),
+            (r"! grep -q $(date +\%F) holidays && pay", "if TEST"),
+            ("grep -q primary /a && b", "if TEST"),
+            ("a | { grep -v b || [ $? = 1 ]; }", ""),
             ("[ ! -x /a ] || /a", ""),
             ("a | grep -v b || true", ""),
             ("grep a /b | mail c", ""),
             ("cd /a && b", ""),
             ("if [ -x /a ]; then /a && /b; fi", ""),
         ] {
-            let remarks = CronCommand::split(text, Dialect::Debian).warnings().concat();
-            let is_right = remarks.contains(wanted) && remarks.contains("success_codes");
-            assert_eq!(is_right, !wanted.is_empty(), "{text}: {remarks}");
+            let remark = CronCommand::split(text, Dialect::Debian).about_exit_code();
+            let is_right = remark.map_or(wanted.is_empty(), |remark| remark.contains(wanted));
+            assert!(is_right && remark.is_some() != wanted.is_empty(), "{text}: {remark:?}");
         }
     }
 
     #[test]
     fn a_command_in_the_background_gets_a_remark() {
-        for (text, is_dash, wanted) in [
-            ("(a; b) &", false, true),
-            ("a &>/dev/null", true, true),
-            ("a &>/dev/null", false, false),
-            ("a >/dev/null 2>&1 && b", true, false),
-            ("a & wait", true, false),
-        ] {
-            let remark = CronCommand::split(text, Dialect::Debian).about_background(is_dash);
-            assert_eq!(remark.is_some(), wanted, "{text}");
+        for (text, wanted) in [("(a; b) &", 1), ("a >/dev/null 2>&1 && b", 0), ("a & wait", 0)] {
+            let remarks = CronCommand::split(text, Dialect::Debian).warnings();
+            assert_eq!(remarks.len(), wanted, "{text}");
         }
     }
 

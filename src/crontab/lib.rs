@@ -8,6 +8,7 @@ mod command;
 mod compat;
 mod credentials;
 pub mod files;
+mod follow;
 pub mod line;
 pub mod names;
 mod random;

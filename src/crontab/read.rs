@@ -9,18 +9,21 @@ use serde_json::Map;
 
 use bellwether_base::text::{self, escape_control, quoted};
 use bellwether_base::time::Second;
+use bellwether_core::problems::CATCHUP_VARIABLE;
 use bellwether_cron::{Zone, Zones, check_zone_name};
 use bellwether_job::format::file;
 use bellwether_job::spec::NOTE_MAX_BYTES;
+use bellwether_job::warnings::about_redirections;
 use bellwether_job::{Context, Draft, Mode, RunOn};
 
 use super::command::CronCommand;
+use super::follow::catchup_keys;
 use super::line::{self, CronEntry, Line};
 use super::names::{Naming, name_in_comment, name_of};
 use super::random::RandomTimes;
 use super::schedule::{self, REBOOT};
 use super::types::{Crontab, Dialect, ImportRules, ImportedJob};
-use super::variables::{Keys, Variables};
+use super::variables::{Keys, STANDARD_SHELL, Variables};
 
 /// Largest crontab that is read, in bytes.
 pub const FILE_MAX_BYTES: u64 = 16 << 20;
@@ -49,8 +52,16 @@ const BOILERPLATE: [&str; 9] = [
 
 /// Reads a crontab. The time is linear in its size.
 pub fn read_crontab(bytes: &[u8], rules: &ImportRules) -> Crontab {
+    read_lines(bytes, rules, false)
+}
+
+/// Like [`read_crontab`]. `follows_cron` says that the jobs will get [`ImportedJob::follow_cron`],
+/// and need no remark on what that mends.
+#[doc(hidden)]
+pub fn read_lines(bytes: &[u8], rules: &ImportRules, follows_cron: bool) -> Crontab {
     let mut reader = Reader {
         rules,
+        follows_cron,
         found: Crontab::default(),
         variables: Variables::new(rules),
         above: Comments::default(),
@@ -164,6 +175,7 @@ struct Comments {
 
 struct Reader<'a> {
     rules: &'a ImportRules,
+    follows_cron: bool,
     found: Crontab,
     variables: Variables<'a>,
     above: Comments,
@@ -334,8 +346,11 @@ impl Reader<'_> {
         }
         check(&job).map_err(|why| format!("no job can have it: {why}"))?;
         remarks.extend(command.warnings());
-        let is_dash = self.rules.dialect == Dialect::Debian && job.get("shell") == Some("true");
-        remarks.extend(command.about_background(is_dash));
+        if !self.follows_cron || job.wrapped_command().is_none() {
+            remarks.extend(command.about_exit_code().map(str::to_owned));
+        }
+        let shell = job.get("env.SHELL").unwrap_or(STANDARD_SHELL);
+        remarks.extend(about_redirections(&command.script, shell).into_iter().map(str::to_owned));
         Ok(job)
     }
 
@@ -379,7 +394,8 @@ impl Reader<'_> {
         });
         let env = environment.iter().map(|(name, value)| (format!("env.{name}"), (*value).into()));
         let notify = self.variables.notify(&environment, user, mails_only_failures);
-        Ok(given.chain(env).chain(notify).collect())
+        let catchup = catchup_keys(environment.get(CATCHUP_VARIABLE).unwrap_or(&""))?;
+        Ok(given.chain(catchup).chain(env).chain(notify).collect())
     }
 }
 
@@ -438,7 +454,7 @@ fn boot_unit(job: &ImportedJob) -> String {
         plain(job.get("cwd").unwrap_or("~")),
         variables.collect::<Vec<_>>().join(" "),
         input.collect::<String>(),
-        plain(job.get("env.SHELL").unwrap_or("/bin/sh")),
+        plain(job.get("env.SHELL").unwrap_or(STANDARD_SHELL)),
         word(job.get("command").unwrap_or_default()).replace('$', "$$"),
     )
 }

@@ -1,4 +1,4 @@
-//! The lines that the cron of a system is running from `/etc`.
+//! Whether the cron of a system runs, and the lines that it has in `/etc`.
 
 use std::fs::{self, File, Metadata};
 use std::path::{Path, PathBuf};
@@ -15,6 +15,11 @@ use super::types::ImportRules;
 
 /// Where Debian's cron and cronie write their process id, and where SUSE's does.
 const PID_FILES: [&str; 2] = ["run/crond.pid", "run/cron.pid"];
+/// systemd-cron turns crontabs into timers, and has no process.
+const GENERATORS: [&str; 2] = [
+    "lib/systemd/system-generators/systemd-crontab-generator",
+    "usr/lib/systemd/system-generators/systemd-crontab-generator",
+];
 /// Most files in `/etc/cron.d` that are read.
 const FILES_MAX: usize = 500;
 
@@ -24,10 +29,13 @@ const FILES_MAX: usize = 500;
 /// A file that only root may read counts as equal to the one in `copies` that has its name and
 /// size.
 pub fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
+    if is_running(root) { system_lines(root, copies) } else { Vec::new() }
+}
+
+/// Like [`running_lines`], whether cron runs or not.
+#[doc(hidden)]
+pub fn system_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
     let mut lines = Vec::new();
-    if !is_running(root) {
-        return lines;
-    }
     let dialect = installed_dialect(root);
     let session_env = session_env(root, dialect);
     let rules =
@@ -66,11 +74,22 @@ fn open_copy(path: &Path, copies: Option<&Path>) -> Option<File> {
 
 /// Whether cron runs on the system below `root`.
 pub fn is_running(root: &Path) -> bool {
-    let name_of = |file: &str| {
-        let pid: u32 = fs::read_to_string(root.join(file)).ok()?.trim().parse().ok()?;
-        fs::read_to_string(root.join(format!("proc/{pid}/comm"))).ok()
-    };
-    PID_FILES.into_iter().filter_map(name_of).any(|name| ["cron", "crond"].contains(&name.trim()))
+    let name_of = |pid: u32| fs::read_to_string(root.join(format!("proc/{pid}/comm"))).ok();
+    recorded_pids(root).filter_map(name_of).any(|name| ["cron", "crond"].contains(&name.trim()))
+}
+
+/// Whether it is certain that nothing runs the crontabs of the system below `root`.
+#[doc(hidden)]
+pub fn is_gone(root: &Path) -> bool {
+    // With the mount option hidepid, only root sees the processes of others.
+    let may_be_hidden = !root.join("proc/1").exists() && recorded_pids(root).next().is_some();
+    let has_generator = GENERATORS.iter().any(|path| root.join(path).exists());
+    !is_running(root) && !may_be_hidden && !has_generator
+}
+
+fn recorded_pids(root: &Path) -> impl Iterator<Item = u32> {
+    let read = |file: &str| fs::read_to_string(root.join(file)).ok()?.trim().parse().ok();
+    PID_FILES.into_iter().filter_map(read)
 }
 
 #[cfg(test)]
@@ -119,6 +138,29 @@ mod tests {
                 wanted,
                 "{process} {name} {mode:o} {text}"
             );
+        }
+    }
+
+    #[test]
+    fn cron_is_gone_only_if_that_is_certain() {
+        let pid = ("run/crond.pid", "7\n");
+        let init = ("proc/1/comm", "systemd\n");
+        for (files, wanted) in [
+            (&[init][..], true),
+            (&[init, pid], true),
+            (&[init, pid, ("proc/7/comm", "sshd\n")], true),
+            (&[init, pid, ("proc/7/comm", "crond\n")], false),
+            (&[init, (GENERATORS[1], "")], false),
+            (&[pid], false),
+            (&[], true),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            for (path, text) in files {
+                let path = root.path().join(path);
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                fs::write(&path, text).unwrap();
+            }
+            assert_eq!(is_gone(root.path()), wanted, "{files:?}");
         }
     }
 

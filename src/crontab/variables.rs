@@ -9,7 +9,7 @@ use bellwether_job::spec::SPEC_MAX_BYTES;
 use super::line::{DEBIAN_TEXT_MAX_BYTES, Variable};
 use super::types::{Dialect, ImportRules, has_session};
 
-const STANDARD_SHELL: &str = "/bin/sh";
+pub(super) const STANDARD_SHELL: &str = "/bin/sh";
 
 /// The entries of a job file.
 pub(super) type Keys = Vec<(String, String)>;

@@ -19,6 +19,8 @@ impl Gate {
     /// What the delivery of callbacks needs: more than ten retries, `finalCode`, `redirects`,
     /// signatures, tokens for URLs, and a change that withdraws a call.
     pub const CALLBACKS: Self = Self { schema: 12 };
+    /// The job of an edited crontab line is recognised without the `if` around its guard.
+    pub const LINE_GUARDS: Self = Self { schema: 12 };
 
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }

@@ -23,6 +23,8 @@ mod error;
 mod feature;
 pub mod fields;
 pub mod format;
+#[doc(hidden)]
+pub mod guard;
 mod lock;
 mod mask;
 mod new;

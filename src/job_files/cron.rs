@@ -1,17 +1,31 @@
 //! Turns a file in the format of `/etc/cron.d` into the sections of a job file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::Map;
 
 use bellwether_job::format::file::{FileJob, add};
 
-use super::CheckedFile;
+use super::{CheckedFile, Trap};
 use bellwether_crontab::files::installed_dialect;
 use bellwether_crontab::names::{JobNames, short_hash};
+use bellwether_crontab::read::read_lines;
 use bellwether_crontab::session::{StricterUmasks, session_env};
-use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark, read_crontab};
+use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark};
+
+const AT_BOOT: &str =
+    "@reboot runs nowhere, though the other lines do; move this line to cron or to systemd";
+
+/// What a node adds to the lines of its crontabs.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct LineOptions {
+    /// The umasks that cron would give them.
+    pub umasks: StricterUmasks,
+    /// The setting `follow-cron`.
+    pub follows_cron: bool,
+}
 
 /// How the cron of this host would read such a file.
 pub fn rules_of_host() -> ImportRules {
@@ -47,13 +61,16 @@ pub(super) fn sections(
     bytes: &[u8],
     file_name: &str,
     rules: &ImportRules,
-    umasks: &StricterUmasks,
+    options: &LineOptions,
     found: &mut CheckedFile,
 ) -> Vec<FileJob> {
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    let crontab = read_crontab(bytes, rules);
+    let crontab = read_lines(bytes, rules, options.follows_cron);
+    let at_boot = BTreeSet::from_iter(crontab.boot_units.iter().map(|(line, _)| *line));
     for Remark { line, text, is_left_out, is_comment } in crontab.remarks {
-        if is_left_out && !is_comment {
+        if is_left_out && options.follows_cron && at_boot.contains(&line) {
+            found.traps.push(Trap { error: (line, AT_BOOT.into()), job_without_shell: None });
+        } else if is_left_out && !is_comment {
             found.errors.push((line, text));
         } else if !is_comment {
             found.warnings.push((line, text));
@@ -67,7 +84,10 @@ pub(super) fn sections(
         let former_name = Some(former).filter(|former| *former != name);
         let mut keys = Map::from_iter([("name".to_owned(), name.into())]);
         if job.takes_umask(rules) {
-            job.umask = umasks.of(&job.user);
+            job.umask = options.umasks.of(&job.user);
+        }
+        if options.follows_cron {
+            job.follow_cron();
         }
         for (key, value) in job.entries() {
             found.errors.extend(add(&mut keys, key, value).err().map(|why| (job.line, why)));

@@ -28,10 +28,9 @@ use bellwether_sys::user;
 use super::cron::umasks_of_host;
 use super::misnamed::{has_jobs, is_set_aside};
 use super::watch::Fingerprint;
-use super::{CheckedFile, FileKind, IS_EMPTY, check_with, located, rules_of_host};
+use super::{CheckedFile, FileKind, IS_EMPTY, LineOptions, check_with, located, rules_of_host};
 use bellwether_crontab::CrontabKind;
 use bellwether_crontab::files::ignored_name;
-use bellwether_crontab::session::StricterUmasks;
 
 /// Largest file, in bytes.
 pub const FILE_MAX_BYTES: u64 = 1 << 20;
@@ -48,6 +47,8 @@ pub struct JobDirs {
     pub(super) jobs: Option<PathBuf>,
     /// The `cron-dir`.
     pub cron: Option<PathBuf>,
+    /// The setting `follow-cron`.
+    pub follows_cron: bool,
 }
 
 /// What was found in them.
@@ -61,7 +62,7 @@ pub struct Reading {
     unterminated: BTreeSet<u64>,
     /// The only such files that may be taken; `None` if all may.
     confirmed: Option<BTreeSet<u64>>,
-    umasks: StricterUmasks,
+    options: LineOptions,
     /// Why files or jobs were not taken.
     pub errors: Vec<FileProblem>,
     /// The files that are passed over because of their names, or because they are empty.
@@ -103,6 +104,7 @@ impl JobDirs {
         Self {
             jobs: settings.jobs_dir.as_ref().map(whole),
             cron: settings.cron_dir.as_ref().map(whole),
+            follows_cron: settings.follows_cron,
         }
     }
 
@@ -140,7 +142,8 @@ impl JobDirs {
         }
         if let Some(dir) = &self.cron {
             let rules = rules_of_host();
-            reading.umasks = umasks_of_host(&rules);
+            reading.options =
+                LineOptions { umasks: umasks_of_host(&rules), follows_cron: self.follows_cron };
             reading.add_directory(dir, FileKind::Cron(&rules), node, context);
         }
         if !reading.files.is_valid() {
@@ -218,7 +221,7 @@ impl Reading {
                 let source = Source { node: node.into(), path: text };
                 self.add_file(
                     &path,
-                    check_with(&bytes, &source, kind, &self.umasks, context),
+                    check_with(&bytes, &source, kind, &self.options, context),
                     source,
                 );
             }

@@ -21,9 +21,8 @@ use bellwether_job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJo
 use serde_json::{Map, Value};
 
 use bellwether_crontab::ImportRules;
-use bellwether_crontab::session::StricterUmasks;
 
-pub use cron::{is_crontab, rules_of_host};
+pub use cron::{LineOptions, is_crontab, rules_of_host};
 
 /// What is wrong with an empty file of a node. A failed copy or template leaves one.
 const IS_EMPTY: &str = "is empty, so it defines no job; restore it, remove it, or add a comment";
@@ -75,15 +74,16 @@ pub fn check(
     kind: FileKind<'_>,
     context: &Context<'_>,
 ) -> CheckedFile {
-    check_with(bytes, source, kind, &StricterUmasks::default(), context)
+    check_with(bytes, source, kind, &LineOptions::default(), context)
 }
 
-/// Like [`check`], with the `umasks` for the lines of a crontab.
-fn check_with(
+/// Like [`check`], with the `options` for the lines of a crontab.
+#[doc(hidden)]
+pub fn check_with(
     bytes: &[u8],
     source: &Source,
     kind: FileKind<'_>,
-    umasks: &StricterUmasks,
+    options: &LineOptions,
     context: &Context<'_>,
 ) -> CheckedFile {
     let mut checked = CheckedFile::default();
@@ -98,7 +98,7 @@ fn check_with(
             Vec::new()
         }
         FileKind::Cron(rules) => {
-            cron::sections(bytes, source.file_name(), rules, umasks, &mut checked)
+            cron::sections(bytes, source.file_name(), rules, options, &mut checked)
         }
         FileKind::Applied | FileKind::Jobs => {
             let (jobs, errors) = parse_partly(bytes);

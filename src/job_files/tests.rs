@@ -8,6 +8,7 @@ use bellwether_job::testing::context;
 use super::directories::{ENTRIES_MAX, JobDirs, Reading};
 use super::*;
 use bellwether_crontab::Dialect;
+use bellwether_crontab::session::StricterUmasks;
 
 fn debian() -> ImportRules {
     cron::rules_of(Dialect::Debian)
@@ -146,6 +147,52 @@ fn a_line_keeps_its_name_unless_it_runs_something_else() {
 }
 
 #[test]
+fn following_cron_changes_what_a_line_does_and_not_its_name() {
+    let rules = debian();
+    let source = Source { node: "n".into(), path: "/d/shop".into() };
+    let guard = "@daily root [ -x a ] && a";
+    let wrapped = "if [ -x a ]; then a; else [ $? = 1 ]; fi";
+    for (text, released, following) in [
+        ("@daily root a", "Latest 60 a", "Skip 300 a"),
+        ("BELLWETHER_CATCHUP=all|@daily root a", "All 60 a", "All 60 a"),
+        ("BELLWETHER_CATCHUP=latest|@daily root a", "Latest 60 a", "Latest 60 a"),
+        ("BELLWETHER_CATCHUP=skip|@daily root a", "Skip 300 a", "Skip 300 a"),
+        ("@daily root a|BELLWETHER_CATCHUP=all", "Latest 60 a", "Skip 300 a"),
+        ("BELLWETHER_CATCHUP=yes|@daily root a", "error", "error"),
+        ("@reboot root b|@daily root a", "error, Latest 60 a", "trap, Skip 300 a"),
+        (guard, "remark, Latest 60 [ -x a ] && a", &format!("Skip 300 {wrapped}")),
+        (
+            &format!("SHELL=/bin/tcsh|{guard}"),
+            "remark, Latest 60 [ -x a ] && a",
+            "remark, Skip 300 [ -x a ] && a",
+        ),
+        (
+            &format!("{guard} && b"),
+            "remark, Latest 60 [ -x a ] && a && b",
+            "remark, Skip 300 [ -x a ] && a && b",
+        ),
+        ("@daily root a &>b", "remark, Latest 60 a &>b", "remark, Skip 300 a &>b"),
+        ("SHELL=/bin/bash|@daily root a &>b", "Latest 60 a &>b", "Skip 300 a &>b"),
+    ] {
+        let bytes = format!("{text}|").replace('|', "\n").into_bytes();
+        let mut names = Vec::new();
+        for (follows_cron, wanted) in [(false, released), (true, following)] {
+            let options = LineOptions { follows_cron, ..LineOptions::default() };
+            let found = check_with(&bytes, &source, FileKind::Cron(&rules), &options, &context());
+            let mut parts = vec!["error".to_owned(); found.errors.len()];
+            parts.extend(vec!["trap".to_owned(); found.traps.len()]);
+            parts.extend(vec!["remark".to_owned(); found.warnings.len()]);
+            for (_, Spec { catchup, start_deadline, command, .. }) in &found.jobs {
+                parts.push(format!("{catchup:?} {} {command}", start_deadline.as_secs()));
+            }
+            assert_eq!(parts.join(", "), wanted, "{text}: {found:#?}");
+            names.push(Vec::from_iter(found.jobs.into_iter().map(|(_, spec)| spec.name)));
+        }
+        assert_eq!(names[0], names[1], "{text}");
+    }
+}
+
+#[test]
 fn the_source_of_a_job_says_whether_its_file_is_a_crontab() {
     let rules = cron::rules_of(Dialect::Cronie);
     let cron = FileKind::Cron(&rules);
@@ -179,7 +226,7 @@ fn a_crontab_is_told_from_a_job_file() {
 #[test]
 fn a_directory_with_too_many_entries_keeps_its_jobs() {
     let dir = tempfile::tempdir().unwrap();
-    let dirs = JobDirs { jobs: Some(dir.path().into()), cron: None };
+    let dirs = JobDirs { jobs: Some(dir.path().into()), ..JobDirs::default() };
     for number in 0..=ENTRIES_MAX {
         if number == ENTRIES_MAX {
             assert!(dirs.read("n", None, &context()).files.is_empty());
@@ -195,7 +242,7 @@ fn a_directory_with_too_many_entries_keeps_its_jobs() {
 fn a_file_that_ends_within_a_line_is_taken_only_at_a_reload() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.conf");
-    let dirs = JobDirs { jobs: Some(dir.path().into()), cron: None };
+    let dirs = JobDirs { jobs: Some(dir.path().into()), ..JobDirs::default() };
     let mut reading = Reading::default();
     for (command, is_reload, is_taken) in [
         ("rm -r /srv/tmp\n", false, true),
@@ -237,7 +284,8 @@ fn a_line_gets_the_umask_of_cron_where_that_is_stricter_and_keeps_its_name() {
     ] {
         write("etc/login.defs", &format!("UMASK {mask}\nUSERGROUPS_ENAB yes\n"));
         let umasks = StricterUmasks::read(root.path(), Dialect::Debian);
-        let (_, spec) = &check_with(text.as_bytes(), &source, kind, &umasks, &context()).jobs[0];
+        let options = LineOptions { umasks, follows_cron: false };
+        let (_, spec) = &check_with(text.as_bytes(), &source, kind, &options, &context()).jobs[0];
         assert_eq!(spec.command, wanted, "{mask}: {text}");
         assert_eq!(spec.name, checked(text, kind).jobs[0].1.name, "{mask}: {text}");
     }

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Takes the same work through the same events under cron, a timer and bellwether, and compares the
-# results with the table in the manual. Runs in the machine of machine.sh, whose argument is the
-# number of reboots so far, and sets its clock. The directory has cron.md, old.deb and new.deb.
+# Takes the same work through the same events under cron, a timer, a job file and a moved line, and
+# compares the results with the table in the manual. Runs in the machine of machine.sh, whose argument
+# is the number of reboots so far, and sets its clock. The directory has cron.md, old.deb and new.deb.
 # needs: MACHINE_PACKAGES=cron,jq
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
@@ -25,7 +25,7 @@ files   | typo     | mistype | runs( the old.*)? | typo.conf:2       | a schedul
 files   | misnamed | misname | runs              | misnamed.conf.txt | a new file has .txt after its name
 files   | stranger | orphan  | runs( the old.*)? | ghost             | the user does not exist
 upgrade | upgrade  | :       | runs              | upgrade.*missed   | the scheduler is upgraded across a due time
-reboot  | asleep   | :       | runs              | asleep.*missed    | the machine is off at a daily time
+reboot  | asleep   | :       | runs              | asleep.*missed    | the machine is off for a minute at a daily time
 full    | full     | :       | runs              | more runs         | root fills the disk and keeps writing, and a job is due that cleans it
 forward | forward  | :       | runs              | forward.*missed   | the clock is set forward by an hour, across a daily time
 back    | back     | :       | runs              | the clock shows   | the clock is set back by a minute, over a daily time that has run
@@ -41,10 +41,16 @@ each() {
     done
 }
 
-# write NAME VERSION [MINUTE [HOUR [USER]]]: the same work for all three. The command comes last.
+# The name of the moved line and its file. No search for the job file finds it.
+cipher() { tr '[:lower:]' n-za-m <<<"$1"; }
+moved() { echo "/etc/bellwether/cron.d/$(cipher "$1")"; }
+
+# write NAME VERSION [MINUTE [HOUR [USER]]]: the same work for all four. The command comes last.
 write() {
     local minute=${3:-*} hour=${4:-*} user=${5:-admin} witness=/usr/local/bin/witness
     echo "$minute $hour * * * $user $witness $1.cron $2" >"/etc/cron.d/$1"
+    printf '%s\n' '# Name: line' "$minute $hour * * * ${user/ghost/phantom} $witness $1.moved $2" \
+        >"$(moved "$1")"
     printf '%s\n' '[Timer]' "OnCalendar=$hour:$minute:00" Persistent=true AccuracySec=1s \
         '[Install]' WantedBy=timers.target >"$units/$1.timer"
     printf '%s\n' '[Service]' Type=oneshot "User=$user" "ExecStart=$witness $1.timer $2" \
@@ -60,20 +66,22 @@ tell() { { systemctl daemon-reload && systemctl restart "$1.timer"; } 2>/dev/nul
 
 add() { write "$1" new; }
 change() { write "$1" new; }
-remove() { rm "/etc/cron.d/$1" "$units/$1".{timer,service} "$jobs/$1.conf"; }
+remove() { rm "/etc/cron.d/$1" "$units/$1".{timer,service} "$jobs/$1.conf" "$(moved "$1")"; }
 finish() { write "$1" new && tell "$1"; }
 mistype() { write "$1" new 61 && tell "$1"; }
 orphan() { write "$1" new '*' '*' ghost && tell "$1"; }
 
 halve() {
     write "$1" new
-    truncate -s -2 "/etc/cron.d/$1" "$units/$1.service" "$jobs/$1.conf"
+    truncate -s -2 "/etc/cron.d/$1" "$units/$1.service" "$jobs/$1.conf" "$(moved "$1")"
     tell "$1"
 }
 
 misname() {
     write "$1" new
-    for file in "/etc/cron.d/$1" "$units/$1.timer" "$jobs/$1.conf"; do mv "$file" "$file.txt"; done
+    for file in "/etc/cron.d/$1" "$units/$1.timer" "$jobs/$1.conf" "$(moved "$1")"; do
+        mv "$file" "$file.txt"
+    done
     tell "$1"
 }
 
@@ -101,24 +109,33 @@ result() {
 is_notified() {
     tail -n "+$((notices + 1))" $seen/notices | jq -r '.jobs[]? // . |
         select(.event | test("recovery|resolved") | not) | "\(.job_name) \(.text)"' |
-        grep "\b$1\.\(conf\|$HOSTNAME\)${also:+\\|$also}" >/dev/null
+        grep "$1${also:+\\|$also}" >/dev/null
 }
 
 broken() { echo "$*" | tee -a /run/broken; }
 
+# told SUBJECT CAUSE: whether a notification has the first pattern, and status the second.
+told() {
+    ! is_notified "$1" || printf ', notifies'
+    ! grep -q "$2" /run/status || printf ', shows why'
+}
+
 judge() {
-    local name=$1 work="^($3)\$" cause=$4 event=$5 cron timer ours told=
+    local name=$1 work="^($3)\$" cause=$4 event=$5 cron timer job line line_cause cell
     cron=$(result "$name.cron")
     timer=$(result "$name.timer")
-    ours=$(result "$name.bellwether")
-    ! is_notified "$name" || told=', notifies'
-    ! grep -q "$cause" /run/status || told+=', shows why'
-    echo "| $event | $cron | $timer | $ours$told |" | tee -a /run/table
-    if [[ $cron =~ $work || $timer =~ $work ]]; then
-        [[ $ours =~ $work || $told == ', notifies, shows why' ]] ||
-            broken "$event: bellwether neither does the work nor tells why"
-    fi
-    [ "$ours" != 'runs twice' ] || broken "$event: bellwether runs twice"
+    job=$(result "$name.bellwether")$(told "\b$name\.\(conf\|$HOSTNAME\)" "$cause")
+    line_cause=${cause/.conf/}
+    line_cause=${line_cause/ghost/phantom}
+    line=$(result "$name.moved")$(told "$(cipher "$name")" "${line_cause/$name/$(cipher "$name")}")
+    echo "| $event | $cron | $timer | $job | $line |" | tee -a /run/table
+    for cell in "$job" "$line"; do
+        if [[ $cron =~ $work || $timer =~ $work ]]; then
+            [[ ${cell%%,*} =~ $work || $cell == *', notifies, shows why' ]] ||
+                broken "$event: bellwether neither does the work nor tells why"
+        fi
+        [ "${cell%%,*}" != 'runs twice' ] || broken "$event: bellwether runs twice"
+    done
 }
 
 begin() {
@@ -163,7 +180,7 @@ SCRIPT
     chmod 755 /usr/local/bin/{witness,recipient}
     check "install" dpkg -i old.deb
     echo 'notify-command = /usr/local/bin/recipient' >>/etc/bellwether/bellwether.conf
-    echo 'users = admin, ghost' >>/etc/bellwether/launcher.conf
+    echo 'users = admin, ghost, phantom' >>/etc/bellwether/launcher.conf
     for name in cron bellwether; do
         mkdir $units/$name.service.d
         printf '%s\n' '[Service]' TimeoutStartSec=300 \
@@ -207,7 +224,7 @@ next=$(minute_after 1)
 sleep_until $((next + 10))
 observe "$start" 1 $((next - start))
 for name in "${working[@]}"; do
-    for file in "$name".{cron,timer,bellwether}; do
+    for file in "$name".{cron,timer,bellwether,moved}; do
         check "$file works before its event" \
             test "$(from=$next count=1 slack=0 result "$file")" = 'runs the old command'
     done
@@ -235,6 +252,7 @@ step "seconds until a changed file takes effect: $(xargs </tmp/delays)"
 begin upgrade "an upgrade"
 # With a missing user in the policy, an upgrade leaves the old agent running.
 useradd ghost
+useradd phantom
 touch /run/hold
 dpkg -i new.deb >/dev/null &
 upgrading=$!
@@ -276,7 +294,7 @@ rm /filler
 until_true 90 "the agent has space" fails prints 'more runs' bellwether status
 
 # When the clock is set back, a job of each minute rightly goes on.
-for file in "$seen"/*.bellwether; do
+for file in "$seen"/*.{bellwether,moved}; do
     [ -z "$(awk 'minutes[int($1 / 60)]++' "$file")" ] || broken "$file has two runs in a minute"
 done
 
@@ -289,7 +307,7 @@ sleep_until $((due + 42))
 observe $((start + 1800)) 1 $((due - start))
 
 begin back "the clock is set back"
-for file in back.{cron,timer,bellwether}; do check "$file has run" test -s "$seen/$file"; done
+for file in back.{cron,timer,bellwether,moved}; do check "$file has run" test -s "$seen/$file"; done
 # Status warns while the clock is more than ten seconds behind the newest record. So that this does not
 # depend on when the last run has ended, there is a record now, and the clock then gets to pass it.
 check "a record" bellwether run -f "delay.$HOSTNAME"

@@ -107,6 +107,16 @@ impl JobFiles {
         self.dirs.cron.as_deref()
     }
 
+    /// The setting `follow-cron`.
+    pub(super) fn follows_cron(&self) -> bool {
+        self.dirs.follows_cron
+    }
+
+    /// Whether a file in `cron-dir` defines a job.
+    pub(super) fn has_crontabs(&self) -> bool {
+        self.reading.jobs().any(|(path, ..)| !is_job_file(Path::new(path)))
+    }
+
     /// Finds the problems that the enabled jobs have on a host with these `facts`, and adds the
     /// lines of the crontabs to them. Equal lines in one file are taken to be meant.
     pub(super) fn check_jobs(&mut self, facts: &mut HostFacts) -> &[(String, Finding)] {

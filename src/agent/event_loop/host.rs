@@ -5,6 +5,7 @@
 
 use std::os::fd::AsRawFd;
 use std::path::Path;
+use std::time::Duration;
 
 use mio::Interest;
 use mio::unix::SourceFd;
@@ -13,6 +14,7 @@ use bellwether_api::SocketRole;
 use bellwether_api::host::ProblemKind;
 use bellwether_base::codec::Codec;
 use bellwether_base::rng::stable_hash;
+use bellwether_base::time::Mono;
 use bellwether_core::problems::{HostFacts, HostReport, warning};
 use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_node::Input;
@@ -20,7 +22,7 @@ use bellwether_sys::watch::DirWatch;
 
 use super::{Agent, HOST};
 use crate::{Account, AgentSettings};
-use bellwether_crontab::running::{is_running, running_lines};
+use bellwether_crontab::running::{is_gone, is_running, running_lines, system_lines};
 use bellwether_timers::lookup::UnitPath;
 
 /// It exists if systemd has started the system: sd_booted(3).
@@ -34,6 +36,9 @@ const WATCHED_DIRS: [&str; 6] = [
     "/usr/lib/systemd/system",
     SYSTEMD_DIR,
 ];
+
+/// Cron may be away at one check, for a restart or early in a boot, but not at two.
+const CRON_GONE_AFTER: Duration = Duration::from_secs(90);
 
 /// A running agent keeps its former values after these, but a new one has none.
 const FATAL_AT_START: [ProblemKind; 4] = [
@@ -49,6 +54,8 @@ pub(super) struct HostWatch {
     watch: Option<DirWatch>,
     /// The user with the role `proxy`, as the settings name it.
     pub(super) proxy_user: Option<String>,
+    /// When cron was last seen. At first that is the boot, so that a restart ends no problem.
+    cron_seen: Mono,
 }
 
 impl HostWatch {
@@ -59,7 +66,7 @@ impl HostWatch {
                 proxy_user = Some(name.clone());
             }
         }
-        Self { watch: None, proxy_user }
+        Self { watch: None, proxy_user, cron_seen: Mono(0) }
     }
 }
 
@@ -93,6 +100,10 @@ impl Agent<'_> {
             }
             findings.push(finding.clone());
         }
+        self.find_line_without_cron(&mut facts);
+        if self.expects_cron() {
+            findings.extend(facts.check_cron());
+        }
         let tokens = self.token_file.is_some().then(|| self.hash_of_tokens());
         let report = HostReport { findings, tokens, facts, ..HostReport::default() }.limited();
         // The other causes have codes of their own.
@@ -110,6 +121,31 @@ impl Agent<'_> {
         self.report(ProblemKind::TimerActive, timers);
         self.report(ProblemKind::Standing, others);
         self.input(Input::Host(Box::new(report)));
+    }
+
+    /// Adds a line that nothing runs to `facts`, which must have the lines in `cron-dir`.
+    fn find_line_without_cron(&mut self, facts: &mut HostFacts) {
+        let root = Path::new("/");
+        if !is_gone(root) {
+            self.host.cron_seen = self.now.mono;
+        }
+        if self.now.mono.since(self.host.cron_seen) < CRON_GONE_AFTER {
+            return;
+        }
+        let mut lines = system_lines(root, self.files.cron_dir());
+        lines.retain(|(line, _)| facts.cron_lines.iter().all(|(own, _)| own != line));
+        // Those of /etc/crontab come last, and matter most.
+        if let Some((_, place)) = lines.pop() {
+            facts.note_line_without_cron(place);
+        }
+    }
+
+    /// Whether the settings say that this host must keep its cron. Only the leader knows the jobs
+    /// that say so too. A host that has never had cron has `/etc/cron.d`, but no `/etc/crontab`.
+    fn expects_cron(&self) -> bool {
+        let moved = self.node.host().policy().and_then(|policy| policy.moved_lines.as_ref());
+        let has_lines = self.files.has_crontabs() || moved.is_some_and(|lines| !lines.is_empty());
+        self.files.follows_cron() && has_lines && Path::new("/etc/crontab").exists()
     }
 
     fn hash_of_tokens(&self) -> u64 {

@@ -228,8 +228,9 @@ impl Imported {
         if self.files_left_out > 0 {
             left_out += &format!(" and {}", counted(self.files_left_out, "file"));
         }
-        let advice = "; cron still runs its lines. To move them without a double run: bellwether \
-                      migrate cron";
+        let advice = "; cron still runs its lines. Unlike cron, the jobs catch up, unless the \
+                      crontab has BELLWETHER_CATCHUP=skip. To move the lines without a double \
+                      run: bellwether migrate cron";
         let advice = match Vec::from_iter(&self.migrations)[..] {
             [] => String::new(),
             [Some(arguments)] => format!("{advice}{arguments}"),

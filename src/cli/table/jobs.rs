@@ -646,7 +646,8 @@ standard input:
   crontab -l | bellwether import crontab - > jobs.conf
   bellwether import crontab --system > system.conf
 
-Cron continues to run its lines. To move them without a double run, use migrate cron.
+Cron continues to run its lines. To move them without a double run, use migrate cron. Unlike
+moved lines, these jobs catch up after an outage, except below BELLWETHER_CATCHUP=skip.
 
 Each line is read as cron reads it, and what cron does not run is left out. For example, Debian's
 cron ignores a whole file that has a syntax error or lacks the last newline. In a file that may be
@@ -698,8 +699,11 @@ each other. To replace an earlier import, use job apply with --set and --prune."
         .help(
             "Turns the lines of your crontab into jobs, and comments them out. FILE is
 /etc/crontab or a file in /etc/cron.d. The jobs keep cron's user, host, time zone, environment and
-mail. No due time runs twice or is left out. The command first shows its plan and tries a run as
-each user. After an interruption, repeat it:
+mail. Like cron, they catch nothing up, except below BELLWETHER_CATCHUP=latest or all. Keep cron for
+the files of packages and for @reboot.
+
+No due time runs twice or is left out. The command first shows its plan and tries a run as each
+user. After an interruption, repeat it at once:
   sudo bellwether migrate cron --all --dry-run
   sudo bellwether migrate cron --all",
         )

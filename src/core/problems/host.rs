@@ -1,5 +1,6 @@
 //! What a node knows about its host, and what that means for a job.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use bellwether_base::codec::{Codec, fields};
@@ -8,7 +9,7 @@ use bellwether_base::exec::unit::timer_warning;
 use bellwether_base::rng::stable_hash;
 use bellwether_cron as cron;
 use bellwether_job::shell_words::{after_umask, command_words};
-use bellwether_job::{DefinitionError, Executor, Shell, Spec};
+use bellwether_job::{DefinitionError, Executor, Shell, Spec, guard};
 
 use crate::store::{Finding, ProblemCause, ProblemSubject};
 
@@ -20,14 +21,30 @@ pub const CRON_LINES_MAX: usize = 1_000;
 pub const REPORT_MAX_BYTES: usize = 768 << 10;
 
 /// Variables that do not make the work of a command another one.
-const COMMON_VARIABLES: [&str; 9] =
-    ["HOME", "LANG", "LANGUAGE", "LOGNAME", "MAILFROM", "MAILTO", "PATH", "SHELL", "USER"];
+const COMMON_VARIABLES: [&str; 10] = [
+    CATCHUP_VARIABLE,
+    "HOME",
+    "LANG",
+    "LANGUAGE",
+    "LOGNAME",
+    "MAILFROM",
+    "MAILTO",
+    "PATH",
+    "SHELL",
+    "USER",
+];
+/// The variable of a crontab that sets `catchup` for the lines below it.
+#[doc(hidden)]
+pub const CATCHUP_VARIABLE: &str = "BELLWETHER_CATCHUP";
+/// In [`HostFacts::cron_lines`], it marks a line that runs nowhere. An older leader takes it for
+/// the hash of a line that no job has.
+const WITHOUT_CRON: u64 = 0;
 
 /// What decides whether a job can run on a host, and runs only once there.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct HostFacts {
     /// The [`cron_line`] and the `PATH:LINE` of each line in `cron-dir`, and of those that a
-    /// running cron has in `/etc`.
+    /// running cron has in `/etc`. See also [`HostFacts::note_line_without_cron`].
     pub cron_lines: Vec<(u64, String)>,
     /// `None` if they are not known.
     pub units: Option<UnitFiles>,
@@ -124,6 +141,25 @@ impl HostFacts {
     /// The problem of the jobs that name neither a user nor a unit.
     pub fn check_default_user(&self) -> Option<Finding> {
         self.check(&ProblemSubject::User(String::new()))
+    }
+
+    /// Notes that cron is gone, and that nothing else runs its line at `place`.
+    pub fn note_line_without_cron(&mut self, place: String) {
+        self.cron_lines.insert(0, (WITHOUT_CRON, place));
+    }
+
+    /// The problem of a host that must keep its cron, if that is gone.
+    pub fn check_cron(&self) -> Option<Finding> {
+        let (_, place) = self.cron_lines.iter().find(|(line, _)| *line == WITHOUT_CRON)?;
+        let message = format!(
+            "cron does not run, so the lines that have stayed with it run nowhere, such as \
+             {place}; install and start cron, or see \"bellwether migrate cron --all --check\""
+        );
+        Some(Finding::new(
+            ProblemCause::FileNotRead,
+            ProblemSubject::file("/etc/crontab"),
+            &message,
+        ))
     }
 
     /// The problem if every writer can choose `proxy`, the user of the sign-on proxy. `any_writer`
@@ -235,7 +271,7 @@ pub fn cron_line<'a>(
     env: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> u64 {
     let schedule = cron::parse(schedule).map_or_else(|_| schedule.to_owned(), |it| it.to_string());
-    let mut text = format!("{user}\n{schedule}\n{}", essence(command));
+    let mut text = format!("{user}\n{schedule}\n{}", original_command(command));
     let tells_apart = |name: &str| !COMMON_VARIABLES.contains(&name) && !name.starts_with("LC_");
     for (name, value) in BTreeSet::from_iter(env.filter(|(name, _)| tells_apart(name))) {
         text += &format!("\n{name}={value}");
@@ -249,8 +285,13 @@ pub fn cron_line_of(spec: &Spec) -> u64 {
     cron_line(&spec.run_as_user, &spec.schedule, &spec.command, env)
 }
 
-/// `command` without what a job may have got in addition to its line: the umask of cron, and an end
-/// that ignores the exit code.
+/// A text that is the same for the command of a line of cron, and for that of its job.
+#[doc(hidden)]
+pub fn original_command(command: &str) -> Cow<'_, str> {
+    guard::unwrapped(essence(command))
+}
+
+/// `command` without the umask of cron, and without an end that ignores the exit code.
 pub fn essence(command: &str) -> &str {
     let mut command = command.trim_end();
     while let Some(rest) = after_umask(command) {

@@ -11,7 +11,7 @@ use bellwether_base::exec::crontab::moved_line;
 use bellwether_base::ident::JobId;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
-use bellwether_job::fields::recipient::{CRONTAB_KEY, LINE_KEY};
+use bellwether_job::fields::recipient::{BESIDE_CRON, CRONTAB_KEY, LINE_KEY};
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{Spec, SpecReader};
 
@@ -26,6 +26,8 @@ const MOVE_SETTLES_IN: Duration = Duration::from_secs(120);
 struct Needs {
     tags: Texts,
     subjects: Vec<ProblemSubject>,
+    /// Whether the jobs have [`BESIDE_CRON`].
+    expects_cron: bool,
 }
 
 impl Needs {
@@ -107,7 +109,8 @@ impl NeedIndex {
         }
         subjects.extend(spec.metadata.get(CRONTAB_KEY).map(|it| ProblemSubject::crontab(it)));
         subjects.extend(node_count(&spec).map(ProblemSubject::NodeCount));
-        let needs = Needs { tags: spec.tags, subjects };
+        let expects_cron = spec.metadata.contains_key(BESIDE_CRON.0);
+        let needs = Needs { tags: spec.tags, subjects, expects_cron };
         let needs = match self.groups.get_key_value(&needs) {
             Some((shared, _)) => Rc::clone(shared),
             None => Rc::new(needs),
@@ -149,11 +152,17 @@ impl NeedIndex {
         {
             for subject in &needs.subjects {
                 if let ProblemSubject::Crontab(origin) = subject {
+                    if !origin.strip_prefix(&member.name).is_some_and(|it| it.starts_with(':')) {
+                        continue;
+                    }
+                    if needs.expects_cron {
+                        findings.extend(facts.check_cron());
+                    }
                     let all = jobs.iter().filter_map(|id| state.job(*id));
                     let settled = all.filter(|job| job.updated + MOVE_SETTLES_IN <= now);
                     let lines = settled
                         .filter_map(|job| live_name(job.id).zip(self.jobs[&job.id].moved_line));
-                    findings.extend(check_crontab(member, facts, origin, lines));
+                    findings.extend(check_crontab(facts, origin, lines));
                     continue;
                 }
                 let found = match subject {
@@ -250,15 +259,13 @@ fn check_lock(state: &State, member: &Member, name: &str) -> Option<Finding> {
     Some(Finding::new(ProblemCause::LockNotShared, subject, &message))
 }
 
-/// The problem of those jobs whose comment the crontab `origin` lacks, if that is one of `member`.
-/// `lines` has the name and the [`moved_line`] of each job.
+/// The problem of those jobs whose comment the crontab `origin` lacks. `lines` has the name and
+/// the [`moved_line`] of each job.
 fn check_crontab<'a>(
-    member: &Member,
     facts: &HostFacts,
     origin: &str,
     lines: impl Iterator<Item = (&'a str, u64)>,
 ) -> Option<Finding> {
-    origin.strip_prefix(&member.name)?.strip_prefix(':')?;
     let comments = facts.policy.as_ref()?.moved_lines.as_ref()?;
     let message = "the moved line is back, or its comment or a variable has changed, and the job \
                    runs as before; run \"bellwether migrate cron --all --check\" there, or remove \

@@ -134,6 +134,14 @@ fn a_report_is_cut_to_what_the_leader_accepts() {
 }
 
 #[test]
+fn a_line_and_its_job_have_the_same_hash() {
+    let hash = |command, env: &[_]| cron_line("a", "@daily", command, env.iter().copied());
+    let job = "umask 002; if [ -x a ]; then a; else [ $? = 1 ]; fi";
+    assert_eq!(hash("[ -x a ]  && a", &[]), hash(job, &[("BELLWETHER_CATCHUP", "all")]));
+    assert_ne!(hash("[ -x b ] && a", &[]), hash(job, &[]));
+}
+
+#[test]
 fn only_a_mask_is_taken_for_the_umask_of_cron() {
     for (command, wanted) in [
         ("umask 002; dump || true", "dump"),

@@ -124,6 +124,12 @@ settings! {
     path("cron-dir", "DIR").help(
         "Like jobs-dir, for files in the format of /etc/cron.d. Cron must not read DIR too.",
     ) => cron_dir: Option<PathBuf>;
+    flag("follow-cron").or("false").help(
+        "Whether the lines in cron-dir behave as under cron: a line that is over five minutes \
+         late is missed, a false test before && is no failure, and @reboot does not keep the other \
+         lines of its file from running. It is then a standing problem if cron is gone and its own \
+         lines run nowhere. New installations of the packages set it to true.",
+    ) => follows_cron: bool = false;
     flag("watch-files").or("false").help(
         "Whether changes in jobs-dir and cron-dir take effect without a reload. The agent looks \
          once a minute, and reads the files when they have not changed for five seconds. With \

@@ -114,6 +114,10 @@ pub const LINE_KEY: &str = "crontab_line";
 
 /// The entry of `metadata` with which `migrate cron` marks a job that is like one of `cron-dir`.
 pub const LIKE_CRON: (&str, &str) = ("crontab_alerts", "settings");
+/// The entry that says that the other lines of its host rely on cron. Jobs that were moved before
+/// 0.6.0 lack it.
+#[doc(hidden)]
+pub const BESIDE_CRON: (&str, &str) = ("crontab_beside", "cron");
 
 /// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
 /// Dkron's webhooks apply to every job, because programs keep their records by them. A job that

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::{check_command, command};
@@ -59,6 +60,9 @@ fn own_name() -> String {
 
 #[test]
 fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
+    if !has(&[Need::NoStoppedCron]) {
+        return;
+    }
     let host = Host::new();
     let user = own_name();
     check_command(&mut host.migrate(&[]), 0, &["There is no line to move from crontab of"], &[]);
@@ -138,7 +142,49 @@ fn a_moved_line_that_fails_without_output_alerts_the_recipients_in_the_settings(
 }
 
 #[test]
+fn a_moved_guard_fails_only_for_a_failure_and_is_still_known_by_its_line() {
+    if !has(&[Need::NoStoppedCron]) {
+        return;
+    }
+    let host = Host::new();
+    let rows = [
+        ("false-test", "[ -x /nowhere ] && exit 3", 0),
+        ("failed", "test -x /bin/sh && exit 1 # at night", 1),
+        ("malformed", "[ 1 -lt one ] && true", 1),
+        ("negated", "! grep -q root /etc/passwd && exit 3", 0),
+        ("true-test", "[ -d / ] && (echo a; echo b) | grep -q b", 0),
+    ];
+    let mut crontab = String::new();
+    for (name, command, _) in rows {
+        crontab += &format!("# Name: {name}\n0 3 1 1 * {command}\n");
+    }
+    crontab += "BELLWETHER_CATCHUP=all\n# Name: wanted\n0 3 1 1 * true\n";
+    fs::write(host.file("table"), &crontab).expect("room");
+    let output = host.migrate(&[]).output().expect("it starts");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("nothing is caught up") && !said.contains("exit code is 1"), "{said}");
+    assert!(said.contains("a failure without output reaches nobody"), "{said}");
+    let jobs = host.jobs();
+    assert_eq!(jobs[rows.len()]["catchup"], "all");
+    for (job, (name, _, code)) in jobs.iter().zip(rows) {
+        assert_eq!(json!([job["catchup"], job["start_deadline"]]), json!(["skip", "5m"]));
+        let name = format!("{name}.{}.n1", own_name());
+        super::check(&host.agent, &["run", &name, "-f"], code, &[], &[]);
+    }
+    check_command(&mut host.migrate(&["--check"]), 0, &["agree"], &[]);
+    let moved = host.table();
+    fs::write(host.file("table"), &crontab).expect("room");
+    check_command(&mut host.migrate(&["--check"]), 1, &["line 4: runs twice"], &[]);
+    fs::write(host.file("table"), moved).expect("room");
+    check_command(&mut host.migrate(&["--undo"]), 0, &["Moved 6 lines back"], &[]);
+    assert_eq!(host.table(), crontab);
+}
+
+#[test]
 fn a_line_that_a_job_of_the_host_runs_too_is_not_moved() {
+    if !has(&[Need::NoStoppedCron]) {
+        return;
+    }
     let host = Host::new();
     fs::write(host.file("table"), CRONTAB).expect("room");
     let job = json!({"name": "other", "schedule": "0 3 1 1 *", "command": "backup --all || true",
@@ -150,6 +196,9 @@ fn a_line_that_a_job_of_the_host_runs_too_is_not_moved() {
 
 #[test]
 fn a_line_with_another_time_runs_twice_only_beside_a_job_from_a_crontab() {
+    if !has(&[Need::NoStoppedCron]) {
+        return;
+    }
     let user = own_name();
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("shop");

@@ -3,11 +3,15 @@
 use super::baselines::FIFTH;
 use super::{agent, program};
 use crate::common::write_program;
+use bellwether_needs::{Need, has};
 use std::fs;
 use std::process::Command;
 
 #[test]
 fn a_moved_crontab_agrees_with_its_jobs_until_it_is_changed() {
+    if !has(&[Need::NoStoppedCron]) {
+        return;
+    }
     let recorded = |name: &str| fs::read_to_string(FIFTH.path(name)).expect("it was recorded");
     // Only root may check the crontab of another user.
     let id = Command::new("id").arg("-un").output().expect("it runs");

@@ -129,6 +129,7 @@ fn check_config_checks_as_the_services_would_run_or_says_that_it_has_not() {
         ("mkdir /run/data/journal", 2, "/run/data/journal: permission denied; all files"),
         ("sed -i s/--policy/--polcy/ $launcher", 2, "Unrecognized option: 'polcy'"),
         ("sed -i s/=\\ nobody/=\\ bin/ /etc/bellwether/l*", 2, "agent-user: is not the User of"),
+        ("echo data-dir = /srv >$conf", 0, "data-dir: has no effect, because the agent gets --"),
         ("echo ui = true >$conf", 0, "bellwether: warning: /etc/bellwether/bellwether.conf:1:6"),
         (&format!("{credential}/t >$conf"), 0, "bellwether.service: OK"),
         (&format!("{credential}/u >$conf"), 2, "/bellwether.service/u: cannot be read"),

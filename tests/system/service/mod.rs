@@ -6,6 +6,7 @@
 
 mod check;
 mod container;
+mod cron;
 mod host;
 mod logging;
 mod proxy;

@@ -18,11 +18,13 @@ use super::apply::{STDIN, read};
 use crate::command::CommandLine;
 use crate::print;
 use bellwether_agent::FileZones;
-use bellwether_config::World;
+use bellwether_config::{World, load};
 use bellwether_crontab::ImportRules;
 use bellwether_crontab::files::account;
 use bellwether_job_files::directories::{self, FileProblem, NOT_REGULAR, list};
-use bellwether_job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
+use bellwether_job_files::{
+    FileKind, LineOptions, check_with, is_crontab, local_context, located, rules_of_host,
+};
 
 /// Prints the errors of the files on the command line.
 pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
@@ -33,6 +35,7 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
         node,
         context: local_context(&zones, clock::now().wall),
         cron: &cron,
+        options: LineOptions { follows_cron: load::follows_cron(world), ..LineOptions::default() },
         chosen: None,
         files: 0,
         jobs: Vec::new(),
@@ -72,6 +75,7 @@ struct Checker<'a> {
     node: &'a str,
     context: Context<'a>,
     cron: &'a ImportRules,
+    options: LineOptions,
     /// What an option says about all files.
     chosen: Option<FileKind<'a>>,
     files: usize,
@@ -130,7 +134,8 @@ impl<'a> Checker<'a> {
         };
         let guess = if is_crontab(&bytes) { FileKind::Cron(self.cron) } else { FileKind::Applied };
         let source = Source { node: self.node.into(), path: path.to_string_lossy().into_owned() };
-        let mut checked = check(&bytes, &source, kind.unwrap_or(guess), &self.context);
+        let kind = kind.unwrap_or(guess);
+        let mut checked = check_with(&bytes, &source, kind, &self.options, &self.context);
         for warning in checked.warnings {
             log::warn!("{}", FileProblem::at(path, warning));
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::exec::crontab::{fingerprint, outdated_checksums};
 use bellwether_base::sort::StableSort;
-use bellwether_core::problems::essence;
+use bellwether_core::problems::original_command;
 
 use super::marker;
 use super::plan::{JobState, MovedJob, RENAMED};
@@ -36,6 +36,8 @@ pub(super) enum MismatchKind {
     Twice,
     /// The line is moved, and its job is gone or was never enabled.
     Nowhere,
+    /// The line is cron's, and cron is gone. There is no job.
+    NoCron,
     /// The job is bound to a node that does not exist.
     NoNode,
     /// The comment of a moved line was edited.
@@ -58,6 +60,9 @@ impl Mismatch {
                 "runs nowhere: the job {job} is gone, unfinished or from another crontab; \
                  {RENAMED}; otherwise use migrate cron --undo, or remove the line"
             ),
+            MismatchKind::NoCron => {
+                "runs nowhere: cron does not run; install and start it, or remove the line".into()
+            }
             MismatchKind::NoNode => {
                 format!("runs nowhere: tags.node of the job {job} names no node; use job edit")
             }
@@ -108,13 +113,13 @@ pub(super) fn compare(
             note(Some(number), job, MismatchKind::Variables(checksum));
         }
     }
-    let mut by_command: BTreeMap<(&str, &str), Vec<&HostJob>> = BTreeMap::new();
+    let mut by_command: BTreeMap<_, Vec<&HostJob>> = BTreeMap::new();
     for job in on_host {
-        by_command.entry((&job.user, essence(&job.command))).or_default().push(job);
+        by_command.entry((&*job.user, original_command(&job.command))).or_default().push(job);
     }
     let mut doubled = BTreeSet::new();
     for line in active {
-        let command = essence(line.get("command").unwrap_or_default());
+        let command = original_command(line.get("command").unwrap_or_default());
         for job in by_command.get(&(&*line.user, command)).into_iter().flatten() {
             // A second line may run a command at other times on purpose.
             let has_lost_its_line = job.is_from_cron && !marked.contains(&*job.name);
@@ -131,6 +136,18 @@ pub(super) fn compare(
     }
     found.stable_sort();
     found
+}
+
+/// Corrects what [`compare`] has `found` if cron is gone. It would run the lines with these
+/// `numbers`.
+pub(super) fn without_cron(found: &mut Vec<Mismatch>, mut numbers: BTreeSet<usize>) {
+    for doubled in found.extract_if(.., |mismatch| mismatch.kind == MismatchKind::Twice) {
+        numbers.remove(&doubled.line.unwrap_or_default());
+    }
+    for number in numbers {
+        found.push(Mismatch { line: Some(number), job: String::new(), kind: MismatchKind::NoCron });
+    }
+    found.stable_sort();
 }
 
 #[cfg(test)]

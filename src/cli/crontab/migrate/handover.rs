@@ -3,7 +3,8 @@
 //! Cron reads its files and starts commands at the beginning of each minute. Replacing the crontab
 //! in the middle of a minute is therefore the commit point: cron has run all due times until then,
 //! and runs no later one. A job is enabled only while its line is a marker, so nothing runs twice.
-//! It is enabled as of the time in that marker, so it catches up after an interruption.
+//! It is enabled as of the time in that marker, so after an interruption each due time is either
+//! run or reported as missed.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -34,7 +35,7 @@ pub(super) trait Site {
     /// Stores all of `jobs` as staged, or none.
     fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure>;
     fn stage(&mut self, job: &str) -> Result<(), Failure>;
-    /// Enables a job. It runs its due times after `since`, unless they are decided.
+    /// Enables a job. It gets its due times after `since`, unless they are decided.
     fn enable(&mut self, job: &str, since: Wall) -> Result<(), Failure>;
     fn delete(&mut self, job: &str) -> Result<(), Failure>;
 }
@@ -65,7 +66,7 @@ pub(super) fn hand_over(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure>
     if let Err(mut failure) = resume(site) {
         failure = committed.err().unwrap_or(failure);
         failure.message += "\nsome lines may now run neither in cron nor as jobs; repeat this \
-                            command, and the jobs catch up";
+                            command within five minutes, or their due times are missed";
         return Err(failure);
     }
     committed?;

@@ -21,9 +21,14 @@ const MARKS: [&str; 14] = [
 ];
 
 /// Why the lines of such a crontab should not be moved, and what to do instead.
-pub(super) const ADVICE: &str = "may write this crontab again, and then both cron and the jobs run \
-                                 its lines; put them into the agent's cron-dir instead, such as \
-                                 /etc/bellwether/cron.d";
+pub(super) const ADVICE: &str = "a program may write this crontab again, and then both cron and \
+                                 the jobs run its lines; put them into the agent's cron-dir \
+                                 instead, such as /etc/bellwether/cron.d";
+
+/// The same for the file of a package.
+pub(super) const PACKAGE_ADVICE: &str = "leave this file to cron: it belongs to a package, whose \
+                                         upgrades would ask about it, and whose changes and \
+                                         removal the jobs would not follow";
 
 /// The number of the first line of `crontab` that a program has marked.
 pub(super) fn first_mark(crontab: &[u8]) -> Option<usize> {

@@ -34,24 +34,28 @@ use bellwether_base::time::Second;
 use bellwether_cron::civil::format_in;
 use bellwether_cron::{Zone, Zones};
 use bellwether_crontab::files::installed_dialect;
+use bellwether_crontab::read::read_lines;
 use bellwether_crontab::session::session_env;
-use bellwether_crontab::{Dialect, ImportRules, ImportedJob, read_crontab};
+use bellwether_crontab::{Crontab, Dialect, ImportRules, ImportedJob, read_crontab};
 use bellwether_sys::user::{self, User};
-use compare::{HostJob, Mismatch, MismatchKind, compare};
+use compare::{HostJob, Mismatch, MismatchKind, compare, without_cron};
 use handover::Site;
 use host::Host;
 use plan::{Direction, JobState, MovedJob, Plan};
 use site::{ListedJob, RealSite};
-use source::LocalCrontab;
+use source::{LocalCrontab, is_cron_gone};
 
 const STAYS: &str = "stays in the crontab: ";
+const NO_CATCHUP: &str = "as in cron, nothing is caught up: a line that is over five minutes late \
+                          is missed; BELLWETHER_CATCHUP=latest in a crontab changes that for the \
+                          lines below it";
 
 /// Moves the crontabs that the command line selects.
 pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let caller = user::look_up(user::uid()).ok().flatten();
     let caller = caller.ok_or_else(|| Failure::refused("cannot look up the current user"))?;
     let dialect = installed_dialect(Path::new("/"));
-    let sources = select(cx, &caller, dialect)?;
+    let Selection { sources, of_packages } = select(cx, &caller, dialect)?;
     let advise = |mut failure: Failure| {
         if failure.is(ErrorCode::Forbidden) && caller.uid != 0 {
             let name = escape_control(&caller.name.to_string_lossy());
@@ -65,6 +69,10 @@ pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         _ => "these crontabs".into(),
     };
     let mut planner = Planner::new(cx, &host, dialect).map_err(advise)?;
+    for source in of_packages {
+        log::info!("{} belongs to a package, and stays unless it is named", source.label());
+        planner.moved.remove(&RealSite::new(cx, &host, source).origin());
+    }
     if cx.line.has("check") {
         return planner.check(sources, &place);
     }
@@ -80,7 +88,13 @@ pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if work.iter().any(|(_, plan)| !plan.lines.is_empty()) {
         host.check_save_dir()?;
     }
+    if is_cron_gone(cx.world) {
+        log::warn!("cron does not run, so the lines that it keeps or gets back run nowhere");
+    }
     let new_jobs = work.iter().flat_map(|(_, plan)| plan.new_jobs.values());
+    if new_jobs.clone().any(|job| job.definition.get("catchup").is_none()) {
+        log::info!("{NO_CATCHUP}");
+    }
     let users: BTreeSet<&str> = new_jobs.map(|job| &*job.definition.user).collect();
     if !users.is_empty()
         && let Some(warning) = host::selinux_warning(Path::new("/"))
@@ -134,7 +148,13 @@ fn try_user(cx: &Context<'_>, host: &Host, user: &str) -> Result<(), Failure> {
 }
 
 /// The crontabs that the command line selects.
-fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<LocalCrontab>, Failure> {
+struct Selection {
+    sources: Vec<LocalCrontab>,
+    /// Those that `--all` passes over.
+    of_packages: Vec<LocalCrontab>,
+}
+
+fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Selection, Failure> {
     let own = caller.name.to_string_lossy();
     let mut sources = BTreeSet::new();
     for path in &cx.line.args {
@@ -149,17 +169,18 @@ fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Vec<Local
     if caller.uid != 0 && (cx.line.has("all") || !sources.iter().all(is_own)) {
         return Err(Failure::refused("only root can move other crontabs than its own; use sudo"));
     }
+    let mut of_packages = Vec::new();
     if cx.line.has("all") {
         for source in LocalCrontab::all(dialect).map_err(Failure::refused)? {
             let is_moved = !cx.line.has("undo") && !cx.line.has("check");
             if !sources.contains(&source) && is_moved && source.belongs_to_package() {
-                log::info!("{} belongs to a package, and stays unless it is named", source.label());
+                of_packages.push(source);
             } else {
                 sources.insert(source);
             }
         }
     }
-    Ok(sources.into_iter().collect())
+    Ok(Selection { sources: sources.into_iter().collect(), of_packages })
 }
 
 /// Makes, shows and checks the plans.
@@ -253,7 +274,15 @@ impl<'a, 'b> Planner<'a, 'b> {
                 continue;
             };
             let moved = self.moved.get(&site.origin()).map_or(&[][..], Vec::as_slice);
-            let found = self.mismatches(&site, &crontab, moved);
+            let active = self.active_lines(&site, &crontab);
+            let mut found = self.mismatches(&crontab, &active.jobs, moved);
+            if is_cron_gone(self.cx.world) {
+                let at_boot = active.boot_units.iter().map(|(line, _)| *line);
+                without_cron(
+                    &mut found,
+                    active.jobs.iter().map(|job| job.line).chain(at_boot).collect(),
+                );
+            }
             lines.extend(found.iter().map(|it| described(&site.source.label(), it)));
         }
         lines.extend(self.of_removed_crontabs(&selected));
@@ -278,17 +307,21 @@ impl<'a, 'b> Planner<'a, 'b> {
         lines
     }
 
+    /// What cron would run of `crontab`.
+    fn active_lines(&self, site: &RealSite<'_, '_>, crontab: &[u8]) -> Crontab {
+        match site.source.why_ignored(self.rules.dialect) {
+            Some(_) => Crontab::default(),
+            None => read_lines(&marker::blanked(crontab), &self.rules, true),
+        }
+    }
+
     fn mismatches(
         &self,
-        site: &RealSite<'_, '_>,
         crontab: &[u8],
+        active: &[ImportedJob],
         moved: &[MovedJob],
     ) -> Vec<Mismatch> {
-        let mut active = Vec::new();
-        if site.source.why_ignored(self.rules.dialect).is_none() {
-            active = read_crontab(&marker::blanked(crontab), &self.rules).jobs;
-        }
-        let mut found = compare(crontab, &active, moved, &self.on_host);
+        let mut found = compare(crontab, active, moved, &self.on_host);
         for job in moved.iter().filter(|job| self.without_node.contains(&job.name)) {
             found.push(Mismatch { line: None, job: job.name.clone(), kind: MismatchKind::NoNode });
         }
@@ -381,7 +414,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             return Ok(None);
         }
         if !plan.lines.is_empty() {
-            site.source.check_writable().map_err(Failure::refused)?;
+            site.source.check_writable(cx.world).map_err(Failure::refused)?;
             match self.deadline(&plan, site.now().second()) {
                 Ok(deadline) => plan.deadline = deadline,
                 Err(why) => {
@@ -464,8 +497,8 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     fn import(&mut self, site: &RealSite<'_, '_>, crontab: Vec<u8>, moved: &[MovedJob]) -> Plan {
-        let mismatches = self.mismatches(site, &crontab, moved);
-        let mut found = read_crontab(&marker::blanked(&crontab), &self.rules);
+        let mut found = self.active_lines(site, &crontab);
+        let mut mismatches = self.mismatches(&crontab, &found.jobs, moved);
         check_on_host(&mut found, Path::new("/"), &self.rules, true);
         let hostname = &self.cx.world.hostname;
         let mut remarks = Vec::new();
@@ -490,12 +523,15 @@ impl<'a, 'b> Planner<'a, 'b> {
             let prefix = if remark.is_left_out { STAYS } else { "" };
             remarks.push((remark.line, format!("{prefix}{}", remark.text)));
         }
-        if let Some(number) = managed::first_mark(&crontab) {
-            remarks.push((number, format!("a program {}", managed::ADVICE)));
-        } else if let Some(job) = found.jobs.first()
+        if let Some(job) = found.jobs.first()
             && site.source.belongs_to_package()
         {
-            remarks.push((job.line, format!("an upgrade of its package {}", managed::ADVICE)));
+            remarks.push((job.line, managed::PACKAGE_ADVICE.into()));
+        } else if let Some(number) = managed::first_mark(&crontab) {
+            remarks.push((number, managed::ADVICE.into()));
+        }
+        if is_cron_gone(self.cx.world) {
+            without_cron(&mut mismatches, BTreeSet::new());
         }
         let mut plan = Plan::from_cron(crontab, found.jobs, moved, &mut |job| self.new_name(job));
         for mismatch in mismatches {

@@ -13,7 +13,7 @@ use bellwether_api::types::{Member, RestoredJob};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Feature;
-use bellwether_job::fields::recipient::{CRONTAB_KEY, LIKE_CRON, LINE_KEY};
+use bellwether_job::fields::recipient::{BESIDE_CRON, CRONTAB_KEY, LIKE_CRON, LINE_KEY};
 use bellwether_job::node_files::{NODE_TAG, SourceKeys};
 use bellwether_job::spec::split_tag;
 use bellwether_sys::signal::{self, Blocked};
@@ -154,6 +154,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
         let mut file = String::new();
         for (name, NewJob { definition, fingerprint }) in jobs {
             let mut job = definition.clone();
+            job.follow_cron();
             if job.get("timezone").is_none() {
                 job.keys.push(("timezone".into(), self.host.zone.clone()));
             }
@@ -166,6 +167,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
                 (format!("metadata.{CRONTAB_KEY}"), self.origin()),
                 (format!("metadata.{LINE_KEY}"), fingerprint.clone()),
                 (format!("metadata.{}", LIKE_CRON.0), LIKE_CRON.1.into()),
+                (format!("metadata.{}", BESIDE_CRON.0), BESIDE_CRON.1.into()),
                 ("disabled".into(), "true".into()),
                 ("disabled_reason".into(), STAGED.into()),
             ]);

@@ -1,7 +1,7 @@
 //! Finds, reads and replaces the crontabs of this host.
 
 use std::fs;
-use std::io::{self, Seek, Write};
+use std::io::{self, ErrorKind, Seek, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -12,12 +12,26 @@ use bellwether_base::text::escape_control;
 use crate::datadir::shown;
 use crate::replace::replace;
 use bellwether_config::World;
-use bellwether_crontab::files::{ignored_by_cron, package_of, spool_dir};
+use bellwether_crontab::files::{ignored_by_cron, installed_dialect, package_of, spool_dir};
 use bellwether_crontab::read::FILE_MAX_BYTES;
+use bellwether_crontab::running::is_gone;
 use bellwether_crontab::{CrontabKind, Dialect};
 
 const SYSTEM_FILE: &str = "/etc/crontab";
 const SYSTEM_DIR: &str = "/etc/cron.d";
+const NOT_INSTALLED: &str = "this host has no program crontab; install cron";
+
+/// Whether it is certain that no crontab of this host runs. A cron without [`SYSTEM_FILE`] may be
+/// of a kind whose process cannot be recognised.
+pub(super) fn is_cron_gone(world: &World) -> bool {
+    is_gone(Path::new("/")) && (Path::new(SYSTEM_FILE).exists() || !has_crontab_program(world))
+}
+
+fn has_crontab_program(world: &World) -> bool {
+    // Without the variable, execvp(3) searches these.
+    let path = world.variable("PATH").unwrap_or("/bin:/usr/bin".into());
+    path.split(':').any(|dir| Path::new(dir).join("crontab").is_file())
+}
 
 /// One crontab of this host.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -118,6 +132,14 @@ impl LocalCrontab {
     /// Its content. A user without a crontab has an empty one.
     pub(super) fn read(&self, world: &World) -> Result<Vec<u8>, String> {
         let bytes = match self {
+            Self::User { name, .. } if !has_crontab_program(world) => {
+                let root = Path::new("/");
+                let path = spool_dir(root, installed_dialect(root)).join(name);
+                match (world.read_file)(&path, FILE_MAX_BYTES + 1) {
+                    Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+                    result => result.map_err(|_| format!("{NOT_INSTALLED}, or use sudo"))?,
+                }
+            }
             Self::User { .. } => match self.crontab("-l", Stdio::null()) {
                 Err(why) if why.contains("no crontab for") => Vec::new(),
                 Err(why) if why.contains("use this program") => {
@@ -136,8 +158,10 @@ impl LocalCrontab {
     }
 
     /// Checks without a change that its file can be replaced. crontab(1) has no such check.
-    pub(super) fn check_writable(&self) -> Result<(), String> {
-        let Self::System(path) = self else { return Ok(()) };
+    pub(super) fn check_writable(&self, world: &World) -> Result<(), String> {
+        let Self::System(path) = self else {
+            return if has_crontab_program(world) { Ok(()) } else { Err(NOT_INSTALLED.into()) };
+        };
         let checked = path.canonicalize().and_then(|file| {
             tempfile::tempfile_in(file.parent().unwrap_or(Path::new("/"))).map(drop)
         });
@@ -184,7 +208,7 @@ fn files_in(dir: &Path) -> Result<Vec<PathBuf>, String> {
     let list = || fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect();
     let mut files: Vec<PathBuf> = match list() {
         io::Result::Ok(files) => files,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
         Err(error) => return Err(format!("{}: {error}", shown(dir))),
     };
     let is_hidden = |name: &std::ffi::OsStr| name.as_encoded_bytes().starts_with(b".");

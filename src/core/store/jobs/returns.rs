@@ -11,6 +11,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::node_files::Source;
 use bellwether_job::shell_words::after_umask;
 use bellwether_job::{Feature, SpecReader};
+use bellwether_job::{Gate, guard};
 
 use super::Job;
 use crate::store::record::hindrance::Hindrance;
@@ -43,8 +44,8 @@ struct NewJob<'a> {
     source: Source,
     command: String,
     user: String,
-    /// See [`Feature::LineUmasks`].
-    ignores_umask: bool,
+    /// It decides which part of a command is compared.
+    state: &'a State,
 }
 
 impl NewJob<'_> {
@@ -87,7 +88,7 @@ impl NewJob<'_> {
             return None;
         }
         let mut spec = SpecReader::new(&former.spec);
-        let command = compared_part(&spec.command().get(), self.ignores_umask);
+        let command = compared_part(&spec.command().get(), self.state);
         if spec.run_as_user().get() == self.user { Some(command) } else { None }
     }
 
@@ -102,10 +103,14 @@ impl NewJob<'_> {
     }
 }
 
-fn compared_part(command: &str, ignores_umask: bool) -> String {
-    match after_umask(command) {
-        Some(rest) if ignores_umask => rest.to_owned(),
-        Some(_) | None => command.to_owned(),
+fn compared_part(mut command: &str, state: &State) -> String {
+    if state.supports(Feature::LineUmasks) {
+        command = after_umask(command).unwrap_or(command);
+    }
+    if state.supports(Gate::LINE_GUARDS) {
+        guard::unwrapped(command).into()
+    } else {
+        command.into()
     }
 }
 
@@ -148,10 +153,9 @@ impl State {
     ) -> Option<FormerJob<'a>> {
         let source = Source::of(spec)?;
         let mut reader = SpecReader::new(spec);
-        let ignores_umask = self.supports(Feature::LineUmasks);
-        let command = compared_part(&reader.command().get(), ignores_umask);
+        let command = compared_part(&reader.command().get(), self);
         let user = reader.run_as_user().get();
-        let new = NewJob { name, schedule, source, command, user, ignores_umask };
+        let new = NewJob { name, schedule, source, command, user, state: self };
         let remembers = self.supports(Feature::OwedWork);
         let gone_within = |span: Duration| {
             let newest_first =

@@ -24,7 +24,7 @@ pub struct ProblemId(pub(in crate::store) u64);
 pub enum ProblemCause {
     /// A file or directory has an error.
     FileInvalid,
-    /// A file has jobs and a name that is not read, or is empty.
+    /// A file has jobs and a name that is not read, or is empty; or cron is gone.
     FileNotRead,
     /// The files differ from what was read.
     FilesChanged,

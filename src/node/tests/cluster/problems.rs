@@ -205,6 +205,27 @@ fn a_second_job_that_lacks_the_same_node_is_notified_too() {
 }
 
 #[test]
+fn a_cron_that_is_gone_is_a_problem_only_beside_a_newly_moved_line() {
+    let mut world = with_two_workers(8);
+    let mut facts = HostFacts::default();
+    facts.note_line_without_cron("/etc/crontab:19".into());
+    report(&mut world, WORKER, HostReport { facts, ..HostReport::default() });
+    for (name, metadata, problems) in [
+        ("old", json!({ "crontab": "n4:user:ann" }), 0),
+        ("foreign", json!({ "crontab": "n5:user:ann", "crontab_beside": "cron" }), 0),
+        ("new", json!({ "crontab": "n4:user:ann", "crontab_beside": "cron" }), 1),
+    ] {
+        add(&mut world, name, json!({ "tags": { "node": "n4" }, "metadata": metadata }));
+        world.pass(70 * SECOND);
+        assert_eq!(listed(&mut world, "/v1/summary", "kind"), vec!["file_not_read"; problems]);
+    }
+    assert!(listed(&mut world, "/v1/summary", "message")[0].contains("/etc/crontab:19"));
+    report(&mut world, WORKER, HostReport::default());
+    world.pass(70 * SECOND);
+    assert_eq!(told(&world), [[Failure, Recovery]]);
+}
+
+#[test]
 fn a_moved_line_whose_comment_is_gone_is_a_problem_once_the_launcher_has_had_time() {
     let mut world = with_two_workers(8);
     let comments = |world: &mut World, names: Option<&[&str]>| {

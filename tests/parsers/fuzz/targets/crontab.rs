@@ -4,10 +4,11 @@ use super::checks::check_message;
 use bellwether::cli::commands::crontab::Imported;
 use bellwether::crontab::{Dialect, ImportRules, read_crontab};
 use bellwether::job::format::file;
+use bellwether::job::guard::{unwrapped, wrapped};
 use std::collections::BTreeSet;
 
 /// The keys that an import writes. Any other key was injected by a value.
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 14] = [
     "name",
     "schedule",
     "timezone",
@@ -20,6 +21,8 @@ const KEYS: [&str; 12] = [
     "notify",
     "disabled",
     "note",
+    "catchup",
+    "start_deadline",
 ];
 
 /// The result is a job file with at most one job for each line. The jobs have unique names, valid
@@ -46,6 +49,8 @@ pub(crate) fn crontab_import(bytes: &[u8]) {
             let schedule = job.keys["schedule"].as_str().expect("a string");
             assert!(bellwether::cron::parse(schedule).is_ok(), "{text}");
             assert!(user.is_none_or(|user| job.keys["run_as_user"] == user), "{text}");
+            let line = job.keys["command"].as_str().expect("a string");
+            assert_eq!(unwrapped(&wrapped(line).unwrap_or(line.into())), unwrapped(line));
         }
     }
 }

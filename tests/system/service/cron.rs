@@ -1,0 +1,79 @@
+//! A host whose cron has been removed. `make vm-test` removes a real one.
+
+use std::fs;
+use std::process::Command;
+
+use bellwether_needs::{Need, has};
+
+use crate::common::{Agent, DEADLINE, program, wait_until};
+
+const LINE: &str = "25 6 * * * root run-parts /etc/cron.daily";
+
+/// An agent on a host that has no cron, and only the files that `script` writes. Its `cron-dir` is
+/// `/etc/ours`, where an empty file always causes a standing problem.
+fn without_cron(script: &str, follows_cron: bool) -> Agent {
+    let script = format!(
+        "umask 022; mount -t tmpfs run /run; mount -t tmpfs spool /var/spool; mkdir /run/u /run/w
+         mount -t overlay -o lowerdir=/etc,upperdir=/run/u,workdir=/run/w etc /etc
+         rm -rf /etc/crontab /etc/cron.d; mkdir /etc/cron.d /etc/ours; : >/etc/ours/empty
+         line=\"{LINE}\"; {script}; exec \"$@\""
+    );
+    let agent = Agent::builder().through(&format!("exec unshare -m sh -ec '{script}' sh \"$@\""));
+    let agent = agent.flag("--cron-dir", "/etc/ours");
+    agent.args([&*format!("--follow-cron={follows_cron}")]).start()
+}
+
+#[test]
+fn lines_that_run_nowhere_are_a_problem_only_with_the_setting() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
+    let ours = "echo @yearly root true >/etc/ours/shop";
+    let system = "echo \"$line\" >/etc/crontab";
+    for (script, follows_cron, is_reported) in [
+        (format!("{system}; {ours}"), true, true),
+        (format!("{system}; {ours}"), false, false),
+        (system.into(), true, false),
+        (format!("{system}; ln -s /etc/crontab /etc/ours"), true, false),
+        (format!("echo \"$line\" >/etc/cron.d/package; {ours}"), true, false),
+    ] {
+        let agent = without_cron(&script, follows_cron);
+        let problems = wait_until(DEADLINE, "the node has reported", || {
+            let problems = agent.get("/v1/summary").json()["standing_problems"].to_string();
+            problems.contains("/etc/ours/empty").then_some(problems)
+        });
+        assert_eq!(
+            problems.contains("such as /etc/crontab:1"),
+            is_reported,
+            "{script}: {problems}"
+        );
+    }
+}
+
+#[test]
+fn the_comparison_names_the_lines_that_run_nowhere_and_none_that_runs_twice() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
+    let agent = without_cron(
+        "echo \"$line\" | tee /etc/crontab >/etc/ours/copy; echo @daily root a >/etc/cron.d/a
+         spool=/var/spool/cron/crontabs; mkdir -p $spool; umask 077; echo @reboot b >$spool/root",
+        true,
+    );
+    wait_until(DEADLINE, "the job of the copy", || agent.get("/v1/jobs").json().get(0).cloned());
+    let no_programs = agent.home().join("empty");
+    fs::create_dir(&no_programs).unwrap();
+    let mut check = Command::new("nsenter");
+    check.args(["-m", "-t", &agent.pid().to_string(), "env"]);
+    check.arg(format!("PATH={}", no_programs.display())).arg(program());
+    check.args(["migrate", "cron", "--all", "--check"]);
+    let output = check.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock")).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let places = Vec::from_iter(printed.lines().map(|it| it.split(": runs nowhere: cron").next()));
+    assert_eq!(
+        places,
+        [Some("crontab of root, line 1"), Some("/etc/cron.d/a, line 1")],
+        "{output:?}"
+    );
+    assert_eq!(output.status.code(), Some(1));
+}
