@@ -88,9 +88,35 @@ fn add_value(mask: &mut OutputMask, with_name: &str, value: &str) {
     add_spellings(mask, &to_base64(&plain));
 }
 
-/// Adds `text` as it is, as in a URL, and as in the JSON of PHP.
+/// Adds `text` as it is, and as a URL, a page or the JSON of common frameworks has it.
 fn add_spellings(mask: &mut OutputMask, text: &str) {
-    for spelling in [text, &percent_encoded(text), &text.replace('/', "\\/")] {
+    let json = text.replace('\\', "\\\\").replace('"', "\\\"");
+    let ascii_json = with_unicode_escapes(&json, "");
+    let markup = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let attribute = markup.replace('"', "&quot;");
+    for spelling in [
+        text,
+        &percent_encoded(text),
+        &json,
+        &ascii_json,
+        &ascii_json.replace('/', "\\/"),
+        &with_unicode_escapes(&json, "&<>"),
+        &markup,
+        &attribute.replace('\'', "&#39;"),
+        &attribute.replace('\'', "&#x27;"),
+    ] {
         mask.add(spelling.as_bytes());
     }
+}
+
+/// `json` with an escape for each of the `signs`, and for each character beyond ASCII.
+fn with_unicode_escapes(json: &str, signs: &str) -> String {
+    let mut escaped = String::new();
+    for unit in json.encode_utf16() {
+        match char::from_u32(unit.into()) {
+            Some(c) if c.is_ascii() && !signs.contains(c) => escaped.push(c),
+            Some(_) | None => escaped += &format!("\\u{unit:04x}"),
+        }
+    }
+    escaped
 }

@@ -32,6 +32,12 @@ fn the_output_has_no_credential_of_the_request() {
         ("HOST/", "authorization: Bearer abc.def", "Bearer [abc.def] is not abc.d"),
         ("HOST/", "Authorization: abcdef", "[abcdef]"),
         ("HOST/", "X-Api-Key: /abc+def", "[/abc+def] [%2Fabc%2Bdef]"),
+        (
+            "HOST/",
+            "X-Api-Key: a&b\"c<d",
+            r#"[a&b\"c<d] [a\u0026b\"c\u003cd] [a&amp;b&quot;c&lt;d]"#,
+        ),
+        ("ann:p%40w%C3%B6rd@HOST/", "", r"[p@wörd] [p@w\u00f6rd]"),
         ("HOST/", "X-Api-Key: 500", "[X-Api-Key: 500]"),
         ("HOST/", "X-Upstream: Bearer abcdef", "Bearer [abcdef]"),
         ("HOST/", "Cookie: session=abcdef; dark=1", "session=[abcdef] 1"),
