@@ -56,7 +56,7 @@ pub(super) fn check(
     }
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(chain.usable(&chain.listed_cas));
-    if roots.is_empty() {
+    if roots.is_empty() || listed.purpose == Purpose::Servers && own.seems_self_signed() {
         return Err(chain.explain(CertificateError::UnknownIssuer.into()));
     }
     verify(roots, &chain.usable(&chain.sent_cas)).map_err(|error| chain.explain(error))
@@ -136,6 +136,8 @@ impl<'a> Chain<'a> {
             Some(IS_DISTRUSTED.into())
         } else if certificate.extensions.has_unknown_critical {
             Some("has an unknown critical extension".into())
+        } else if certificate.extensions.is_proxy {
+            Some("is a proxy certificate".into())
         } else if !certificate.extensions.allows_purpose(purpose.id()) {
             Some(format!("lacks {} in its extendedKeyUsage", purpose.name()))
         } else {

@@ -7,6 +7,7 @@ pub(super) const KEY_USAGE: &[u8] = b"\x55\x1d\x0f";
 pub(super) const BASIC_CONSTRAINTS: &[u8] = b"\x55\x1d\x13";
 const AUTHORITY_KEY_ID: &[u8] = b"\x55\x1d\x23";
 const EXTENDED_KEY_USAGE: &[u8] = b"\x55\x1d\x25";
+const PROXY_INFO: &[u8] = b"\x2b\x06\x01\x05\x05\x07\x01\x0e";
 const NETSCAPE_TYPE: &[u8] = b"\x60\x86\x48\x01\x86\xf8\x42\x01\x01";
 /// The numbers below 2.5.29 of the extensions that OpenSSL accepts as critical: those for usages,
 /// names, constraints, revocation lists and policies.
@@ -33,6 +34,8 @@ pub(super) struct Extensions {
     /// Whether `nsCertType` excludes servers.
     pub(super) is_no_server: bool,
     pub(super) has_unknown_critical: bool,
+    /// See RFC 3820.
+    pub(super) is_proxy: bool,
     pub(super) key_id: Option<Vec<u8>>,
     pub(super) issuer_key_id: Option<Vec<u8>>,
     pub(super) issuer_serial_number: Option<Vec<u8>>,
@@ -71,6 +74,7 @@ impl Extensions {
             KEY_USAGE => self.denied_usages |= !bits,
             EXTENDED_KEY_USAGE => self.purposes = Some(fields.into()),
             NETSCAPE_TYPE => self.is_no_server |= bits & NETSCAPE_SERVER == 0,
+            PROXY_INFO => self.is_proxy = true,
             SUBJECT_KEY_ID => self.key_id = Some(content(OCTET_STRING).into()),
             AUTHORITY_KEY_ID => {
                 while let Some((tag, field)) = der::element(&mut fields) {

@@ -95,6 +95,12 @@ impl Certificate {
         self.issuer == self.subject
     }
 
+    /// Whether OpenSSL looks for no issuer of it: only another key identifier would tell one apart.
+    pub(super) fn seems_self_signed(&self) -> bool {
+        let key_ids = self.extensions.issuer_key_id.as_ref().zip(self.extensions.key_id.as_ref());
+        self.is_self_issued() && key_ids.is_none_or(|(named, own)| named == own)
+    }
+
     /// Whether it is what `other` says of its issuer.
     pub(super) fn may_have_issued(&self, other: &Self) -> bool {
         let Extensions { issuer_key_id, issuer_serial_number, .. } = &other.extensions;

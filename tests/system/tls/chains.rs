@@ -33,11 +33,13 @@ enum Verdict {
     Accepted,
     /// By both. The built-in client gives this reason.
     Refused(&'static str),
+    /// The same, but OpenSSL ends the handshake before curl sees a certificate.
+    Malformed(&'static str),
     /// The built-in client refuses, and curl accepts.
     NeedsCurl,
 }
 
-use Verdict::{Accepted, NeedsCurl, Refused};
+use Verdict::{Accepted, Malformed, NeedsCurl, Refused};
 
 const UNKNOWN: Verdict = Refused("is not issued by a CA");
 const NO_CA: Verdict = Refused("is not a CA");
@@ -61,6 +63,7 @@ fn check(rows: &[(&str, Verdict)]) {
         let (built_in, curl, reason) = match *verdict {
             Accepted => (0, 0, ""),
             Refused(reason) => (60, 60, reason),
+            Malformed(reason) => (60, 35, reason),
             NeedsCurl => (60, 0, ""),
         };
         let (code, output) = caller.send(&input, "close");
@@ -154,6 +157,9 @@ fn both_clients_judge_the_certificate_of_a_server_alike() {
         ("root; own root nsCertType=client", Refused("nsCertType")),
         ("root; own root 1.2.3.4=critical,DER:0500", CRITICAL),
         ("root; own own", UNKNOWN),
+        ("root; NAME=/CN=root own root", Accepted),
+        ("root; NAME=/CN=root own root authorityKeyIdentifier=none", UNKNOWN),
+        ("root; own root proxyCertInfo=language:id-ppl-anyLanguage", Malformed("proxy")),
         ("own own basicConstraints=CA:TRUE; trust own", Accepted),
         ("AT=-90d own own; trust own", EXPIRED),
         ("own own extendedKeyUsage=clientAuth; trust own", NOT_FOR_SERVERS),
