@@ -167,7 +167,8 @@ fn check_unknown_key(client: &Client, method: &str, target: &str, body: Option<&
         return assert!(reply.text().contains("colour"), "{shown}");
     }
     assert_eq!(reply.header("x-ignored-keys"), Some("colour"), "{shown}");
-    if method != "GET" && reply.json().is_object() {
+    // A run is streamed with its output, and has no key for warnings.
+    if method != "GET" && reply.json().is_object() && reply.json().get("attempt").is_none() {
         assert!(reply.json()["warnings"].to_string().contains("colour"), "{shown}");
     }
 }
@@ -187,6 +188,8 @@ fn only_what_is_ignored_or_kept_gets_a_warning() {
         ("POST /v1/pause", r#"{"note":"b","a\r\nb":1}"#, &["pause", "a??b: is ignored"]),
         ("PATCH /v1/jobs", job, &[]),
         ("POST /v1/jobs/a/disable", r#"{"disabled_reason":"a"}"#, &[]),
+        ("PATCH /v1/jobs/a", r#"{"processors":{"files":{"logdir":"/a"}}}"#, &["files.logdir"]),
+        ("PATCH /v1/jobs/a", r#"{"processors":{"files":null,"log":{"forward":"true"}}}"#, &[]),
         ("PATCH /v1/jobs/a", r#"{"retries":2}"#, &[]),
         ("PATCH /v1/jobs", job, &["disabled, retries: kept"]),
         ("PATCH /v1/jobs", &job.replace('}', r#","Disabled":false,"retries":2}"#), &["this ends"]),

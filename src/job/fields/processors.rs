@@ -9,10 +9,11 @@
 
 use serde_json::{Map, Value, json};
 
-use bellwether_base::text::quoted;
+use bellwether_base::text::{quoted, shown_name};
 use bellwether_json::kind;
 use bellwether_json::write::Object;
 
+use super::part_names::shown_part;
 use super::process::PATH_MAX_BYTES;
 use super::value::{FieldType, Invalid, MASK, requests_nothing};
 
@@ -33,6 +34,8 @@ const SYSLOG: &str = "syslog";
 const FILES: &str = "files";
 /// The key of `files` with the directory.
 const LOG_DIR: &str = "log_dir";
+/// The keys that Dkron's clients send, and that change nothing here.
+const INERT_KEYS: [&str; 2] = ["forward", "type"];
 /// Dkron's directory if the key is missing.
 const LOG_DIR_DEFAULT: &str = "/var/log/dkron";
 /// The stored form has the directory behind this, as the name of a processor without an object.
@@ -156,7 +159,19 @@ fn usable(directory: &str) -> Option<&str> {
 /// The warnings about the processors in a request that have no effect.
 pub(crate) fn warnings(request: &Map<String, Value>) -> Vec<String> {
     let Some(Value::Object(processors)) = request.get("processors") else { return Vec::new() };
-    processors.iter().filter_map(|(name, config)| warning(name, config)).collect()
+    let mut warnings = Vec::new();
+    for (name, config) in processors {
+        warnings.extend(warning(name, config));
+        if let (LOG | SYSLOG | FILES, Value::Object(config)) = (&**name, config) {
+            let is_known =
+                |key: &str| INERT_KEYS.contains(&key) || (&**name, key) == (FILES, LOG_DIR);
+            for key in config.keys().filter(|key| !is_known(key)) {
+                let key = shown_name(shown_part("executor_config", key, ""));
+                warnings.push(format!("processors.{name}.{key}: is kept, but has no effect"));
+            }
+        }
+    }
+    warnings
 }
 
 fn warning(name: &str, config: &Value) -> Option<String> {
