@@ -1,7 +1,7 @@
 //! The command of a line and its standard input.
 
 use bellwether_base::text::{character, quoted};
-use bellwether_job::guard::is_test;
+use bellwether_job::guard::{conditions, is_test};
 use bellwether_job::shell_words::command_words;
 
 use super::names::simple_commands;
@@ -10,6 +10,8 @@ use super::types::Dialect;
 /// The directories whose scripts the system's own crontab runs.
 const PERIODS: [&str; 5] = ["hourly", "daily", "weekly", "monthly", "yearly"];
 const GREPS: [&str; 3] = ["grep", "egrep", "fgrep"];
+/// Other programs that fail if they find nothing.
+const LOOKUPS: [&str; 6] = ["command", "mountpoint", "pgrep", "pidof", "type", "which"];
 
 /// What cron makes of the rest of a line.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -108,23 +110,34 @@ impl CronCommand {
         if self.script.contains("||") {
             return None;
         }
-        let commands = simple_commands(&self.script);
-        let mut programs = commands.iter().filter_map(|words| words.first()?.rsplit('/').next());
-        let first = programs.next()?;
-        if GREPS.contains(&programs.next_back().unwrap_or(first)) {
+        if programs(&self.script).last().is_some_and(|last| GREPS.contains(&&**last)) {
             Some(
                 "the exit code is 1 if grep prints no line; cron ignores that, but a job fails; if \
                  that is no failure, write { grep … || [ $? = 1 ]; }",
             )
-        } else if (is_test(first) || GREPS.contains(&first)) && self.script.contains("&&") {
+        } else if conditions(&self.script).into_iter().any(is_question) {
             Some(
-                "the exit code is 1 if the test before && is false; cron ignores that, but a job \
-                 fails; write if TEST; then COMMAND; fi",
+                "the exit code is not 0 if the test before && is false; cron ignores that, but a \
+                 job fails; write if TEST; then COMMAND; fi",
             )
         } else {
             None
         }
     }
+}
+
+/// The program of each simple command in `script`, without its directory.
+fn programs(script: &str) -> Vec<String> {
+    let commands = simple_commands(script);
+    let names = commands.iter().filter_map(|words| words.first()?.rsplit('/').next());
+    names.map(str::to_owned).collect()
+}
+
+/// Whether the exit code of `pipeline` says yes or no.
+fn is_question(pipeline: &str) -> bool {
+    let programs = programs(pipeline);
+    let searches = |last: &String| GREPS.contains(&&**last) || LOOKUPS.contains(&&**last);
+    programs.first().is_some_and(|first| is_test(first)) || programs.last().is_some_and(searches)
 }
 
 /// The standard input for the text after the first `%`. Each further one is a new line.
@@ -149,6 +162,13 @@ mod tests {
             ("[ -x /a ] && /a", "if TEST"),
             (r"! grep -q $(date +\%F) holidays && pay", "if TEST"),
             ("grep -q primary /a && b", "if TEST"),
+            ("date | grep -q Mon && a", "if TEST"),
+            ("command -v a >/dev/null && a", "if TEST"),
+            ("sleep 9; cd / && [ -e a ] && b", "if TEST"),
+            ("[ -x /a ] && if [ ! -d /b ]; then /a; fi", "if TEST"),
+            ("if [ -x /a ] && [ -d /b ] && [ -d /c ]; then /a; fi", ""),
+            ("[ -e /off ] && exit 0; a", ""),
+            ("[ -x /a ] && /a &", ""),
             ("a | { grep -v b || [ $? = 1 ]; }", ""),
             ("[ ! -x /a ] || /a", ""),
             ("a | grep -v b || true", ""),

@@ -346,8 +346,12 @@ impl Reader<'_> {
         }
         check(&job).map_err(|why| format!("no job can have it: {why}"))?;
         remarks.extend(command.warnings());
-        if !self.follows_cron || job.wrapped_command().is_none() {
-            remarks.extend(command.about_exit_code().map(str::to_owned));
+        if let Some(remark) = command.about_exit_code() {
+            if job.wrapped_command().is_none() {
+                remarks.push(remark.into());
+            } else if !self.follows_cron {
+                remarks.push(format!("{remark}; migrate cron and the setting follow-cron do so"));
+            }
         }
         let shell = job.get("env.SHELL").unwrap_or(STANDARD_SHELL);
         remarks.extend(about_redirections(&command.script, shell).into_iter().map(str::to_owned));

@@ -25,6 +25,24 @@ pub fn unwrapped(script: &str) -> Cow<'_, str> {
     script.into()
 }
 
+/// The commands before an `&&` that may have the last word on the exit code of `line`.
+pub fn conditions(line: &str) -> Vec<&str> {
+    let Some(list) = CommandList::split(line) else { return Vec::new() };
+    let mut conditions = Vec::new();
+    for (command, operator) in list.commands.iter().zip(list.operators) {
+        // Such a command has semicolons of its own.
+        if matches!(command.split(' ').next(), Some("if" | "for" | "while" | "until")) {
+            break;
+        }
+        if operator == "&&" {
+            conditions.push(*command);
+        } else {
+            conditions.clear();
+        }
+    }
+    conditions
+}
+
 /// Whether a command that begins with `program` only asks a question.
 pub fn is_test(program: &str) -> bool {
     matches!(program.rsplit('/').next(), Some("test" | "[" | "[[" | "!"))
@@ -53,6 +71,8 @@ impl<'a> CommandList<'a> {
                 (Some('\''), _) => {}
                 (_, '\\') => _ = chars.next()?,
                 (Some('"'), _) if c != '`' && (c, previous) != ('(', '$') => {}
+                // Only some shells know this kind of quotes.
+                (_, '\'') if previous == '$' => return None,
                 (_, '\'' | '"' | '`') => closers.push(c),
                 (_, '(') => closers.push(')'),
                 (_, '{') => closers.push('}'),
@@ -124,7 +144,7 @@ mod tests {
             ("[ -x /a ]", "/a", ""),
             ("/usr/bin/test -x /a -a \\! -d /b", "/a >/dev/null 2>&1", ""),
             ("[[ $(date +%d) -le 7 ]]", "a &>b |& c", " # it's && monthly"),
-            ("[ \"$(date -d \"next day\" +%d; :)\" = 01 ]", "sh -c 'a; b && c'", ""),
+            ("[ \"$(date -d \"next day\" +%d; :)\" = 01 ]", "sh -c 'a; b && c$'", ""),
             ("[ `a || b` = ${c#d} ]", "(cd /ä && b; c)", ""),
             ("! ps -e | grep -q \"a;(\"", "{ a; b; }", ""),
             ("[ -d /a ]", "find /a#b -exec rm {} \\;", ""),
@@ -160,6 +180,7 @@ mod tests {
             "[ a ] && b \\",
             "[ a ] && b 'c",
             "[ a ] && b)",
+            "[ a ] && b $'c\\' # \\'d'",
             "[ 'a && b' ]",
             "if a; then b; fi",
             "if [ a ]; then b; else c; fi",

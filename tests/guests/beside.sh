@@ -56,7 +56,7 @@ evening() {
     is_ready
     bellwether migrate cron --user ann 2>&1 | tee /root/migration
     check "all lines but one are moved" grep 'Moved 6 lines' /root/migration
-    check "no guard gets a remark" fails grep 'exit code is 1' /root/migration
+    check "no guard gets a remark" fails grep 'exit code is' /root/migration
 
     step "a healthy evening has the same effects, no red job, and one message, about @reboot"
     sleep_until $((due + 75))

@@ -162,7 +162,7 @@ fn a_moved_guard_fails_only_for_a_failure_and_is_still_known_by_its_line() {
     fs::write(host.file("table"), &crontab).expect("room");
     let output = host.migrate(&[]).output().expect("it starts");
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("nothing is caught up") && !said.contains("exit code is 1"), "{said}");
+    assert!(said.contains("nothing is caught up") && !said.contains("exit code is"), "{said}");
     assert!(said.contains("a failure without output reaches nobody"), "{said}");
     let jobs = host.jobs();
     assert_eq!(jobs[rows.len()]["catchup"], "all");
