@@ -33,6 +33,7 @@ mod values;
 use std::fmt;
 
 pub use lists::{field, fields, newtype, variants};
+pub use values::SortedSet;
 
 /// Encodes values into a buffer.
 #[derive(Debug, Default)]
@@ -526,5 +527,9 @@ mod tests {
         let huge = [0xff, 0xff, 0xff, 0xff, 1, 2, 3];
         assert_eq!(Decoder::new(&huge).list(Decoder::u8), Err(DecodeError::Short));
         assert_eq!(Decoder::new(&huge).bytes(), Err(DecodeError::Short));
+        for (list, is_set) in [([1, 2], true), ([2, 1], false), ([1, 1], false)] {
+            let bytes = Vec::<u8>::from(list).to_bytes();
+            assert_eq!(SortedSet::decode::<u8>(&mut Decoder::new(&bytes)).is_ok(), is_set);
+        }
     }
 }

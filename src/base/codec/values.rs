@@ -178,6 +178,26 @@ impl<T: Codec + Ord> Codec for BTreeSet<T> {
     }
 }
 
+/// The format of a set in a message between nodes, which must have only one encoding.
+#[doc(hidden)]
+pub enum SortedSet {}
+
+impl SortedSet {
+    /// Writes the elements in their order.
+    pub fn encode<T: Codec + Ord>(set: &BTreeSet<T>, out: &mut Encoder) {
+        set.encode(out);
+    }
+
+    /// Refuses any other order, and a repeated element.
+    pub fn decode<T: Codec + Ord>(input: &mut Decoder<'_>) -> Decoded<BTreeSet<T>> {
+        let list: Vec<T> = input.get()?;
+        if !list.is_sorted_by(|first, second| first < second) {
+            return Err(DecodeError::Invalid("order of a set"));
+        }
+        Ok(BTreeSet::from_iter(list))
+    }
+}
+
 impl<T: Codec> Codec for Rc<T> {
     fn encode(&self, out: &mut Encoder) {
         T::encode(self, out);

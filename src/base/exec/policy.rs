@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use super::unit::is_listed;
-use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
+use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, SortedSet, fields, variants};
 
 /// How the name of a group begins in a list of users.
 pub const GROUP_PREFIX: &str = "group:";
@@ -223,7 +223,7 @@ impl Codec for PolicyStatus {
             status.secrets = input.get()?;
             status.units = input.get()?;
             if input.remaining() > 0 {
-                status.moved_lines = Some(input.get()?);
+                status.moved_lines = Some(SortedSet::decode(input)?);
             }
             if !status.has_more_than_users() {
                 return Err(DecodeError::Invalid("end of a policy"));

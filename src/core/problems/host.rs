@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use bellwether_base::codec::{Codec, fields};
+use bellwether_base::codec::{Codec, SortedSet, fields};
 use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
 use bellwether_base::exec::unit::timer_warning;
 use bellwether_base::rng::stable_hash;
@@ -76,7 +76,7 @@ pub struct HostReport {
     pub facts: HostFacts,
 }
 
-fields!(UnitFiles { names, masked });
+fields!(UnitFiles { names: SortedSet, masked: SortedSet });
 // The policy must be the last part of a message.
 fields!(HostFacts { cron_lines, units, policy });
 fields!(HostReport { findings, recipients, tokens, runs_left, facts });
