@@ -3,7 +3,7 @@
 //! An older version may read them. So a reason that explains the exit status is written as a
 //! failed start, which all versions accept, with the status in place of the errno(3).
 
-use bellwether_base::codec::{Decoded, Decoder, Encoder};
+use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::exec::order::AbnormalEnd;
 
 use crate::store::{Ending, FinalState, ProcessFailure, Reason};
@@ -14,6 +14,21 @@ pub(super) fn encode(ending: &Ending, out: &mut Encoder) {
 
 pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Ending> {
     input.get().map(unpacked)
+}
+
+/// The same format in a message, which must have only one encoding.
+pub(super) enum ExactEnd {}
+
+impl ExactEnd {
+    pub(super) fn encode(ending: &Ending, out: &mut Encoder) {
+        encode(ending, out);
+    }
+
+    pub(super) fn decode(input: &mut Decoder<'_>) -> Decoded<Ending> {
+        let sent = input.get()?;
+        let ending = unpacked(sent);
+        if packed(ending) == sent { Ok(ending) } else { Err(DecodeError::Invalid("end of a run")) }
+    }
 }
 
 fn packed(ending: Ending) -> Ending {

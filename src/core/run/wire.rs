@@ -16,7 +16,7 @@ use bellwether_base::exec::secret::SECRETS_MAX;
 use bellwether_base::ident::{Epoch, check_name};
 use bellwether_consensus::cluster::VOTERS_MAX;
 
-use super::reported_end;
+use super::reported_end::ExactEnd;
 use super::session::{Briefing, Order, RunReport, SessionBody, SessionMessage};
 use crate::store::{Impairment, Member};
 
@@ -171,7 +171,7 @@ variants!(RunReport "report" {
     NeverStarted = 0,
     Starting = 1,
     Running = 2 (since),
-    Ended = 3 (ending: reported_end, tail),
+    Ended = 3 (ending: ExactEnd, tail),
     Withdrawn = 4,
     Kept = 5,
 });
