@@ -5,8 +5,9 @@ use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Keys of a job that change without a change of the job: counters, times of runs, previews.
-const VOLATILE: [&str; 9] = [
+/// Keys of a job that change without a change of the job: counters, times of runs, previews, and
+/// the warnings about a request.
+const VOLATILE: [&str; 10] = [
     "success_count",
     "error_count",
     "missed_count",
@@ -16,6 +17,7 @@ const VOLATILE: [&str; 9] = [
     "next",
     "recent",
     "failures_in_a_row",
+    "warnings",
 ];
 
 /// A request, and what it means.
