@@ -21,6 +21,7 @@ mod remedies;
 mod reruns;
 mod runs;
 mod status;
+mod timeline;
 mod triage;
 
 pub use backup::{BackupFooter, BackupHeader, JobDifference, RestoreResult, RestoredJob};
@@ -54,9 +55,10 @@ pub use runs::{
     SkippedCount,
 };
 pub use status::{
-    AttentionItem, BlockedJob, DayStats, DueSpan, Lane, Lanes, MetadataKey, MetadataSummary,
-    MetadataValue, NextJob, RunSpan, Stats, Summary, Timeline, TimelineStep, UpcomingJob,
+    AttentionItem, BlockedJob, MetadataKey, MetadataSummary, MetadataValue, NextJob, Summary,
+    UpcomingJob,
 };
+pub use timeline::{DayStats, DueSpan, Lane, Lanes, RunSpan, Stats, Timeline, TimelineStep};
 pub use triage::{RowKind, Triage, TriageRow};
 
 pub use bellwether_json::string::JsonStr;
