@@ -96,8 +96,8 @@ use bellwether_core::settings::Settings;
 use bellwether_core::store::{Feature, Job, KeyedRecord, Record, RequestKey, State, Unapplied};
 use bellwether_cron::Zones;
 use bellwether_http::{Request, Response};
-use bellwether_job::NotificationRule;
 use bellwether_job::fields::value::Texts;
+use bellwether_job::{Gate, NotificationRule};
 
 use auth::{authorize, forward, host_header};
 use cluster::voters;
@@ -523,7 +523,8 @@ fn dispatch(
     } else {
         None
     };
-    let narrowed = view_of_user(view, request, found.route)?;
+    let call = Call::new(view, peer, request, &found.route.query, &found.segments);
+    let narrowed = narrowed_view(&call, found.route)?;
     let view = narrowed.as_ref().unwrap_or(view);
     let call = Call::new(view, peer, request, &found.route.query, &found.segments);
     if let Some(wait) = trigger::wait(&call)?
@@ -562,21 +563,25 @@ fn dispatch(
     Ok(action)
 }
 
-/// The view with only the jobs of the user that the query names; `None` if it names none.
-fn view_of_user<'a>(
-    view: &ApiView<'a>,
-    request: &Request,
-    route: &Route,
-) -> Result<Option<ApiView<'a>>, ApiError> {
-    let param = params::OF_USER;
-    let named = request.query.iter().find(|(key, user)| key == param.key && !user.is_empty());
-    let Some((_, user)) = named else { return Ok(None) };
-    if !route.query.contains(&param) {
-        return Ok(None);
+/// The view with only the jobs that the query selects; `None` if it has no selector.
+fn narrowed_view<'a>(call: &Call<'a>, route: &Route) -> Result<Option<ApiView<'a>>, ApiError> {
+    use params::{OF_METADATA, OF_USER};
+    let view = call.view;
+    let mut scope = view.scope.clone();
+    if call.takes(&OF_USER)
+        && let Some(user) = call.text(&OF_USER)
+    {
+        scope = scope.of_user(user).map_err(|why| OF_USER.invalid(why))?;
+        source::require_of_leader(view, route, (Feature::Accounts, OF_USER.key))?;
     }
-    let scope = view.scope.of_user(user).map_err(|why| param.invalid(why))?;
-    source::require_of_leader(view, route, (Feature::Accounts, param.key))?;
-    Ok(Some(view.within(&scope)))
+    if call.takes(&OF_METADATA) {
+        let selection = call.selection(&OF_METADATA);
+        if !selection.is_empty() {
+            scope = scope.selecting(selection);
+            source::require_of_leader(view, route, (Gate::SELECTORS, "this filter"))?;
+        }
+    }
+    Ok(if scope == view.scope { None } else { Some(view.within(&scope)) })
 }
 
 /// Gives a change the idempotency key of its request.

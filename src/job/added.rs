@@ -21,6 +21,8 @@ impl Gate {
     pub const CALLBACKS: Self = Self { schema: 12 };
     /// The job of an edited crontab line is recognised without the `if` around its guard.
     pub const LINE_GUARDS: Self = Self { schema: 12 };
+    /// The lists about several jobs select them by name, metadata and tags.
+    pub const SELECTORS: Self = Self { schema: 12 };
 
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }

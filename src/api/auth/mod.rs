@@ -19,6 +19,7 @@ pub(super) mod refusal;
 pub(super) mod role;
 pub(super) mod scope;
 mod scoped_view;
+pub(super) mod selection;
 pub(super) mod sign_on;
 pub(super) mod token_check;
 pub(super) mod tokens;

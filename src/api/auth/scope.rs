@@ -3,6 +3,9 @@
 //! A handler gets the scope with its view, and looks up jobs through the methods in `scoped_view`.
 //! Lists, searches and streams apply the scope by themselves. The table of routes says which routes
 //! accept a caller with a scope at all.
+//!
+//! A request can narrow its scope with a [`Selection`]. That chooses what is listed, but makes no
+//! secret of the other jobs: the cause of a problem may still name one.
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -16,6 +19,7 @@ use bellwether_job::fields::process::check_user;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{DefinitionError, Spec, SpecReader};
 
+use super::selection::Selection;
 use super::urls::{CallLimits, UrlPrefix, parse_prefixes};
 
 /// Most patterns of a scope.
@@ -42,6 +46,8 @@ struct Limits {
     node: Option<String>,
     /// A job must only call one of these, unless there is none.
     urls: Vec<UrlPrefix>,
+    /// What one request has chosen. No caller has one.
+    selection: Selection,
 }
 
 impl Scope {
@@ -124,9 +130,28 @@ impl Scope {
         Ok(Self::limited_to(limits))
     }
 
+    /// The jobs of the scope that are in `selection`, which replaces an earlier one.
+    pub(crate) fn selecting(&self, selection: Selection) -> Self {
+        let limits = Limits { selection, ..self.clone().into_limits() };
+        if limits == Limits::default() { Self::ALL_JOBS } else { Self::limited_to(limits) }
+    }
+
+    pub(crate) fn selection(&self) -> Option<&Selection> {
+        let selection = &self.0.as_ref()?.selection;
+        if selection.is_empty() { None } else { Some(selection) }
+    }
+
     /// Whether the scope has any limit.
     pub fn is_limited(&self) -> bool {
         self.0.is_some()
+    }
+
+    /// Whether the caller must not learn of some jobs: there is a limit other than a selection.
+    pub(crate) fn keeps_secrets(&self) -> bool {
+        !self.patterns().is_empty()
+            || self.user().is_some()
+            || self.node().is_some()
+            || self.has_urls()
     }
 
     /// The patterns for names; empty if any name is in the scope.
@@ -166,6 +191,11 @@ impl Scope {
 
     /// Whether `job`, which may be deleted, is in the scope.
     pub fn contains(&self, job: &Job) -> bool {
+        self.permits(job) && self.selection().is_none_or(|selection| selection.contains(job))
+    }
+
+    /// Whether the caller may know `job`, even if it is not selected.
+    pub(crate) fn permits(&self, job: &Job) -> bool {
         self.allows_name(&job.name) && self.allows_definition(&job.spec)
     }
 
@@ -199,6 +229,9 @@ impl Scope {
         if self.is_limited() {
             budget.scan_entries(1 + self.patterns().len());
             budget.scan_bytes(job.spec.len());
+        }
+        if let Some(selection) = self.selection() {
+            selection.charge(budget);
         }
         if self.has_urls() {
             // Parsing the URL and the headers.

@@ -5,6 +5,7 @@ use bellwether_core::run::blocked::{Blockage, HasFailed};
 use bellwether_core::store::Job;
 
 use super::scope::Scope;
+use super::selection::Selection;
 use super::urls::ONLY_CALLS;
 use crate::{ApiError, ApiView, ErrorCode};
 
@@ -15,6 +16,11 @@ impl<'a> ApiView<'a> {
     /// The same view for a caller with `scope`.
     pub fn within(&self, scope: &Scope) -> Self {
         Self { scope: scope.clone(), ..self.clone() }
+    }
+
+    /// The same view with all jobs that the caller may know.
+    pub(crate) fn unselected(&self) -> Self {
+        self.within(&self.scope.selecting(Selection::default()))
     }
 
     /// The job `name`, if it is in the scope.
@@ -61,23 +67,23 @@ impl<'a> ApiView<'a> {
     /// might tell of that job.
     pub(crate) fn blockage(&self, job: &Job, failed: HasFailed<'_>) -> Option<Blockage> {
         let mut blockage = Blockage::of(self.state, job, failed)?;
-        if self.job_or_deleted(blockage.holder).is_none() {
+        if self.unselected().job_or_deleted(blockage.holder).is_none() {
             blockage.advice = "Ask the owner of the job that holds the lock".into();
         }
         if !self.can_judge_nodes() || self.is_absence_expected(blockage.run.node) {
             blockage.advice.clear();
         }
-        if self.has_hidden_ancestor(job) {
+        if !self.scope.contains(job) || self.has_hidden_ancestor(job) {
             return None;
         }
         Some(blockage)
     }
 
-    /// Whether `job` or one of the parent jobs above it is outside the scope.
+    /// Whether `job` or one of the parent jobs above it is hidden from the caller.
     fn has_hidden_ancestor(&self, job: &Job) -> bool {
         let mut job = job;
         for _ in 0..=ANCESTORS_MAX {
-            if !self.scope.contains(job) {
+            if !self.scope.permits(job) {
                 return true;
             }
             let Some(parent) = self.state.job_named(&job.timing.parent) else { break };

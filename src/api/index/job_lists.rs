@@ -24,8 +24,8 @@ use crate::status::attention;
 use crate::status::period::Period;
 use crate::{ApiView, Scope};
 
-/// Most lists that are kept.
-const LISTS_MAX: usize = 16;
+/// Most lists that are kept. The first view of the dashboard needs eight for each filter.
+const LISTS_MAX: usize = 64;
 /// Most jobs in all lists together, each of which takes about 120 bytes: the lists of the
 /// summary and that of the lanes, with as many jobs as there may be.
 const ENTRIES_MAX: usize = 5 * JOBS_MAX + DELETED_MAX + ENDED_INCIDENTS_MAX;

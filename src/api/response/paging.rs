@@ -9,13 +9,12 @@ use bellwether_core::schedule::Budget;
 use bellwether_core::store::Job;
 use bellwether_job::SpecReader;
 use bellwether_job::Status;
-use bellwether_job::fields::value::{Texts, Word};
+use bellwether_job::fields::value::Word;
 
+use crate::auth::selection::Selection;
 use crate::error::ApiError;
 use crate::index::order::{Order, Rank, Snapshot};
-use crate::router::params::{
-    DISABLED, END, GROUP, JOB_SORT, METADATA, ORDER, Param, START, STATUS, TAGS, TEXT, USER,
-};
+use crate::router::params::{DISABLED, END, GROUP, JOB_SORT, METADATA, ORDER, START, STATUS, USER};
 use crate::types::JobStateName;
 use crate::{ApiView, Call};
 
@@ -131,9 +130,7 @@ impl Page {
 /// Which jobs a client wants, and in which order.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct JobQuery {
-    metadata: Vec<(String, String)>,
-    tags: Vec<(String, String)>,
-    text: Option<String>,
+    selection: Selection,
     user: Option<String>,
     group: Option<String>,
     status: Option<Status>,
@@ -189,9 +186,7 @@ impl JobQuery {
         let status = call.word(&STATUS)?;
         let sort = call.word(&JOB_SORT)?;
         Ok(Self {
-            metadata: wanted_pairs(call, &METADATA),
-            tags: wanted_pairs(call, &TAGS),
-            text: call.text(&TEXT).map(str::to_lowercase),
+            selection: call.selection(&METADATA),
             user: call.text(&USER).map(str::to_owned),
             group: call.text(&GROUP).map(str::to_owned),
             status: match status {
@@ -234,7 +229,7 @@ impl JobQuery {
     /// The place of `job` in the list; `None` if the filters exclude it.
     pub(crate) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         budget.scan_bytes(job.spec.len());
-        budget.scan_entries(self.metadata.len() + self.tags.len());
+        self.selection.charge(budget);
         if !self.matches(view, job) {
             return None;
         }
@@ -279,16 +274,11 @@ impl JobQuery {
     }
 
     fn matches_definition(&self, job: &Job) -> bool {
-        let mut spec = SpecReader::new(&job.spec);
-        if let Some(text) = &self.text
-            && !job.name.to_lowercase().contains(text)
-            && !spec.displayname().get().to_lowercase().contains(text)
-        {
-            return false;
-        }
-        self.user.as_ref().is_none_or(|user| spec.run_as_user().get() == *user)
-            && (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
-            && (self.metadata.is_empty() || has_all(&spec.metadata().get(), &self.metadata))
+        self.selection.contains(job)
+            && self
+                .user
+                .as_ref()
+                .is_none_or(|user| SpecReader::new(&job.spec).run_as_user().get() == *user)
     }
 }
 
@@ -310,14 +300,4 @@ fn by_time(time: Option<Wall>, job: &Job) -> Rank {
 fn by_text(text: &str, job: &Job) -> Rank {
     // Two texts may differ only in their case.
     Rank { number: 0, text: format!("{}\0{}", text.to_lowercase(), job.name).into() }
-}
-
-/// The keys and values that the query gives for `param`.
-fn wanted_pairs(call: &Call<'_>, param: &Param) -> Vec<(String, String)> {
-    let pairs = call.texts(param).into_iter();
-    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-}
-
-fn has_all(own: &Texts, wanted: &[(String, String)]) -> bool {
-    wanted.iter().all(|(key, value)| own.get(key) == Some(value))
 }

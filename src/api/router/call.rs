@@ -14,8 +14,11 @@ use bellwether_cron::{Zone, duration};
 use bellwether_http::{Headers, Request};
 
 use super::idempotency::has_own_key;
-use super::params::{CONSISTENT, FROM, LOCAL_ZONE, MASKED, PRETTY, Param, ParamKind, REACHES};
+use super::params::{
+    CONSISTENT, FROM, LOCAL_ZONE, MASKED, PRETTY, Param, ParamKind, REACHES, TAGS, TEXT,
+};
 use crate::auth::caller::Caller;
+use crate::auth::selection::Selection;
 use crate::change::{Change, Editor};
 use crate::error::{ApiError, ErrorCode};
 use crate::{ApiAction, ApiView, ChangeKey, ChangeRequest, JobStyle, OnApplied, wants_pretty};
@@ -71,7 +74,7 @@ impl<'a> Call<'a> {
     pub(crate) fn refuse_unknown_keys(&self) -> Result<(), ApiError> {
         for (key, _) in &self.request.query {
             let mut known = self.params.iter().chain(&[PRETTY, CONSISTENT]);
-            if key.starts_with('_') || known.any(|param| param.key == key) {
+            if key.starts_with('_') || known.any(|param| param.is_given_by(key)) {
                 continue;
             }
             let known: Vec<&str> = self.params.iter().map(|param| param.key).collect();
@@ -235,9 +238,13 @@ impl<'a> Call<'a> {
     /// The names and strings of `param`, which is written as `key[name]=text`.
     pub(crate) fn texts(&self, param: &Param) -> Vec<(&'a str, &'a str)> {
         self.check(param);
-        let name = |key: &'a str| key.strip_prefix(param.key)?.strip_prefix('[')?.strip_suffix(']');
         let query = self.request.query.iter();
-        query.filter_map(|(key, value)| Some((name(key)?, value.as_str()))).collect()
+        query.filter_map(|(key, value)| Some((param.name_in(key)?, value.as_str()))).collect()
+    }
+
+    /// The jobs that the query chooses. `metadata` is the route's parameter for them.
+    pub(crate) fn selection(&self, metadata: &Param) -> Selection {
+        Selection::new(self.text(&TEXT), &self.texts(metadata), &self.texts(&TAGS))
     }
 
     fn values(&self, param: &Param) -> impl Iterator<Item = &'a str> + use<'a> {

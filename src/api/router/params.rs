@@ -40,6 +40,19 @@ pub(crate) enum ParamKind {
 }
 
 impl Param {
+    /// Whether `key` in a query gives this parameter.
+    pub(super) fn is_given_by(&self, key: &str) -> bool {
+        match self.kind {
+            ParamKind::Texts => self.name_in(key).is_some(),
+            _ => key == self.key,
+        }
+    }
+
+    /// The name in `key`, if that is this parameter in the form `key[name]`.
+    pub(super) fn name_in<'k>(&self, key: &'k str) -> Option<&'k str> {
+        key.strip_prefix(self.key)?.strip_prefix('[')?.strip_suffix(']')
+    }
+
     /// The 400 error for this parameter. `detail` continues a sentence that begins with the key.
     pub(crate) fn invalid(&self, detail: impl Into<String>) -> ApiError {
         ApiError::new(ErrorCode::BadQuery, detail).in_parameter(self.key)
@@ -173,6 +186,10 @@ pub(super) const JOB_FILTERS: [Param; 8] =
 /// The router applies this one, by narrowing the scope of the caller.
 pub(crate) const OF_USER: Param =
     text("user", "Responds as if only the jobs with this run_as_user existed");
+/// The router applies the others too, if a route takes [`OF_METADATA`].
+pub(super) const SELECTORS: [Param; 4] = [OF_USER, TEXT, OF_METADATA, TAGS];
+pub(crate) const OF_METADATA: Param =
+    texts("metadata", "Only jobs with these metadata; the nodes are all shown");
 
 pub(crate) const MASKED: Param =
     flag("masked", "Mask the secrets of a definition, even if the caller may see them");

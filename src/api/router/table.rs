@@ -19,8 +19,8 @@ use super::params::{
     JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED, MEMBER_SORT,
     NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE,
     PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
-    SCHEDULE, SCHEMA, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER,
-    VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
+    SCHEDULE, SCHEMA, SELECTORS, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL,
+    USER, VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
 };
 use super::route::Scoping::{ByName, Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
@@ -147,13 +147,15 @@ fn timeline_routes() -> Vec<Route> {
     vec![
         reads("/v1/upcoming", upcoming, timeline::upcoming)
             .does("List the jobs that are due next, soonest first", Filtered)
-            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, GROUPED, FIELDS, OF_USER]),
+            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, GROUPED, FIELDS])
+            .takes(&SELECTORS),
         reads("/v1/attention", attention, timeline::attention)
             .does(
                 "List the jobs that fail, are late, or run longer than usual, newest first",
                 Filtered,
             )
-            .takes(&[START, END, OF_USER]),
+            .takes(&[START, END])
+            .takes(&SELECTORS),
         reads("/v1/schedule/next", ReplyBody::Preview, preview::of_schedule)
             .does("List the next due times of a schedule", Filtered)
             .takes(&[SCHEDULE, TIMEZONE, NAME, COUNT, EXPLAIN]),
@@ -175,7 +177,8 @@ fn execution_routes() -> Vec<Route> {
         lists("/v1/jobs/{job}/executions").does("List the executions of a job", Filtered),
         reads("/v1/executions", ReplyBody::Executions, all_jobs::list)
             .does("List the executions of all jobs, newest first", Filtered)
-            .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE, OF_USER])
+            .takes(&[START, END, STATE, JOB, NODE, SINCE, UNTIL, LOCAL_ZONE, BEFORE])
+            .takes(&SELECTORS)
             .takes(&[OUTPUT_MAX, FIELDS]),
         reads(
             "/v1/timeline",
@@ -183,7 +186,8 @@ fn execution_routes() -> Vec<Route> {
             timeline::show,
         )
         .does("Count the runs of all jobs or of one, and the due times, in equal steps", Filtered)
-        .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT, OF_USER]),
+        .takes(&[FROM, REACHES, LOCAL_ZONE, STEP, JOB, FREQUENT])
+        .takes(&SELECTORS),
         reads(
             "/v1/summary",
             json::<Summary<'_>>(
@@ -192,7 +196,8 @@ fn execution_routes() -> Vec<Route> {
             summary::show,
         )
         .does("Show the jobs that need attention, the open runs, and what is due next", Filtered)
-        .takes(&[OF_USER, WITHOUT_NEXT]),
+        .takes(&[WITHOUT_NEXT])
+        .takes(&SELECTORS),
         lists("/v1/executions/{job}")
             .does("List the executions of a job, as in Dkron 0.7", Filtered),
         reads("/v1/jobs/{job}/executions/{id}", ReplyBody::Execution, runs::show)
@@ -216,7 +221,8 @@ fn execution_routes() -> Vec<Route> {
         reads("/v1/busy", ReplyBody::Executions, runs::busy)
             .does("List the open runs of all jobs", Filtered)
             .takes(&PAGE)
-            .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS, OF_USER]),
+            .takes(&[OPEN_RUN_SORT, OUTPUT_MAX, FIELDS])
+            .takes(&SELECTORS),
     ]
 }
 
@@ -228,7 +234,8 @@ fn leftover_routes() -> Vec<Route> {
         reads("/v1/leftovers", list, leftovers::list)
             .does("List the processes that ended runs have left", Filtered)
             .served_by(ServedBy::AnyServer)
-            .takes(&[JOB, OF_USER]),
+            .takes(&[JOB])
+            .takes(&SELECTORS),
         Route { schema: Feature::Leftovers.schema(), ..kill }
             .does("End the processes that an ended run has left", Filtered),
     ]
@@ -240,13 +247,15 @@ fn overview_routes() -> Vec<Route> {
     vec![
         reads("/v1/timeline/lanes", spans, lanes::show)
             .does("Show the runs and due times of each job, jobs with failures first", Filtered)
-            .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB, GROUPED, OF_USER]),
+            .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB, GROUPED])
+            .takes(&SELECTORS),
         reads("/v1/stats", json::<Stats>("the numbers of runs by day"), stats::show)
             .does("Count the successes and failures of each day", Filtered)
-            .takes(&[DAYS, OF_USER]),
+            .takes(&[DAYS])
+            .takes(&SELECTORS),
         reads("/v1/metadata", counts, metadata::show)
             .does("Count the jobs and the failing jobs by set and by metadata", Filtered)
-            .takes(&[OF_USER]),
+            .takes(&SELECTORS),
     ]
 }
 
@@ -295,7 +304,8 @@ fn control_routes() -> Vec<Route> {
         reads("/v1/suspensions", suspended, suspensions::list)
             .does("List the jobs that are silenced or disabled", Filtered)
             .served_by(ServedBy::AnyServer)
-            .takes(&[START, END, OF_USER]),
+            .takes(&[START, END])
+            .takes(&SELECTORS),
         reads("/v1/locks", json::<Vec<HeldLock<'_>>>("the locks"), locks::list)
             .does("List the locks that are held", Refused)
             .served_by(ServedBy::AnyServer)
@@ -312,7 +322,8 @@ fn incident_routes() -> Vec<Route> {
         reads("/v1/incidents", list, incidents::list)
             .does("List the work that has failed, was lost or was missed", Filtered)
             .served_by(ServedBy::AnyServer)
-            .takes(&[START, END, ENDED_SINCE, LOCAL_ZONE, INCIDENT_STATE, JOB, EXECUTION, OF_USER]),
+            .takes(&[START, END, ENDED_SINCE, LOCAL_ZONE, INCIDENT_STATE, JOB, EXECUTION])
+            .takes(&SELECTORS),
         Route { schema: Feature::Incidents.schema(), ..ack }
             .does("Acknowledge the open incidents of a job", Filtered)
             .with(BodyKind::Keys(&[ACK_REASON, ACK_NODE])),

@@ -205,7 +205,7 @@ impl OpenRun {
 
 fn awaited_acceptance(view: &ApiView<'_>) -> String {
     match view.leads.map(|leads| leads.dispatch.waiting()) {
-        Some(all @ 2..) if !view.scope.is_limited() => {
+        Some(all @ 2..) if !view.scope.keeps_secrets() => {
             format!("it waits until its node accepts it; {all} runs wait in all")
         }
         Some(_) | None => "it waits until its node accepts it".into(),

@@ -18,7 +18,8 @@ use crate::jobs::stored::stored_spec;
 use crate::types::StandingProblemItem;
 
 /// The problems that the caller may see, in order of their kinds. A caller with a scope sees a
-/// problem only if the job that it names is in the scope.
+/// problem only if the job that it names is in the scope. A selection leaves out a problem only if
+/// that is known to concern none of its jobs.
 pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
     if !view.state.supports(Feature::Problems) {
         return None;
@@ -29,8 +30,12 @@ pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
 pub(super) fn visible<'a>(view: &ApiView<'a>) -> Vec<(ProblemId, &'a StandingProblem)> {
     let mut problems = Vec::new();
     for (id, problem) in view.state.standing_problems() {
-        let job = view.state.job_named(&problem.finding.job);
-        if !view.scope.is_limited() || job.is_some_and(|job| view.scope.contains(job)) {
+        let is_visible = match view.state.job_named(&problem.finding.job) {
+            Some(job) if problem.finding.has_other_jobs => view.scope.permits(job),
+            Some(job) => view.scope.contains(job),
+            None => !view.scope.keeps_secrets(),
+        };
+        if is_visible {
             problems.push((id, problem));
         }
     }
@@ -44,7 +49,7 @@ pub(super) fn object(
     problem: &StandingProblem,
 ) -> StandingProblemItem {
     // A caller with a scope must not learn that other jobs have the problem, too.
-    let job = view.scope.is_limited().then_some(&*problem.finding.job);
+    let job = view.scope.keeps_secrets().then_some(&*problem.finding.job);
     let alerts_held = view.state.is_problem_held(problem, view.now.wall);
     StandingProblemItem { alerts_held, ..problem_object(view.state, id, problem, job) }
 }

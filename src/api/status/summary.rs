@@ -102,7 +102,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             unstarted: brief(view, unstarted),
             undelivered,
             notify_warnings: notify_warnings(view, &problems.jobs),
-            no_recipient: !view.scope.is_limited() && !settings_name_recipient(view),
+            no_recipient: !view.scope.keeps_secrets() && !settings_name_recipient(view),
             open_runs,
             open: brief(view, &open),
             next,
@@ -124,7 +124,7 @@ fn brief<'a>(view: &ApiView<'a>, runs: &[(JobId, ExecutionItem)]) -> BriefExecut
 /// Warnings about recipients in the settings that cannot be reached, and about jobs among
 /// `problems` that have no recipient. A caller with a scope gets only the latter.
 fn notify_warnings(view: &ApiView<'_>, problems: &[JobProblems]) -> Vec<JsonStr<'static>> {
-    let rules = if view.scope.is_limited() { &[] } else { view.notification_rules };
+    let rules = if view.scope.keeps_secrets() { &[] } else { view.notification_rules };
     let mut warnings = view.delivery.warnings_with(view.settings, rules, view.node_name);
     let jobs = problems.iter().filter_map(|it| view.job_named(it.job_name.raw()));
     warnings.extend(without_recipient(view, jobs));

@@ -40,6 +40,7 @@ mod round_trips;
 mod routes;
 mod runs;
 mod scopes;
+mod selection;
 mod states;
 mod steps;
 mod streams;

@@ -224,9 +224,9 @@ fn a_page_far_from_the_newest_run_is_found_too() {
 #[test]
 fn a_limited_number_of_lists_is_kept_for_a_limited_time() {
     let mut world = world();
-    for number in 0..40 {
+    for number in 0..80 {
         world.ask(&format!("GET /v1/jobs?q={number}"));
-        assert_eq!(world.overview.lists.len(), (number + 1).min(16));
+        assert_eq!(world.overview.lists.len(), (number + 1).min(64));
     }
     world.now.mono = Mono(61_000_000_000);
     world.body("PATCH /v1/jobs/a\n\n{\"note\":\"x\"}", 201);

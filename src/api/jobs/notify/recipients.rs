@@ -29,7 +29,7 @@ pub(crate) struct KnownRecipients {
 
 impl KnownRecipients {
     pub(crate) fn of(view: &ApiView<'_>, sees_secrets: bool) -> Self {
-        Self { secret: sees_secrets, of_settings: !view.scope.is_limited() }
+        Self { secret: sees_secrets, of_settings: !view.scope.keeps_secrets() }
     }
 
     /// What stands for `recipient`; `None` if the caller may know it.
@@ -160,7 +160,10 @@ pub(in crate::jobs) fn undelivered_to(
     let now = view.now.wall;
     let job_id = |subject| Subject::from_stored(subject).job();
     let visible_job = |subject| view.job(job_id(subject)?);
-    let is_visible = |subject| !view.scope.is_limited() || visible_job(subject).is_some();
+    let is_visible = |subject| match job_id(subject) {
+        Some(_) => !view.scope.is_limited() || visible_job(subject).is_some(),
+        None => !view.scope.keeps_secrets(),
+    };
     let is_wanted = |subject| (job.is_none() || job == job_id(subject)) && is_visible(subject);
     let shown = |subject, since, ends_alert| {
         let recipient = state.recipient(view.notification_rules, (subject, to), ends_alert)?;

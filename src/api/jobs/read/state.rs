@@ -200,7 +200,7 @@ fn of_open_runs(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
 
 fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
     let blockage = view.blockage(job, &|node| view.has_failed(node))?;
-    let blocked_by = view.job_or_deleted(blockage.holder).map(|holder| BlockingRun {
+    let blocked_by = view.unselected().job_or_deleted(blockage.holder).map(|holder| BlockingRun {
         job_name: holder.name.to_string().into(),
         id: execution_id(view.state, blockage.run).into(),
         unknown_since: holder.execution(blockage.run).and_then(|it| unknown_since(view, &it)),
@@ -339,7 +339,7 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
     let unsuccessful = newest.filter(|due| !due.is_done());
     let mut state = JobState { state: name.into(), ..JobState::default() };
     if let Some(giver) = deadline_source(view.state, job) {
-        let is_visible = view.scope.contains(giver);
+        let is_visible = view.scope.permits(giver);
         let name = if is_visible { &giver.name } else { "a job" };
         let problem = if is_visible && giver.is_failing() { "failing" } else { "late" };
         state.reason = format!("it runs after {name}, which is {problem}").into();
