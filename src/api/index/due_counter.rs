@@ -52,6 +52,8 @@ pub(crate) struct DueCounter {
     shared: BTreeMap<(Rc<JobTiming>, Second), Counts>,
     partial: Option<Partial>,
     work_left: usize,
+    /// Whether the due times that a pause covers are counted too.
+    pub(crate) ignores_pause: bool,
 }
 
 /// The counts of one version of a job, from `after` up to `until`.
@@ -77,7 +79,12 @@ impl DueCounter {
         budget: &mut Budget,
     ) -> Result<Option<Counts>, TooMuchWork> {
         budget.spend(1);
-        let Some(times) = view.scheduler.coming_runs(view.state, job) else {
+        let times = if self.ignores_pause {
+            view.scheduler.planned_runs(job)
+        } else {
+            view.scheduler.coming_runs(view.state, job)
+        };
+        let Some(times) = times else {
             return Ok(Some(Counts::default()));
         };
         let version = (job.id, job.version);

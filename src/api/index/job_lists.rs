@@ -18,10 +18,12 @@ use bellwether_core::store::{
 };
 
 use super::order::{Order, Rank};
+use crate::jobs::read::placement::ancestors;
 use crate::response::paging::JobQuery;
 use crate::runs::query::RunQuery;
 use crate::status::attention;
 use crate::status::period::Period;
+use crate::status::plan::UpcomingQuery;
 use crate::{ApiView, Scope};
 
 /// Most lists that are kept. The first view of the dashboard needs eight for each filter.
@@ -47,6 +49,8 @@ pub(crate) enum ListQuery {
     EndedIncidents,
     /// For the lanes of a timeline: all jobs, by what has happened to them in the period.
     Lanes(Period),
+    /// For the due jobs that a filter takes, by their next due time.
+    Upcoming(UpcomingQuery),
 }
 
 impl ListQuery {
@@ -58,6 +62,7 @@ impl ListQuery {
             Self::Attention { is_paused } => attention::rank(view, job, *is_paused, budget),
             Self::OtherIncidents => attention::rank_by_other_incidents(job),
             Self::EndedIncidents => attention::rank_by_last_end(job),
+            Self::Upcoming(query) => query.rank(view, job, budget),
             Self::Lanes(period) => Some(period.rank(view, job, budget)),
         }
     }
@@ -68,7 +73,7 @@ impl ListQuery {
 
     /// Whether jobs move in this list without a record, when they are due.
     fn follows_clock(&self) -> bool {
-        matches!(self, Self::Jobs(query) if query.is_by_next())
+        matches!(self, Self::Upcoming(_)) || matches!(self, Self::Jobs(query) if query.is_by_next())
     }
 }
 
@@ -289,6 +294,14 @@ impl JobLists {
         jobs.extend(state.changed_incidents());
         for list in &mut self.lists {
             list.changed.extend(jobs.iter().filter(|job| list.cursor.has_passed(**job)));
+            // A plan has the first job of a chain for the sake of the others.
+            if matches!(list.query, ListQuery::Upcoming(_))
+                && let Some(job) = state.job_or_deleted(job)
+                && let Some(first) = ancestors(state, job).last()
+                && list.cursor.has_passed(first.id)
+            {
+                list.changed.insert(first.id);
+            }
         }
     }
 

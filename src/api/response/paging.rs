@@ -14,7 +14,10 @@ use bellwether_job::fields::value::Word;
 use crate::auth::selection::Selection;
 use crate::error::ApiError;
 use crate::index::order::{Order, Rank, Snapshot};
-use crate::router::params::{DISABLED, END, GROUP, JOB_SORT, METADATA, ORDER, START, STATUS, USER};
+use crate::jobs::read::placement::is_on_node;
+use crate::router::params::{
+    DISABLED, END, GROUP, JOB_SORT, METADATA, ON_NODE, ORDER, START, STATUS, USER,
+};
 use crate::types::JobStateName;
 use crate::{ApiView, Call};
 
@@ -133,6 +136,7 @@ pub(crate) struct JobQuery {
     selection: Selection,
     user: Option<String>,
     group: Option<String>,
+    node: Option<String>,
     status: Option<Status>,
     /// Only jobs with an open run.
     running: bool,
@@ -189,6 +193,7 @@ impl JobQuery {
             selection: call.selection(&METADATA),
             user: call.text(&USER).map(str::to_owned),
             group: call.text(&GROUP).map(str::to_owned),
+            node: call.text(&ON_NODE).map(str::to_owned),
             status: match status {
                 Some("untriggered") => Some(Status::Untriggered),
                 status => status.and_then(Status::from_word),
@@ -231,6 +236,9 @@ impl JobQuery {
         budget.scan_bytes(job.spec.len());
         self.selection.charge(budget);
         if !self.matches(view, job) {
+            return None;
+        }
+        if self.node.as_ref().is_some_and(|node| !is_on_node(view.state, job, node, budget)) {
             return None;
         }
         let counts = job.counts();

@@ -10,7 +10,8 @@ use bellwether_json::object::{JsonSchema, described};
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};
 use crate::types::{
-    ErrorBody, Execution, GroupKeys, JobStateKeys, JsonStr, Member, Readiness, SchedulePreview,
+    ErrorBody, Execution, GroupKeys, JobStateKeys, JsonStr, Member, Readiness, RecipientKeys,
+    SchedulePreview,
 };
 
 const JSON: &str = "application/json";
@@ -44,7 +45,9 @@ pub(crate) fn document(routes: &[Route]) -> Value {
 
 fn job_with_state_schema() -> Value {
     let mut schema = job_schema();
-    for row in JobStateKeys::rows().into_iter().chain(GroupKeys::rows()) {
+    for row in
+        JobStateKeys::rows().into_iter().chain(GroupKeys::rows()).chain(RecipientKeys::rows())
+    {
         schema["properties"][row.key] = row.schema;
     }
     schema

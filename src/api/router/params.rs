@@ -180,9 +180,10 @@ pub(crate) const DISABLED: Param =
 pub(crate) const METADATA: Param = texts("metadata", "Only jobs with these metadata");
 pub(crate) const TAGS: Param = texts("tags", "Only jobs with these tags");
 pub(crate) const USER: Param = text("user", "Only jobs with this run_as_user");
-/// What [`crate::response::paging::Filters`] reads.
-pub(super) const JOB_FILTERS: [Param; 8] =
-    [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER, GROUP];
+pub(crate) const ON_NODE: Param = text("node", "Only jobs that this node may run");
+/// What [`crate::response::paging::JobQuery`] reads.
+pub(super) const JOB_FILTERS: [Param; 9] =
+    [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER, GROUP, ON_NODE];
 /// The router applies this one, by narrowing the scope of the caller.
 pub(crate) const OF_USER: Param =
     text("user", "Responds as if only the jobs with this run_as_user existed");
@@ -220,6 +221,10 @@ pub(crate) const INCIDENT_STATE: Param = Param {
 pub(super) const LOCAL_ZONE: Param =
     text("timezone", "The time zone of times without an offset; by default that of the server");
 pub(crate) const DUE_UNTIL: Param = time("until", "The last due time; in 24 hours by default");
+pub(crate) const PLAN: Param = flag(
+    "plan",
+    "Add the key plan, the due times that a pause covers, and the parents of selected jobs",
+);
 pub(crate) const FROM: Param = time("from", "The beginning; 12 hours ago by default");
 pub(crate) const REACHES: Param = time("until", "The end; in 12 hours by default");
 pub(crate) const FREQUENT: Param = word(

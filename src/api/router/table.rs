@@ -17,10 +17,10 @@ use super::params::{
     END, ENDED_SINCE, ENDS_AFTER, ENDS_AT, ENTRIES, EXECUTION, EXPLAIN, EXTEND, FIELDS, FOLLOW,
     FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, INCIDENT_STATE, JOB, JOB_FILTERS, JOB_NOTE,
     JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED, MEMBER_SORT,
-    NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE,
-    PARAMS, PARTIAL, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
-    SCHEDULE, SCHEMA, SELECTORS, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL,
-    USER, VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
+    NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, ON_NODE, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE,
+    PAGE, PARAMS, PARTIAL, PLAN, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE,
+    RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SELECTORS, SET, SILENCE_KEYS, SINCE, START, STATE,
+    STEP, TIMEZONE, TO, UNTIL, USER, VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
 };
 use super::route::Scoping::{ByName, Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
@@ -34,7 +34,9 @@ use crate::jobs::edit::{self, versions};
 use crate::jobs::read::{self, preview};
 use crate::jobs::{notify, why};
 use crate::runs::{all_jobs, leftovers, output, rerun};
-use crate::status::{incidents, lanes, locks, metadata, stats, summary, suspensions, timeline};
+use crate::status::{
+    incidents, lanes, locks, metadata, stats, summary, suspensions, timeline, upcoming,
+};
 use crate::types::{
     Acknowledgement, AllowedMethods, AttentionItem, AuditItem, DeletedJob, DueTimeOutcome,
     Explanation, Health, HeldLock, Identity, IncidentItem, JobVersion, JsonStr, Lanes,
@@ -142,12 +144,12 @@ fn jobs_routes() -> Vec<Route> {
 }
 
 fn timeline_routes() -> Vec<Route> {
-    let upcoming = json::<Vec<UpcomingJob<'_>>>("the jobs that are due");
+    let due = json::<Vec<UpcomingJob<'_>>>("the jobs that are due");
     let attention = json::<Vec<AttentionItem<'_>>>("the jobs that need attention");
     vec![
-        reads("/v1/upcoming", upcoming, timeline::upcoming)
+        reads("/v1/upcoming", due, upcoming::list)
             .does("List the jobs that are due next, soonest first", Filtered)
-            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, GROUPED, FIELDS])
+            .takes(&[START, END, DUE_UNTIL, LOCAL_ZONE, GROUPED, FIELDS, ON_NODE, PLAN])
             .takes(&SELECTORS),
         reads("/v1/attention", attention, timeline::attention)
             .does(

@@ -1,10 +1,10 @@
-//! The routes about all jobs at once: `summary`, `timeline`, `lanes`, `stats`, `incidents`,
-//! `metadata`, `locks` and `suspensions`.
+//! The routes about all jobs at once: `summary`, `timeline`, `lanes`, `upcoming`, `stats`,
+//! `incidents`, `metadata`, `locks` and `suspensions`.
 //!
 //! For the summary, `problems` finds the jobs that need attention, `blocked` the jobs that wait for
 //! a node, and `standing` the misconfigurations. `triage` makes one list of all these problems.
-//! `attention` says since when a job is failing, late or long. `groups` sums up a job group, and
-//! `period` is the time that the lanes cover.
+//! `attention` says since when a job is failing, late or long. `groups` sums up a job group,
+//! `period` is the time that the lanes cover, and `plan` what happens at an upcoming due time.
 
 pub(super) mod attention;
 pub(super) mod blocked;
@@ -14,6 +14,7 @@ pub(super) mod lanes;
 pub(super) mod locks;
 pub(super) mod metadata;
 pub(super) mod period;
+pub(super) mod plan;
 pub(super) mod problems;
 pub(super) mod standing;
 pub(super) mod stats;
@@ -21,3 +22,4 @@ pub(super) mod summary;
 pub(super) mod suspensions;
 pub(super) mod timeline;
 mod triage;
+pub(super) mod upcoming;

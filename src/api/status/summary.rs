@@ -5,6 +5,7 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
+use bellwether_core::store::MemberState;
 use bellwether_json::object::ToJson;
 
 use super::attention::JobAlerts;
@@ -29,7 +30,9 @@ use crate::runs::OpenRunList;
 use crate::runs::all_jobs::NewestRuns;
 use crate::runs::query::RunQuery;
 use crate::runs::render::Style;
-use crate::types::{BriefExecutions, JobProblems, JsonStr, MemberStatus, NextJob, Summary};
+use crate::types::{
+    BriefExecutions, DrainedNode, JobProblems, JsonStr, MemberStatus, NextJob, Summary,
+};
 use crate::{ApiView, Call, Handled};
 
 /// Most objects in each list.
@@ -109,10 +112,23 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             leader: leader_name(view).into(),
             nodes_alive: count_members(view, MemberStatus::Alive),
             nodes_failed: count_members(view, MemberStatus::Failed),
+            drained: drained_nodes(view),
             pause: pause_object(view),
         };
         Ok(responder.json(summary.to_json(), None))
     }))
+}
+
+fn drained_nodes(view: &ApiView<'_>) -> Vec<DrainedNode> {
+    let mut drained = Vec::new();
+    for member in view.state.drained_nodes().filter_map(|node| view.state.member(node)) {
+        if member.state == MemberState::Registered {
+            let until = view.state.drain_end(member.id).map(Second::wall);
+            drained.push(DrainedNode { node_name: member.name.clone().into(), until });
+        }
+    }
+    drained.sort_unstable_by(|one, other| one.node_name.cmp(&other.node_name));
+    drained
 }
 
 fn brief<'a>(view: &ApiView<'a>, runs: &[(JobId, ExecutionItem)]) -> BriefExecutions<'a> {

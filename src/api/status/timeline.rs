@@ -1,41 +1,25 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
-use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{FinalState, Job};
-use bellwether_cron::civil::format_utc;
+use bellwether_core::store::FinalState;
 use bellwether_cron::duration;
-use bellwether_cron::moment::Direction;
 use bellwether_json::object::ToJson;
 
 use super::attention::JobAlerts;
-use super::groups::{Row, Rows};
 use super::problems::needing_attention;
-use crate::index::due_counter::{DueCounter, TooMuchWork, add};
+use crate::index::due_counter::{TooMuchWork, add};
 use crate::index::due_times::{DueCounts, Steps};
 use crate::index::ended_runs::{EndedRuns, RETRIED};
-use crate::index::job_lists::ListQuery;
 use crate::index::order::{RankedJob, Snapshot};
 use crate::index::{Need, Pending};
-use crate::jobs::read::offsets;
 use crate::response::etag::Responder;
-use crate::response::fields::Fields;
 use crate::response::incremental;
 use crate::response::incremental::{Outcome, next_within, once};
-use crate::response::paging::{JobQuery, Page, Window};
-use crate::router::params::{DUE_UNTIL, FREQUENT, GROUPED, JOB};
-use crate::types::{Timeline, TimelineStep, UpcomingJob};
+use crate::response::paging::{Page, Window};
+use crate::router::params::{FREQUENT, JOB};
+use crate::types::{Timeline, TimelineStep};
 use crate::{ApiError, ApiView, Call, Handled};
 
-/// Most jobs in one list of the next due times.
-const UPCOMING_MAX: usize = 1_000;
-/// Most due times of one job that [`upcoming`] lists. If a job has more, they are only counted.
-const LISTED_TIMES_MAX: u64 = 12;
-/// With this many due times a day, a job is `frequent`: people want one line for it, not one for
-/// each due time.
-const FREQUENT_FROM: u64 = 5;
-/// How far [`upcoming`] looks ahead without `until`, in seconds.
-const UPCOMING_REACH: i64 = 24 * 3_600;
 /// Most jobs in one response of [`attention`].
 const ATTENTION_MAX: usize = 1_000;
 
@@ -99,7 +83,7 @@ fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
     }))
 }
 
-fn too_much_work() -> Outcome {
+pub(super) fn too_much_work() -> Outcome {
     Outcome::Response(ApiError::from(TooMuchWork).into())
 }
 
@@ -127,87 +111,6 @@ fn timeline(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64
         frequent_jobs: None,
         steps: (0..).zip(due).map(step).collect(),
     }
-}
-
-/// Lists the jobs that will run until a time, soonest first, each with the number of its due times.
-pub(crate) fn upcoming(call: &Call<'_>) -> Handled {
-    let page = Page::limited(call, UPCOMING_MAX, UPCOMING_MAX)?;
-    let fields = Fields::of(call, UpcomingJob::keys())?;
-    let now = call.view.now.wall.second();
-    let until =
-        call.time(&DUE_UNTIL, Direction::Future)?.map_or(now.plus(UPCOMING_REACH), Wall::second);
-    let reach = (until - now).max(0).unsigned_abs();
-    // However short the time, a job needs three due times to be frequent.
-    let frequent_from = (FREQUENT_FROM * reach).div_ceil(86_400).clamp(3, LISTED_TIMES_MAX + 1);
-    let is_grouped = call.has(&GROUPED);
-    let responder = Responder::of(call);
-    let mut counter = DueCounter::new(now, vec![until]);
-    let mut unread = None;
-    let mut rows = Rows::default();
-    let mut shown = None;
-    let mut objects = Vec::new();
-    Ok(incremental::start(call.view, move |view, budget| {
-        let (due, jobs) = once(&mut unread, || {
-            let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
-            let total = jobs.count_before(until.0.saturating_add(1));
-            Ok((jobs.snapshot(if is_grouped { 0..total } else { page.positions(total) }), total))
-        })?;
-        let (shown, total) = once(&mut shown, || {
-            if !is_grouped {
-                return Ok((due.map(|first| Row { first, others: Vec::new() }).collect(), *jobs));
-            }
-            rows.add(view.state, due, budget)?;
-            let total = rows.rows.len();
-            Ok((page.cut(rows.rows.drain(..)), total))
-        })?;
-        while let Some(row) = shown.front() {
-            if let Some(job) = view.job(row.first.id) {
-                let Ok(counts) = counter.count(view, job, budget) else {
-                    return Ok(too_much_work());
-                };
-                let mut item = upcoming_item(view, job, row, budget);
-                item.count = counts.ok_or(Pending::Turn)?.first().map_or(0, |&(_, count)| count);
-                item.frequent = fields.names("frequent") && item.count >= frequent_from;
-                let is_listed = !item.frequent && (2..=LISTED_TIMES_MAX).contains(&item.count);
-                if fields.names("later") && is_listed {
-                    for at in view.past().scheduled(job, &(item.next.second().plus(1)..=until)) {
-                        budget.spend(view.scheduler.search_cost(job));
-                        item.later.push(format_utc(at.wall()).into());
-                    }
-                }
-                objects.push(item.to_json());
-            }
-            shown.pop_front();
-            if budget.is_spent() {
-                return Err(Pending::Turn);
-            }
-        }
-        let mut body = Vec::new();
-        fields.put_array(objects.drain(..), &mut body);
-        Ok(responder.json(body, Some(*total)))
-    }))
-}
-
-/// The item for `row`, whose first job is `job`, without its further due times.
-fn upcoming_item<'a>(
-    view: &ApiView<'a>,
-    job: &'a Job,
-    row: &Row,
-    budget: &mut Budget,
-) -> UpcomingJob<'a> {
-    let next = Second(row.first.number).wall();
-    let mut item = UpcomingJob { job_name: (&*job.name).into(), next, ..UpcomingJob::default() };
-    if let Some(last) = row.others.last()
-        && let Some(group) = view.state.group_of(job.id)
-    {
-        item.job_name = (&*group.section).into();
-        item.jobs = 1 + row.others.len();
-        item.last = Some(Second(last.number).wall()).filter(|last| *last > next);
-    } else {
-        item.offsets = offsets::of(view, job, bellwether_report::NAMED_MAX);
-        budget.spend(item.offsets.as_ref().map_or(0, |offsets| offsets.count));
-    }
-    item
 }
 
 /// Lists the jobs that are failing, late or long, the newest problem first.

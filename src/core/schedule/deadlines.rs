@@ -85,7 +85,12 @@ pub struct RecentRuns {
 impl RecentRuns {
     /// Reads the due times of `job`, newest first, as far as needed.
     pub fn of(job: &Job) -> Self {
-        let excused = dismissed_at(job).max(last_removal(job, Removed::Time));
+        Self::dismissed(job, dismissed_at(job))
+    }
+
+    /// The same if the undone work of `job` was last dismissed `at` that time.
+    fn dismissed(job: &Job, at: Option<Wall>) -> Self {
+        let excused = at.max(last_removal(job, Removed::Time));
         let mut recent = Self { excused, ..Self::default() };
         for duration_ms in job.success_durations().take(SEARCHED_MAX).flatten().take(SUCCESSES) {
             recent.successes += 1;
@@ -413,6 +418,26 @@ impl Scheduler {
         let is_expected =
             recent.uncovered.is_some() || SpecReader::new(&job.spec).expect().get().is_some();
         if is_expected { self.own_late_from(state, job, &recent, starts, after) } else { None }
+    }
+
+    /// Whether `job`, which is late, would no longer be so if it were acknowledged `now`. That
+    /// excuses neither an ancestor nor a due time that is still open.
+    #[doc(hidden)]
+    pub fn acknowledgement_ends_lateness(
+        &self,
+        state: &State,
+        job: &Job,
+        starts: RunStarts<'_>,
+        now: Wall,
+    ) -> bool {
+        if deadline_source(state, job).is_some() {
+            return false;
+        }
+        if SpecReader::new(&job.spec).expect().get().is_some() {
+            return true;
+        }
+        let recent = RecentRuns::dismissed(job, Some(now));
+        self.overdue_from(state, job, &recent, starts, 1).is_none_or(|from| from > now.second())
     }
 
     /// The time from which a success of `job` is overdue. `None` for disabled jobs, and for those

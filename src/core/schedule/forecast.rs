@@ -14,13 +14,20 @@ impl Scheduler {
     /// Every forecast is based on this method. `None` if a suspension has no end, or the job has no
     /// readable schedule.
     pub fn coming_runs<'a>(&'a self, state: &State, job: &'a Job) -> Option<Timeline<'a>> {
+        let mut times = self.planned_runs(job)?;
+        if let Some(paused) = state.paused() {
+            times.starts = times.starts.max(Some(paused.until?));
+        }
+        Some(times)
+    }
+
+    /// Like [`Scheduler::coming_runs`], with the due times that a pause covers.
+    #[doc(hidden)]
+    pub fn planned_runs<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
         let mut times = self.timeline_of(job)?;
         let mut first = job.decided_until.plus(1);
         if job.facts.disabled {
             first = first.max(job.disabled_until()?);
-        }
-        if let Some(paused) = state.paused() {
-            first = first.max(paused.until?);
         }
         times.starts = times.starts.max(Some(first));
         Some(times)

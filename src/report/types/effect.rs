@@ -1,7 +1,7 @@
 //! What a change would do, for the person who is to confirm it.
 
 use bellwether_core::audit::KeyChange;
-use bellwether_json::object::json_struct;
+use bellwether_json::object::{is_default, json_struct};
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};
@@ -27,6 +27,9 @@ json_struct! {
         pub kind: Keyword<ConsequenceKind>,
         /// The same for people, as a clause.
         pub text: JsonStr<'static>,
+        /// Whether it only suggests another command.
+        #[serde(skip_serializing_if = "is_default")]
+        pub hint: bool,
     }
 }
 

@@ -4,7 +4,7 @@ use bellwether_base::time::Wall;
 use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
-use super::{JobProblems, JsonStr};
+use super::{JobProblems, JsonStr, Stop};
 
 json_struct! {
     /// The state of a group, or of one job that stands alone.
@@ -34,6 +34,9 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub last_finished_at: Option<Wall>,
+        /// If fields names group: the drain that stops the next run on some hosts.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub drain: Option<Stop>,
     }
 
     /// The jobs of a group that are in the same state for the same cause.

@@ -184,6 +184,25 @@ json_struct! {
         /// Why it was not delivered, or where a webhook has redirected it.
         pub reason: JsonStr<'a>,
     }
+
+    /// The key of a job object that says who is notified.
+    pub struct RecipientKeys {
+        /// Who is notified about the job, if one job is requested and fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub recipients: Option<Vec<JobRecipient>>,
+    }
+
+    /// Somebody who is notified about a job.
+    pub struct JobRecipient {
+        /// Mail addresses, a program, or the server of a URL.
+        pub to: JsonStr<'static>,
+        /// The events that are sent.
+        pub on: Vec<JsonStr<'static>>,
+        /// How many failures in a row raise an alert.
+        pub after: u64,
+        /// Whether the job names it, and not the settings.
+        pub of_job: bool,
+    }
 }
 
 impl Offsets {

@@ -17,6 +17,7 @@ mod jobs;
 mod keyword;
 mod leftovers;
 mod outcomes;
+mod plans;
 mod remedies;
 mod reruns;
 mod runs;
@@ -41,12 +42,16 @@ pub use incidents::{
     Acknowledgement, CancelledCatchup, IncidentItem, IncidentKindName, IncidentState,
 };
 pub use jobs::{Explanation, Job, JobName, NodeOffset, NotifyResult, Offsets, SchedulePreview};
+#[doc(hidden)]
+pub use jobs::{JobRecipient, RecipientKeys};
 pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
 pub use outcomes::{
     ATTENTION, BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
     MISCONFIGURED, StandingProblemItem,
 };
+#[doc(hidden)]
+pub use plans::{DrainedNode, JobPlan, PlanStep, Stop};
 #[doc(hidden)]
 pub use remedies::{JobRemedy, RemedyKind};
 pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};

@@ -6,7 +6,7 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::keyword::keywords;
-use super::{JsonStr, Keyword};
+use super::{JsonStr, Keyword, Stop};
 
 keywords! {
     /// What can apply to a job at present, worst first.
@@ -194,6 +194,9 @@ json_struct! {
         /// The standing problems that concern the job, if there are any and fields names it.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub standing_problems: Vec<StandingProblemItem>,
+        /// The drain that stops its next run, if there is one and fields names it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub drain: Option<Stop>,
     }
 
     /// Something that is certain to make a job fail, not run, run twice or notify nobody.

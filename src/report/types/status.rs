@@ -6,8 +6,8 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::{
-    BriefExecutions, JobGroup, JobProblems, JsonStr, Offsets, PauseState, StandingProblemItem,
-    Triage,
+    BriefExecutions, DrainedNode, JobGroup, JobPlan, JobProblems, JsonStr, Offsets, PauseState,
+    StandingProblemItem, Triage,
 };
 
 json_struct! {
@@ -64,6 +64,9 @@ json_struct! {
         pub nodes_alive: usize,
         /// How many nodes do not respond.
         pub nodes_failed: usize,
+        /// The drained nodes, by name.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub drained: Vec<DrainedNode>,
         /// Whether the cluster is paused.
         pub pause: PauseState<'a>,
     }
@@ -147,6 +150,9 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub last: Option<Wall>,
+        /// Its nodes, its usual duration and its dependent jobs, if the query has plan.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub plan: Option<JobPlan>,
     }
 
     /// The metadata that jobs have.

@@ -100,7 +100,7 @@ json_struct! {
         /// How many causes are above it.
         #[serde(skip_serializing_if = "is_default")]
         pub depth: usize,
-        /// Whether an acknowledgement applies to it.
+        /// Whether an acknowledgement would end it.
         #[serde(skip_serializing_if = "is_default")]
         pub can_acknowledge: bool,
         /// Whether it has work that has failed or was missed, and a rerun of that would work now.
@@ -119,6 +119,10 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub until: Option<Wall>,
+        /// When the drain or the grace period ends that makes it expected.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub expected_until: Option<Wall>,
         /// When the incident ended.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]

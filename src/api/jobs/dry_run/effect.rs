@@ -83,7 +83,7 @@ struct Consequences(Vec<Consequence>);
 
 impl Consequences {
     fn add(&mut self, kind: Kind, text: impl Into<String>) {
-        self.0.push(Consequence { kind: kind.into(), text: text.into().into() });
+        self.0.push(Consequence { kind: kind.into(), text: text.into().into(), hint: false });
     }
 
     fn start(&mut self, view: &ApiView<'_>, job: &Job, claim: &Claim) {
@@ -329,7 +329,8 @@ impl Consequences {
         }
         if is_affected && !has_end {
             let command = format!("bellwether node drain {} --for DURATION", member.name);
-            self.add(Kind::Schedules, format!("to catch up all jobs, without alerts: {command}"));
+            let text = format!("to catch up all jobs, without alerts: {command}").into();
+            self.0.push(Consequence { kind: Kind::Schedules.into(), text, hint: true });
         }
         if !is_complete {
             let text = format!("apart from its files, only {EXAMINED_MAX} jobs were examined");

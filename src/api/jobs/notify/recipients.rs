@@ -1,4 +1,5 @@
-//! Rules that can never deliver a notification, and notifications that were not delivered.
+//! The recipients of a job, rules that can never deliver a notification, and notifications that
+//! were not delivered.
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
@@ -8,10 +9,12 @@ use bellwether_job::fields::recipient::{
     OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, own_rules,
     program_label, recipients, rules,
 };
+use bellwether_job::fields::value::Word;
 use bellwether_job::shell_words::command_words;
 use bellwether_job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
 
 use crate::ApiView;
+use crate::types::{JobRecipient, JsonStr};
 
 /// How long a notification waits before it is shown, in milliseconds. Normally it may wait for a
 /// minute, to share a message with others.
@@ -83,6 +86,25 @@ impl DeliveryTools<'_> {
         let program = quoted(&program_label(&program));
         Some(format!("notify: nothing reaches {to}, because {node} has no {program}{remedy}"))
     }
+}
+
+/// Who is notified about `job`, as far as the caller may know.
+pub(crate) fn of_job(view: &ApiView<'_>, job: &Job, sees_secrets: bool) -> Vec<JobRecipient> {
+    let known = KnownRecipients::of(view, sees_secrets);
+    let mut found = Vec::new();
+    for rule in rules(&job.spec, view.notification_rules).iter() {
+        for recipient in recipients(rule) {
+            let of_job = recipient.is_of_job(&job.spec);
+            let stand_in = known.stand_in(&recipient, of_job);
+            found.push(JobRecipient {
+                to: stand_in.map_or_else(|| recipient.label(), str::to_owned).into(),
+                on: JsonStr::all(rule.on.iter().map(|event| event.as_str())),
+                after: rule.after,
+                of_job,
+            });
+        }
+    }
+    found
 }
 
 /// The warnings about the recipients of the job `spec`.

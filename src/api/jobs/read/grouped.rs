@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bellwether_base::ident::JobId;
 use bellwether_core::schedule::Budget;
 
+use super::placement::{Placement, stops_next_run};
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::{RankedJob, Snapshot};
@@ -14,7 +15,7 @@ use crate::runs::history::outcomes;
 use crate::status::blocked::BlockedJobs;
 use crate::status::groups::{GroupTally, Row, Rows};
 use crate::status::problems::Candidates;
-use crate::types::JobGroup;
+use crate::types::{JobGroup, Stop};
 
 /// The letters of [`outcomes`], worst last.
 const BY_SEVERITY: &str = "skmltf";
@@ -96,6 +97,7 @@ impl GroupedPage {
             *id = due_first(view, *id, budget).unwrap_or(*id);
             if self.has_history {
                 add_history(view, *id, &mut group, budget);
+                group.drain = drain_of_group(view, *id, budget);
             }
             self.groups.insert(*id, group);
             self.tallies.pop_front();
@@ -155,6 +157,16 @@ fn due_first(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> Option<JobId
         due.extend(view.scheduler.next_run(view.state, job, view.now).map(|at| (at, job.id)));
     }
     due.into_iter().min().map(|(_, id)| id)
+}
+
+/// The drain that stops the next run of the group in which the job `id` runs next.
+fn drain_of_group(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> Option<Stop> {
+    view.state.drained_nodes().next()?;
+    let jobs = view.state.jobs_of_group(view.state.group_of(id)?).filter_map(|id| view.job(id));
+    let enabled = Vec::from_iter(jobs.filter(|job| !job.facts.disabled));
+    budget.scan_entries(4 * (enabled.len() + view.state.members().len()));
+    let stop = Placement::of_all(view.state, &enabled).drain(view.state)?;
+    stops_next_run(view, &stop, view.job(id)?).then_some(stop)
 }
 
 /// Adds the last results of its hosts to `group`, which is that of the job `id`.

@@ -3,11 +3,12 @@
 //!
 //! `render` writes the JSON object of a job for all routes, and `dependents` does so in steps for a
 //! job with very many children. `state` decides whether a job is failing, late and so on. `offsets`
-//! says when each node starts a job that has `spread`.
+//! says when each node starts a job that has `spread`, and `placement` which nodes a job has.
 
 pub(crate) mod dependents;
 mod grouped;
 pub(crate) mod offsets;
+pub(crate) mod placement;
 pub(crate) mod preview;
 pub(crate) mod render;
 pub(crate) mod state;
@@ -19,6 +20,7 @@ use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::{RankedJob, Snapshot};
 use crate::jobs::definition::{self, FILE};
+use crate::jobs::notify::recipients;
 use crate::response::etag::{Responder, job_hash, job_tag, tagged};
 use crate::response::fields::Fields;
 use crate::response::fingerprint::Print;
@@ -28,7 +30,7 @@ use crate::response::stream::{Items, ResponseStream};
 use crate::response::{fingerprint, incremental};
 use crate::router::params::{GROUPED, JOB_STATE};
 use crate::router::source::leader_knows_states;
-use crate::types::JobStateName;
+use crate::types::{JobStateName, RecipientKeys};
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::rng::stable_hash;
 use bellwether_core::schedule::Budget;
@@ -103,11 +105,16 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let view = call.view;
     let job = call.job()?;
     let style = call.job_style();
-    let fields = Fields::of(call, known_keys().chain(render::named_keys()).chain([FILE]))?;
+    let own_keys = RecipientKeys::keys().chain([FILE]);
+    let fields = Fields::of(call, known_keys().chain(render::named_keys()).chain(own_keys))?;
     let totals = render::totals_to_read(view, job, &|tags| render::has_node(view, tags));
     let totals = RunTotals { undelivered: render::undelivered_about(view, job, style), ..totals };
     let mut body = render::rendered(&call.definition_style().definition(job), &totals);
     render::add_named(view, job, |key| fields.names(key), &mut body);
+    if fields.names("recipients") && body.pop_if(|last| *last == b'}').is_some() {
+        let recipients = Some(recipients::of_job(view, job, style.secrets));
+        RecipientKeys { recipients }.finish_object(&mut body);
+    }
     let body = definition::only(view, &fields, body);
     if !render::has_many_children(view, job) {
         let tag = job_tag(job, job_hash(&body, call.wants_pretty()));

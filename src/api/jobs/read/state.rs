@@ -21,6 +21,7 @@ use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_report::reason;
 
+use super::placement;
 use crate::ApiView;
 use crate::jobs::stored::stored_spec;
 use crate::runs::activity::{Activity, OpenRun, unknown_since};
@@ -40,6 +41,7 @@ pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
         last_outcome: last.and_then(|due| outcomes::object(view, job, &due)),
         next_run: view.scheduler.next_run(view.state, job, view.now).map(Second::wall),
         standing_problems: standing::of_job(view, job),
+        drain: placement::drain_of(view, job),
     }
 }
 

@@ -1,5 +1,8 @@
 //! The rows about nodes, standing problems and notifications.
 
+use std::collections::BTreeSet;
+
+use bellwether_base::time::Wall;
 use bellwether_core::problems::title;
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::store::Impairment::{DiskFull, DiskLow, NoLauncher, NoResponse};
@@ -53,6 +56,23 @@ pub(super) fn absent_nodes(view: &ApiView<'_>) -> Option<TriageRow> {
         return None;
     }
     Some(TriageRow { cause: "away, as expected".into(), ..of_nodes(view, "away", &nodes) })
+}
+
+/// When the last of these nodes is to be back: at the end of its drain, or else of its grace period.
+pub(super) fn end_of_absence(view: &ApiView<'_>, names: &[JsonStr<'_>]) -> Option<Wall> {
+    let state = view.state;
+    let names = BTreeSet::from_iter(names.iter().map(JsonStr::raw));
+    let mut last = None;
+    for member in state.members().filter(|member| names.contains(&*member.name)) {
+        let graces = [state.grace_of_stop(member.id), state.grace_of_drain(member.id)];
+        let current = graces.into_iter().flatten().filter(|grace| grace.contains(&view.now.wall));
+        let end = match state.drain_end(member.id) {
+            Some(end) => Some(end.wall()),
+            None => current.map(|grace| grace.end).max(),
+        };
+        last = last.max(end);
+    }
+    last
 }
 
 fn members<'a>(view: &ApiView<'a>, is_wanted: impl Fn(&&Member) -> bool) -> Vec<&'a Member> {

@@ -1,15 +1,18 @@
-//! The rows about jobs, and the cause of each: an impaired node, or a parent job.
+//! The rows about jobs, and the cause of each: an impaired node, or a job that it waits for.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bellwether_core::schedule::{Budget, deadline_source, is_node_of};
-use bellwether_core::store::{Hindrance, Impairment, Job, Member, MemberState, SkipReason};
+use bellwether_core::store::{
+    Execution, Hindrance, Impairment, Job, Member, MemberState, SkipReason, State,
+};
 use bellwether_job::fields::value::Word;
 
 use crate::ApiView;
 use crate::jobs::read::state::name_of;
 use crate::jobs::stored::stored_spec;
+use crate::runs::holders::job_of;
 use crate::runs::rerun::remedies;
 use crate::types::JobStateName::{self, Failing, Late, Long, Lost, Missed};
 use crate::types::{GroupPart, JobGroup, JobState, JsonStr, RemedyKind, RowKind, TriageRow};
@@ -40,8 +43,6 @@ impl JobRow {
         let worst = part.first.states.first()?;
         let state = worst.state.known()?;
         budget.spend(8 + view.state.members().len() / 4);
-        let has = |name| part.first.states.iter().any(|it| it.state.is(name));
-        let parent = awaited_parent(view, job, state);
         let remedies = remedies::of_job(view, job);
         budget.read_state(view.scheduler, job);
         let mut row = TriageRow {
@@ -57,7 +58,7 @@ impl JobRow {
             since: part.began_at.or(worst.first_scheduled_for).or(worst.since),
             count: part.due_times.max(worst.count.unwrap_or(0)),
             more: worst.more,
-            can_acknowledge: !job.active_incidents().is_empty() || (has(Late) && parent.is_none()),
+            can_acknowledge: ends_by_acknowledgement(view, job, state),
             can_rerun: remedies.iter().any(|remedy| remedy.kind.is(RemedyKind::Rerun)),
             remedies,
             until: part.first.silenced_until,
@@ -75,8 +76,8 @@ impl JobRow {
             row.author = silence.author.clone().into();
             row.note = silence.note.clone().into();
         }
-        let cause = match parent {
-            Some(parent) => Some(Cause::Job(Rc::clone(&parent.name))),
+        let cause = match awaited_job(view, job, state) {
+            Some(awaited) => Some(Cause::Job(Rc::clone(&awaited.name))),
             None => outage(view, &row.nodes, worst).map(Cause::Nodes),
         };
         Some(Self { row, state, cause, is_muted: part.first.is_muted() })
@@ -101,16 +102,35 @@ impl JobRow {
     }
 }
 
-/// The ancestor of `job` whose missing success has made `job` late or missed, as `state` says.
-fn awaited_parent<'a>(view: &ApiView<'a>, job: &'a Job, state: JobStateName) -> Option<&'a Job> {
+/// Whether an acknowledgement would end `state`, the worst problem of `job`.
+fn ends_by_acknowledgement(view: &ApiView<'_>, job: &Job, state: JobStateName) -> bool {
+    match state {
+        Failing | Lost | Missed => true,
+        Late => {
+            let starts = |run: &Execution| view.presumed_start(run);
+            view.scheduler.acknowledgement_ends_lateness(view.state, job, &starts, view.now.wall)
+        }
+        _ => false,
+    }
+}
+
+/// The job that has made `job` late or missed, as `state` says: an ancestor that lacks a success,
+/// or the holder of its lock.
+fn awaited_job<'a>(view: &ApiView<'a>, job: &'a Job, state: JobStateName) -> Option<&'a Job> {
     let mut reasons = job.active_incidents().iter().filter_map(|it| it.last.skip_reason());
     match state {
-        Late => deadline_source(view.state, job),
+        Late => deadline_source(view.state, job).or_else(|| lock_holder(view.state, job)),
         Missed if reasons.any(|it| it == SkipReason::Hindered(Hindrance::PartialParent)) => {
             view.state.job_named(&job.timing.parent)
         }
         _ => None,
     }
+}
+
+fn lock_holder<'a>(state: &'a State, job: &Job) -> Option<&'a Job> {
+    let waiter = job.open_runs().find(|run| state.awaited_lock(*run).is_some())?;
+    let (_, mut holders) = state.awaited_lock(waiter)?;
+    job_of(state, holders.next()?)
 }
 
 /// The sorted names of the nodes on which `job` has the problem `worst`.
@@ -121,7 +141,10 @@ fn nodes_of(view: &ApiView<'_>, job: &Job, worst: &JobState) -> Vec<JsonStr<'sta
     for incident in job.active_incidents().iter().filter(|it| worst.state.is(name_of(it.kind))) {
         names.extend(incident.node.and_then(|node| state.last_name(node)));
         let reason = incident.last.skip_reason();
-        lacks_node |= matches!(reason, Some(SkipReason::Unreachable | SkipReason::Unable(_)));
+        lacks_node |= matches!(
+            reason,
+            Some(SkipReason::Unreachable | SkipReason::Unable(_) | SkipReason::Drained)
+        );
     }
     if !worst.node_name.is_empty() {
         names.insert(worst.node_name.raw());

@@ -81,6 +81,9 @@ impl TriageList {
             let state = JobStateName::Missed.as_str().into();
             silenced.push(TriageRow { state, ..cluster::standing_problem(view, id, problem) });
         }
+        for row in silenced.iter_mut().filter(|row| row.until.is_none()) {
+            row.expected_until = cluster::end_of_absence(view, &row.nodes);
+        }
         let omitted = without_row(jobs, &open) + standing.len().saturating_sub(OTHERS_MAX);
         for (id, problem) in standing.into_iter().take(OTHERS_MAX) {
             open.push(cluster::standing_problem(view, id, problem));

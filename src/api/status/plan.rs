@@ -1,0 +1,179 @@
+//! Says what happens at a due time: where the job runs, for how long, which jobs follow it, and
+//! what stops them.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bellwether_base::time::Second;
+use bellwether_core::schedule::{Budget, usual_duration};
+use bellwether_core::store::{Job, State};
+use bellwether_report::NAMED_MAX;
+
+use crate::index::order::Rank;
+use crate::jobs::read::placement::{Placement, inherited, is_on_node};
+use crate::types::{JobPlan, JsonStr, PlanStep, Stop};
+use crate::{ApiView, Scope};
+
+/// Most steps of a plan.
+pub(crate) const STEPS_MAX: usize = 25;
+/// Most children of one step that are read, and most jobs below one job that are searched.
+const EXAMINED_MAX: usize = 2_000;
+
+/// Which due jobs a client wants.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct UpcomingQuery {
+    /// With the selection of the request.
+    pub(super) scope: Scope,
+    pub(super) node: Option<String>,
+    /// Whether a pause is ignored, and a job is also listed for the jobs that follow it.
+    pub(super) is_plan: bool,
+}
+
+impl UpcomingQuery {
+    pub(super) fn has_filter(&self) -> bool {
+        self.scope.selection().is_some() || self.node.is_some()
+    }
+
+    /// Ranks `job` by its next due time; `None` if it has none, or is not wanted.
+    pub(crate) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
+        let is_wanted = if self.is_plan {
+            job.timing.parent.is_empty() && self.wants_any_from(view.state, job, budget)
+        } else {
+            self.wants(view.state, job, budget)
+        };
+        if !is_wanted {
+            return None;
+        }
+        budget.spend(view.scheduler.search_cost(job));
+        let times = if self.is_plan {
+            view.scheduler.planned_runs(job)
+        } else {
+            view.scheduler.coming_runs(view.state, job)
+        };
+        let next = times?.next_after(view.now.wall.second())?;
+        Some(Rank { number: next.0, text: Rc::clone(&job.name) })
+    }
+
+    fn wants(&self, state: &State, job: &Job, budget: &mut Budget) -> bool {
+        self.scope.contains_within(job, budget)
+            && self.node.as_ref().is_none_or(|node| is_on_node(state, job, node, budget))
+    }
+
+    /// Whether `first` or a job that follows it is wanted.
+    fn wants_any_from(&self, state: &State, first: &Job, budget: &mut Budget) -> bool {
+        let mut unread = vec![first];
+        let mut room = EXAMINED_MAX;
+        while let Some(job) = unread.pop() {
+            if self.wants(state, job, budget) {
+                return true;
+            }
+            for child in state.children(&job.name).take(room) {
+                room -= 1;
+                if self.follows(child) {
+                    unread.push(child);
+                }
+            }
+        }
+        false
+    }
+
+    /// Whether a plan may have `child` after its parent.
+    fn follows(&self, child: &Job) -> bool {
+        !child.facts.disabled && self.scope.permits(child)
+    }
+}
+
+/// The jobs of one step, with what they get from the steps above them.
+struct Branch<'a> {
+    jobs: Vec<&'a Job>,
+    depth: usize,
+    drain_above: Option<Stop>,
+    is_wanted: bool,
+}
+
+/// The plan of `jobs`, which are one job or of one group. Below a wanted job it has all others, and
+/// else only the way to the wanted ones.
+pub(super) fn of<'a>(
+    view: &ApiView<'a>,
+    query: &UpcomingQuery,
+    jobs: Vec<&'a Job>,
+    budget: &mut Budget,
+) -> JobPlan {
+    let state = view.state;
+    let mut plan = JobPlan::default();
+    let mut unread = vec![Branch { jobs, depth: 0, drain_above: None, is_wanted: false }];
+    while plan.steps.len() < STEPS_MAX
+        && let Some(Branch { jobs, depth, drain_above, is_wanted }) = unread.pop()
+    {
+        let placement = Placement::of_all(state, &jobs);
+        budget.spend(8 + 2 * jobs.len());
+        budget.scan_entries(2 * state.members().len());
+        let mut step = step_of(state, &jobs, &placement);
+        let own = placement.drain(state);
+        let drain_below =
+            drain_above.clone().or_else(|| inherited(own.as_ref()?, step.job_name.raw()));
+        step.depth = depth;
+        step.stops = [pause(state), drain_above, own].into_iter().flatten().collect();
+        plan.steps.push(step);
+
+        let is_wanted = is_wanted || jobs.iter().any(|job| query.wants(state, job, budget));
+        let mut children = jobs.iter().flat_map(|job| state.children(&job.name));
+        let mut shown = Vec::new();
+        for child in children.by_ref().take(EXAMINED_MAX) {
+            budget.spend(1);
+            if query.follows(child) && (is_wanted || query.wants_any_from(state, child, budget)) {
+                shown.push(child);
+            }
+        }
+        plan.more |= children.next().is_some();
+        for jobs in by_group(state, shown).into_iter().rev() {
+            let drain_above = drain_below.clone();
+            unread.push(Branch { jobs, depth: depth + 1, drain_above, is_wanted });
+        }
+    }
+    plan.more |= !unread.is_empty();
+    plan
+}
+
+fn step_of(state: &State, jobs: &[&Job], placement: &Placement<'_>) -> PlanStep {
+    let names = placement.nodes.iter().take(NAMED_MAX).map(|member| member.name.clone());
+    let usual = jobs.iter().filter_map(|job| usual_duration(job)).max();
+    let mut step = PlanStep {
+        job_name: jobs[0].name.to_string().into(),
+        nodes: JsonStr::all(names),
+        node_count: placement.nodes.len(),
+        wanted_nodes: placement.wanted,
+        usual_ms: usual.map(|usual| usual.as_millis() as u64),
+        ..PlanStep::default()
+    };
+    if jobs.len() > 1
+        && let Some(group) = state.group_of(jobs[0].id)
+    {
+        step.job_name = group.section.clone().into();
+        step.jobs = jobs.len();
+    }
+    step
+}
+
+fn pause(state: &State) -> Option<Stop> {
+    Some(Stop {
+        until: state.paused()?.until.map(Second::wall),
+        state: "paused".into(),
+        reason: "the cluster is paused".into(),
+        effect: "its due times are not caught up, unless it is ephemeral".into(),
+        partial: false,
+    })
+}
+
+/// `jobs` by name, with those of a group together.
+fn by_group<'a>(state: &'a State, jobs: Vec<&'a Job>) -> Vec<Vec<&'a Job>> {
+    let mut rows = BTreeMap::<(&str, &str), Vec<&Job>>::new();
+    for job in jobs {
+        let key = match state.group_of(job.id) {
+            Some(group) => (&*group.section, &*group.file),
+            None => (&*job.name, ""),
+        };
+        rows.entry(key).or_default().push(job);
+    }
+    rows.into_values().collect()
+}
