@@ -77,6 +77,9 @@ impl<'a> Call<'a> {
             if key.starts_with('_') || known.any(|param| param.is_given_by(key)) {
                 continue;
             }
+            if let Some(param) = self.params.iter().find(|param| param.key == key) {
+                return Err(param.invalid(format!("must be given as {key}[KEY]=VALUE")));
+            }
             let known: Vec<&str> = self.params.iter().map(|param| param.key).collect();
             let message = format!("this path takes {}, not {}", known.join(", "), quoted(key));
             return Err(bad_query(&message));

@@ -13,7 +13,7 @@ use crate::status::groups::CAUSES_MAX;
 const HOSTS: u32 = 12;
 
 /// The server `n1`, and the workers `w2` to `w13`.
-fn fleet() -> World {
+pub(super) fn fleet() -> World {
     let mut world = why::world();
     for number in workers() {
         let member = member(number, &format!("w{number}"));
@@ -30,7 +30,7 @@ fn workers() -> std::ops::Range<u32> {
 }
 
 /// Stores the jobs that `file` defines with `section` on these workers.
-fn deploy(world: &mut World, file: &str, section: &str, hosts: std::ops::Range<u32>) {
+pub(super) fn deploy(world: &mut World, file: &str, section: &str, hosts: std::ops::Range<u32>) {
     for number in hosts {
         let source = Source { node: format!("w{number}"), path: format!("/etc/jobs.d/{file}") };
         let spec = Spec {

@@ -32,6 +32,7 @@ mod neighbours;
 mod openapi;
 mod operations;
 mod owed;
+mod plans;
 mod queries;
 mod reruns;
 mod restore;

@@ -269,7 +269,7 @@ fn a_command_names_the_work_that_it_holds_back() {
         (
             "",
             "POST /v1/members/n2/drain?dry-run=effect",
-            "200 | ~ child will be missed there | ~ a will run only on the other nodes".into(),
+            "200 | ~ child will be missed there | ~ a will start only on the other nodes".into(),
         ),
     ] {
         let mut world = family(keys);

@@ -1,5 +1,6 @@
 //! Tests of the one list of problems, and of the other keys for the person on call.
 
+use bellwether_core::run::session::RunReport;
 use serde_json::json;
 
 use super::groups::{exit, with_troubled_backup};
@@ -67,6 +68,31 @@ fn late_children_stand_under_their_parent_unless_it_is_silenced() {
     assert!(open[0].can_acknowledge && !open[1].can_acknowledge);
     silence(&mut world, "a");
     check(&triage(&mut world, "").open, &["failing other [n1]", "late c []", "late b []"]);
+}
+
+#[test]
+fn an_acknowledgement_is_offered_only_if_it_ends_the_row() {
+    let mut world = world();
+    world.hear_nodes();
+    world.body(&put("holder", r#""lock":"db","warn_after":"1m""#), 201);
+    world.body(&hourly(r#","lock":"db","lock_timeout":"24h""#), 201);
+    world.body(&define("quiet", r#""schedule":"@manually","expect":"1h""#), 201);
+    world.body("POST /v1/jobs/holder/run", 200);
+    let run = RunId { group: world.state.applied(), node: node(1), attempt: 1 };
+    world.dispatch.report(&world.state, run, RunReport::Running(why::at(0)), world.now);
+    pass(&mut world, 60);
+    why::run(&mut world, 60, None);
+    pass(&mut world, 119);
+    let before = triage(&mut world, "").open;
+    check(&before, &["late quiet []", "long holder [n1]", ">late a [n1]"]);
+    assert!(before[0].can_acknowledge);
+    for row in before {
+        let job = world.body(&format!("GET /v1/jobs/{}?fields=can_acknowledge", row.name), 200);
+        assert_eq!(job["can_acknowledge"] == true, row.can_acknowledge, "{}", row.name);
+        world.body(&format!("POST /v1/jobs/{}/ack\n\n{{\"reason\":\"x\"}}", row.name), 200);
+        let is_gone = triage(&mut world, "").open.iter().all(|left| left.id != row.id);
+        assert_eq!(is_gone, row.can_acknowledge, "{}", row.name);
+    }
 }
 
 #[test]

@@ -44,7 +44,7 @@ pub(super) fn hourly(keys: &str) -> String {
 }
 
 /// Claims the run of the job that is due so many minutes after noon, and ends it.
-fn run(world: &mut World, minutes: i64, end: Option<Ending>) -> RunId {
+pub(super) fn run(world: &mut World, minutes: i64, end: Option<Ending>) -> RunId {
     let job = world.state.job_named("a").expect("it is there");
     let claim = Claim {
         job: job.id,

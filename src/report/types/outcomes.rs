@@ -197,6 +197,9 @@ json_struct! {
         /// The drain that stops its next run, if there is one and fields names it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub drain: Option<Stop>,
+        /// Whether an acknowledgement would end its worst problem, if fields names it.
+        #[serde(skip_serializing_if = "is_default")]
+        pub can_acknowledge: bool,
     }
 
     /// Something that is certain to make a job fail, not run, run twice or notify nobody.

@@ -1,7 +1,8 @@
 //! Says what a record would do to the present state.
 //!
 //! Dry runs have this, so the dialogs of the dashboard and `--dry-run` show the same. It lists only
-//! what is wide or cannot be undone: a change without a consequence needs no confirmation.
+//! what is wide or cannot be undone: a change without a consequence needs no confirmation. No text
+//! begins with a name, because clients turn it into a sentence.
 
 use std::collections::BTreeSet;
 
@@ -263,7 +264,10 @@ impl Consequences {
             }
         }
         if let Some(names) = followers(view, parents) {
-            self.add(Kind::Children, format!("{names} will no longer wait for it, and may start"));
+            self.add(
+                Kind::Children,
+                format!("the runs of {names} will no longer wait for it, and may start"),
+            );
         }
     }
 
@@ -281,7 +285,10 @@ impl Consequences {
         let names =
             job_names(view, children.filter(|it| it.runs_on_parent() && !it.facts.disabled));
         if !names.is_empty() {
-            self.add(Kind::Children, format!("{names} will be missed there after an open run"));
+            self.add(
+                Kind::Children,
+                format!("the runs of {names} will be missed there after an open run"),
+            );
         }
         if let Some(member) = state.member(node) {
             self.leave_jobs(view, member, has_end);
@@ -294,7 +301,8 @@ impl Consequences {
         let only = JobsOfNode::find(view.state, member).only;
         let names = job_names(view, only.into_iter().filter(|job| !job.facts.disabled));
         if !names.is_empty() {
-            let text = format!("{names} will be missed until another node matches the tags");
+            let text =
+                format!("the runs of {names} will be missed until another node matches the tags");
             self.add(Kind::Schedules, text);
         }
     }
@@ -307,7 +315,10 @@ impl Consequences {
         if has_end {
             shared.retain(|job| !job.facts.disabled);
             if let Some(names) = followers(view, shared.clone()) {
-                let text = format!("{names} will wait for {} on the other nodes too", member.name);
+                let text = format!(
+                    "the runs of {names} will wait for {} on the other nodes too",
+                    member.name
+                );
                 self.add(Kind::Children, text);
             }
             only.append(&mut shared);
@@ -320,11 +331,11 @@ impl Consequences {
         };
         for (jobs, fate) in [
             (only, missed),
-            (shared, "will run only on the other nodes, and not be caught up there"),
+            (shared, "will start only on the other nodes, and not be caught up there"),
         ] {
             let names = job_names(view, jobs.into_iter().filter(|job| !job.facts.disabled));
             if !names.is_empty() {
-                self.add(Kind::Schedules, format!("{names} {fate}"));
+                self.add(Kind::Schedules, format!("the runs of {names} {fate}"));
             }
         }
         if is_affected && !has_end {

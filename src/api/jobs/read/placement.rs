@@ -108,7 +108,10 @@ pub(crate) fn drain_of(view: &ApiView<'_>, job: &Job) -> Option<Stop> {
     }
     let mut found = Placement::of(state, job).drain(state);
     let mut first = job;
-    for parent in ancestors(state, job).take_while(|parent| view.scope.permits(parent)) {
+    for parent in ancestors(state, job) {
+        if parent.facts.disabled || !view.scope.permits(parent) {
+            break;
+        }
         first = parent;
         if found.as_ref().is_none_or(|own| own.partial)
             && let Some(stop) = Placement::of(state, parent).drain(state)

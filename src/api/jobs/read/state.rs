@@ -35,7 +35,9 @@ use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateNam
 pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
     let states = states(view, job);
     let last = job.due_times().find(|due| !due.is_open());
+    let worst = states.iter().find(|it| it.needs_attention()).and_then(|it| it.state.known());
     JobStateKeys {
+        can_acknowledge: worst.is_some_and(|worst| ends_by_acknowledgement(view, job, worst)),
         state: Some(states.first().map_or(JobStateName::Idle.into(), |it| it.state.clone())),
         states: Some(states),
         last_outcome: last.and_then(|due| outcomes::object(view, job, &due)),
@@ -95,6 +97,18 @@ pub(crate) fn problems_of(view: &ApiView<'_>, job: &Job) -> JobProblems {
         silenced_until: job.silence_at(view.now.wall).map(|silence| silence.until),
         alerts_held: !states.is_empty() && !is_long && is_explained_by_absence(view, job),
         states,
+    }
+}
+
+/// Whether an acknowledgement would end `state`, the worst problem of `job`.
+pub(crate) fn ends_by_acknowledgement(view: &ApiView<'_>, job: &Job, state: JobStateName) -> bool {
+    match state {
+        JobStateName::Failing | JobStateName::Lost | JobStateName::Missed => true,
+        JobStateName::Late => {
+            let starts = |run: &Execution| view.presumed_start(run);
+            view.scheduler.acknowledgement_ends_lateness(view.state, job, &starts, view.now.wall)
+        }
+        _ => false,
     }
 }
 

@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bellwether_core::schedule::{Budget, deadline_source, is_node_of};
-use bellwether_core::store::{
-    Execution, Hindrance, Impairment, Job, Member, MemberState, SkipReason, State,
-};
+use bellwether_core::store::{Hindrance, Impairment, Job, Member, MemberState, SkipReason, State};
 use bellwether_job::fields::value::Word;
 
 use crate::ApiView;
-use crate::jobs::read::state::name_of;
+use crate::jobs::read::state::{ends_by_acknowledgement, name_of};
 use crate::jobs::stored::stored_spec;
 use crate::runs::holders::job_of;
 use crate::runs::rerun::remedies;
@@ -99,18 +97,6 @@ impl JobRow {
             }
             _ => false,
         }
-    }
-}
-
-/// Whether an acknowledgement would end `state`, the worst problem of `job`.
-fn ends_by_acknowledgement(view: &ApiView<'_>, job: &Job, state: JobStateName) -> bool {
-    match state {
-        Failing | Lost | Missed => true,
-        Late => {
-            let starts = |run: &Execution| view.presumed_start(run);
-            view.scheduler.acknowledgement_ends_lateness(view.state, job, &starts, view.now.wall)
-        }
-        _ => false,
     }
 }
 
