@@ -12,6 +12,7 @@
 import { parameters as readParameters } from "./base/address.js";
 import { setToken } from "./base/api.js";
 import { $ } from "./base/dom.js";
+import { filterText } from "./base/filter.js";
 import { showIdentity } from "./shell/caller.js";
 import { enableShortcuts } from "./shell/keys.js";
 import { notice } from "./shell/notice.js";
@@ -28,6 +29,7 @@ const MODULES = {
   runs: () => import("./views/runs.js"),
   upcoming: () => import("./views/upcoming.js"),
   cluster: () => import("./views/cluster.js"),
+  node: () => import("./views/node.js"),
   audit: () => import("./views/audit.js"),
   edit: () => import("./form/view.js"),
 };
@@ -45,12 +47,13 @@ async function viewOf(hash) {
   if (kind === "new") return (await MODULES.edit()).editView(null, parameters.from);
   if (kind === "runs") return (await MODULES.runs()).runsView(parameters);
   if (kind === "upcoming") return (await MODULES.upcoming()).upcomingView(parameters);
+  if (kind === "nodes" && name) return (await MODULES.node()).nodeView(name);
   if (kind === "nodes") return (await MODULES.cluster()).clusterView(parameters);
   if (kind === "audit") return (await MODULES.audit()).auditView(parameters);
   if (kind !== "jobs") {
     // The request overlaps with the loading of modules. The view shows an error. Without the
     // identity it does not load yet, and this summary would be outdated when it does.
-    const request = takePrefetched() ?? readSummary();
+    const request = takePrefetched() ?? readSummary(filterText());
     const summary = Promise.all([request, showIdentity()]).then(([first]) => first);
     summary.catch(() => {});
     return (await MODULES.now()).nowView(summary);
@@ -79,7 +82,7 @@ async function route() {
   }
   const [, kind = ""] = location.hash.split(/[/?]/);
   for (const link of document.querySelectorAll("header nav a")) {
-    link.ariaCurrent = link.hash === `#/${SECTIONS[kind] ?? kind}` ? "page" : null;
+    link.ariaCurrent = link.hash.split("?")[0] === `#/${SECTIONS[kind] ?? kind}` ? "page" : null;
   }
   const { hash } = location;
   // The request overlaps with the loading of modules. `open` shows an error.

@@ -26,9 +26,11 @@ export const pauseButton = () => mayForAll("write") && button({
 /** @returns {Promise<Element | false>} */
 export async function pauseBanner() {
   const { paused, note, since, until, author } = await get("/pause");
-  return paused && banner("warning", h("b", "All schedules are paused"),
-    since && ` since ${short(since)}`, until && ` until ${short(until)}`, author && ` by ${author}`,
-    note ? [": ", withLinks(note)] : ".", " ", unpauseButton());
+  return paused && banner("warning",
+    h("p", h("b", `All schedules are paused ${until ? `until ${short(until)}` : "without an end"}`),
+      since && `, since ${short(since)}`, author && ` by ${author}`,
+      note ? [": ", withLinks(note)] : "."),
+    unpauseButton());
 }
 
 /** @returns {Element | false} */
@@ -41,24 +43,36 @@ export const unpauseButton = () => mayForAll("write") && button({
 });
 
 /**
- * Drains a node, or ends that.
- * @param {object} node
+ * Drains a node, or gives its drain another end.
+ * @param {string} name of the node
+ * @param {string} [label]
  * @returns {Element | false}
  */
-export function drainButton({ Name: name, statusText: status, drained }) {
-  const verb = drained ? "Undrain" : "Drain";
-  return mayForAll("admin") && status !== "left" && button({
-    verb,
-    title: `${verb} ${name}`,
-    text: !drained && "It gets no new runs, so jobs that have no other node miss their due times.",
-    isLight: drained,
-    command: () => `bellwether node ${verb.toLowerCase()} ${name}`,
-    changes: () => [{
-      path: path("members", name, verb.toLowerCase()),
-      done: `${name} gets ${drained ? "new runs again" : "no new runs"}.`,
-    }],
-  });
-}
+export const drainButton = (name, label) => mayForAll("admin") && button({
+  verb: "Drain",
+  title: `Drain ${name}`,
+  text: "It gets no new runs. With a duration, its absence raises no alert, and it catches up what"
+    + " it has missed.",
+  fields: () => [durationMenu("Until undrained", "1h")],
+  command: (values) => `bellwether node drain ${name}${options(values)}`,
+  changes: (values) => [{
+    path: path("members", name, "drain"),
+    body: { for: values.for || undefined },
+    done: `${name} gets no new runs.`,
+  }],
+}, {}, label);
+
+/**
+ * @param {string} name of the node
+ * @returns {Element | false}
+ */
+export const undrainButton = (name) => mayForAll("admin") && button({
+  verb: "Undrain",
+  title: `Undrain ${name}`,
+  isLight: true,
+  command: () => `bellwether node undrain ${name}`,
+  changes: () => [{ path: path("members", name, "undrain"), done: `${name} gets new runs again.` }],
+});
 
 /**
  * Takes the vote of a node that is gone, or removes one that has none.

@@ -136,6 +136,11 @@ class Confirmation {
     }
   }
 
+  isPossible() {
+    return this.previews.some(({ failure }) => !failure)
+      && !this.previews.some(({ failure, change }) => failure && change.isEssential);
+  }
+
   isForced() {
     return this.previews.some(({ obstacle }) => obstacle);
   }
@@ -159,7 +164,7 @@ class Confirmation {
     await this.tryOut();
     if (this.concerns().some((concern) => !seen.has(concern))) {
       this.error.append(mark("warning", "The effect has changed. Check it, and confirm again."));
-    } else if (this.dialog.open && this.previews.some(({ failure }) => !failure)) {
+    } else if (this.dialog.open && this.isPossible()) {
       if (await this.send()) this.dialog.close();
     }
     this.form.ariaBusy = null;
@@ -178,14 +183,15 @@ class Confirmation {
       return false;
     }
     drafts.delete(this.action.title);
-    notice(report(results), command, { stays: made.length < results.length });
+    const stays = results.some(({ failure, change, body }) => failure || change.hasFailed?.(body));
+    notice(report(results), command, { stays });
     return true;
   }
 }
 
 function remarksOn({ change, failure, obstacle, awaited, response, body }, all) {
   const { consequences = [], changes = [] } = body?.effect ?? {};
-  const isOneOfMany = all.length > 1;
+  const isOneOfMany = all.some((other) => other.change.subject !== change.subject);
   const startsParent = ({ change: { subject, job = subject }, failure: refusal }) =>
     job === body?.parent_job && !refusal;
   const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
@@ -196,7 +202,7 @@ function remarksOn({ change, failure, obstacle, awaited, response, body }, all) 
     failure && h("p", mark("failed", sentence(failure.message))),
     obstacle && h("p", mark("warning", sentence(obstacle))),
     response?.headers.has("X-Unchanged") && h("p", "Nothing changes."),
-    ...consequences.map(({ text }) => h("p", sentence(text))),
+    ...consequences.filter(({ hint }) => !hint).map(({ text }) => h("p", sentence(text))),
     ...(body && change.foresee?.(body) || []).map((text) => h("p", text)),
     ...warningsIn(body),
     change.needsSameJob && changes.length > 0 && differences(changes),
@@ -214,14 +220,17 @@ function report(results) {
   const failed = results.filter(({ failure }) => failure);
   const made = results.filter(({ failure }) => !failure);
   // A job may have several due times that are rerun.
-  const jobs = new Set(made.map(({ change }) => change.job ?? change));
-  const line = ({ change: { done, unchanged = done }, response, body }) =>
-    h("div", response.headers.has("X-Unchanged") ? unchanged : done, warningsIn(body));
+  const jobs = new Set(made.map(({ change }) => change.job ?? change.subject ?? change));
   return [
     failed.map(({ change, failure }) =>
       h("div", mark("failed", `${change.subject}: ${failure.message}`))),
-    made.length > REPORTED_MAX ? `Done for ${count(jobs.size, "job")}.` : made.map(line),
+    made.length > REPORTED_MAX ? `Done for ${count(jobs.size, "job")}.` : made.map(successOf),
   ];
+}
+
+function successOf({ change: { done, unchanged = done }, response, body }) {
+  const message = response.headers.has("X-Unchanged") ? unchanged : done;
+  return h("div", typeof message === "function" ? message(body) : message, warningsIn(body));
 }
 
 addEventListener("hashchange", () => document.querySelector("dialog[open]")?.close());

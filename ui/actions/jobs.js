@@ -3,8 +3,10 @@
 import { get, getOptional, path } from "../base/api.js";
 import { checkbox, h, input, select } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
-import { isOpen } from "../base/states.js";
-import { MINUTE, count, listed, moment, options, quote, runPath, short } from "../base/text.js";
+import { isOpen, mark } from "../base/states.js";
+import {
+  MINUTE, count, listed, moment, options, ownZone, quote, runPath, short,
+} from "../base/text.js";
 import { button } from "./dialog.js";
 import { readEach } from "./requests.js";
 
@@ -18,6 +20,7 @@ const NAMED_MAX = 20;
 const NAMED_IN_CHOICE_MAX = 5;
 /** Suspensions without a reason belong together if they have begun within this time. */
 const TOGETHER_MS = 10 * MINUTE;
+const TIME_EXAMPLES = "2h, 18:00 or tomorrow 08:00";
 const DURATIONS = [
   ["1h", "1 hour"], ["4h", "4 hours"], ["12h", "12 hours"], ["24h", "1 day"], ["168h", "1 week"],
 ];
@@ -27,6 +30,7 @@ const DURATIONS = [
  * @type {Object<string, {
  *   verb: string, right: string, command: string, done: string, unchanged?: string, text?: string,
  *   fields?: () => Element[], body?: (values: object) => object,
+ *   options?: (values: object) => object, foresee?: (job: object) => string[],
  *   ends?: (job: object) => ?{reason: string, since?: string},
  * }>}
  */
@@ -35,9 +39,15 @@ export const JOB_ACTIONS = {
   silence: {
     verb: "Silence", right: "write", command: "silence", done: "is silenced",
     unchanged: "was silenced already, and is left as it was",
-    text: "A silenced job keeps running, but sends no notifications.",
-    fields: () => [select("for", "Duration", DURATIONS), input("reason", "Reason")],
-    body: (values) => ({ for: values.for, note: values.reason || undefined }),
+    text: `A silenced job keeps running, but sends no notifications. Times are in ${ownZone}.`,
+    fields: () => [
+      input("end", `For or until, such as ${TIME_EXAMPLES}`, "1h", { required: true }),
+      input("from", "From", "", { placeholder: "now" }),
+      input("reason", "Reason"),
+    ],
+    options: (values) => ({ ...periodOf(values), reason: values.reason }),
+    body: (values) => ({ ...periodOf(values), note: values.reason || undefined }),
+    foresee: silencesOf,
   },
   unsilence: {
     verb: "Unsilence", right: "write", command: "unsilence", done: "sends notifications again",
@@ -64,6 +74,7 @@ export const JOB_ACTIONS = {
  */
 export function actionOn(kind, names, then) {
   const { verb, command, done, unchanged = done, text, fields, body, ends } = JOB_ACTIONS[kind];
+  const { options: optionsOf = (values) => values, foresee } = JOB_ACTIONS[kind];
   const areMany = names.length > 1;
   return {
     verb,
@@ -71,12 +82,17 @@ export function actionOn(kind, names, then) {
     text: [areMany && `${listed(names, NAMED_MAX)}.`, text].filter(Boolean).join(" "),
     fields,
     refine: areMany && ends ? () => byReason(kind, names, then) : undefined,
-    command: (values) => `bellwether ${command} ${names.join(" ")}${options(values)}`,
-    changes: (values) => names.map((name) => ({
+    command(values) {
+      const given = optionsOf(values);
+      const zone = given.from || given.until ? `TZ=${ownZone} ` : "";
+      return `${zone}bellwether ${command} ${names.join(" ")}${options(given)}`;
+    },
+    changes: (values) => names.map((name, at) => ({
       subject: name,
       path: path("jobs", name, kind),
-      parameters: { extend: Boolean(fields) },
+      parameters: fields && { extend: true, timezone: ownZone },
       body: body?.(values),
+      foresee: at === 0 ? foresee : undefined,
       startsRun: kind === "run",
       skipsParent: kind === "run",
       done: `${name} ${done}.`,
@@ -86,40 +102,72 @@ export function actionOn(kind, names, then) {
   };
 }
 
+// The agent counts a duration from the start, and a time from now.
+function periodOf({ from = "", end = "" }) {
+  const key = /^(\d+(\.\d+)?[a-z]+)+$/.test(end.trim()) ? "for" : "until";
+  return { from: from.trim() || undefined, [key]: end.trim() || undefined };
+}
+
+function silencesOf({ silence, planned_silences: planned = [] }) {
+  const periods = planned.map(({ since, until }) => `from ${short(since)} until ${short(until)}`);
+  if (silence) periods.unshift(`until ${short(silence.until)}`);
+  return periods.length ? [`It will be silenced ${periods.join(", and ")}.`] : [];
+}
+
 /**
- * Ends the open incidents of these jobs.
+ * Ends the open incidents of these jobs, and offers to silence them too.
  * @param {string[]} names
- * @param {string} [node] only those of this node
+ * @param {{node?: string, isDisabled?: boolean}} [settings] `node` ends only its incidents
  * @returns {Action}
  */
-export const acknowledgeAction = (names, node) => ({
-  verb: "Acknowledge",
-  title: `Acknowledge ${names.length > 1 ? count(names.length, "job") : names[0]}${onNode(node)}`,
-  text: "Do this if nothing is left to do. The work is not caught up, and starts no dependent job.",
-  fields: () => [input("reason", "Reason", "", { required: true })],
-  command: ({ reason }) => {
-    const only = node ? ` --node ${quote(node)}` : "";
-    return `bellwether ack ${names.join(" ")}${only} --reason ${quote(reason || "TEXT")}`;
-  },
-  changes: ({ reason }) => names.map((name) => ({
-    subject: name,
-    path: path("jobs", name, "ack"),
-    // The first dry run needs a reason before one is typed.
-    body: { reason: reason || "TEXT", node },
-    foresee: ({ incident_count: incidents, cancelled_catchups: catchups, open_runs: runs }) => [
-      incidents > 0 && `This ends ${count(incidents, "incident")}.`,
-      catchups.length > 0 && `It cancels the catch-up of ${count(catchups.length, "due time")}.`,
-      runs.length > 0 && `${count(runs.length, "open run")} will continue.`,
-    ].filter(Boolean),
-    done: `${name} is acknowledged${onNode(node)}.`,
-    unchanged: `${name} has nothing to acknowledge${onNode(node)}.`,
-  })),
+export function acknowledgeAction(names, { node, isDisabled } = {}) {
+  const silence = actionOn("silence", names);
+  const where = node ? " on all its nodes" : "";
+  const silenceField = () =>
+    input("end", `Also silence it${where} for or until`, "", { placeholder: TIME_EXAMPLES });
+  return {
+    verb: "Acknowledge",
+    title: `Acknowledge ${names.length > 1 ? count(names.length, "job") : names[0]}${onNode(node)}`,
+    text: [
+      "Do this if nothing is left to do. The work is not caught up, and starts no dependent job.",
+      !isDisabled && [" ", h("b", "The next failure alerts again,"), " unless you silence it."],
+    ],
+    fields: () => [
+      input("reason", "Reason", "", { required: true }), !isDisabled && silenceField(),
+    ],
+    command(values) {
+      const rest = options({ node, reason: values.reason || "TEXT" });
+      const command = `bellwether ack ${names.join(" ")}${rest}`;
+      return values.end?.trim() ? `${command} && ${silence.command(values)}` : command;
+    },
+    changes(values) {
+      const silences = values.end?.trim() ? silence.changes(values) : [];
+      return [
+        ...names.map((name) => acknowledgement(name, node, values.reason)),
+        ...silences.map((change) => ({ ...change, isEssential: true })),
+      ];
+    },
+  };
+}
+
+const acknowledgement = (name, node, reason) => ({
+  subject: name,
+  path: path("jobs", name, "ack"),
+  // The first dry run needs a reason before one is typed.
+  body: { reason: reason || "TEXT", node },
+  foresee: ({ incident_count: incidents, cancelled_catchups: catchups, open_runs: runs }) => [
+    incidents > 0 && `This ends ${count(incidents, "incident")}.`,
+    catchups.length > 0 && `It cancels the catch-up of ${count(catchups.length, "due time")}.`,
+    runs.length > 0 && `${count(runs.length, "open run")} will continue.`,
+  ].filter(Boolean),
+  done: `${name} is acknowledged${onNode(node)}.`,
+  unchanged: `${name} has nothing to acknowledge${onNode(node)}.`,
 });
 
 const onNode = (node) => (node ? ` on ${node}` : "");
 
 /**
- * Starts a run, and opens its view. It first asks for the parameters of the job.
+ * Starts a run, and opens its view. It asks first, also for the parameters of the job.
  * @param {object} job
  * @param {object} [attributes]
  * @returns {Element | false}
@@ -128,7 +176,9 @@ export function runButton(job, attributes) {
   if (!may("run", job)) return false;
   const plain = actionOn("run", [job.name], openStartedRun);
   const declared = Object.entries(job.params ?? {});
-  if (declared.length === 0) return button({ ...plain, isLight: true }, attributes);
+  if (declared.length === 0) {
+    return button({ ...plain, text: "This starts a run now, beside the schedule." }, attributes);
+  }
   const field = ([name, { default: value, pattern }]) => input(name, name, value,
     { placeholder: pattern, required: value === undefined, spellcheck: "false" });
   const option = (pair) => ` -p ${quote(pair.join("="))}`;
@@ -146,10 +196,11 @@ export function runButton(job, attributes) {
  * @param {object} job
  * @param {{id: string}} run
  * @param {object} [attributes]
+ * @param {string} [label]
  * @returns {Element | false}
  */
-export const rerunButton = (job, { id }, attributes) =>
-  may("run", job) && button(rerunOfRun(job, id), attributes);
+export const rerunButton = (job, { id }, attributes, label) =>
+  may("run", job) && button(rerunOfRun(job, id), attributes, label);
 
 /**
  * The action of that button.
@@ -218,6 +269,25 @@ export const forgetButton = (run, job = { name: run.job_name }, label) =>
 export const silenceButton = (job, isSilenced) => may("write", job) && button({
   ...actionOn(isSilenced ? "unsilence" : "silence", [job.name]),
   isLight: isSilenced && !job.planned_silences,
+});
+
+/**
+ * Sends a test to everybody who is notified about a job.
+ * @param {object} job
+ * @returns {Element | false}
+ */
+export const testButton = (job) => may("run", job) && button({
+  verb: "Send test",
+  title: `Test the notifications of ${job.name}`,
+  command: () => `bellwether job notify-test ${job.name}`,
+  changes: () => [{
+    path: path("jobs", job.name, "notify-test"),
+    foresee: (results) => results.map(({ to }) => `A test goes to ${to}.`),
+    hasFailed: (results) => results.some(({ delivered }) => !delivered),
+    done: (results) => results.map(({ to, delivered, reason }) => h("div",
+      mark(delivered ? "succeeded" : "failed", delivered ? "Delivered" : "Not delivered"),
+      ` to ${to}`, reason && `: ${reason}`)),
+  }],
 });
 
 /**

@@ -11,8 +11,10 @@ import { isProblem } from "../base/states.js";
  * @property {object} [body]
  * @property {string} [subject] tells it from the other changes of its action
  * @property {Error} [failure] why it is not even tried
- * @property {string} done the message after a success
+ * @property {string | ((body: any) => any)} done the message after a success
  * @property {string} [unchanged] the message if the agent has left all as it was
+ * @property {(body: any) => boolean} [hasFailed] whether its response reports a failure
+ * @property {boolean} [isEssential] whether no other change is made if it is refused
  * @property {boolean} [needsSameJob] whether it fails if the job has changed since the dry run
  * @property {boolean} [startsRun] whether a repeated request would do its work twice
  * @property {boolean} [skipsParent] whether it starts a run that does not wait for a parent

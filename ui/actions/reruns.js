@@ -37,11 +37,11 @@ export const rerunAction = (names, then) => ({
 /**
  * The same for one job.
  * @param {object} job
- * @param {{label?: string, isLight?: boolean}} [settings] `isLight` spares a single failure the
- *   dialog
+ * @param {{label?: string, isLight?: boolean, attributes?: object}} [settings] `isLight` spares a
+ *   single failure the dialog
  * @returns {Element | false}
  */
-export function rerunUndoneButton(job, { label, isLight } = {}) {
+export function rerunUndoneButton(job, { label, isLight, attributes } = {}) {
   const action = rerunAction([job.name]);
   const refine = async () => {
     const undone = await readUndone(job.name);
@@ -65,7 +65,7 @@ export function rerunUndoneButton(job, { label, isLight } = {}) {
         "Reruns start one after another, with the definition that the job has now."].join(". "),
     };
   };
-  return may("run", job) && button({ ...action, refine }, {}, label);
+  return may("run", job) && button({ ...action, refine }, attributes, label);
 }
 
 async function readUndone(name) {

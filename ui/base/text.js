@@ -33,14 +33,16 @@ export function span(ms, units = 2) {
 export const moment = (at) => (!at || /^0001/.test(at) ? null : new Date(at).getTime());
 
 /**
- * A relative time, such as "in 4 min".
+ * A relative time, such as "in 4 min", rounded to its unit.
  * @param {string | number} at
  * @returns {string}
  */
 export function away(at) {
   const ms = moment(at) - now();
   if (Math.abs(ms) < SECOND) return "now";
-  return ms > 0 ? `in ${span(ms, 1)}` : `${span(-ms, 1)} ago`;
+  const [unit] = UNITS.find(([length]) => Math.abs(ms) >= length);
+  const rounded = span(Math.round(Math.abs(ms) / unit) * unit, 1);
+  return ms > 0 ? `in ${rounded}` : `${rounded} ago`;
 }
 
 const formats = new Map();
@@ -204,6 +206,28 @@ export const withLinks = (text) =>
 export const jobLink = (name) => h("a.name", { href: `#${path("jobs", name)}` }, name);
 
 /**
+ * A link to the view of a node.
+ * @param {string} name
+ * @returns {Element}
+ */
+export const nodeLink = (name) => h("a.name", { href: `#${path("nodes", name)}` }, name);
+
+/**
+ * A pause or a drain with its end, such as "db1 is drained until 15:00".
+ * @param {{reason: string, until?: string}} stop
+ * @returns {string}
+ */
+export const stopText = ({ reason, until }) => (until ? `${reason} until ${short(until)}` : reason);
+
+/**
+ * Whether a pause or a drain lasts beyond a due time.
+ * @param {{until?: string}} stop
+ * @param {string | number} at
+ * @returns {boolean}
+ */
+export const stopsAt = ({ until }, at) => !until || moment(at) < moment(until);
+
+/**
  * The address of the view of a run.
  * @param {{job_name: string, id: string}} run
  * @returns {string}
@@ -230,12 +254,13 @@ export function size(bytes) {
 }
 
 /**
- * A clause of the API as a sentence.
+ * A clause of the API as a sentence. A first word such as db1 or backup-db is a name, and stays.
  * @param {string} clause
  * @returns {string}
  */
-export const sentence = (clause) =>
-  clause && `${clause[0].toUpperCase()}${clause.slice(1)}${/[.!?]$/.test(clause) ? "" : "."}`;
+export const sentence = (clause) => clause
+  && clause.replace(/^[a-z](?=[a-z']*([ :,;]|\.?$))/, (first) => first.toUpperCase())
+    + (/[.!?]$/.test(clause) ? "" : ".");
 
 /**
  * A word of the API as a label: "timed_out" becomes "timed out".

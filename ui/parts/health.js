@@ -2,6 +2,7 @@
 
 import { getOptional, getReadiness } from "../base/api.js";
 import { h, joined } from "../base/dom.js";
+import { withFilter } from "../base/filter.js";
 import { banner, mark } from "../base/states.js";
 import { count, listed, sentence, withCommands, words } from "../base/text.js";
 import { WITHOUT_LEADER } from "../shell/page.js";
@@ -40,19 +41,20 @@ export async function readHealth() {
 /**
  * One line on the cluster. It says "healthy" only if all that it knows is in order.
  * @param {object} agent the node that serves the page
- * @param {{alive: number, failed: number, away: number}} nodes
+ * @param {{alive: number, failed: number, away: number, drained: number}} nodes
  * @param {?{voters: ?object, readiness: ?object}} health null while it is unknown
  * @param {{jobs: number, disabled_jobs?: number}} [summary]
  * @returns {Element}
  */
-export function healthLine(agent, { alive, failed, away }, health, summary) {
+export function healthLine(agent, { alive, failed, away, drained }, health, summary) {
   const total = count(alive + failed + away, "node");
   return h("p.health", joined([
-    verdict(agent, failed, health),
+    verdict(agent, { failed, drained }, health),
     h("a", { href: "#/nodes" }, failed || away ? `${alive} of ${total}` : total),
-    summary?.jobs > 0 && h("a", { href: "#/jobs" }, count(summary.jobs, "job")),
+    summary?.jobs > 0 && h("a", { href: withFilter("jobs") }, count(summary.jobs, "job")),
     summary?.disabled_jobs > 0
-      && h("a", { href: "#/jobs?disabled=true" }, `${summary.disabled_jobs} disabled`),
+      && h("a", { href: withFilter("jobs", { disabled: true }) },
+        `${summary.disabled_jobs} disabled`),
     !summary && agent.leader && health?.voters && alive + failed + away > 1
       && h("span", tolerance(health.voters)),
   ], " · "));
@@ -112,10 +114,11 @@ function conditions(agent, members) {
   });
 }
 
-function verdict(agent, failed, health) {
+function verdict(agent, { failed, drained }, health) {
   if (!agent.leader) return mark("failed", "No leader");
   if (failed || health?.readiness?.ready === false) return mark("warning", "Cluster degraded");
   if (agent.paused === "true") return mark("paused", "Cluster paused");
+  if (drained) return mark("drained", `${count(drained, "node")} drained`);
   if (!health?.readiness || !health.voters) return mark("waiting", "Cluster");
   if (health.readiness.problems.length) return mark("warning", "Cluster has warnings");
   return mark("alive", "Cluster healthy");

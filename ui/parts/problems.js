@@ -4,11 +4,14 @@ import { forgetButton } from "../actions/jobs.js";
 import { path } from "../base/api.js";
 import { h, joined } from "../base/dom.js";
 import { banner, isOpen, mark } from "../base/states.js";
+import { plainLines } from "../base/terminal.js";
 import { count, sentence, short, withCommands, withLocalTime, withValues } from "../base/text.js";
-import { OUTPUT_END_BYTES, lastLine } from "./run-table.js";
 
 /** For how many failures in a list the last line of the output is read. */
 export const OUTPUTS_MAX = 20;
+/** How many lines from the end of an output explain a failure, and how much is read for them. */
+const LAST_LINES = 5;
+const LAST_LINES_BYTES = 2_000;
 /** How many banners of a kind are shown before they are unfolded. */
 const BANNERS_MAX = 2;
 // The words before the time in `since`, where they are not "since".
@@ -16,8 +19,13 @@ const BEFORE_SINCE = {
   late: "should have succeeded by", long: "should have ended by", lost: "at", missed: "at",
 };
 
-// The first banners, and a line that opens to show the others.
-const folded = (banners, noun) => [
+/**
+ * The first banners, and a line that opens to show the others.
+ * @param {Element[]} banners
+ * @param {string} noun for one of them
+ * @returns {import("../base/dom.js").Child[]}
+ */
+export const folded = (banners, noun) => [
   ...banners.slice(0, BANNERS_MAX),
   banners.length > BANNERS_MAX && h("details", { key: noun },
     h("summary", count(banners.length - BANNERS_MAX, `more ${noun}`)), banners.slice(BANNERS_MAX)),
@@ -85,10 +93,10 @@ export function circumstancesOf(state) {
  * @returns {string | undefined}
  */
 export const runAddress = (name, id) => id
-  && `${path("jobs", name, "executions", id)}?output_size_limit=${OUTPUT_END_BYTES}`;
+  && `${path("jobs", name, "executions", id)}?output_size_limit=${LAST_LINES_BYTES}`;
 
 /**
- * The cause of a state of a job, with the last line of the output of its run.
+ * The cause of a state of a job, with the last lines of the output of its run.
  * @param {object} state
  * @param {?object} [run] is ignored if it is not the one that shows the state
  * @returns {import("../base/dom.js").Child}
@@ -98,7 +106,19 @@ export function causeOf({ reason, advice, execution_id: id }, run) {
   // The reason of a run that has ended may quote its output.
   const cause = isOwn && !isOpen(run) ? run.reason : withLocalTime(reason);
   return joined(
-    [sentence(cause), advice && withCommands(advice), isOwn && lastLine(run, cause)], " ");
+    [sentence(cause), advice && withCommands(advice), isOwn && lastLines(run, cause)], " ");
+}
+
+/**
+ * The end of the output of a run. The last line alone is often only that of a cleanup.
+ * @param {{output?: string}} run read from `runAddress`
+ * @param {string} cause which may have the only line already
+ * @returns {Element | false}
+ */
+export function lastLines({ output = "" }, cause) {
+  const lines = plainLines(output).filter((line) => line.trim()).slice(-LAST_LINES);
+  const isKnown = lines.length < 2 && cause.includes(lines[0]?.trim() ?? "");
+  return !isKnown && h("samp.lines", lines.join("\n"));
 }
 
 /**

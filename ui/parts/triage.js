@@ -12,18 +12,24 @@ import { facts, h, srOnly } from "../base/dom.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
 import { mark } from "../base/states.js";
-import { brief, count, jobLink, runPath, time, withCommands, withLinks } from "../base/text.js";
+import {
+  brief, count, jobLink, nodeLink, runPath, time, withCommands, withLinks,
+} from "../base/text.js";
 import { OUTPUTS_MAX, nodeRemedies, remedyLines, runAddress, stateLine } from "./problems.js";
 import { clipped, expandableTable, lookups, splitName } from "./rows.js";
 import { briefCause } from "./run-table.js";
 
-const TIME_KEYS = { Since: "since", Until: "until", Ended: "ended_at" };
+const TIMES = {
+  Since: (row) => row.since,
+  Until: (row) => row.until ?? row.expected_until,
+  Ended: (row) => row.ended_at,
+};
 
 /**
  * @typedef {object} TriageList
  * @property {(triage: object) => void} poll fetches the jobs, runs and versions that the rows show
  * @property {(rows: object[], cause?: string, when?: string) => Element} table `cause` and `when`
- *   are column headings; `when` is a key of TIME_KEYS, and also chooses the time that is shown
+ *   are column headings; `when` is a key of TIMES, and also chooses the time that is shown
  */
 
 /** @returns {TriageList} */
@@ -36,7 +42,7 @@ export function triageList() {
     return {
       key: keyOf(row),
       name: row.name,
-      cells: cellsOf(row, job, run, row[TIME_KEYS[when]]),
+      cells: cellsOf(row, job, run, TIMES[when](row)),
       details: () => detailsOf(row, job, run, read.of(versionsAddress(row))),
     };
   };
@@ -86,7 +92,8 @@ function cellsOf(row, job, run, moment) {
   ];
 }
 
-function nameOf({ kind, name, job_name: job }) {
+function nameOf({ kind, name, job_name: job, nodes }) {
+  if (kind === "node" && nodes.length === 1) return nodeLink(name);
   if (name === job) return jobLink(name);
   if (kind === "group") return groupLink(name);
   return kind === "node" ? h("a.name", { href: "#/nodes" }, name) : h("span.name", name);

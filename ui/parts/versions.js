@@ -19,7 +19,7 @@ const FOLDED_MAX = 4;
  *   poll: (job: object) => void,
  *   loadOfDeleted: () => Promise<boolean>,
  *   restoreButton: () => Element | false,
- *   sinceSuccess: (job: object) => Element | false,
+ *   lastEdit: (job: object) => Element | false,
  *   render: (job: object) => Element,
  * }}
  */
@@ -42,7 +42,7 @@ export function versionList(name) {
       const last = versions.value.find(({ deleted }) => !deleted);
       return Boolean(last) && rollbackButton({ name }, last.version);
     },
-    sinceSuccess: (job) => changeSinceSuccess(job, versions.value ?? []),
+    lastEdit: (job) => lastEdit(job, versions.value ?? []),
     render(job) {
       const all = versions.value ?? [];
       const shown = isUnfolded ? all : all.slice(0, FOLDED_MAX);
@@ -56,12 +56,17 @@ export function versionList(name) {
   };
 }
 
-function changeSinceSuccess(job, all) {
-  const since = all.find(({ current }) => current)?.since_success;
-  return Boolean(since) && banner("warning",
-    h("b", "The job was changed since its last success."), " Last change: ", time(since.time),
-    since.author && ` by ${since.author}`, ".", differences(since.changes),
-    h("div.tools", rollbackButton(job, since.version, "Roll back")));
+// A change since the last success may be the cause of a failure. Any other is only mentioned.
+function lastEdit(job, all) {
+  const current = all.find((version) => version.current);
+  const since = current?.since_success;
+  const byWhom = ({ time: at, author }) => [time(at), author && ` by ${author}`, "."];
+  if (since && job.states?.some(({ state }) => state === "failing")) {
+    return banner("warning",
+      h("b", "The job was changed since its last success."), " Last change: ", byWhom(since),
+      differences(since.changes), h("div.tools", rollbackButton(job, since.version, "Roll back")));
+  }
+  return Boolean(current) && h("p.last-edit", "The job was last edited ", byWhom(current));
 }
 
 const versionItem = (job, version, before) => h("li", { key: version.version },

@@ -32,12 +32,13 @@ function press(event) {
 }
 
 function goToSearch() {
+  const jobs = document.querySelector("[data-key=gj]").hash;
   const observer = new MutationObserver(() => {
     const box = document.querySelector(".search");
-    if (box || location.hash !== "#/jobs") observer.disconnect();
+    if (box || location.hash !== jobs) observer.disconnect();
     box?.focus();
   });
-  location.hash = "#/jobs";
+  location.hash = jobs;
   observer.observe($("main"), { childList: true });
 }
 

@@ -1,7 +1,8 @@
 // Shows one view at a time and keeps it up to date.
 
-import { get, now } from "../base/api.js";
+import { get, now, query } from "../base/api.js";
 import { $, h, joined, update } from "../base/dom.js";
+import { carriedText } from "../base/filter.js";
 import { banner } from "../base/states.js";
 import { short } from "../base/text.js";
 import { doubtIdentity, showIdentity, signInForm } from "./caller.js";
@@ -16,6 +17,7 @@ import { countProblems, setTitle } from "./title.js";
  * @property {(data: any, agent: object) => any} render builds elements from the result of `load`
  *   and the state of the node that serves the page
  * @property {(data: any, agent: object) => any} [tools] builds the buttons beside the title
+ * @property {(data: any) => any} [lead] builds what a narrow screen has before those buttons
  * @property {(data: any, agent: object) => any} [verdict] replaces the title while the agent
  *   responds; a view that has one reports a missing leader itself
  * @property {(data: any) => boolean} [isLive] whether the view is to be loaded again soon
@@ -70,6 +72,7 @@ export async function refresh(isByTimer) {
   const number = ++lastRefresh;
   const requested = view;
   let needsToken = false;
+  carryFilter();
   $("progress").hidden = Boolean(isByTimer);
   try {
     await showIdentity();
@@ -114,7 +117,7 @@ export function refreshAfterChange() {
 export function draw(isByTimer) {
   if (shown.view !== view) return;
   const { data, agent } = shown;
-  const head = heading(view.tools?.(data, agent), view.verdict?.(data, agent));
+  const head = heading(view.tools?.(data, agent), view.verdict?.(data, agent), view.lead?.(data));
   update($("main"), [head, view.render(data, agent)], isByTimer);
   $("command").textContent = view.command;
   restoreScroll();
@@ -153,6 +156,12 @@ function drawSoon() {
   }, GATHER_MS);
 }
 
+function carryFilter() {
+  for (const link of document.querySelectorAll("header [data-filtered]")) {
+    link.hash = link.hash.split("?")[0] + query({ q: carriedText() });
+  }
+}
+
 const isLive = () => shown.view === view && view.isLive?.(shown.data);
 
 function show(data, agent, isByTimer) {
@@ -173,12 +182,13 @@ function clear() {
   scrollTo(0, 0);
 }
 
-const heading = (tools, verdict) => h("div.heading", { key: "heading" },
+const heading = (tools, verdict, lead) => h("div.heading", { key: "heading" },
   h("div",
     view.parents && h("nav.parents", { "aria-label": "Breadcrumb" },
       joined(view.parents.map(([title, href]) => h("a", { href }, title)), " / ")),
     h("h1", { tabindex: -1 }, verdict && h("span.verdict", verdict), h("span", view.title))),
-  tools && h("div.tools", tools));
+  lead && h("div.lead", { key: "lead" }, lead),
+  tools && h("div.tools", { key: "tools" }, tools));
 
 function showFailure(failure) {
   doubtIdentity();

@@ -1,6 +1,7 @@
 // The title of the tab. It counts the problems, also while the tab is hidden.
 
-import { get } from "../base/api.js";
+import { get, query } from "../base/api.js";
+import { carriedText, selectors } from "../base/filter.js";
 
 const MAX_AGE_MS = 20_000;
 
@@ -16,14 +17,15 @@ export function setTitle(title) {
 
 /**
  * Reads the summary, and from then on keeps the title up to date.
+ * @param {string} [filter]
  * @returns {Promise<object>}
  */
-export async function readSummary() {
+export async function readSummary(filter = carriedText()) {
   clearTimeout(timer);
   timer = setTimeout(countProblems, MAX_AGE_MS, true);
   try {
-    const summary = await get("/summary?without-next");
-    badge = badgeOf(summary);
+    const summary = await get(`/summary${query({ "without-next": true, ...selectors(filter) })}`);
+    badge = filter && !summary.jobs ? "?" : badgeOf(summary);
     return summary;
   } catch (failure) {
     badge = "?";

@@ -1,13 +1,14 @@
 // The cluster: its nodes and voters, what runs where, held locks, and what is suspended.
 
-import { drainButton, pauseButton, removeButton } from "../actions/cluster.js";
+import { pauseButton } from "../actions/cluster.js";
 import { forgetButton } from "../actions/jobs.js";
 import { get, getOptional, getRuns, query } from "../base/api.js";
 import { card, h, joined, srOnly, table } from "../base/dom.js";
 import { mayForAll } from "../base/roles.js";
 import { OPEN_STATES, banner, mark } from "../base/states.js";
-import { away, count, jobLink, runPath, sentence, time, words } from "../base/text.js";
+import { count, jobLink, nodeLink, runPath, sentence, time } from "../base/text.js";
 import { healthLine, nodeProblems, readHealth } from "../parts/health.js";
+import { nodeButtons, stateOfNode, statusOf, tagsOf, voteOf } from "../parts/nodes.js";
 import { pages } from "../parts/pagination.js";
 import { stateOf } from "../parts/run-table.js";
 import { background } from "../shell/page.js";
@@ -18,10 +19,6 @@ const OPEN_RUNS_MAX = 200;
 const RUNS_SHOWN = 4;
 const SUSPENSIONS_SHOWN = 20;
 const SUSPENSIONS_MAX_AGE_MS = 30_000;
-/** The tags that every node has without any setting, with their values. */
-const AUTOMATIC_TAGS = {
-  dc: "dc1", dkron_server: "true", region: "global", role: "dkron", server: "true",
-};
 
 /**
  * @param {{start?: string}} parameters of the address
@@ -46,7 +43,8 @@ export function clusterView({ start }) {
     tools({ nodes, health }, agent) {
       const number = (status) => nodes.filter((node) => statusOf(node) === status).length;
       const counts = { alive: number("alive"), failed: number("failed"), away: number("away") };
-      return healthLine(agent, counts, health);
+      const drained = nodes.filter((node) => node.drained && statusOf(node) !== "left").length;
+      return healthLine(agent, { ...counts, drained }, health);
     },
     render: ({ nodes, health, runs, locks }, agent) => [
       nodeProblems(agent, health),
@@ -68,35 +66,16 @@ const nodeTable = (nodes, voters, runs) => table(
   ["State", "Node", "Role", "Vote", "Open runs", "Tags", "Last seen", "Version", srOnly("Actions")],
   nodes.map((node) => [
     node.id,
-    [stateOfNode(node),
-      node.drained_until && h("small.below", `drain ends ${away(node.drained_until)}`)],
-    [h("span.name", node.Name), h("small.below", node.Addr)],
+    stateOfNode(node),
+    [nodeLink(node.Name), h("small.below", node.Addr)],
     h("span.whole", node.role),
     h("span.whole", voteOf(node, voters)),
     runsOn(node.Name, runs),
     tagsOf(node),
     time(node.last_seen),
     [h("span.whole", node.version), node.tzdata && h("small.below", `tzdata ${node.tzdata}`)],
-    h("div.tools", drainButton(node), removeButton(node, voteOf(node, voters) === "voter")),
+    h("div.tools", nodeButtons(node, voters)),
   ]));
-
-const statusOf = ({ statusText: status, expected_absence: isExpected }) =>
-  (isExpected && status !== "alive" ? "away" : status);
-
-function stateOfNode(node) {
-  const { drained, condition } = node;
-  const status = statusOf(node);
-  if (status === "away") return mark(status, "away as expected");
-  if (status === "failed") return mark("no_response");
-  if (status !== "alive") return mark(status);
-  return condition ? mark("warning", words(condition.cause)) : mark(drained ? "drained" : status);
-}
-
-function voteOf({ id }, voters) {
-  if (!voters) return "unknown";
-  if (voters.voters.some((voter) => voter.id === id)) return "voter";
-  return voters.learners.some((learner) => learner.id === id) ? "learner" : "none";
-}
 
 function runsOn(node, all) {
   if (!all) return h("span.off", "unknown");
@@ -110,17 +89,6 @@ function runsOn(node, all) {
 }
 
 const runLink = (job, id) => h("a.listed", { href: runPath({ job_name: job, id }) }, job);
-
-function tagsOf({ Tags: tags }) {
-  const chip = (pair) => h("span.chip", pair.join("="));
-  const isAutomatic = ([key, value]) => AUTOMATIC_TAGS[key] === value;
-  const automatic = Object.entries(tags).filter(isAutomatic);
-  return [
-    Object.entries(tags).filter((pair) => !isAutomatic(pair)).map(chip),
-    automatic.length > 0
-      && h("details.tags", h("summary", `${automatic.length} automatic`), automatic.map(chip)),
-  ];
-}
 
 const lockCard = (locks, runs) => card("Held locks", null, locks.length
   ? table(["Lock", "Scope", "Slots in use", "Held by", "Since", "Waiting", srOnly("Actions")],

@@ -2,22 +2,19 @@
 
 import { button } from "../actions/dialog.js";
 import {
-  acknowledgeAction, deleteButton, disableButton, runButton, silenceButton,
+  acknowledgeAction, deleteButton, disableButton, runButton, silenceButton, testButton,
 } from "../actions/jobs.js";
-import { rerunUndoneButton } from "../actions/reruns.js";
 import { get, getOptional, getRuns, path, query } from "../base/api.js";
 import { card, facts, form, h, input } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
-import { banner, isOpen, isProblem, mark, outcomeOf, shownStates } from "../base/states.js";
+import { banner, isOpen, isProblem, mark } from "../base/states.js";
 import {
-  away, count, ownZone, runPath, sentence, short, span, stamp, time, withLinks, withValues, zoneOf,
+  count, ownZone, runPath, sentence, short, span, stamp, stopsAt, time, withValues, words, zoneOf,
 } from "../base/text.js";
 import { commandOf, jobFacts } from "../parts/job-facts.js";
+import { acknowledgeButton, offersRerun, readStatus, statusBanners } from "../parts/job-status.js";
 import { historyPlot, readHistory } from "../parts/plot.js";
-import {
-  causeOf, circumstancesOf, nodeRemedies, remedyLines, runAddress, standingProblems, statesUnknown,
-  undelivered,
-} from "../parts/problems.js";
+import { standingProblems, undelivered } from "../parts/problems.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
 import { versionList } from "../parts/versions.js";
@@ -52,48 +49,36 @@ export function jobView(name, why) {
     command: why === undefined ? `bellwether job show ${name}` : `bellwether why ${name} ${why}`,
     isLive: ({ runs }) => runs?.some(isOpen),
     async load() {
-      let job, runs, present, standing;
+      let job, runs, status;
       try {
-        [job, runs, present, standing] = await Promise.all([
+        [job, runs, status] = await Promise.all([
           get(`${own}?masked`),
           getRuns(`${own}/executions?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
-          getOptional(`${own}?fields=states,last_outcome,next_run`),
-          // Apart from the others, because a leader of 0.3.0 refuses this key.
-          getOptional(`${own}?fields=standing_problems`),
+          readStatus(name),
         ]);
       } catch (failure) {
         if (failure.status === 404 && await versions.loadOfDeleted()) return {};
         throw failure;
       }
-      const failedId = present?.states.find(({ state }) => state === "failing")?.execution_id;
-      const key = JSON.stringify([job, runs.tag, present?.states.filter(isProblem), isMasked]);
-      if (details.key !== key) {
-        details = { key, ...await readDetails(name, failedId, why, isMasked) };
-      }
-      const remedies = await readRemedies(name, present?.states);
+      const key = JSON.stringify([job, runs.tag, status.states?.filter(isProblem), isMasked]);
+      if (details.key !== key) details = { key, ...await readDetails(name, why, isMasked) };
       lane.poll(1);
       versions.poll(job);
-      return {
-        ...details, job: { ...job, ...details.derived, ...present, ...standing }, runs, remedies,
-      };
+      return { ...details, job: { ...job, ...details.derived, ...status }, runs };
     },
     tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
-    render: ({
-      job, runs, dueTimes, history, failure, explanation, incidents, remedies,
-    }) => (job ? [
-      job.states ? status(job, failure, remedies) : statesUnknown(),
-      job.states?.some(({ state }) => state === "failing") && versions.sinceSuccess(job),
+    lead: ({ job }) => job && [statusBanners(job), hasProblem(job) && versions.lastEdit(job)],
+    render: ({ job, runs, dueTimes, history, explanation, incidents }) => (job ? [
       incidentList(job, incidents),
       standingProblems(job),
-      job.silence && silenceBanner("Silenced", job.silence),
-      job.planned_silences?.map((one) =>
-        silenceBanner(`Silence planned from ${short(one.since)}`, one)),
       job.warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(job),
       explanation && explain(name, explanation),
       hasProblem(job) && lastRuns(job, runs),
       h("div.columns", { key: "facts" },
-        card("Overview", null, facts([["Command", commandOf(job)], ...jobFacts(job)])),
+        card("Overview", null, facts([
+          ["Command", commandOf(job)], ...jobFacts(job), ["Notifies", recipientsOf(job)],
+        ])),
         job.states && nextRuns(job, dueTimes)),
       history.length > 0 && historyPlot(name, history),
       lane.render(),
@@ -105,26 +90,26 @@ export function jobView(name, why) {
 }
 
 const hasProblem = ({ states = [] }) => states.some(isProblem);
-const isIncident = ({ state }) => ["failing", "lost", "missed"].includes(state);
 
-// Not among the details: a pause or a drain changes them, but neither the job nor its runs.
-async function readRemedies(name, states = []) {
-  if (!states.some(isIncident)) return undefined;
-  const preview = await getOptional(path("jobs", name, "rerun"));
-  return preview?.undone?.remedies;
-}
-
-async function readDetails(name, failedId, why, masked) {
+async function readDetails(name, why, masked) {
   const own = path("jobs", name);
-  const [derived, dueTimes, history, failure, explanation, incidents] = await Promise.all([
+  const [derived, dueTimes, history, explanation, incidents] = await Promise.all([
     get(own + query({ fields: "schedule_text,file", masked })),
     get(`${own}/next?count=${DUE_TIMES_SHOWN}`),
     readHistory(name),
-    failedId && getOptional(runAddress(name, failedId)),
     why !== undefined && get(`${own}/why${query({ at: why, timezone: ownZone })}`),
     getOptional(`/incidents${query({ job: name, _end: INCIDENTS_SHOWN + 1 })}`),
   ]);
-  return { derived, dueTimes, history, failure, explanation, incidents };
+  return { derived, dueTimes, history, explanation, incidents };
+}
+
+function recipientsOf(job) {
+  if (!job.recipients) return null;
+  if (!job.recipients.length) return mark("warning", "nobody");
+  const line = ({ to, on, after, of_job: isOwn }) => h("div", to,
+    !isOwn && h("small", "by the settings"),
+    h("small.below", on.map(words).join(", "), after > 1 && `; after ${after} failures in a row`));
+  return h("div.recipients", job.recipients.map(line), testButton(job));
 }
 
 const definition = (job, isMasked, toggle) => card("Definition",
@@ -133,7 +118,7 @@ const definition = (job, isMasked, toggle) => card("Definition",
   h("pre", job.file));
 
 const tools = (job, runs) => [
-  runButton(job, { class: "main", "data-key": "r" }),
+  runButton(job, { class: !offersRerun(job) && "main", "data-key": "r" }),
   mayDefine(job) && [
     h("a.button", { key: "edit", href: `#${path("jobs", job.name, "edit")}`, "data-key": "e" },
       "Edit"),
@@ -144,40 +129,6 @@ const tools = (job, runs) => [
   disableButton(job),
   deleteButton(job, runs.some(isOpen)),
 ];
-
-function status(job, failure, remedies) {
-  const { name, last_outcome: last } = job;
-  // A silence has a banner of its own, with its author.
-  const states = shownStates(job).filter(({ state }) => state !== "silenced");
-  const next = job.next_run
-    && ` The next run is ${away(job.next_run)} (${short(job.next_run, zoneOf(job))}).`;
-  if (!states.length) {
-    const text = last ? `Last outcome: ${outcomeOf(last)}` : !job.status && "It has not run yet";
-    return banner(last?.outcome ?? "idle", h("b", sentence(text || "idle")), next);
-  }
-  const success = job.last_success && ` A run last succeeded ${away(job.last_success)}.`;
-  return states.map((one, at) => banner(one.state,
-    h("b", sentence(one.state).slice(0, -1)), circumstancesOf(one) && `: ${circumstancesOf(one)}`,
-    ".", one.state === "failing" && !(one.nodes > 1) && success, at === 0 && next,
-    one.reason && h("p.cause", causeOf(one, failure), " ", one.execution_id
-      && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run")),
-    one === states.find(isIncident) && remedyLines(remedies),
-    buttonsOf(one, job, at === 0, remedies)));
-}
-
-// An agent of version 0.5 has no `remedies`.
-function buttonsOf(one, job, isWorst, remedies) {
-  const { state, count: number = 1 } = one;
-  const ofNode = isWorst && nodeRemedies(one, job);
-  if (ofNode) return h("div.tools", ofNode);
-  const label = state === "missed" ? `Rerun ${count(number, "due time")}` : "Rerun";
-  const canRerun = state !== "lost" && (remedies?.some(({ kind }) => kind === "rerun") ?? true);
-  return isIncident(one)
-    && h("div.tools", canRerun && rerunUndoneButton(job, { label, isLight: !job.silence }),
-      acknowledgeButton(job));
-}
-
-const acknowledgeButton = (job) => may("write", job) && button(acknowledgeAction([job.name]));
 
 // A state says all about a single one.
 const incidentList = (job, incidents) => incidents?.length > (job.disabled ? 0 : 1)
@@ -198,19 +149,17 @@ function incidentItem(job, incident) {
     h("p.cause", sentence(incident.reason), " ",
       id && h("a", { href: runPath({ job_name: name, id }) }, "Show the run")),
     incident.per_node && may("write", job)
-      && h("p", button(acknowledgeAction([name], node), {}, `Acknowledge on ${node}`)));
+      && h("p", button(acknowledgeAction([name], { node }), {}, `Acknowledge on ${node}`)));
 }
-
-const silenceBanner = (head, { until, author, note }) => banner("silenced",
-  h("b", `${head} until ${short(until)}`), author && ` by ${author}`,
-  note ? [": ", withLinks(note)] : ".");
 
 // The schedule also has the due times that a pause covers.
 function nextRuns(job, dueTimes) {
   const later = dueTimes.filter((at) => Date.parse(at) > Date.parse(job.next_run));
   const times = [job.next_run, ...later].slice(0, DUE_TIMES_SHOWN);
+  const stop = (at) => job.drain && stopsAt(job.drain, at)
+    && mark("warning", job.drain.partial ? "on fewer nodes" : "stopped by a drain");
   return card("Next runs", h("span.off", zoneOf(job)), job.next_run
-    ? h("ol.due-times", times.map((at) => h("li", time(at, job))))
+    ? h("ol.due-times", times.map((at) => h("li", time(at, job), stop(at))))
     : h("p.empty", job.parent_job ? "It runs after its parent." : "No run is scheduled."));
 }
 

@@ -5,13 +5,15 @@ import { selectBox, selectionBar } from "../actions/selection.js";
 import { parameter, remember } from "../base/address.js";
 import { get, getFirst, getOptional, query } from "../base/api.js";
 import { choices, facts, h, srOnly, table } from "../base/dom.js";
+import { carriedText, selectorWords, selectors } from "../base/filter.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
-import { icon, isProblem, mark, outcomeOf, shownStates, strip } from "../base/states.js";
+import { icon, isProblem, mark, outcomeOf, strip } from "../base/states.js";
 import {
-  brief, cityOf, count, jobLink, options, ownZone, quote, span, time, zoneOf,
+  brief, cityOf, count, jobLink, options, ownZone, quote, span, stopText, time, zoneOf,
 } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
+import { NOT_RUN, listedStates } from "../parts/job-status.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
 import { OUTPUTS_MAX, runAddress, stateLine } from "../parts/problems.js";
@@ -25,7 +27,7 @@ const PAGE_SIZE = 50;
 const TYPING_MS = 150;
 const FIELDS = `${SCOPE_KEYS},displayname,parent_job,status,states,last_outcome,next_run,recent,`
   + "timezone,zone,schedule_text";
-const NEWER_FIELDS = `${FIELDS},group,standing_problems`;
+const GROUP_FIELDS = `${FIELDS},group,standing_problems`;
 const COUNTS_MAX_AGE_MS = 10_000;
 /** The label of each filter, its parameters, and its count in the summary. */
 const MAIN_FILTERS = [
@@ -49,11 +51,12 @@ const summary = background(readSummary);
  * @returns {import("../shell/page.js").View}
  */
 export function jobsView(parameters) {
-  const { q = "", start = 0, sort = "", state, status, disabled, group, ...others } = parameters;
+  const { q = "", start = 0, sort = "", ...rest } = parameters;
+  const { state, status, disabled, group, node, ...others } = rest;
   const outputs = lookups();
   const opened = new Set();
   const labels = Object.fromEntries(Object.entries(others).filter(([key]) => key !== "filters"));
-  const filters = { ...labels, state, status, disabled, group, q, sort };
+  const filters = { ...labels, state, status, disabled, group, node, q, sort };
   const address = (changed) =>
     `#/jobs${query({ ...filters, filters: parameter("filters"), ...changed })}`;
   const metadata = metadataFilters(labels, address);
@@ -71,7 +74,7 @@ export function jobsView(parameters) {
     }, TYPING_MS);
   };
   const listPath = (more) =>
-    `/jobs${query({ ...filters, ...parseSearch(filters.q), sort: "", _sort: sort, ...more })}`;
+    `/jobs${query({ ...filters, ...selectors(filters.q), sort: "", _sort: sort, ...more })}`;
   const deletedPath = (page) => `/deleted-jobs${query({ q: filters.q.trim(), ...page })}`;
   const isFiltered = () => Boolean(query({ ...filters, sort: "" })) || first > 0;
   const stateAddress = (filter) => address({ state: "", status: "", disabled: "", ...filter });
@@ -79,18 +82,17 @@ export function jobsView(parameters) {
     h("a", { href: stateAddress({ state: "deleted" }) }, count(deleted.total, "deleted job")),
     filters.q && " with such a name");
   return {
-    title: group ?? "Jobs",
-    parents: group && [["Jobs", "#/jobs"]],
-    get command() { return commandFor(filters, labels); },
+    title: group ?? (node ? `Jobs on ${node}` : "Jobs"),
+    parents: (group || node) && [["Jobs", "#/jobs"]],
+    get command() { return commandFor(filters); },
     isLive: () => state === "running",
     async load() {
       const page = { _start: first, _end: first + PAGE_SIZE };
       if (isOfDeleted) return { jobs: await get(deletedPath(page)) };
       const isGrouped = !group && (!state || state === "attention") && !status && !disabled;
-      const grouped = listPath({ ...page, grouped: isGrouped, fields: NEWER_FIELDS });
-      const jobs = await getFirst([grouped, listPath({ ...page, fields: FIELDS })]);
+      const jobs = await readJobs((keys) => listPath({ ...page, ...keys }), isGrouped);
       metadata.poll();
-      summary.poll(COUNTS_MAX_AGE_MS);
+      summary.poll(COUNTS_MAX_AGE_MS, carriedText());
       outputs.poll(shownFailures(jobs, opened));
       const maySeekDeleted = filters.q || (!jobs.length && !isFiltered());
       return { jobs, deleted: maySeekDeleted && await getOptional(deletedPath({ _end: 1 })) };
@@ -118,6 +120,13 @@ export function jobsView(parameters) {
   };
 }
 
+// Older leaders refuse the keys that they do not know.
+const readJobs = (pathWith, grouped) => getFirst([
+  pathWith({ grouped, fields: `${GROUP_FIELDS},drain` }),
+  pathWith({ grouped, fields: GROUP_FIELDS }),
+  pathWith({ fields: FIELDS }),
+]);
+
 const searchBox = (value, oninput) => h("input.search", {
   type: "search", name: "q", value, oninput, autocomplete: "off", "data-key": "/",
   "aria-label": "Search jobs", placeholder: "Search by name, or team=shop",
@@ -128,7 +137,8 @@ const isChosen = (filter, { state, status, disabled }) =>
 
 function mainFilters(filters, addressOf) {
   const withCount = (label, number) =>
-    [label, !filters.group && number >= 0 && [" ", h("small", number.toLocaleString("en"))]];
+    [label, !filters.group && !filters.node && number >= 0
+      && [" ", h("small", number.toLocaleString("en"))]];
   return choices("States", MAIN_FILTERS.map(([label, filter, key]) =>
     [withCount(label, summary.value?.[key]), addressOf(filter), isChosen(filter, filters)]));
 }
@@ -139,20 +149,10 @@ const otherFilters = (filters, addressOf) => OTHER_FILTERS.map(([label, filter])
   "aria-current": isChosen(filter, filters) && "true",
 }, label));
 
-// The parameters of the API for the content of the search box, such as "backup team=shop".
-function parseSearch(text) {
-  const labels = {};
-  const rest = text.replace(/(tags\.)?(\S+?)=(\S+)/g, (_, isTag, key, value) => {
-    labels[`${isTag ? "tags" : "metadata"}[${key}]`] = value;
-    return "";
-  });
-  return { q: rest.trim(), ...labels };
-}
-
-function commandFor({ q, state, status, disabled, group = "", sort }, labels) {
-  const pairs = Object.entries(labels)
-    .map(([name, value]) => `${name.replace(/^metadata\[(.*)\]$/, "$1")}=${value}`);
-  const words = [...(q || group).split(/\s+/).filter(Boolean), ...pairs].map(quote);
+function commandFor({ q, state, status, disabled, group = "", node, sort }) {
+  if (node) return `bellwether api ${quote(`/v1/jobs${query({ node })}`)}`;
+  const names = (selectors(q).q || group).split(/\s+/).filter(Boolean);
+  const words = [...names, ...selectorWords()].map(quote);
   if (state === "deleted") return `bellwether jobs --deleted${q && ` ${quote(q.trim())}`}`;
   if (status === "untriggered") words.push("--never-ran");
   return ["bellwether jobs", ...words].join(" ")
@@ -182,20 +182,19 @@ function shownFailures(jobs, opened) {
 const rowOf = (job, outputs) => (job.group ? groupRow(job, outputs) : jobRow(job, outputs));
 
 function jobRow(job, outputs) {
-  const standing = (job.standing_problems ?? [])
-    .map(({ message, since }) => ({ state: "misconfigured", reason: message, since }));
-  const states = [...shownStates(job), ...standing];
-  const [worst = { state: "fine" }, ...rest] = states;
+  const states = listedStates(job);
+  const [worst, ...rest] = states;
+  const hindrance = states.find(({ state }) => ["drained", "misconfigured"].includes(state));
   const others = rest.filter(({ state }) => worst.state !== "long" || state !== "running");
   const { name, displayname, last_outcome: last } = job;
   const run = outputs.of(failureOf(job));
   const cells = [
-    [selectBox(job), clipped(mark(worst.state), furtherStates(others))],
+    [selectBox(job), clipped(mark(worst.state, worst.text), furtherStates(others))],
     clipped(splitName(jobLink(name)), displayname && [" ", h("small", displayname)]),
     clipped(briefSchedule(job)),
     brief(job.next_run),
     clipped(isProblem(worst) ? briefCause(worst.reason, run)
-      : standing[0]?.reason ?? lastOutcome(job)),
+      : hindrance?.reason ?? lastOutcome(job)),
     !["missed", "skipped"].includes(last?.outcome) && brief(last?.finished_at),
     last?.duration_ms > 0 && span(last.duration_ms),
     strip(job.recent),
@@ -204,7 +203,8 @@ function jobRow(job, outputs) {
     ["Name", [name, displayname && ` (${displayname})`]],
     ["Schedule", scheduleOf(job)],
     ["Next run", time(job.next_run, job)],
-    ["State", states.map((state) => stateLine(state, run))],
+    ["State", states.filter(({ state }) => !["fine", "idle"].includes(state))
+      .map((state) => stateLine(state, run))],
   ]);
   return { key: keyOf(job), name, cells, details };
 }
@@ -212,8 +212,13 @@ function jobRow(job, outputs) {
 function groupRow(job, outputs) {
   const { group } = job;
   const [worst] = group.parts;
+  let shown = worst;
+  if (worst.state === "fine" && group.drain) shown = group.drain;
+  else if (hasNotRun(job)) shown = NOT_RUN;
   const cells = [
-    [selectBox(job), clipped(mark(worst.state), worst.silenced_until && stateIcon("silenced"))],
+    [selectBox(job), clipped(mark(shown.state, shown.text),
+      worst.silenced_until && stateIcon("silenced"),
+      group.drain && shown !== group.drain && stateIcon("drained"))],
     clipped(splitName(groupLink(group.name)), " ", h("small", group.file)),
     clipped(scheduleOfGroup(group, job)),
     brief(job.next_run),
@@ -232,16 +237,20 @@ function groupRow(job, outputs) {
     ["Name", `${group.name} in ${group.file}`],
     ["Schedule", scheduleOfGroup(group, job)],
     ["Next run", time(job.next_run, job)],
+    ["Drain", group.drain && stopText(group.drain)],
     ["Hosts", [h("p", group.text), group.parts.map(partLines)]],
   ]);
   return { key: keyOf(job), name: group.name, cells, details };
 }
 
-function outcomeOfGroup({ group: { jobs, text, parts, recent }, status }, outputs) {
+const hasNotRun = ({ group: { parts, recent }, status }) =>
+  !recent && !status && parts.every(({ state }) => state === "fine");
+
+function outcomeOfGroup(job, outputs) {
+  const { jobs, text, parts, drain } = job.group;
   const [worst] = parts;
-  if (!recent && !status && parts.every(({ state }) => state === "fine")) {
-    return h("span.off", `none yet on ${count(jobs, "host")}`);
-  }
+  if (worst.state === "fine" && drain) return stopText(drain);
+  if (hasNotRun(job)) return h("span.off", `none yet on ${count(jobs, "host")}`);
   if (worst.state !== "failing") return worst.states.length ? text : h("span.off", text);
   const failing = parts.filter(({ state }) => state === "failing");
   const hosts = failing.flatMap(({ nodes }) => nodes).length;

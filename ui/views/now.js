@@ -1,17 +1,21 @@
 // The first view: the verdict, problems, open runs, the timeline, and what is due.
 
+import { undrainButton } from "../actions/cluster.js";
+import { path } from "../base/api.js";
 import { card, h } from "../base/dom.js";
+import { filterText, withFilter } from "../base/filter.js";
 import { OPEN_STATES, UNDONE_STATES, banner, icon } from "../base/states.js";
-import { count, sentence, withCommands } from "../base/text.js";
+import { count, sentence, short, withCommands } from "../base/text.js";
+import { filterBox, filteredCommand, showAllLink } from "../parts/filter-box.js";
 import { healthLine, leaderProblems, nodeProblems, readHealth } from "../parts/health.js";
-import { statesUnknown } from "../parts/problems.js";
+import { planCard } from "../parts/plan.js";
+import { folded, statesUnknown } from "../parts/problems.js";
 import { runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
 import { triageList } from "../parts/triage.js";
 import { noJobs } from "../parts/welcome.js";
 import { NO_LEADER, background, draw } from "../shell/page.js";
 import { readSummary } from "../shell/title.js";
-import { upcomingCard } from "./upcoming.js";
 
 const HEALTH_MAX_AGE_MS = 10_000;
 const OPEN_RUNS_SHOWN = 5;
@@ -30,7 +34,8 @@ export function nowView(firstSummary) {
   firstSummary.catch(() => { unread.length = 0; });
   const problems = triageList();
   const lanes = timeline();
-  const upcoming = upcomingCard();
+  const upcoming = planCard();
+  const filter = filterText();
   const health = background(readHealth);
   const pollParts = (summary) => {
     if (summary.triage) problems.poll(summary.triage);
@@ -49,29 +54,34 @@ export function nowView(firstSummary) {
   };
   return {
     title: "Now",
-    command: "bellwether status",
+    command: filteredCommand("bellwether status"),
     isLive: (summary) => summary.open_runs > 0,
     async load() {
       const first = unread.pop();
-      const summary = await (first ?? readSummary());
+      const summary = await (first ?? readSummary(filter));
       if (!first) complete(summary);
       return summary;
     },
-    verdict,
-    tools: (summary, agent) =>
+    verdict: (summary, agent) => verdict(summary, agent, filter),
+    tools: (summary, agent) => [
       healthLine(agent, nodeCounts(summary), health.error ? null : health.value, summary),
+      (summary.jobs > 0 || filter) && filterBox(),
+    ],
     render(summary, agent) {
       if (rowsMax === FIRST_ROWS) {
         requestAnimationFrame(() => setTimeout(complete, PAINT_MS, summary));
       }
       return [
+        filter && h("p.filtered", summary.jobs ? `Only the ${count(summary.jobs, "job")} with `
+          : "No job has ", h("code", filter), ". ", showAllLink()),
         agent.leader ? nodeProblems(agent, health.value, Boolean(summary.triage))
           : leaderProblems(agent, health.value),
+        folded((summary.drained ?? []).map(drainBanner), "drained node"),
         summary.triage ? lists(summary.triage, problems, rowsMax) : statesUnknown(),
         !summary.standing_problems?.some(({ kind }) => kind === "recipient_unreachable")
           && summary.notify_warnings?.map((text) =>
             banner("warning", withCommands(sentence(text)))),
-        !summary.jobs && noJobs(),
+        !summary.jobs && !filter && noJobs(),
         summary.open_runs > 0 && openRuns(summary),
         summary.jobs > 0 && [lanes.render(), upcoming.render()],
       ];
@@ -79,18 +89,26 @@ export function nowView(firstSummary) {
   };
 }
 
-function verdict({ triage, jobs }, agent) {
+function verdict({ triage, jobs }, agent, filter) {
   if (!agent.leader) return [icon("failed"), h("span", { role: "alert" }, NO_LEADER)];
+  if (filter && !jobs && !triage?.open.length) return [icon("warning"), "No job matches"];
   return triage && (jobs > 0 || triage.open.length > 0)
     && [icon(triage.open.length ? "failed" : "fine"), triage.verdict];
 }
 
-function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader }) {
-  if (!triage || !leader) return { alive, failed, away: 0 };
+// One without an end is easily forgotten, and its misses raise alerts.
+const drainBanner = ({ node_name: name, until }) => banner(until ? "drained" : "warning",
+  h("p", h("b", `${name} is drained ${until ? `until ${short(until)}` : "without an end"}.`),
+    " It gets no new runs. ", h("a", { href: `#${path("nodes", name)}` }, "Show its jobs")),
+  undrainButton(name));
+
+function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader, ...summary }) {
+  const drained = summary.drained?.length;
+  if (!triage || !leader) return { alive, failed, drained, away: 0 };
   const number = (rows, wanted) =>
     rows.filter(({ state }) => state === wanted).flatMap(({ nodes }) => nodes).length;
   const away = number(triage.silenced, "away");
-  return { alive, away, failed: away ? number(triage.open, "no_response") : failed };
+  return { alive, away, drained, failed: away ? number(triage.open, "no_response") : failed };
 }
 
 function lists(triage, { table }, rowsMax) {
@@ -102,16 +120,18 @@ function lists(triage, { table }, rowsMax) {
     h("section.calm", { key: title }, h("h2", title), h("div.card.triage", content));
   return [
     open.length > 0 && h("div.card.triage.problems", { key: "open" },
-      table(open.slice(0, rowsMax)), more(triage.omitted, "#/jobs?state=attention")),
+      table(open.slice(0, rowsMax)),
+      more(triage.omitted, withFilter("jobs", { state: "attention" }))),
     silenced.length > 0 && calm("Silenced or expected",
       table(silenced, "Reason", "Until"),
-      more(triage.omitted_silenced, `#/jobs?state=${hasHeld ? "attention" : "silenced"}`)),
+      more(triage.omitted_silenced,
+        withFilter("jobs", { state: hasHeld ? "attention" : "silenced" }))),
     ended.length > 0 && calm("Ended in the last 24 hours", table(ended, "Cause", "Ended"),
-      more(triage.omitted_ended, `#/runs?state=${UNDONE_STATES}&since=24h`)),
+      more(triage.omitted_ended, withFilter("runs", { state: UNDONE_STATES, since: "24h" }))),
   ];
 }
 
 const openRuns = ({ open, open_runs: total }) => card("Open runs",
-  h("a", { href: `#/runs?state=${OPEN_STATES}` },
+  h("a", { href: withFilter("runs", { state: OPEN_STATES }) },
     total > OPEN_RUNS_SHOWN ? `All ${count(total, "open run")}` : count(total, "open run")),
   runTable(open.slice(0, OPEN_RUNS_SHOWN)));

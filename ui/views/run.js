@@ -1,19 +1,29 @@
-// One run: how it ended, what it executed, its other attempts and nodes, and its output.
+// One run: how it ended, what it executed, its other attempts and nodes, and its output. Alerts
+// link to it, so it also has the present state of the job if the run has not succeeded.
 
 import { forgetButton, killButton, rerunButton } from "../actions/jobs.js";
 import { get, getOptional, getRuns, path } from "../base/api.js";
 import { card, facts, h, lasting } from "../base/dom.js";
-import { banner, isOpen, mark } from "../base/states.js";
-import { exactTime, runPath, sentence, size, span, words } from "../base/text.js";
+import { banner, isOpen, isProblem, mark } from "../base/states.js";
+import { exactTime, runPath, sentence, size, span, withLinks, words } from "../base/text.js";
 import { outputPanel } from "../output/viewer.js";
 import { commandOf, paramChips } from "../parts/job-facts.js";
+import { offersRerun, readStatus, statusBanners } from "../parts/job-status.js";
+import { lastLines, runAddress } from "../parts/problems.js";
 import {
   canRerun, duration, explainLink, hasStarted, reasonOf, stateOf,
 } from "../parts/run-table.js";
+import { versionList } from "../parts/versions.js";
 
 /** Among so many runs of the job, the view looks for those beside its own; then among more. */
 const HISTORY_SIZES = [30, 1_000];
 const HISTORY_FIELDS = "id,job_name,group,state,node_name,attempt,duration_ms,usual_ms";
+const RESOLUTIONS = {
+  mended: "A retry or a rerun has succeeded since.",
+  repeated: "A later attempt has taken its place, so far without success.",
+  recovered: "A later due time has succeeded.",
+  acknowledged: "Somebody has acknowledged its incident.",
+};
 
 /**
  * @param {string} name of the job
@@ -24,6 +34,7 @@ export function runView(name, id) {
   const own = path("jobs", name, "executions", id);
   const output = outputPanel(own);
   const columns = lasting(h("div.columns.aside", { key: "output" }));
+  const versions = versionList(name);
   let origin = null;
   return {
     title: `Run ${id}`,
@@ -31,26 +42,36 @@ export function runView(name, id) {
     command: `bellwether output ${id}`,
     isLive: ({ run }) => isOpen(run),
     async load() {
-      const [run, history] = await Promise.all([
-        get(`${own}?output_size_limit=0`), readHistoryAround(name, id),
+      const [run, history, job] = await Promise.all([
+        get(runAddress(name, id)), readHistoryAround(name, id),
+        getOptional(`${path("jobs", name)}?masked`),
       ]);
-      [origin] = await Promise.all([
-        origin?.version === run.job_version && origin?.job ? origin : readOrigin(run),
-        output.follow(run),
+      const hasStatus = job && isUndone(run);
+      const isKnown = origin && origin.version === run.job_version;
+      const [found, status] = await Promise.all([
+        isKnown ? origin : readOrigin(run, job), hasStatus && readStatus(name), output.follow(run),
       ]);
-      return { run: { usual_ms: history[0]?.usual_ms, ...run }, history, ...origin };
+      origin = found;
+      if (hasStatus) versions.poll(job);
+      const { resolution } = history.find((other) => other.id === id) ?? {};
+      return {
+        run: { usual_ms: history[0]?.usual_ms, resolution, ...run },
+        history, job: job && { ...job, ...status }, definition: origin.definition,
+      };
     },
     tools: ({ run, history, job }) => [
-      job && canRerun(run) && rerunButton(job, run, { class: "main", "data-key": "r" }),
+      job && canRerun(run) && rerunButton(job, run,
+        { class: isUndone(run) && !run.resolution && !offersRerun(job) && "main", "data-key": "r" },
+        offersRerun(job) ? "Rerun this run" : "Rerun"),
       killButton(run, job ?? undefined),
       forgetButton(run, job ?? undefined),
       job && !run.node_name && explainLink(run),
       neighbours(run, history),
     ],
+    lead: ({ run, job }) => [outcomeBanner(run), job?.states && jobNow(job, run, versions)],
     render({ run, history, job, definition }) {
       const siblings = history.filter(({ group }) => group === run.group);
       return [
-        banner(stateOf(run), h("b", sentence(words(stateOf(run)))), " ", sentence(reasonOf(run))),
         h("div.card", { key: "facts" }, facts(runFacts(run), "figures"),
           run.node_name && facts([
             ["Command", executed(run, job, definition)], ["Parameters", paramChips(run.params)],
@@ -61,6 +82,23 @@ export function runView(name, id) {
     },
   };
 }
+
+const isUndone = (run) =>
+  run.unknown_since || (!isOpen(run) && !["succeeded", "skipped"].includes(run.state));
+
+function outcomeBanner(run) {
+  const { resolution } = run;
+  const head = words(stateOf(run)) + (resolution ? `, ${resolution}` : "");
+  return banner(resolution ?? stateOf(run), h("b", sentence(head)), " ",
+    resolution && [RESOLUTIONS[resolution], " "], sentence(reasonOf(run)),
+    isUndone(run) && !resolution && lastLines(run, run.reason));
+}
+
+// The banner of a problem has the note.
+const jobNow = (job, run, versions) => h("section.job-now", h("h2", "The job now"),
+  statusBanners(job, run.id),
+  job.note && !job.states.some(isProblem) && h("p.note", h("b", "Note: "), withLinks(job.note)),
+  versions.lastEdit(job));
 
 async function readHistoryAround(name, id) {
   let history = [];
@@ -73,13 +111,12 @@ async function readHistoryAround(name, id) {
   return history;
 }
 
-// The job as it is now, and the definition that the run had, if that is still known.
-async function readOrigin({ job_name: name, job_version: version, group }) {
-  const job = await getOptional(`${path("jobs", name)}?masked`);
+// The definition that the run had, if that is still known.
+async function readOrigin({ job_name: name, job_version: version, group }, job) {
   // Versions and groups are both positions in the journal.
-  if (job && job.version <= (version ?? group)) return { version, job, definition: job };
+  if (job && job.version <= (version ?? group)) return { version, definition: job };
   const versions = version ? await getOptional(`${path("jobs", name, "versions")}?masked`) : null;
-  return { version, job, definition: versions?.find((one) => one.version === version)?.definition };
+  return { version, definition: versions?.find((one) => one.version === version)?.definition };
 }
 
 function executed(run, job, definition) {

@@ -88,6 +88,7 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     tab.go("#/jobs/upload", "Definition");
     tab.eval(LOSES_A_RESPONSE);
     tab.click(".heading", "Run");
+    tab.click("dialog", "Run");
     tab.sees("It may have been done.");
     tab.confirm("Run");
     assert_eq!(runs(agent, "upload"), 4);
@@ -121,7 +122,8 @@ fn one_outage_takes_one_silence() {
     tab.click("main", "Select all 52 jobs");
     tab.sees("53 jobs selected, 3 not shown");
     tab.click(".selected", "Silence");
-    assert!(effect(&tab)[1].starts_with("This keeps the earlier silence"), "{}", tab.text());
+    assert!(effect(&tab)[0].starts_with("It will be silenced until "), "{}", tab.text());
+    assert!(effect(&tab)[2].starts_with("This keeps the earlier silence"), "{}", tab.text());
     tab.confirm("Silence");
     tab.sees("Done for 53 jobs.");
     assert_eq!(agent.get("/v1/jobs?state=silenced").header("x-total-count"), Some("53"));

@@ -22,6 +22,7 @@ fn every_view_fits_its_page_and_says_nothing_on_the_console() {
     add_job(&agent, &"x".repeat(128), json!({"command": "true"}));
     let started = agent.post("/v1/jobs/backup/run?wait=10s", "").expect(200).json();
     let run = started[0]["id"].as_str().expect("an id").to_owned();
+    let node = &started[0]["node_name"];
     let tab = open(&browser, &agent, "");
     let mut found = Vec::new();
     for (name, view, text) in [
@@ -32,6 +33,7 @@ fn every_view_fits_its_page_and_says_nothing_on_the_console() {
         ("runs", "#/runs", "backup"),
         ("upcoming", "#/upcoming", "backup"),
         ("nodes", "#/nodes", "leader"),
+        ("node", &format!("#/nodes/{}", node.as_str().expect("a name")), "Last runs"),
         ("audit", "#/audit", "backup"),
         ("new", "#/new", "Save"),
         ("edit", "#/jobs/backup/edit", "Save"),

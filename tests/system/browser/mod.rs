@@ -5,16 +5,19 @@
 
 mod access;
 mod actions;
+mod alerts;
 mod cost;
 pub(crate) mod driver;
 mod editor;
 mod failover;
+mod filter;
 mod fleet;
 mod groups;
 mod incident;
 mod lists;
 mod local;
 mod looks;
+mod maintenance;
 mod much;
 mod navigation;
 mod output;

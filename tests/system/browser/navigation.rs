@@ -57,7 +57,7 @@ fn the_next_24_hours_are_a_list_in_the_order_of_the_clock() {
     let Some(browser) = Browser::start() else { return };
     let cluster = Cluster::start();
     let agent = cluster.follower();
-    for (name, every) in [("sync", "430m"), ("backup", "630m"), ("ping", "2h"), ("far", "30h")] {
+    for (name, every) in [("sync", "430m"), ("backup", "620m"), ("ping", "2h"), ("far", "30h")] {
         let job = json!({"name": name, "schedule": format!("@every {every}"), "command": "true"});
         agent.post("/v1/jobs", job).expect(201);
     }
@@ -72,5 +72,6 @@ fn the_next_24_hours_are_a_list_in_the_order_of_the_clock() {
     assert!(first.ends_with(&format!("{} in 10 h", clock.as_str().expect("a time"))), "{first}");
     inspect(&tab, "tonight");
     agent.post("/v1/pause", "").expect(200);
-    tab.sees("Nothing will run");
+    tab.sees("Stopped: the cluster is paused");
+    assert_eq!(tab.texts(".stop"), ["Stopped: the cluster is paused"; 5]);
 }

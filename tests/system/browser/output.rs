@@ -22,6 +22,7 @@ fn following_keeps_characters_whole_and_lets_go_when_the_reader_scrolls_up() {
     add_job(&agent, "slow", json!({"command": command, "shell": true}));
     let tab = open(&browser, &agent, "#/jobs/slow");
     tab.click(".heading", "Run");
+    tab.confirm("Run");
     tab.wait(&format!("{OUTPUT}?.textContent.includes('caf')"));
     std::fs::write(agent.home().join("one"), "").expect("room");
     tab.wait(&format!("{OUTPUT}.textContent.endsWith('\\n100\\n100 %\\ncafé\\n')"));

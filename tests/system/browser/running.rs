@@ -22,7 +22,7 @@ fn a_run_has_its_usual_duration_and_says_when_it_will_be_killed() {
     tab.sees("usually");
     tab.click("main", "Kill");
     tab.confirm("Kill");
-    tab.sees("SIGTERM sent; SIGKILL in 9 min");
+    tab.wait("/SIGTERM sent; SIGKILL in (10|9) min/.test(document.body.innerText)");
     assert_eq!(tab.eval("document.querySelectorAll('td button').length"), 0);
     tab.eval("document.querySelector('main a[href*=\"/runs/\"]').click()");
     tab.sees("Terminating. SIGTERM sent");

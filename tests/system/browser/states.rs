@@ -123,7 +123,7 @@ fn the_next_run_is_the_first_that_no_suspension_covers() {
     next_is(3);
     agent.post("/v1/jobs/sync/enable", "").expect(200);
     agent.post("/v1/pause", json!({"for": "6h"})).expect(200);
-    next_is(6);
+    next_is(7);
     agent.post("/v1/pause", "").expect(200);
     tab.go("#/jobs/sync", "No run is scheduled");
     assert!(!tab.text().contains("The next run"), "{}", tab.text());
