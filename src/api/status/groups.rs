@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use bellwether_base::ident::JobId;
+use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_core::run::last_line::gist;
@@ -25,6 +25,7 @@ use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED
 
 /// With this many parts, jobs with a new cause share one part, "other causes", for each state.
 pub(crate) const CAUSES_MAX: usize = 10;
+pub(super) const OTHER_CAUSES: &str = "other causes";
 
 /// Counts the jobs of a group, in steps.
 pub(crate) struct GroupTally {
@@ -69,8 +70,34 @@ struct PartKey {
     condition: Condition,
     is_silenced: bool,
     is_held: bool,
-    cause: String,
+    cause: CauseKey,
+}
+
+/// What is equal for problems with the same cause, on whichever nodes.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CauseKey {
+    text: String,
     last_line: Option<u64>,
+}
+
+impl CauseKey {
+    /// The key for the problem `state` that `job` has on `node`. `run` is its last failed run.
+    pub(super) fn of(
+        view: &ApiView<'_>,
+        job: &Job,
+        state: JobStateName,
+        reason: &str,
+        run: Option<RunId>,
+        node: &str,
+    ) -> Self {
+        // `gist` removes numbers, such as the ID of a run. A failure keeps them, because another
+        // exit code is another cause.
+        if state != JobStateName::Failing {
+            return Self { text: gist(reason, node), last_line: None };
+        }
+        let last_line = run.and_then(|run| view.overview.last_lines.digest(job.id, run));
+        Self { text: reason.replace(node, ""), last_line }
+    }
 }
 
 /// Worst first.
@@ -181,13 +208,11 @@ impl GroupTally {
     /// The position of the part to which `job` belongs. Adds the part if it is new.
     fn part_for(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> usize {
         let mut first = problems_of(view, job);
-        let cause = String::new();
         let mut key = PartKey {
             condition: Condition::Fine,
             is_silenced: false,
             is_held: false,
-            cause,
-            last_line: None,
+            cause: CauseKey::default(),
         };
         if let Some(worst) = first.states.first()
             && let Some(state) = worst.state.known()
@@ -195,17 +220,9 @@ impl GroupTally {
             key.condition = Condition::Problem(state);
             key.is_silenced = first.silenced_until.is_some();
             key.is_held = first.alerts_held;
-            if state == JobStateName::Failing
-                && let Some(run) = last_failure(job)
-            {
-                key.last_line = view.overview.last_lines.digest(job.id, run.id());
-            }
-            // `gist` removes numbers, such as the ID of a run. A failure keeps them, because
-            // another exit code is another cause.
-            key.cause = match state {
-                JobStateName::Failing => worst.reason.raw().replace(self.name.node_of(job), ""),
-                _ => gist(worst.reason.raw(), self.name.node_of(job)),
-            };
+            let run = last_failure(job).map(|execution| execution.id());
+            let node = self.name.node_of(job);
+            key.cause = CauseKey::of(view, job, state, worst.reason.raw(), run, node);
         } else {
             first.silenced_until = None;
             if job.facts.disabled {
@@ -221,9 +238,8 @@ impl GroupTally {
             && self.parts.len() >= CAUSES_MAX
             && let Some(worst) = first.states.first_mut()
         {
-            key.cause = "other causes".into();
-            key.last_line = None;
-            worst.reason = key.cause.clone().into();
+            key.cause = CauseKey { text: OTHER_CAUSES.into(), last_line: None };
+            worst.reason = OTHER_CAUSES.into();
             worst.execution_id = "".into();
         }
         self.parts.iter().position(|part| part.key == key).unwrap_or_else(|| {

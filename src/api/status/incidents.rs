@@ -135,7 +135,7 @@ impl IncidentList {
     }
 }
 
-fn state_of(incident: &Incident) -> IncidentState {
+pub(super) fn state_of(incident: &Incident) -> IncidentState {
     match incident.end.as_ref().map(|end| &end.closure) {
         None => IncidentState::Open,
         Some(Closure::Recovered(_)) => IncidentState::Recovered,

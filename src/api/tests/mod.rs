@@ -16,6 +16,7 @@ mod dashboard;
 mod definition;
 mod dry_run;
 mod effects;
+mod ended;
 mod groups;
 mod guard;
 mod health;

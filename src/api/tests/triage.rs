@@ -145,8 +145,8 @@ fn incidents_that_have_ended_are_shown_for_a_day() {
     exit(&mut world, "backup.w6", 6, 1);
     pass(&mut world, 10);
     world.body(&ACK.replace("/a/", "/backup.w2/"), 200);
-    let wanted = ["acknowledged backup [w2]", "recovered backup [w4 w5]"];
-    for (minutes, count) in [(10, 2), (24 * 60 + 5, 1), (25 * 60, 0)] {
+    let wanted = ["acknowledged backup [w2]", "recovered backup [w4]", "recovered backup [w5]"];
+    for (minutes, count) in [(10, 3), (24 * 60 + 5, 1), (25 * 60, 0)] {
         pass(&mut world, minutes);
         check(&triage(&mut world, "").ended, &wanted[..count]);
     }

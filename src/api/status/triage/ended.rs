@@ -1,20 +1,34 @@
-//! The rows about the incidents that have ended in the last day.
+//! The rows about the incidents that have ended in the last day. A job or a group has one row for
+//! each cause and each way to end.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
-use bellwether_base::ident::JobId;
+use bellwether_base::ident::{JobId, NodeId};
+use bellwether_base::sort::StableSort;
+use bellwether_base::time::Wall;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Closure, Incident, Job};
+use bellwether_core::store::{Closure, FinalState, GroupName, Incident, IncidentKind, Job};
+use bellwether_job::fields::value::Word;
+use bellwether_report::reason;
 
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::index::order::Snapshot;
+use crate::jobs::read::state::{name_of, of_incident};
 use crate::response::incremental::{next_within, once};
-use crate::status::incidents;
-use crate::types::{RowKind, TriageRow};
+use crate::runs::history::id_of;
+use crate::runs::outcomes::node_of;
+use crate::runs::render::HistoryEntry;
+use crate::status::groups::{CauseKey, OTHER_CAUSES};
+use crate::status::incidents::state_of;
+use crate::types::{IncidentState, JsonStr, RowKind, TriageRow};
 
 const ROWS_MAX: usize = 20;
+/// With this many rows, the further causes of a job or a group share one.
+const CAUSES_MAX: usize = 4;
 /// For how long an ended incident is shown.
 const SHOWN_FOR_MS: i64 = 24 * 3_600_000;
 
@@ -22,16 +36,27 @@ const SHOWN_FOR_MS: i64 = 24 * 3_600_000;
 #[derive(Default)]
 pub(super) struct EndedList {
     unread: Option<Snapshot>,
+    /// The job or the group that is being read.
+    tally: Option<Tally>,
     /// The jobs that have a row.
     shown: BTreeSet<JobId>,
+    is_complete: bool,
+    /// The last end first.
     pub(super) rows: Vec<TriageRow>,
-    /// The number of all jobs whose incidents have ended in the last day, with or without a row.
+    /// The number of all jobs whose incidents have ended in the last day, with or without a row. A
+    /// job with several rows counts once for each.
     pub(super) jobs: usize,
 }
 
 impl EndedList {
     pub(super) fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<(), Pending> {
-        while self.rows.len() < ROWS_MAX {
+        while !self.is_complete {
+            if let Some(tally) = &mut self.tally {
+                let parts = tally.step(view, budget)?;
+                self.tally = None;
+                self.add(parts);
+                continue;
+            }
             let unread = once(&mut self.unread, || {
                 let all = view.overview.list(view, ListQuery::EndedIncidents)?;
                 let recent = all.count_before(view.now.wall.0 - SHOWN_FOR_MS)..all.len();
@@ -40,45 +65,218 @@ impl EndedList {
             })?;
             let Some(next) = next_within(budget, unread)? else { break };
             budget.scan_entries(2);
-            if !self.shown.contains(&next.id)
-                && let Some(job) = view.job(next.id)
-            {
-                self.add(view, job, budget);
+            if !self.shown.contains(&next.id) {
+                self.tally = Some(Tally::new(view, next.id, budget));
             }
         }
+        self.rows.stable_sort_by_key(|row| Reverse(row.ended_at));
         Ok(())
     }
 
-    /// Adds the row of `job`. The row also covers the jobs of its group whose last incident was of
-    /// the same kind and has ended in the same way.
-    fn add(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) {
-        let Some(last) = recently_ended(view, job).next() else { return };
-        budget.read_state(view.scheduler, job);
-        let mut row = row_of(view, job, last);
-        let group = view.state.group_of(job.id);
-        let mut jobs = vec![job];
+    /// Adds all rows of a job or a group, or none: nothing would tell that some are missing.
+    fn add(&mut self, parts: Vec<Part>) {
+        self.is_complete = self.rows.len() + parts.len() >= ROWS_MAX;
+        if self.rows.len() + parts.len() > ROWS_MAX {
+            return;
+        }
+        for Part { mut row, counts, .. } in parts {
+            for job in BTreeSet::from_iter(counts.keys().map(|(job, _)| *job)) {
+                if !self.shown.insert(job) {
+                    self.jobs += 1;
+                }
+            }
+            // Not the sum: a due time that has failed on three nodes counts once.
+            row.count = counts.into_values().max().unwrap_or(0);
+            row.nodes.sort_unstable();
+            row.nodes.dedup();
+            self.rows.push(row);
+        }
+    }
+}
+
+/// Divides the ended incidents of one job, or of its whole group, into parts.
+struct Tally {
+    /// `None` unless the group has several jobs in the scope.
+    group: Option<Rc<GroupName>>,
+    group_jobs: usize,
+    unread: std::vec::IntoIter<JobId>,
+    parts: Vec<Part>,
+}
+
+/// What becomes one row.
+struct Part {
+    /// `None` for the part with the other causes.
+    key: Option<PartKey>,
+    row: TriageRow,
+    /// The numbers of due times, by job and node.
+    counts: BTreeMap<(JobId, Option<NodeId>), u64>,
+}
+
+#[derive(PartialEq, Eq)]
+struct PartKey {
+    kind: IncidentKind,
+    /// `None` for a recovery, by whichever run.
+    closure: Option<Closure>,
+    cause: CauseKey,
+}
+
+impl Tally {
+    fn new(view: &ApiView<'_>, first: JobId, budget: &mut Budget) -> Self {
+        let group = view.state.group_of(first);
+        let mut jobs = vec![first];
         if let Some(group) = group {
-            jobs = view.state.jobs_of_group(group).filter_map(|id| view.job(id)).collect();
+            let others = view.state.jobs_of_group(group).filter(|id| *id != first);
+            jobs.extend(others.filter(|id| view.job(*id).is_some()));
         }
         budget.spend(jobs.len());
-        let group_jobs = jobs.len();
-        jobs.retain(|it| recently_ended(view, it).next().is_some_and(|own| is_alike(own, last)));
-        for job in &jobs {
-            self.shown.insert(job.id);
-            add_incidents(view, job, last, &mut row);
+        Self {
+            group: if jobs.len() > 1 { group.cloned() } else { None },
+            group_jobs: jobs.len(),
+            unread: jobs.into_iter(),
+            parts: Vec::new(),
         }
-        if group_jobs > 1
-            && let Some(group) = group
-        {
+    }
+
+    /// Reads the next jobs. The last step returns the parts.
+    fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<Vec<Part>, Pending> {
+        while let Some(id) = next_within(budget, &mut self.unread)? {
+            budget.scan_entries(2);
+            let Some(job) = view.job(id) else { continue };
+            for incident in recently_ended(view, job) {
+                budget.read_job(view.scheduler, job);
+                for share in Share::all_of(view, job, incident) {
+                    budget.spend(2);
+                    self.add(view, job, incident, share);
+                }
+            }
+        }
+        Ok(std::mem::take(&mut self.parts))
+    }
+
+    fn add(&mut self, view: &ApiView<'_>, job: &Job, incident: &Incident, share: Share) {
+        let own_node = incident.node.and_then(|node| view.state.last_name(node));
+        let node = match &self.group {
+            Some(group) => group.node_of(job),
+            None => own_node.unwrap_or(&share.node),
+        };
+        let node = JsonStr::from(node.to_owned());
+        let end = incident.end.as_ref();
+        let closure = end.map(|end| &end.closure).filter(|it| !matches!(it, Closure::Recovered(_)));
+        let state = name_of(incident.kind);
+        let cause = CauseKey::of(view, job, state, &share.reason, incident.last.run(), node.raw());
+        let mut key = Some(PartKey { kind: incident.kind, closure: closure.cloned(), cause });
+        if self.parts.len() >= CAUSES_MAX && self.parts.iter().all(|part| part.key != key) {
+            key = None;
+        }
+        let known = self.parts.iter().position(|part| part.key == key);
+        let at = known.unwrap_or(self.parts.len());
+        if known.is_none() {
+            let mut row = self.row_of(job);
+            if key.is_some() {
+                describe(&mut row, incident, &share);
+            }
+            self.parts.push(Part { key, row, counts: BTreeMap::new() });
+        }
+        let Part { key, row, counts } = &mut self.parts[at];
+        *counts.entry((job.id, incident.node)).or_default() += u64::from(share.count);
+        row.since = Some(row.since.map_or(share.since, |known| known.min(share.since)));
+        row.ended_at = row.ended_at.max(end.map(|end| end.at));
+        row.more |= share.more;
+        if share.may_have_other_causes && key.is_some() {
+            row.cause = format!("the last time, {}", share.reason).into();
+            row.job_name = job.name.to_string().into();
+            row.execution_id = share.execution_id;
+        }
+        if !node.is_empty() {
+            row.nodes.push(node);
+        }
+    }
+
+    /// The next row, as that of the other causes.
+    fn row_of(&self, job: &Job) -> TriageRow {
+        let mut row = TriageRow {
+            id: format!("job/{}", job.name).into(),
+            kind: RowKind::Job.into(),
+            state: IncidentState::Ended.as_str().into(),
+            name: job.name.to_string().into(),
+            cause: OTHER_CAUSES.into(),
+            job_name: job.name.to_string().into(),
+            ..TriageRow::default()
+        };
+        if self.parts.iter().any(|part| part.row.id == row.id) {
+            row.id = format!("job/{}/{}", job.name, self.parts.len()).into();
+        }
+        if let Some(group) = &self.group {
             row.kind = RowKind::Group.into();
             row.name = group.section.clone().into();
             row.file = group.file.clone().into();
-            row.group_jobs = group_jobs;
-            row.nodes = jobs.iter().map(|job| group.node_of(job).to_owned().into()).collect();
+            row.group_jobs = self.group_jobs;
         }
-        row.nodes.sort_unstable();
-        row.nodes.dedup();
-        self.rows.push(row);
+        row
+    }
+}
+
+/// The due times of an incident that have one cause.
+struct Share {
+    reason: String,
+    /// Whether `reason` is only that of the last of several misses.
+    may_have_other_causes: bool,
+    execution_id: JsonStr<'static>,
+    /// Empty if there is none.
+    node: String,
+    since: Wall,
+    count: u32,
+    more: bool,
+}
+
+impl Share {
+    /// The newest first. An incident keeps only its last cause, but the history may have a skip
+    /// with a reason for each of its due times.
+    fn all_of(view: &ApiView<'_>, job: &Job, incident: &Incident) -> Vec<Self> {
+        let mut shares = Vec::new();
+        if incident.is_unstarted() {
+            shares = Self::of_skips(view, job, incident);
+        }
+        let skipped: u64 = shares.iter().map(|share| u64::from(share.count)).sum();
+        if skipped == u64::from(incident.count()) {
+            return shares;
+        }
+        let last = of_incident(view, job, incident);
+        vec![Self {
+            reason: last.reason.raw().to_owned(),
+            may_have_other_causes: incident.is_unstarted() && incident.count() > 1,
+            execution_id: last.execution_id,
+            node: last.node_name.raw().to_owned(),
+            since: incident.since,
+            count: incident.count(),
+            more: incident.due.more,
+        }]
+    }
+
+    fn of_skips(view: &ApiView<'_>, job: &Job, incident: &Incident) -> Vec<Self> {
+        let is_lost = incident.kind == IncidentKind::Lost;
+        let outcome = if is_lost { FinalState::Lost } else { FinalState::Missed };
+        let mut shares = Vec::new();
+        for entry in job.skips().rev() {
+            let skip = &entry.skip;
+            let is_own = skip.reason.outcome() == outcome
+                && incident.node.is_none_or(|node| skip.node == Some(node))
+                && incident.due.contains(skip.first)
+                && incident.due.contains(skip.until);
+            if is_own {
+                let shown = HistoryEntry::Skip(entry.index, entry.wall, skip);
+                shares.push(Self {
+                    reason: reason::of_skip(skip.reason).into_owned(),
+                    may_have_other_causes: false,
+                    execution_id: id_of(view, &shown).into(),
+                    node: node_of(view, &shown),
+                    since: incident.since.max(skip.first.wall()),
+                    count: skip.count,
+                    more: skip.more,
+                });
+            }
+        }
+        shares
     }
 }
 
@@ -89,44 +287,15 @@ fn recently_ended<'a>(view: &ApiView<'_>, job: &'a Job) -> impl Iterator<Item = 
     ended.iter().rev().take_while(move |it| it.end.as_ref().is_some_and(|end| end.at.0 >= from))
 }
 
-fn is_alike(one: &Incident, other: &Incident) -> bool {
-    let closures = [one, other].map(|incident| incident.end.as_ref().map(|end| &end.closure));
-    let have_recovered = closures.iter().all(|it| matches!(it, Some(Closure::Recovered(_))));
-    one.kind == other.kind && (have_recovered || closures[0] == closures[1])
-}
-
-/// Adds the incidents of `job` that are like `last` to `row`. The count is the maximum over the
-/// nodes, not the sum: a due time that has failed on three nodes counts once.
-fn add_incidents(view: &ApiView<'_>, job: &Job, last: &Incident, row: &mut TriageRow) {
-    let mut counts = BTreeMap::new();
-    for incident in recently_ended(view, job).filter(|it| is_alike(it, last)) {
-        *counts.entry(incident.node).or_default() += u64::from(incident.count());
-        row.since = row.since.min(Some(incident.since));
-        row.more |= incident.due.more;
-    }
-    for (node, count) in counts {
-        row.count = row.count.max(count);
-        if let Some(name) = node.and_then(|node| view.state.last_name(node)) {
-            row.nodes.push(name.to_owned().into());
-        }
-    }
-}
-
-fn row_of(view: &ApiView<'_>, job: &Job, incident: &Incident) -> TriageRow {
-    let item = incidents::object(view, job, incident);
-    TriageRow {
-        id: format!("job/{}", job.name).into(),
-        kind: RowKind::Job.into(),
-        state: item.state.to_string().into(),
-        name: item.job_name.clone(),
-        cause: item.reason,
-        nodes: if item.node_name.is_empty() { Vec::new() } else { vec![item.node_name] },
-        job_name: item.job_name,
-        execution_id: item.execution_id,
-        since: Some(item.since),
-        author: item.acknowledged_by,
-        note: item.acknowledged_reason,
-        ended_at: item.ended_at,
-        ..TriageRow::default()
+/// Gives `row` the cause of `share`, and says how `incident` has ended.
+fn describe(row: &mut TriageRow, incident: &Incident, share: &Share) {
+    row.state = state_of(incident).as_str().into();
+    row.cause = share.reason.clone().into();
+    row.execution_id = share.execution_id.clone();
+    if let Some(end) = &incident.end
+        && let Closure::Acknowledged { author, reason } = &end.closure
+    {
+        row.author = author.to_string().into();
+        row.note = reason.to_string().into();
     }
 }
