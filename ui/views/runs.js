@@ -1,14 +1,21 @@
 // The runs of all jobs, newest first. The URL has the filters, so it can be kept or sent.
 
-import { get, getRuns, query } from "../base/api.js";
+import { get, getOptional, getRuns, query } from "../base/api.js";
 import { choices, form, h, input, joined } from "../base/dom.js";
 import { FAILED_STATES, OPEN_STATES, UNDONE_STATES, banner, isOpen } from "../base/states.js";
-import { count, options, ownZone, quote, sentence } from "../base/text.js";
+import {
+  count, jobLink, moment, options, ownZone, quote, runPath, sentence, short,
+} from "../base/text.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
-import { draw } from "../shell/page.js";
+import { background, draw } from "../shell/page.js";
 
 const PAGE_SIZE = 50;
 const SUGGESTED_MAX = 10;
+const INCIDENT_KINDS = ["failed", "lost", "missed"];
+const INCIDENT_STATES = "open,recovered,acknowledged,ended";
+const DROPPED_SHOWN = 5;
+/** The agent reads all jobs for the list of incidents. */
+const INCIDENTS_MAX_AGE_MS = 30_000;
 const STATES = [
   ["All", "all"],
   ["Failed", UNDONE_STATES],
@@ -33,13 +40,19 @@ export function runsView({ state = "all", before, job, node, since, until }) {
   };
   const selection = options({ node, since, until }) + (STATE_OPTIONS[state] ?? options({ state }));
   const timezone = (since || until) && ownZone;
+  const kinds = INCIDENT_KINDS.filter((kind) => state.split(",").includes(kind));
+  const incidents = background(() =>
+    getOptional(`/incidents${query({ state: INCIDENT_STATES, job, since, timezone })}`));
   return {
     title: "Runs",
     command: inOwnZone(`bellwether runs${job ? ` ${quote(job)}` : ""}${selection}`, since, until),
     isLive: ({ runs }) => runs.some(isOpen),
     load: () => getRuns(
       `/executions${query({ ...filters, timezone, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
-      .then((runs) => ({ runs }), (failure) => explainMistake(failure, job)),
+      .then((runs) => {
+        if (kinds.length > 0) incidents.poll(INCIDENTS_MAX_AGE_MS);
+        return { runs };
+      }, (failure) => explainMistake(failure, job)),
     tools: () => choices("States", STATES.map(([label, value]) =>
       [label, address({ state: value }), value === state])),
     render({ runs, mistake, similar }) {
@@ -57,6 +70,7 @@ export function runsView({ state = "all", before, job, node, since, until }) {
           " in their name: ", joined(similar.map(({ name }) =>
             h("a", { href: address({ job: name }) }, name)), ", "),
           similar.total > similar.length && ` and ${similar.total - similar.length} more`]),
+        !mistake && incidents.value && droppedRuns(incidents.value, kinds, node),
         !mistake
           && h("div.card", runs.length ? runTable(shown) : h("p.empty", "No matching runs.")),
         h("nav.tools", { "aria-label": "Pages" },
@@ -88,6 +102,32 @@ export const periodFields = (since, until) => [
   input("since", "Since", since, { placeholder: "yesterday 22:00" }),
   input("until", "Until", until, { placeholder: "2h" }),
 ];
+
+function droppedRuns(incidents, kinds, node) {
+  // Of several runs on any node, an incident knows only the node of the last one.
+  const mayBeOnNode = (one) => !node || one.node_name === node || (!one.per_node && one.count > 1);
+  const dropped = incidents
+    .filter((one) => one.history_incomplete && kinds.includes(one.kind) && mayBeOnNode(one))
+    .sort((one, other) => moment(other.scheduled_for) - moment(one.scheduled_for));
+  const more = dropped.length - DROPPED_SHOWN;
+  const unread = incidents.total - incidents.length;
+  return (dropped.length > 0 || unread > 0) && banner("warning",
+    h("b", `Some runs ${dropped.length ? "are no longer" : "may no longer be"} kept.`),
+    " The history of a job is limited, mainly by its key ", h("code", "keep"), ".",
+    dropped.slice(0, DROPPED_SHOWN).map(droppedIncident),
+    more > 0 && h("p.cause", `And ${count(more, "earlier incident")}.`),
+    unread > 0
+      && h("p.cause", `Not checked: ${count(unread, "incident")}. Filter by job or time.`));
+}
+
+function droppedIncident(incident) {
+  const { job_name: name, execution_id: id, scheduled_for: last } = incident;
+  const when = incident.count > 1
+    ? `${count(incident.count, "due time")} from ${short(incident.first_scheduled_for)} to` : "due";
+  return h("p.cause", jobLink(name), ` ${incident.kind}, ${when} ${short(last)}: `,
+    incident.reason, ". ", id && h("a", { href: runPath({ job_name: name, id }) },
+      incident.count > 1 ? "Show the last run" : "Show the run"));
+}
 
 // A mistake in a filter is shown below its field, where it can be corrected.
 async function explainMistake(failure, job) {

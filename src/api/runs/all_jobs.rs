@@ -45,7 +45,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
 }
 
 /// The job `name`, or else the jobs of the groups with that name.
-fn jobs_named(call: &Call<'_>, name: &str) -> Result<Vec<JobId>, ApiError> {
+pub(crate) fn jobs_named(call: &Call<'_>, name: &str) -> Result<Vec<JobId>, ApiError> {
     let unknown = match existing_job(call, name) {
         Ok(job) => return Ok(vec![job.id]),
         Err(unknown) => unknown,

@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::RunId;
 use bellwether_core::run::launch::execution_id;
-use bellwether_core::store::{DueRun, DueTime, Execution, Job, Role};
+use bellwether_core::store::{DueRun, DueTime, Execution, Incident, Job, Role};
 
 use crate::{ApiError, ApiView, ErrorCode};
 
@@ -22,6 +22,16 @@ pub(super) fn refer_to_last(view: &ApiView<'_>, job: &Job, id: &str) -> Option<A
 
 pub(crate) fn is_dropped(job: &Job, run: RunId) -> bool {
     job.execution(run).is_none() && job.incidents().execution(run).is_some()
+}
+
+/// Whether the history lacks the run or the skip with which `incident` began.
+pub(crate) fn lacks_first(job: &Job, incident: &Incident) -> bool {
+    if incident.first_run.is_some_and(|run| job.execution(run).is_some()) {
+        return false;
+    }
+    // The history turns a missed run into a skip.
+    let mut ranges = job.skips().map(|entry| entry.skip.first..=entry.skip.until);
+    !incident.is_unstarted() || !ranges.any(|range| range.contains(&incident.due.first))
 }
 
 pub(crate) fn has_id(view: &ApiView<'_>, run: Option<RunId>, id: &str) -> bool {

@@ -19,8 +19,8 @@ use crate::response::etag::Responder;
 use crate::response::incremental;
 use crate::response::paging::Page;
 use crate::router::params::{END, ENDED_SINCE, EXECUTION, INCIDENT_STATE, JOB};
-use crate::runs::dropped::has_id;
-use crate::runs::existing_job;
+use crate::runs::all_jobs::jobs_named;
+use crate::runs::dropped::{has_id, lacks_first};
 use crate::types::{IncidentItem, IncidentKindName, IncidentState};
 use crate::{ApiView, Call, Handled};
 
@@ -43,21 +43,24 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         body: vec![b'['],
     };
     let mut cursor = Some(JobCursor::START);
-    let mut job = None;
+    let mut named = Vec::new().into_iter();
     if let Some(name) = call.text(&JOB) {
-        job = Some(existing_job(call, name)?.id);
+        named = jobs_named(call, name)?.into_iter();
         cursor = None;
     }
+    let mut job = None;
     let mut unread = Vec::new();
-    if let Some(job) = job.and_then(|id| call.view.job(id)) {
-        unread = list.count(call.view, job, &mut Budget::step());
-    }
     let responder = Responder::of(call);
     Ok(incremental::start(call.view, move |view, budget| {
         while !budget.is_spent() {
             if let Some(incident) = unread.pop() {
                 if let Some(job) = job.and_then(|id| view.job_or_deleted(id)) {
                     list.write(view, job, &incident, budget);
+                }
+            } else if let Some(id) = named.next() {
+                job = Some(id);
+                if let Some(next) = view.job(id) {
+                    unread = list.count(view, next, budget);
                 }
             } else if let Some(next) = cursor.as_mut().and_then(|it| it.next_with_runs(view.state))
             {
@@ -170,6 +173,7 @@ pub(crate) fn object(view: &ApiView<'_>, job: &Job, incident: &Incident) -> Inci
         scheduled_for: incident.due.last.wall(),
         first_execution_id: first_run.unwrap_or_default().into(),
         first_execution_dropped: incident.first_run.is_some_and(|run| job.execution(run).is_none()),
+        history_incomplete: lacks_first(job, incident),
         execution_id: last.execution_id,
         reason: last.reason,
         ended_at: incident.end.as_ref().map(|end| end.at),

@@ -182,3 +182,35 @@ fn last_lines_are_kept_only_for_incidents() {
     }
     assert!(world.overview.last_lines.len() <= 2 * JOB_ENDED_INCIDENTS_MAX + 1);
 }
+
+#[test]
+fn an_incident_says_whether_the_history_lacks_its_beginning() {
+    let many_misses = [Misses(1, Unreachable), Misses(1, Drained)].repeat(SKIPS_MAX);
+    let rows: [(&[Event], &str); 5] = [
+        (&[Exits(1), Succeeds], "!"),
+        (&[Exits(1), Succeeds, Succeeds], "~"),
+        (&[Exits(1); 3], "~"),
+        (&[Misses(2, Drained), IsAcknowledged, Succeeds, Succeeds, Succeeds], "!"),
+        (&many_misses, "~"),
+    ];
+    for (events, wanted) in rows {
+        let mut world = world();
+        world.body(&hourly(r#","keep":2"#), 201);
+        play(&mut world, "a", 1, events);
+        let wanted = format!("200 | X-Total-Count: 1 | {wanted} history_incomplete");
+        world.talk(&[("GET /v1/incidents?since=24h", &wanted)]);
+    }
+}
+
+#[test]
+fn the_incidents_of_a_group_are_listed_like_its_runs() {
+    let mut world = with_troubled_backup();
+    world.talk(&[
+        ("GET /v1/incidents?job=backup", "200 | X-Total-Count: 4"),
+        ("GET /v1/incidents?job=backup.w4", "200 | X-Total-Count: 1"),
+        ("GET /v1/incidents?job=back", "404"),
+    ]);
+    let scope = Scope::default().with_jobs("backup.w4").unwrap();
+    world.peer = peer(Some(Role::Read)).with_scope(scope);
+    world.talk(&[("GET /v1/incidents?job=backup", "200 | X-Total-Count: 1 | ~ backup.w4")]);
+}

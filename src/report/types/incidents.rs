@@ -75,6 +75,9 @@ json_struct! {
         /// Whether the history has dropped that run.
         #[serde(skip_serializing_if = "is_default")]
         pub first_execution_dropped: bool,
+        /// Whether lists of runs lack its first failure, loss or miss, and maybe later ones.
+        #[serde(skip_serializing_if = "is_default")]
+        pub history_incomplete: bool,
         /// Its last execution; empty if that is not known.
         pub execution_id: JsonStr<'static>,
         /// Why that execution has not succeeded.
