@@ -60,10 +60,9 @@ export function timeline(name) {
   };
   const periodButton = (one) => h("button",
     { "aria-pressed": String(one === period), onclick: choose(one, unfolded) }, one.label);
-  const folding = ({ jobs, omitted_jobs: omitted }) => (omitted > 0 || unfolded > 0) && [
-    h("span.off", `${(jobs - omitted).toLocaleString("en")} of ${count(jobs, "job")},`,
-      " failures first"),
-    omitted > 0 && unfolded + 1 < LANE_COUNTS.length
+  const folding = (shown) => [
+    extentOf(shown) && h("span.off", extentOf(shown)),
+    shown.hasMore && unfolded + 1 < LANE_COUNTS.length
       && h("button", { key: "more", onclick: choose(period, unfolded + 1) }, "More lanes"),
     unfolded > 0 && h("button", { key: "fewer", onclick: choose(period, 0) }, "Fewer lanes"),
   ];
@@ -89,15 +88,29 @@ async function read(job, period, laneCount) {
   const [start, end] = [base - period.backMs, base + period.aheadMs];
   const range = { from: isoTime(start), until: isoTime(end) };
   const selection = { job, grouped: !job, _end: laneCount };
-  const lanes = await get(`/timeline/lanes${query({ ...range, ...selection })}`);
-  const totals = lanes.omitted_jobs > 0 && !job
+  const { lanes, jobs, omitted_jobs: omitted, rest_empty: isRestEmpty } =
+    await get(`/timeline/lanes${query({ ...range, ...selection })}`);
+  const totals = omitted > 0 && !job
     && await get(`/timeline${query({ ...range, step: `${period.step}m`, frequent: "false" })}`);
-  return { ...lanes, totals, period, start, end, readAt };
+  // The page of a job also says that its runs are no longer kept.
+  const isShown = (lane) =>
+    lane.problem || lane.runs.length > 0 || lane.due.length > 0 || (job && lane.complete_since);
+  const hasMore = omitted > 0 && !isRestEmpty;
+  return { lanes: lanes.filter(isShown), jobs, hasMore, totals, period, start, end, readAt };
+}
+
+function extentOf({ lanes, jobs, hasMore }) {
+  const shown = lanes.reduce((sum, lane) => sum + (lane.jobs ?? 1), 0);
+  return shown > 0 && shown < jobs && [
+    `${shown.toLocaleString("en")} of ${count(jobs, "job")}, failures first`,
+    hasMore ? ", then long runs" : "; the rest are empty",
+  ];
 }
 
 const isoTime = (ms) => new Date(ms).toISOString().replace(/\.\d+/, "");
 
 function chart({ lanes, totals, period, start, end, readAt }, name) {
+  if (!lanes.length) return h("p.empty", "No runs or due times to show in this period.");
   const place = (at) => Math.min(1, Math.max(0, (moment(at) - start) / (end - start)));
   const scale = { place, readAt, period, ticks: ticksOf(start, end, period.tickMs) };
   return h(`div.timeline${name ? ".single" : ""}`,

@@ -3,23 +3,26 @@
 //! A dashboard requests this twice a minute. The order of the jobs is kept from one request to the
 //! next, see [`crate::index::job_lists`], so a request reads only the histories that it shows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Job, SKIPS_MAX};
+use bellwether_core::store::{GroupName, Job, SKIPS_MAX};
 use bellwether_json::object::ToJson;
 
+use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
+use crate::index::order::{Order, Snapshot};
 use crate::response::etag::Responder;
 use crate::response::incremental::{self, next_within, once};
 use crate::response::paging::Page;
 use crate::router::params::{GROUPED, JOB};
 use crate::runs::render::HistoryEntry;
 use crate::status::attention::JobAlerts;
-use crate::status::period::{Period, Severity};
+use crate::status::period::{EMPTY, Period, Severity};
 use crate::status::problems::needing_attention;
 use crate::types::{DueSpan, Lane, Lanes, RunSpan};
 use crate::{ApiView, Call, Handled};
@@ -31,29 +34,28 @@ const LANES_DEFAULT: usize = 20;
 /// the period become one span.
 pub(crate) const SPANS_MAX: usize = 100;
 
-/// Shows the runs and due times of each job or group, those with problems first.
+/// Shows the runs and due times of each job or group, those with problems first, then
+/// those with long runs, and empty lanes last.
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let period = Period::of(call)?;
     let page = Page::limited(call, LANES_DEFAULT, LANES_MAX)?;
     let is_grouped = call.has(&GROUPED);
     let one = call.text(&JOB).map(|name| call.job_named(name)).transpose()?;
-    let mut chosen = one.map(|job| (page.cut([job.id]), 1));
+    let mut chosen = one.map(|job| Chosen { ids: page.cut([job.id]), jobs: 1, is_last: true });
     let responder = Responder::of(call);
     let mut alerting = None;
+    let mut search = None;
     let mut lanes: Vec<Lane> = Vec::new();
     // The jobs that are still to be added to the last lane.
     let mut others = Vec::new().into_iter();
     Ok(incremental::start(call.view, move |view, budget| {
-        let (ids, jobs) = once(&mut chosen, || {
-            let alerting = once(&mut alerting, || needing_attention(view))?.clone();
-            let all = view.overview.list(view, ListQuery::Lanes(period.in_whole_hours()))?;
-            let mut seen = BTreeSet::new();
-            let is_first = |id: &JobId| match view.state.group_of(*id) {
-                Some(group) if is_grouped => seen.insert(Err(group)),
-                Some(_) | None => seen.insert(Ok(*id)),
-            };
-            let ids = alerting.chain(all.snapshot(0..all.len())).map(|job| job.id);
-            Ok((page.cut(ids.filter(is_first)), all.len()))
+        let Chosen { ids, jobs, is_last } = once(&mut chosen, || {
+            let search = once(&mut search, || {
+                let alerting = once(&mut alerting, || needing_attention(view))?.clone();
+                let all = view.overview.list(view, ListQuery::Lanes(period.in_whole_hours()))?;
+                Ok(Search::new(alerting, all, is_grouped))
+            })?;
+            search.step(view, period, page, budget)
         })?;
         loop {
             while let Some(id) = next_within(budget, &mut others)? {
@@ -80,10 +82,82 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             until: period.until.wall(),
             jobs: *jobs,
             omitted_jobs: jobs.saturating_sub(with_lane),
+            rest_empty: *is_last,
             lanes: std::mem::take(&mut lanes),
         };
         Ok(responder.json(shown.to_json(), None))
     }))
+}
+
+/// The jobs of one page, each the first of its lane.
+struct Chosen {
+    ids: VecDeque<JobId>,
+    /// The number of all jobs.
+    jobs: usize,
+    /// Whether later pages have only empty lanes.
+    is_last: bool,
+}
+
+/// Finds the jobs of one page, in steps.
+struct Search {
+    alerting: Snapshot,
+    /// The list is that of whole hours, so these may still have nothing in the period itself.
+    candidates: Snapshot,
+    all: Snapshot,
+    jobs: usize,
+    is_grouped: bool,
+    seen_jobs: BTreeSet<JobId>,
+    seen_groups: BTreeSet<Rc<GroupName>>,
+    found: Vec<JobId>,
+}
+
+impl Search {
+    fn new(alerting: Snapshot, all: &Order, is_grouped: bool) -> Self {
+        Self {
+            alerting,
+            candidates: all.snapshot(0..all.count_before(EMPTY)),
+            all: all.snapshot(0..all.len()),
+            jobs: all.len(),
+            is_grouped,
+            seen_jobs: BTreeSet::new(),
+            seen_groups: BTreeSet::new(),
+            found: Vec::new(),
+        }
+    }
+
+    fn step(
+        &mut self,
+        view: &ApiView<'_>,
+        period: Period,
+        page: Page,
+        budget: &mut Budget,
+    ) -> Result<Chosen, Pending> {
+        let mut is_last = false;
+        while self.found.len() < page.items_needed() {
+            let id = if let Some(next) = next_within(budget, &mut self.alerting)? {
+                next.id
+            } else if let Some(next) = self.candidates.next() {
+                budget.spend(1);
+                if view.job(next.id).is_none_or(|job| period.is_empty_for(view, job, budget)) {
+                    continue;
+                }
+                next.id
+            } else {
+                is_last = true;
+                let Some(next) = self.all.next() else { break };
+                next.id
+            };
+            budget.scan_entries(2);
+            let is_first = match view.state.group_of(id) {
+                Some(group) if self.is_grouped => self.seen_groups.insert(Rc::clone(group)),
+                Some(_) | None => self.seen_jobs.insert(id),
+            };
+            if is_first {
+                self.found.push(id);
+            }
+        }
+        Ok(Chosen { ids: page.cut(self.found.drain(..)), jobs: self.jobs, is_last })
+    }
 }
 
 fn lane(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Lane {
@@ -175,7 +249,7 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
 /// The due times of `job` in the period that will run.
 fn due_times(view: &ApiView<'_>, job: &Job, period: Period, budget: &mut Budget) -> Vec<DueSpan> {
     let Some(times) = view.scheduler.coming_runs(view.state, job) else { return Vec::new() };
-    let mut after = view.now.wall.second().max(period.from.plus(-1));
+    let mut after = period.before_coming(view);
     let is_merged = times.count(after, period.until) > SPANS_MAX as u64;
     let mut spans = Vec::new();
     while let Some(due) = times.next_after(after).filter(|due| *due <= period.until) {

@@ -22,6 +22,12 @@ const PERIOD_MAX: i64 = 31 * 86_400;
 /// All periods that begin and end in the same hours share one list of jobs.
 const HOUR: i64 = 3_600;
 
+// The numbers of the ranks. There is room below the first two for a duration in seconds.
+const FAILED: i64 = 0;
+const RAN: i64 = 1 << 32;
+const DUE: i64 = RAN + 1;
+pub(super) const EMPTY: i64 = DUE + 1;
+
 /// The time that the lanes cover, with its first and its last second.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Period {
@@ -31,15 +37,40 @@ pub(crate) struct Period {
 
 impl Period {
     /// The place of `job` among the lanes: first the jobs with a failed, lost or missed run in this
-    /// period, then the jobs with another run or a schedule, then the rest.
+    /// period, then those with another run, each by their longest run. Jobs with only a due time
+    /// follow, and then the rest, with the number [`EMPTY`].
     pub(crate) fn rank(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Rank {
-        let number = match self.runs(view, job, budget).map(|run| run.severity()).max() {
-            Some(Severity::Missed | Severity::Failed) => 0,
-            Some(_) => 1,
-            None if view.scheduler.coming_runs(view.state, job).is_some() && has_schedule(job) => 1,
-            None => 2,
+        let mut worst = None;
+        let mut longest_ms = 0;
+        for run in self.runs(view, job, budget) {
+            worst = worst.max(Some(run.severity()));
+            longest_ms = longest_ms.max(run.expected_ms(job));
+        }
+        // In whole seconds, so that short runs do not shuffle the lanes.
+        let longest = i64::from(u32::try_from(longest_ms / 1_000).unwrap_or(u32::MAX));
+        let number = match worst {
+            Some(Severity::Missed | Severity::Failed) => FAILED - longest,
+            Some(_) => RAN - longest,
+            None if self.has_due_time(view, job, budget) => DUE,
+            None => EMPTY,
         };
         Rank { number, text: Rc::clone(&job.name) }
+    }
+
+    /// Whether `job` has neither a run nor a coming due time in this period.
+    pub(super) fn is_empty_for(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> bool {
+        self.runs(view, job, budget).next().is_none() && !self.has_due_time(view, job, budget)
+    }
+
+    fn has_due_time(self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> bool {
+        let Some(times) = view.scheduler.coming_runs(view.state, job) else { return false };
+        budget.spend(times.search_cost());
+        times.next_after(self.before_coming(view)).is_some_and(|due| due <= self.until)
+    }
+
+    /// The second after which the due times of this period are still to come.
+    pub(super) fn before_coming(self, view: &ApiView<'_>) -> Second {
+        view.now.wall.second().max(self.from.plus(-1))
     }
 
     /// Reads `from` and `until` from the query.
@@ -150,6 +181,14 @@ impl<'a> Span<'a> {
         Severity::of(self.state, self.is_superseded)
     }
 
+    /// How long the run has taken. A rank changes only with a record, so an open run counts with
+    /// the duration of the last one that has ended.
+    fn expected_ms(&self, job: &Job) -> u64 {
+        let HistoryEntry::Run(execution) = self.shown else { return 0 };
+        let last = || job.ended_due_times().next()?.worst().map(|(_, ending)| ending);
+        execution.run.outcome().or_else(last).map_or(0, |ending| ending.duration_ms)
+    }
+
     pub(super) fn object(&self, view: &ApiView<'_>) -> RunSpan {
         let Self { start, end, count, is_superseded: superseded, .. } = *self;
         let unknown_since = match &self.shown {
@@ -166,8 +205,4 @@ impl<'a> Span<'a> {
             superseded,
         }
     }
-}
-
-fn has_schedule(job: &Job) -> bool {
-    !matches!(job.timing.schedule.trim(), "" | "@manually")
 }

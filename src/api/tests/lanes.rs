@@ -111,9 +111,9 @@ fn jobs_with_problems_come_first_and_idle_ones_last() {
     run(&mut world, "e-healed", FinalState::Succeeded);
     run(&mut world, "d-ran", FinalState::Succeeded);
     for (query, wanted) in [
-        ("", "g! f! e! c d a b +0"),
-        ("_start=1&_end=4", "f! e! c +4"),
-        ("from=5h&until=2026-06-01T10:00:00Z", "g! f! c a b d e +0"),
+        ("", "g! f! e! d c a b +0"),
+        ("_start=1&_end=4", "f! e! d +4"),
+        ("from=5h&until=2026-06-01T10:00:00Z", "g! f! a b c d e +0"),
         ("job=d-ran", "d +0"),
     ] {
         assert_eq!(order(&mut world, query), wanted, "{query}");

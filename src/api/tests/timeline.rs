@@ -376,3 +376,58 @@ fn the_summary_can_do_without_the_next_job() {
         ("GET /v1/summary", r#"200 | ~ "jobs":1 | ~ "next":{"job_name":"a""#),
     ]);
 }
+
+/// Runs a job by hand for so many seconds, or leaves its run open.
+fn run_for(world: &mut World, name: &str, result: Option<(FinalState, i64)>) {
+    world.body(&format!("POST /v1/jobs/{name}"), 200);
+    let Some((end, seconds)) = result else { return };
+    let run = RunId { group: world.state.applied(), node: node(1), attempt: 1 };
+    let ending = Ending {
+        reason: None,
+        finished: world.now.wall.second().plus(seconds).wall(),
+        duration_ms: 1_000 * seconds.unsigned_abs(),
+        ..Ending::decided(end, store::Reason::Killed, world.now.wall)
+    };
+    world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+}
+
+#[test]
+fn lanes_with_failed_and_long_runs_come_first_and_empty_ones_last() {
+    use FinalState::{Failed, Succeeded};
+    let mut world = World::new();
+    for (name, schedule) in [("a-yearly", "@yearly"), ("b-later", "50 14 * * *")] {
+        world.body(&put(name, "").replace("@manually", schedule), 201);
+    }
+    world.body(&put("c-due", "").replace("@manually", "20 14 * * *"), 201);
+    for name in ["d-earlier", "e-short", "f-long", "g-open", "h-healed"] {
+        world.body(&put(name, ""), 201);
+    }
+    run_for(&mut world, "g-open", Some((Succeeded, 600)));
+    world.now.wall = why::at(60);
+    run_for(&mut world, "d-earlier", Some((Succeeded, 1_200)));
+    world.now.wall = why::at(100);
+    for (name, result) in [
+        ("e-short", Some((Succeeded, 2))),
+        ("f-long", Some((Succeeded, 900))),
+        ("f-long", Some((Succeeded, 1))),
+        ("g-open", None),
+        ("h-healed", Some((Failed, 1))),
+        ("h-healed", Some((Succeeded, 1))),
+    ] {
+        run_for(&mut world, name, result);
+    }
+    // The jobs b and d have something in the same hours as the period, but not in the period.
+    let lanes = "GET /v1/timeline/lanes?from=2026-06-01T13:30:00Z&until=2026-06-01T14:30:00Z";
+    for (page, wanted, is_rest_empty) in [
+        ("", "hfgecdba", true),
+        ("&_end=4", "hfge", false),
+        ("&_end=5", "hfgec", true),
+        ("&_start=4&_end=6", "cd", true),
+    ] {
+        let body = world.body(&format!("{lanes}{page}"), 200);
+        let found = body["lanes"].as_array().unwrap().iter();
+        let initials: String = found.map(|lane| &lane["job_name"].as_str().unwrap()[..1]).collect();
+        assert_eq!((&*initials, body["rest_empty"] == true), (wanted, is_rest_empty), "{page}");
+        assert_eq!(body["omitted_jobs"], 8 - wanted.len(), "{page}");
+    }
+}

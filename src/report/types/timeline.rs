@@ -90,7 +90,10 @@ json_struct! {
         pub jobs: usize,
         /// How many of them have no lane in this response.
         pub omitted_jobs: usize,
-        /// The lanes, those of jobs with problems first.
+        /// Whether no job after these lanes has a problem, or a run or a due time in the period.
+        #[serde(skip_serializing_if = "is_default")]
+        pub rest_empty: bool,
+        /// The lanes: those with problems first, then those with long runs, and empty ones last.
         pub lanes: Vec<Lane>,
     }
 
