@@ -33,7 +33,7 @@ use super::response::incremental::{Outcome, next_within};
 use super::response::paging::Page;
 use super::response::stream::{ExecutionItem, Items, ResponseStream};
 use super::response::{fingerprint, incremental};
-use super::router::params::{OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
+use super::router::params::{END, OPEN_RUN_SORT, OUTPUT_MAX, RUN_SORT};
 use super::types;
 use super::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::ident::{Index, JobId, RunId};
@@ -82,7 +82,10 @@ pub(super) fn list(call: &Call<'_>) -> Handled {
 /// Lists the outcomes of the due times of a job, newest first.
 pub(super) fn list_outcomes(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
-    let page = Page::limited(call, OUTCOMES_DEFAULT, OUTCOMES_MAX)?;
+    let page = Page::limited(call, OUTCOMES_DEFAULT, usize::MAX)?;
+    if page.positions(usize::MAX).len() > OUTCOMES_MAX {
+        return Err(END.invalid(format!("must be at most {OUTCOMES_MAX} more than _start")));
+    }
     let fields = Fields::of(call, types::DueTimeOutcome::keys())?;
     let window = page.window(job.due_times());
     let total = window.total;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bellwether_core::store::{JOB_ENDED_INCIDENTS_MAX, SKIPS_MAX};
 
 use super::groups::{exit, with_troubled_backup};
-use super::why::{define, hourly, world};
+use super::why::{at, define, hourly, pass, world};
 use super::*;
 use crate::types::Triage;
 use SkipReason::{Drained, Unreachable};
@@ -213,4 +213,24 @@ fn the_incidents_of_a_group_are_listed_like_its_runs() {
     let scope = Scope::default().with_jobs("backup.w4").unwrap();
     world.peer = peer(Some(Role::Read)).with_scope(scope);
     world.talk(&[("GET /v1/incidents?job=backup", "200 | X-Total-Count: 1 | ~ backup.w4")]);
+}
+
+#[test]
+fn all_outcomes_that_a_job_keeps_can_be_read_in_pages() {
+    let mut world = world();
+    world.body(&hourly(r#","keep":10000"#), 201);
+    for minute in 1..=1_002 {
+        pass(&mut world, minute);
+        exit(&mut world, "a", 1, 0);
+    }
+    let oldest = format!("~ {}", bellwether_cron::civil::format_utc(at(1)));
+    world.talk(&[
+        ("GET /v1/jobs/a/outcomes?_end=1000", "200 | -X-Total-Count"),
+        (
+            "GET /v1/jobs/a/outcomes?_start=1000&_end=2000",
+            &format!("200 | X-Total-Count: 1002 | {oldest}"),
+        ),
+        ("GET /v1/jobs/a/outcomes?_start=1&_end=1002", "400 | ~ at most 1000 more than _start"),
+        (&format!("GET /v1/jobs/a/outcomes?_start={}", usize::MAX), "200 | = []"),
+    ]);
 }
