@@ -6,7 +6,7 @@ import { h, srOnly, table } from "../base/dom.js";
 import { FAILED_STATES, isOpen, mark } from "../base/states.js";
 import { plainLines } from "../base/terminal.js";
 import {
-  away, jobLink, moment, runPath, short, span, time, withLocalTime, words,
+  MINUTE, away, exactTime, jobLink, moment, runPath, short, span, time, withLocalTime, words,
 } from "../base/text.js";
 import { clipped, splitName } from "./rows.js";
 
@@ -17,6 +17,8 @@ export const RUN_FIELDS = `output_size_limit=${OUTPUT_END_BYTES}&fields=id,job_n
   + "group,state,trigger,scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,"
   + "skipped_count,attempt,nothing_to_do,exit_code,output";
 const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skipped"];
+/** Runs with these triggers may start long after their due time. A backfill is a rerun. */
+const LATE_TRIGGERS = ["rerun", "catchup", "retry"];
 
 /**
  * A table of runs. With `job`, all are of that job, and the table has no column for it.
@@ -36,6 +38,8 @@ export const runTable = (runs, job) => table(
       ? time(run.started_at)
       : h("span.whole", run.unknown_since ? "may be running " : "not started ",
         h("small", `due ${short(run.scheduled_for)}`))),
+      hasStarted(run) && LATE_TRIGGERS.includes(run.trigger)
+        && h("small.below.whole", "due ", dueTime(run)),
       parseInt(run.skipped_count, 10) > 1 && h("small.below", `${run.skipped_count} due times`)],
     duration(run),
     run.node_name && splitName(h("span.whole", run.node_name)),
@@ -44,6 +48,8 @@ export const runTable = (runs, job) => table(
     run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
       : explainLink(run),
   ]));
+
+const dueTime = ({ scheduled_for: at }) => (moment(at) % MINUTE ? exactTime(at) : short(at));
 
 /**
  * A cause for a line that may be cut off. What a run has printed says more than its exit status.
