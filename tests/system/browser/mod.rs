@@ -22,6 +22,7 @@ mod much;
 mod navigation;
 mod output;
 mod overviews;
+mod past;
 mod proxy;
 mod roles;
 mod running;
