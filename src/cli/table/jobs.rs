@@ -315,7 +315,7 @@ more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellweth
         .help(
             "Ends the open incidents of jobs, and their alerts. That work is not caught up, no
 longer makes the job late, and starts no child job. Open runs continue, and the next failure is a
-new incident:
+new incident, which alerts again unless the job is silenced:
   bellwether ack backup --reason 'copied by hand'
 
 Several jobs can be selected as for the command silence.",

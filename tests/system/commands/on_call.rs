@@ -248,6 +248,37 @@ fn a_rerun_of_the_last_failure_names_the_others() {
     succeed(&agent, "rerun a", &[], &["the last of 2 failures in a row"]);
 }
 
+#[test]
+fn ack_says_once_that_the_next_failure_alerts_again_unless_it_does_not() {
+    let agent = Agent::start();
+    for name in ["a", "b", "off", "quiet"] {
+        add(&agent, name, json!({"command": "false"}));
+    }
+    add(&agent, "fine", json!({}));
+    succeed(&agent, "job disable off", &[], &[]);
+    succeed(&agent, "silence quiet --for 1h", &[], &[]);
+    for (jobs, to_silence) in [
+        ("a", Some("a")),
+        ("a b", Some("JOB...")),
+        ("off b fine", Some("b")),
+        ("off", None),
+        ("quiet", None),
+        ("fine", None),
+    ] {
+        line(&agent, &format!("run {jobs} -f")).output().expect("it runs");
+        let done = line(&agent, &format!("ack {jobs} --reason known")).output().expect("it runs");
+        let out = String::from_utf8_lossy(&done.stdout);
+        let err = String::from_utf8_lossy(&done.stderr);
+        assert!(done.status.success(), "{jobs}: {err}");
+        assert_eq!(out.lines().count(), jobs.split(' ').count(), "{jobs}: {out}");
+        let hints = usize::from(to_silence.is_some());
+        assert_eq!(err.matches("alerts again").count(), hints, "{jobs}: {err}");
+        if let Some(words) = to_silence {
+            assert!(err.contains(&format!("bellwether silence {words} --for")), "{jobs}: {err}");
+        }
+    }
+}
+
 fn wait_for_stdout(agent: &Agent, words: &str, text: &str) {
     wait_until(DEADLINE, text, || {
         let printed = line(agent, words).output().expect("it runs").stdout;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use serde_json::json;
 
-use bellwether_api::types::Acknowledgement;
+use bellwether_api::types::{Acknowledgement, Job};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_job::{Feature, Gate};
@@ -31,6 +31,7 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let request = |name: &str| Request::post(&format!("{}/ack", job_path(name))).json(&body);
     selection::check_all(cx, &names, request)?;
+    let mut changed = Vec::new();
     let mut unchanged = Vec::new();
     for name in &names {
         let (done, is_changed) =
@@ -40,10 +41,12 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         if is_changed {
             report(cx, &done, &on_node)?;
+            changed.push(name.as_str());
         } else {
             unchanged.push(name);
         }
     }
+    suggest_silence(cx, &changed);
     let (who, verb) = match unchanged[..] {
         [] => return Ok(ExitCode::SUCCESS),
         [name] => (name.to_string(), "has"),
@@ -73,4 +76,19 @@ fn report(cx: &Context<'_>, done: &Acknowledgement, on_node: &str) -> Result<(),
         log::warn!("{name}: the run {run} stays open; to end it: bellwether kill {run}");
     }
     Ok(())
+}
+
+/// Says that an acknowledgement is no silence, if one of the jobs is enabled and not silenced.
+fn suggest_silence(cx: &Context<'_>, names: &[&str]) {
+    let alerts_again = |name: &&&str| {
+        let job = cx.client.get::<Job>(&job_path(name));
+        job.is_ok_and(|job| !job.disabled && job.totals.silence.is_none())
+    };
+    let (who, words) = match Vec::from_iter(names.iter().filter(alerts_again).take(2))[..] {
+        [] => return,
+        [name] => (*name, *name),
+        _ => ("each enabled job", "JOB..."),
+    };
+    log::info!("the next failure of {who} alerts again");
+    log::info!("to prevent that: bellwether silence {words} --for DURATION");
 }
