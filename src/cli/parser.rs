@@ -89,6 +89,10 @@ pub(super) fn parse(
         match token {
             Token::Option(option, value) => add_option(&mut line, option, value)?,
             Token::Arg(index, word) => {
+                if words[..index].last().is_some_and(|it| it == "--") && skips_schedule(&line, word)
+                {
+                    line.args.push(String::new());
+                }
                 add_arg(&mut line, word, index == previous + 1)?;
                 previous = index;
             }
@@ -129,6 +133,15 @@ fn follows_program(command: &Command, tokens: &[Token<'_>], option: &Opt) -> boo
     let Some(at) = position(tokens, option) else { return false };
     let args = tokens[..at].iter().filter(|token| matches!(token, Token::Arg(..))).count();
     command.args.iter().take(args).any(|arg| arg.kind == Kind::Program)
+}
+
+/// Whether `word`, the first after `--`, stands in the place of an optional schedule, and is none.
+/// Scripts may have the schedule after `--`, too.
+fn skips_schedule(line: &CommandLine, word: &str) -> bool {
+    let next = line.command.args.get(line.args.len());
+    next.is_some_and(|arg| arg.kind == Kind::Schedule && !arg.is_required)
+        && !word.trim().is_empty()
+        && bellwether_cron::parse(word.trim()).is_err()
 }
 
 fn add_option(line: &mut CommandLine, option: &'static Opt, value: String) -> Result<(), String> {

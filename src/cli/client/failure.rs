@@ -125,6 +125,7 @@ fn on_command_line(error: &ApiError, line: &CommandLine) -> String {
             Some(option) => format!("--{} {detail}", option.name),
             None => format!("{key} {detail}"),
         },
+        (None, Some("executor_config.url")) if line.has("url") => format!("--url: {detail}"),
         (None, Some(field)) if error.errors.is_empty() => {
             let (key, part) = field.split_at(field.find(['.', '[']).unwrap_or(field.len()));
             match given.find(|option| option.job_key == Some(key)) {

@@ -404,9 +404,12 @@ pub(super) const DEFINE: &[Row] = &[
     changes("add", "create a job in one line")
         .args(&[
             Arg::new("NAME", Kind::Name),
-            Arg::new("SCHEDULE", Kind::Schedule),
+            Arg::new("SCHEDULE", Kind::Schedule).optional(),
             Arg::new("COMMAND", Kind::Program).repeated().optional(),
         ])
+        .takes(&[Opt::value("url", "URL")
+            .excludes("unit")
+            .help("Short for --executor http --executor-config url=URL.")])
         .takes_job_keys()
         .aliases(&["job add", "job create"])
         .guesses(&["create", "new", "schedule", "job new"])
@@ -416,7 +419,11 @@ after -- is a shell script; several words are a program and its arguments:
   bellwether add backup '0 3 * * *' -- 'pg_dump -Fc shop > /srv/shop.dump'
   bellwether add space @monthly --timeout 5m --env LANG=C -- df -h
 
-A job with --unit has no command:
+Only a job with --parent-job needs no schedule:
+  bellwether add compress --parent-job backup -- gzip -f /srv/shop.dump
+
+A job that sends an HTTP request or starts a systemd unit has no command:
+  bellwether add ping @hourly --url https://example.com/ping
   bellwether add rotate @daily --unit logrotate.service",
         )
         .remote(jobs::add::add),

@@ -1,7 +1,7 @@
 //! Runs the examples of bellwether(1) as they stand, and compares what a person sees with a record.
 //! `TRANSCRIPTS_REWRITE=1` writes the records anew.
 
-use crate::common::{Agent, DEADLINE, at_terminal, wait_until};
+use crate::common::{Agent, Client, DEADLINE, at_terminal, wait_until};
 use regex_lite::Regex;
 use serde_json::{Value, json};
 use std::fs;
@@ -124,6 +124,9 @@ impl Stage {
         }
         let runs = client.get("/v1/executions?job=backup&_end=1");
         let id = if runs.status == 200 { runs.json()[0]["id"].clone() } else { Value::Null };
+        // A job may become due during the test, and must not call another host then.
+        let Client::Tcp(own) = self.agent.tcp() else { panic!("it is TCP") };
+        let line = line.replace("https://example.com", &format!("http://{own}"));
         line.replace(ID, id.as_str().unwrap_or(ID))
     }
 

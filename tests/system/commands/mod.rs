@@ -1,5 +1,6 @@
 //! The commands of daily use against a real agent, as a person and as a script uses them.
 
+mod add;
 mod completion;
 mod dry_run;
 mod examples;

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::Job;
-use bellwether_base::text::escape_control;
+use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file;
 
 use crate::client::Request;
@@ -70,14 +70,45 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         };
         file::add(&mut keys, &key, value.to_owned())?;
     }
+    check_schedule(line)?;
+    let has_command = line.args.len() > 2;
+    if let Some(url) = line.option("url") {
+        if has_command {
+            return Err(format!(
+                "COMMAND cannot be used with --url; remove {}, or quote a schedule that has spaces",
+                quoted(line.arg(2))
+            ));
+        }
+        if *keys.entry("executor").or_insert("http".into()) != "http" {
+            return Err("--url can only be used with the executor http".into());
+        }
+        file::add(&mut keys, "executor_config.url", url.to_owned())?;
+    }
     if keys.contains_key("unit") {
         return Ok(keys.into());
     }
-    if line.args.len() <= 2 {
-        return Err("COMMAND is missing; give it after --, or give --unit".into());
+    if has_command {
+        keys.entry("shell").or_insert(true.into());
+    } else if keys.get("executor").is_none_or(|executor| executor == "shell") {
+        return Err("COMMAND is missing; give it after --, or give --url or --unit".into());
     }
-    keys.entry("shell").or_insert(true.into());
     Ok(keys.into())
+}
+
+/// Finds a missing schedule, and the command of a child job in the place of one.
+fn check_schedule(line: &CommandLine) -> Result<(), String> {
+    let schedule = line.arg(1).trim();
+    let is_child = line.option("parent-job").is_some_and(|parent| !parent.is_empty());
+    if !is_child && schedule.is_empty() {
+        return Err("SCHEDULE is missing; give it after NAME, or give --parent-job".into());
+    }
+    if is_child && !schedule.is_empty() && bellwether_cron::parse(schedule).is_err() {
+        return Err(format!(
+            "{} is not a schedule; a child job needs none, but -- before its COMMAND",
+            quoted(schedule)
+        ));
+    }
+    Ok(())
 }
 
 /// A processor that is given as `NAME`, or as `NAME=OBJECT` with its options.
