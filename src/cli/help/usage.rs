@@ -11,15 +11,18 @@ use crate::{help, table};
 const JOB_KEYS: &str = "Each key of bellwether-job(5) is an option, with a value as in a job \
                         file. --user sets run_as_user.";
 
-/// The commands that most people need.
-const COMMON: [&str; 12] = [
+/// The commands that most people need. With one more, the overview would not fit on a screen.
+const COMMON: [&str; 15] = [
     "status",
+    "ui",
     "jobs",
     "runs",
+    "upcoming",
     "output",
     "why",
     "run",
     "rerun",
+    "ack",
     "kill",
     "silence",
     "add",
@@ -52,11 +55,7 @@ pub(crate) fn text(name: Option<&str>) -> String {
 
 fn overview() -> String {
     let common = COMMON.iter().filter_map(|name| table::find(name)).map(|row| &row.command);
-    let commands = format!(
-        "{}\nAll commands: bellwether help --all\nThe states:   bellwether help states\n\n",
-        summaries(common)
-    );
-    include_str!("overview.txt").replace("{commands}\n", &commands)
+    include_str!("overview.txt").replace("{commands}\n", &summaries(common))
 }
 
 /// The overview with all commands.
@@ -64,7 +63,7 @@ pub(crate) fn all_commands() -> String {
     let groups = GROUPS.iter().map(|(heading, rows)| {
         format!("{heading}:\n{}\n", summaries(rows.iter().map(|row| &row.command)))
     });
-    include_str!("overview.txt").replace("{commands}\n", &groups.collect::<String>())
+    include_str!("all.txt").replace("{commands}\n", &groups.collect::<String>())
 }
 
 fn family(name: &str) -> String {

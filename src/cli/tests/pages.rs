@@ -42,12 +42,18 @@ fn the_summaries_of_all_commands_begin_in_one_column() {
 }
 
 #[test]
-fn the_first_screen_of_help_has_twelve_commands() {
+fn help_fits_on_a_screen_with_the_prompt_and_leads_to_the_rest() {
     let overview = usage::text(None);
-    let first_screen = Vec::from_iter(overview.lines().take(24));
-    let is_shown = |summary: &str| first_screen.iter().any(|line| line.ends_with(summary));
-    assert_eq!(commands().filter(|command| is_shown(command.summary)).count(), 12, "{overview}");
-    assert!(first_screen.iter().any(|line| line.ends_with("bellwether help --all")), "{overview}");
+    assert!(overview.lines().count() <= 23, "{overview}");
+    let is_shown = |summary: &str| overview.lines().any(|line| line.ends_with(summary));
+    assert_eq!(commands().filter(|command| is_shown(command.summary)).count(), 15, "{overview}");
+    for name in ["status", "ui", "ack", "upcoming"] {
+        assert!(overview.contains(&format!("\n  {name} ")), "{name}: {overview}");
+    }
+    assert!(is_shown("bellwether help --all") && is_shown("bellwether help states"), "{overview}");
+    for part in ["--dry-run", "The exit code", "bellwether(1)"] {
+        assert!(usage::all_commands().contains(part), "{part}");
+    }
 }
 
 #[test]
