@@ -400,13 +400,14 @@ fn distance(at: Wall, now: Wall) -> String {
     if at > now { format!("in {length}") } else { format!("{length} ago") }
 }
 
-/// A number of seconds in its largest unit.
+/// A number of seconds in its largest unit, rounded to the nearest.
 pub(crate) fn length(seconds: u64) -> String {
-    match seconds {
-        0..=119 => format!("{seconds}s"),
-        120..=7_199 => format!("{}m", seconds / 60),
-        7_200..=172_799 => format!("{}h", seconds / 3_600),
-        _ => format!("{}d", seconds / 86_400),
+    let in_unit = |unit_seconds: u64| seconds.saturating_add(unit_seconds / 2) / unit_seconds;
+    match (in_unit(60), in_unit(3_600)) {
+        _ if seconds < 120 => format!("{seconds}s"),
+        (minutes @ ..120, _) => format!("{minutes}m"),
+        (_, hours @ ..48) => format!("{hours}h"),
+        _ => format!("{}d", in_unit(86_400)),
     }
 }
 
@@ -463,6 +464,14 @@ mod tests {
             (4, "in 4s"),
             (-119, "119s ago"),
             (240, "in 4m"),
+            (269, "in 4m"),
+            (270, "in 5m"),
+            (6_960, "in 116m"),
+            (7_170, "in 2h"),
+            (10_560, "in 3h"),
+            (-10_560, "3h ago"),
+            (171_000, "in 2d"),
+            (86_400 * 3 - 60, "in 3d"),
             (-32_400, "9h ago"),
             (86_400 * 21, "in 21d"),
         ] {
