@@ -31,12 +31,16 @@ fn cluster(net: &Net, home: &Path, text: &str) -> Vec<Agent> {
     let server = Agent::builder().flag("--node-name", "n1").flag("--bind-addr", &net.address(1));
     let mut agents = vec![server.flag("--encrypt-file", &key.display().to_string()).start()];
     for number in 2..=4 {
-        let worker = Agent::builder().args(["--server=false"]);
-        let worker = worker.flag("--jobs-dir", &dir.display().to_string());
-        agents.push(net.node(worker, number, &key).start());
+        agents.push(worker(net, home, number));
         wait_for_text(&agents[0], "jobs", &format!("cert-renew.n{number}"));
     }
     agents
+}
+
+fn worker(net: &Net, home: &Path, number: usize) -> Agent {
+    let worker = Agent::builder().args(["--server=false"]);
+    let worker = worker.flag("--jobs-dir", &home.join("jobs.d").display().to_string());
+    net.node(worker, number, &home.join("key")).start()
 }
 
 fn run(agent: &Agent, name: &str) {
@@ -143,7 +147,7 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
 }
 
 #[test]
-fn a_suggested_command_reaches_no_job_of_another_row() {
+fn a_suggested_command_reaches_all_jobs_of_its_row_and_none_of_another() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let net = Net::draw();
     let agents = cluster(&net, home.path(), FILE);
@@ -153,7 +157,27 @@ fn a_suggested_command_reaches_no_job_of_another_row() {
     succeed(&agents[0], "silence cert-renew.n4 --for 1h", &[], &[]);
     // A line names who has silenced the job, and is cut if that is long.
     let columns = if is_root() { 80 } else { 120 };
-    check_seen(&agents[0], "status", columns, &[r"bellwether ack cert-renew\.n[23] --reason"]);
+    let rerun = "bellwether rerun cert-renew.n2 cert-renew.n3$";
+    let ack = "bellwether ack cert-renew.n2 cert-renew.n3 --reason TEXT$";
+    check_seen(&agents[0], "status", columns, &[rerun, ack]);
+}
+
+#[test]
+fn a_suggested_command_says_so_if_it_names_only_some_jobs_of_its_row() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let net = Net::draw();
+    let mut agents = cluster(&net, home.path(), FILE);
+    for number in 5..=9 {
+        agents.push(worker(&net, home.path(), number));
+        wait_for_text(&agents[0], "jobs", &format!("cert-renew.n{number}"));
+    }
+    let server = &agents[0];
+    for number in 2..=9 {
+        run(server, &format!("cert-renew.n{number}"));
+    }
+    succeed(server, "silence cert-renew.n9 --for 1h", &[], &[]);
+    check_seen(server, "status", 120, &[r"work on 6 of 7 hosts .*\n +bellwether rerun( \S+){6}$"]);
+    check_seen(server, "status --all", 140, &[r"work: bellwether rerun( cert-renew.n[2-8]){7}$"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use bellwether_api::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
 
+use super::lines::shown_max;
 use super::problems::{NO_RECIPIENT, notify_warnings};
 use super::runs::{next, running};
 use super::suspensions::suspended;
@@ -19,6 +20,8 @@ use crate::format::shell::shell_word;
 const LINES: usize = 23;
 /// So many problems are shown even if warnings have taken their room.
 pub(super) const ROWS_MIN: usize = 12;
+/// How many jobs a suggested command names without `--all`.
+const NAMED_MAX: usize = 6;
 
 /// Whether the output has a width, and `triage` has all that is wanted.
 pub(super) fn suits(cx: &Context<'_>, triage: &Triage) -> bool {
@@ -44,7 +47,7 @@ pub(super) fn screen(
         counted(summary.open_runs, "open run")
     );
     let short = [&verdict, &hints, &silenced, &alerts, &suspensions, &runs];
-    let taken: usize = short.iter().map(|part| part.lines().count()).sum();
+    let taken: usize = short.iter().map(|part| height(cx, part)).sum();
     let mut room =
         if is_calm || cx.line.has("all") { usize::MAX } else { LINES.saturating_sub(used + taken) };
     let mut problems = String::new();
@@ -67,6 +70,11 @@ pub(super) fn screen(
         }
     }
     Ok([verdict, problems, hints, silenced, over, suspensions, runs, due, alerts].concat())
+}
+
+/// How many lines `text` takes on the screen, which continues a long line in the next one.
+fn height(cx: &Context<'_>, text: &str) -> usize {
+    text.lines().map(|line| line.chars().count().div_ceil(cx.columns().max(1)).max(1)).sum()
 }
 
 /// The open problems, if possible in `room` lines.
@@ -126,25 +134,44 @@ fn hints(cx: &Context<'_>, triage: &Triage) -> String {
         None => "  Details: bellwether status --all\n".into(),
     };
     if let Some(row) = causes().find(|row| row.can_rerun) {
-        lines +=
-            &format!("  To repeat the work: bellwether rerun {}\n", arguments(cx, triage, row));
+        let (jobs, part) = arguments(cx, triage, row);
+        lines += &hint(cx, &format!("To repeat the work{part}"), &format!("rerun {jobs}"));
     }
     lines += &first_remedy_line(triage, RemedyKind::Run);
     if let Some(row) = causes().find(|row| row.can_acknowledge) {
-        let jobs = arguments(cx, triage, row);
-        lines += &format!("  If nothing is left to do: bellwether ack {jobs} --reason TEXT\n");
+        let (jobs, part) = arguments(cx, triage, row);
+        let purpose = format!("If nothing is left to do{part}");
+        lines += &hint(cx, &purpose, &format!("ack {jobs} --reason TEXT"));
     }
     lines + &first_remedy_line(triage, RemedyKind::AcknowledgeNode)
 }
 
-/// The words that select the jobs of `row`, or one of them if its group has further problems.
-fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> String {
+/// A command after its purpose, or below it if there is no room.
+fn hint(cx: &Context<'_>, purpose: &str, words: &str) -> String {
+    let line = format!("  {purpose}: bellwether {words}\n");
+    if height(cx, &line) == 1 { line } else { format!("  {purpose}:\n    bellwether {words}\n") }
+}
+
+/// The words that select the jobs of `row`, and none of another row. If these are too many, the
+/// words select the first ones, and the second text says so.
+fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> (String, String) {
     let prefix = format!("{}.", row.name.raw());
     let others = triage.open.iter().chain(&triage.silenced).filter(|it| it.id != row.id);
     let has_other_row = others.flat_map(TriageRow::jobs).any(|it| it.raw().starts_with(&prefix));
-    if !row.kind.is(RowKind::Group) || row.nodes.len() == 1 || has_other_row {
-        return row.job_name.to_string();
+    let jobs = row.jobs();
+    if jobs.len() > 1 && !has_other_row {
+        return (group_words(cx, row), String::new());
     }
+    let names = Vec::from_iter(jobs.iter().take(shown_max(cx, NAMED_MAX)).map(ToString::to_string));
+    let mut part = String::new();
+    if names.len() < jobs.len() {
+        part = format!(" on {} of {} hosts (status --all has all)", names.len(), jobs.len());
+    }
+    (names.join(" "), part)
+}
+
+/// The words that select the group of `row`.
+fn group_words(cx: &Context<'_>, row: &TriageRow) -> String {
     match selection::only_group(cx, row.name.raw()) {
         Ok(Some(_)) => row.name.to_string(),
         Ok(None) | Err(_) => format!("{} file={}", row.name, shell_word(&row.file.to_string())),
