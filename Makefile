@@ -72,9 +72,13 @@ bench:
 	$(CARGO) bench --locked -p bellwether --bench agent
 	$(CARGO) bench --locked -p bellwether-bench-cron
 
-# The dashboard with 100,000 jobs: the time until its first rows, and what ten tabs cost.
+# The dashboard beside that of the newest release: the time until its first rows, and what ten tabs
+# cost. The first run builds that release, unless BENCH_BASE names a program that is built already.
+optimised = $(abspath $(CARGO_TARGET_DIR))/released/optimised-$(NEWEST_RELEASE)
 bench-dashboard:
-	$(CARGO) test --locked --release --test system browser::cost:: -- --ignored --nocapture \
+	$(if $(BENCH_BASE),,CARGO="$(CARGO)" sh tests/compat/optimised.sh $(NEWEST_RELEASE) "$(optimised)")
+	BENCH_BASE="$(or $(BENCH_BASE),$(optimised))" \
+		$(CARGO) test --locked --release --test system browser::cost:: -- --ignored --nocapture \
 		--test-threads 1
 
 # The picture of the dashboard in the README. It looks best with Debian's package fonts-inter.

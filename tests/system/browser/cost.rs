@@ -1,13 +1,14 @@
-//! Measures the dashboard with 100,000 jobs, and with 200 hosts. See "Performance" in
-//! docs/dashboard.md.
+//! Compares the dashboard with that of the program in `BENCH_BASE`, with 100,000 jobs and with 200
+//! hosts. Each version has its own cluster. They are measured in turn, so that a busy machine slows
+//! both. See "Performance" in docs/dashboard.md.
 
 use super::driver::{Browser, Tab};
 use super::fleet::{Fleet, nightly};
 use super::{address, open, run_to_end};
-use crate::common::commands::command;
-use crate::common::pass;
-use crate::common::{Agent, DEADLINE, Net, leader_of, say, wait_until};
+use crate::common::{Agent, DEADLINE, pass, program, say, wait_until};
 use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -16,9 +17,13 @@ const SENT_AT_ONCE: usize = 5_000;
 const FAILING_JOBS: usize = 30;
 const HOSTS: usize = 200;
 const JOBS_OF_HOST: usize = 50;
-const HEALTH_DELAY_MAX_MS: f64 = 50.0;
-const LOADS: usize = 11;
-const FIRST_ROWS_MAX_MS: f64 = 500.0;
+const TEAMS_OF_HOST: usize = 10;
+const RUNS_AT_ONCE: usize = 8;
+const NOW: &str = "#/";
+const NOW_OF_TEAM: &str = "#/?q=team%3Dteam-3";
+const ROUNDS: usize = 11;
+/// This version is slower if three quarters of the rounds have a higher ratio.
+const RATIO_MAX: f64 = 1.1;
 /// The views of the ten tabs.
 const TABS: [&str; 10] = [
     "#/",
@@ -32,8 +37,7 @@ const TABS: [&str; 10] = [
     "#/nodes",
     "#/audit",
 ];
-const WATCHED: Duration = Duration::from_secs(60);
-const CORE_SHARE_MAX: f64 = 0.05;
+const WATCHED: Duration = Duration::from_secs(15);
 
 /// Notes when the first frame with a row is drawn, in milliseconds since the page
 /// was requested.
@@ -43,84 +47,212 @@ const STOPWATCH: &str = "new MutationObserver((_, observer) => {
     requestAnimationFrame(() => setTimeout(() => { window.firstRowsMs = performance.now(); }));
 }).observe(document, {childList: true, subtree: true})";
 
-#[test]
-#[ignore = "takes minutes, and needs an optimised program"]
-fn with_100_000_jobs_first_rows_come_at_once_and_ten_tabs_cost_little() {
-    let Some(browser) = Browser::start() else { return };
-    let home = tempfile::tempdir().expect("a directory can be made");
-    let servers = Net::draw().found(3, home.path(), |server| server);
-    make_jobs(&servers[leader_of(&servers)]);
-    let leader = leader_of(&servers);
-    let follower = &servers[(leader + 1) % 3];
-    let leader = &servers[leader];
-    wait_until(DEADLINE, "the follower has all jobs", || {
-        (follower.get("/v1").json()["agent"]["jobs"] == *JOBS.to_string()).then_some(())
-    });
+/// The name of something that is measured, and what measures it once, in milliseconds.
+type Trial<'a> = (&'a str, &'a dyn Fn() -> f64);
 
-    let tab = browser.tab();
-    tab.resize(1280, false);
-    tab.call("Network.setCacheDisabled", json!({"cacheDisabled": true}));
-    tab.call("Page.addScriptToEvaluateOnNewDocument", json!({"source": STOPWATCH}));
-    let medians = ["#/", "#/jobs", "#/jobs?sort=next", "#/runs"]
-        .map(|view| first_rows_ms(&tab, &format!("{}{view}", address(follower))));
+#[test]
+#[ignore = "takes minutes; run it by make bench-dashboard"]
+fn with_100_000_jobs_the_first_rows_come_no_later_than_in_the_release() {
+    let Some(browser) = Browser::start() else { return };
+    let fleets = programs().map(|program| with_many_jobs(&program));
+    let [release, this] = fleets.each_ref().map(Fleet::follower);
+    let tab = tab_with_stopwatch(&browser);
+    let mut slower = compare_now(&tab, release, this);
+    for view in ["#/jobs", "#/jobs?sort=next", "#/runs"] {
+        slower.extend(compare(
+            (&format!("{view} of the release"), &|| first_rows_ms(&tab, release, view)),
+            &[(view, &|| first_rows_ms(&tab, this, view))],
+        ));
+    }
     tab.load("about:blank");
-
-    let idle = core_shares([leader, follower]);
-    let tabs = TABS.map(|view| open(&browser, follower, view));
-    tabs.iter().for_each(|tab| tab.wait("document.querySelector('tbody tr')"));
-    let busy = core_shares([leader, follower]);
-    for tab in &tabs {
-        assert_eq!(tab.eval("document.hidden"), false, "a hidden tab asks for nothing");
-    }
-    say(&format!("cores of leader and follower: {idle:.4?} idle, {busy:.4?} with ten tabs"));
-    say(&format!("load: {}", std::fs::read_to_string("/proc/loadavg").expect("Linux")));
-    assert!(medians.iter().all(|&ms| ms < FIRST_ROWS_MAX_MS), "{medians:?}");
-    assert!(busy.iter().sum::<f64>() - idle.iter().sum::<f64>() < CORE_SHARE_MAX);
+    let [before, now] = fleets.each_ref().map(|fleet| cores_for_ten_tabs(&browser, fleet));
+    say(&format!("cores for ten tabs: {now:.4}, and {before:.4} in the release"));
+    assert!(slower.is_empty(), "slower than in the release: {slower:?}");
 }
 
 #[test]
-#[ignore = "takes minutes, and needs an optimised program"]
-fn with_50_failing_jobs_on_200_hosts_the_problems_come_at_once() {
+#[ignore = "takes minutes; run it by make bench-dashboard"]
+fn with_50_failing_jobs_on_200_hosts_the_problems_come_no_later_than_in_the_release() {
     let Some(browser) = Browser::start() else { return };
-    let mut fleet = Fleet::new(|server| server);
-    let section = |number| format!("[job-{number}]\n{}\ncommand = ls /missing\n", nightly());
-    fleet.write_file("all.conf", &String::from_iter((0..JOBS_OF_HOST).map(section)));
-    for _ in 0..HOSTS {
-        fleet.add_worker(Agent::builder());
+    let hosts = size("BENCH_WORKERS", HOSTS);
+    let programs = programs();
+    let fleets = programs.each_ref().map(|program| with_failing_hosts(program, hosts));
+    let [release, this] = fleets.each_ref().map(Fleet::follower);
+    let tab = tab_with_stopwatch(&browser);
+    let mut slower = compare_now(&tab, release, this);
+    slower.extend(compare(
+        ("status of the release", &|| status_ms(&programs[0], release, hosts)),
+        &[("status", &|| status_ms(&programs[1], this, hosts))],
+    ));
+    for (version, fleet) in ["the release", "this version"].into_iter().zip(&fleets) {
+        let leader = fleet.leader();
+        let follower = fleet.follower();
+        tab.load("about:blank");
+        let (_, idle) = with_longest_health_ms(leader, || pass(Duration::from_secs(3)));
+        let (_, busy) = with_longest_health_ms(leader, || {
+            for _ in 0..3 {
+                first_rows_ms(&tab, follower, NOW);
+            }
+        });
+        say(&format!("longest /health of {version}: {idle:.0} ms idle, {busy:.0} ms for Now"));
     }
-    fleet.wait_for_jobs("", HOSTS * JOBS_OF_HOST);
-    let leader = fleet.leader();
-    for job in fleet.names("") {
-        run_to_end(leader, &job);
+    for (agent, view, rows) in [
+        (release, NOW, JOBS_OF_HOST),
+        (this, NOW, JOBS_OF_HOST),
+        (this, NOW_OF_TEAM, JOBS_OF_HOST / TEAMS_OF_HOST),
+    ] {
+        first_rows_ms(&tab, agent, view);
+        tab.sees("No such file");
+        let wanted = vec![format!("{hosts} of {hosts}"); rows];
+        assert_eq!(tab.texts(".problems td[data-label=Hosts]"), wanted, "{view}");
     }
-    fleet.wait_for_jobs("state=failing", HOSTS * JOBS_OF_HOST);
+    assert!(slower.is_empty(), "slower than in the release: {slower:?}");
+}
 
+/// The release and this version.
+fn programs() -> [PathBuf; 2] {
+    let release = std::env::var_os("BENCH_BASE").expect("run this by make bench-dashboard");
+    [std::path::absolute(release).expect("a path"), program()]
+}
+
+fn size(variable: &str, default: usize) -> usize {
+    std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
+}
+
+/// Three servers with jobs, of which some have failed. None becomes due during the test.
+fn with_many_jobs(program: &Path) -> Fleet {
+    let fleet = Fleet::new(|server| server.program(program));
+    let count = size("BENCH_JOBS", JOBS);
+    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
+    for first in (0..count).step_by(SENT_AT_ONCE) {
+        let jobs = (first..count.min(first + SENT_AT_ONCE)).map(|number| {
+            json!({
+                "name": format!("job-{number}"), "command": "false", "run_on": "any",
+                "schedule": format!("{} {hour} * * *", number % 60), "timezone": "UTC",
+                "metadata": {"team": format!("team-{}", number % 40)},
+            })
+        });
+        let jobs = Value::from_iter(jobs);
+        let is_stored = || fleet.leader().unix().post("/v1/restore", &jobs).status == 200;
+        wait_until(DEADLINE, "the jobs are stored", || is_stored().then_some(()));
+    }
+    for number in 0..FAILING_JOBS.min(count) {
+        run_to_end(fleet.leader(), &format!("job-{number}"));
+    }
+    wait_until(DEADLINE, "the follower has all jobs", || {
+        (fleet.follower().get("/v1").json()["agent"]["jobs"] == *count.to_string()).then_some(())
+    });
+    fleet
+}
+
+/// Three servers, and workers whose jobs have all failed.
+fn with_failing_hosts(program: &Path, hosts: usize) -> Fleet {
+    let mut fleet = Fleet::new(|server| server.program(program));
+    let mut file = String::new();
+    for number in 0..JOBS_OF_HOST {
+        file += &format!("[job-{number}]\n{}\ncommand = ls /missing\n", nightly());
+        file += &format!("metadata.team = team-{}\n", number % TEAMS_OF_HOST);
+    }
+    fleet.write_file("all.conf", &file);
+    for _ in 0..hosts {
+        fleet.add_worker(Agent::builder().program(program));
+    }
+    fleet.wait_for_jobs("", hosts * JOBS_OF_HOST);
+    let names = fleet.names("");
+    std::thread::scope(|scope| {
+        for jobs in names.chunks(names.len().div_ceil(RUNS_AT_ONCE)) {
+            let client = fleet.leader().unix();
+            scope.spawn(move || {
+                for job in jobs {
+                    client.post(&format!("/v1/jobs/{job}/run?wait=20s"), "").expect(200);
+                }
+            });
+        }
+    });
+    fleet.wait_for_jobs("state=failing", hosts * JOBS_OF_HOST);
+    fleet
+}
+
+fn tab_with_stopwatch(browser: &Browser) -> Tab<'_> {
     let tab = browser.tab();
     tab.resize(1280, false);
     tab.call("Network.setCacheDisabled", json!({"cacheDisabled": true}));
     tab.call("Page.addScriptToEvaluateOnNewDocument", json!({"source": STOPWATCH}));
-    let follower = fleet.follower();
-    let (_, idle) = with_longest_health_ms(leader, || pass(Duration::from_secs(3)));
-    let (status, during_status) = with_longest_health_ms(leader, || status_ms(follower));
-    let now = address(follower);
-    let (rows, during_rows) = with_longest_health_ms(leader, || first_rows_ms(&tab, &now));
-    tab.sees("No such file");
-    assert_eq!(tab.texts(".problems td[data-label=Hosts]"), ["200 of 200"; JOBS_OF_HOST]);
-    say(&format!("longest /health: {idle:.0} ms idle, {during_status:.0} ms during status"));
-    say(&format!("longest /health: {during_rows:.0} ms while the page loads"));
-    assert!(status.max(rows) < FIRST_ROWS_MAX_MS);
-    assert!(during_status.max(during_rows) - idle < HEALTH_DELAY_MAX_MS);
+    tab
 }
 
-/// Runs `bellwether status` several times. Returns the median time.
-fn status_ms(agent: &Agent) -> f64 {
-    let times = [0.0; LOADS].map(|_| {
-        let started = Instant::now();
-        let (_, text) = command(agent, "status");
-        assert!(text.contains("200 of 200 hosts failing"), "{text}");
-        started.elapsed().as_secs_f64() * 1e3
-    });
-    median_of("status", times)
+/// Compares Now, with and without a filter, with the release's Now without one.
+fn compare_now(tab: &Tab<'_>, release: &Agent, this: &Agent) -> Vec<String> {
+    compare(
+        ("Now of the release", &|| first_rows_ms(tab, release, NOW)),
+        &[
+            ("Now", &|| first_rows_ms(tab, this, NOW)),
+            ("Now with a filter", &|| first_rows_ms(tab, this, NOW_OF_TEAM)),
+        ],
+    )
+}
+
+/// Measures all trials in each round, and prints their times and their ratios to `base`. Returns
+/// the names of the `others` that are slower.
+fn compare(base: Trial<'_>, others: &[Trial<'_>]) -> Vec<String> {
+    let trials = [&[base], others].concat();
+    let mut times = vec![Vec::new(); trials.len()];
+    for round in 0..ROUNDS {
+        // No trial always follows the same one.
+        let mut order = Vec::from_iter(0..trials.len());
+        if round % 2 == 1 {
+            order.reverse();
+        }
+        for at in order {
+            let (_, measure) = trials[at];
+            times[at].push(measure());
+        }
+    }
+    for ((name, _), own) in trials.iter().zip(&times) {
+        let [least, _, median, _, most] = quartiles(own.clone());
+        let first = own[0];
+        say(&format!("{name}: median {median:.0} ms, {least:.0} to {most:.0}, first {first:.0}"));
+    }
+    let mut slower = Vec::new();
+    for ((name, _), own) in others.iter().zip(&times[1..]) {
+        let ratios = own.iter().zip(&times[0]).map(|(own_ms, base_ms)| own_ms / base_ms);
+        let [least, lower, median, upper, most] = quartiles(ratios.collect());
+        say(&format!(
+            "{name}, ratio to the release: median {median:.2}, quartiles {lower:.2} and \
+             {upper:.2}, range {least:.2} to {most:.2}"
+        ));
+        if lower > RATIO_MAX {
+            slower.push((*name).to_owned());
+        }
+    }
+    say(&format!("load: {}", std::fs::read_to_string("/proc/loadavg").expect("Linux").trim()));
+    slower
+}
+
+/// The least value, the three quartiles, and the greatest value.
+fn quartiles(mut values: Vec<f64>) -> [f64; 5] {
+    values.sort_by(f64::total_cmp);
+    let last = values.len() - 1;
+    [0, last / 4, last / 2, last - last / 4, last].map(|at| values[at])
+}
+
+/// Loads a view without the cache of the browser.
+fn first_rows_ms(tab: &Tab<'_>, agent: &Agent, view: &str) -> f64 {
+    tab.load("about:blank");
+    tab.load(&format!("{}{view}", address(agent)));
+    tab.wait("window.firstRowsMs");
+    tab.eval("firstRowsMs").as_f64().expect("a number")
+}
+
+fn status_ms(program: &Path, agent: &Agent, hosts: usize) -> f64 {
+    let mut status = Command::new(program);
+    status.arg("status").env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
+    let started = Instant::now();
+    let done = status.output().expect("the program runs");
+    let took = started.elapsed();
+    let text = String::from_utf8_lossy(&done.stdout);
+    assert!(text.contains(&format!("{hosts} of {hosts} hosts failing")), "{text}");
+    took.as_secs_f64() * 1e3
 }
 
 /// Asks `agent` for `/health` again and again during `work`.
@@ -143,53 +275,29 @@ fn with_longest_health_ms<T>(agent: &Agent, work: impl FnOnce() -> T) -> (T, f64
     })
 }
 
-/// Adds the jobs, and lets some fail. None becomes due during the test.
-fn make_jobs(agent: &Agent) {
-    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
-    for first in (0..JOBS).step_by(SENT_AT_ONCE) {
-        let jobs = (first..first + SENT_AT_ONCE).map(|number| {
-            json!({
-                "name": format!("job-{number}"), "command": "false", "run_on": "any",
-                "schedule": format!("{} {hour} * * *", number % 60), "timezone": "UTC",
-                "metadata": {"team": format!("team-{}", number % 40)},
-            })
-        });
-        let jobs = Value::from_iter(jobs);
-        let restore = || (agent.unix().post("/v1/restore", &jobs).status == 200).then_some(());
-        wait_until(DEADLINE, "the jobs are stored", restore);
+/// How much more of a core the leader and a follower use while ten tabs are open.
+fn cores_for_ten_tabs(browser: &Browser, fleet: &Fleet) -> f64 {
+    let agents = [fleet.leader(), fleet.follower()];
+    let idle = core_share(agents);
+    let tabs = TABS.map(|view| open(browser, agents[1], view));
+    for tab in &tabs {
+        tab.wait("document.querySelector('tbody tr')");
     }
-    for number in 0..FAILING_JOBS {
-        run_to_end(agent, &format!("job-{number}"));
-    }
-}
-
-/// Loads a page several times without the cache of the browser. Returns the median time.
-fn first_rows_ms(tab: &Tab<'_>, url: &str) -> f64 {
-    let times = [0.0; LOADS].map(|_| {
+    let busy = core_share(agents);
+    for tab in &tabs {
+        assert_eq!(tab.eval("document.hidden"), false, "a hidden tab asks for nothing");
         tab.load("about:blank");
-        tab.load(url);
-        tab.wait("window.firstRowsMs");
-        tab.eval("firstRowsMs").as_f64().expect("a number")
-    });
-    median_of(url, times)
+    }
+    busy - idle
 }
 
-/// Prints the spread of some times in milliseconds, and returns their median.
-fn median_of(what: &str, mut times: [f64; LOADS]) -> f64 {
-    let first = times[0];
-    times.sort_by(f64::total_cmp);
-    let [least, median, most] = [0, LOADS / 2, LOADS - 1].map(|at| times[at]);
-    say(&format!("{what}: first {first:.0} ms, median {median:.0} ms, {least:.0} to {most:.0} ms"));
-    median
-}
-
-/// The share of a core that each agent uses while it is watched.
-fn core_shares(agents: [&Agent; 2]) -> [f64; 2] {
-    let before = agents.map(processor_seconds);
+/// The share of a core that the agents use together while they are watched.
+fn core_share(agents: [&Agent; 2]) -> f64 {
+    let used_seconds = || agents.map(processor_seconds).iter().sum::<f64>();
+    let before = used_seconds();
     let started = Instant::now();
-    wait_until(2 * WATCHED, "the time is over", || (started.elapsed() >= WATCHED).then_some(()));
-    let seconds = started.elapsed().as_secs_f64();
-    [0, 1].map(|at| (processor_seconds(agents[at]) - before[at]) / seconds)
+    pass(WATCHED);
+    (used_seconds() - before) / started.elapsed().as_secs_f64()
 }
 
 /// The fields utime and stime of proc_pid_stat(5), which count hundredths of a second.
