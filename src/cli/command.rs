@@ -102,6 +102,8 @@ pub(super) enum Kind {
     Format(&'static [&'static str]),
     /// A part of a job key whose value is an object, as `KEY=VALUE`.
     Part,
+    /// `KEY=VALUE`, which selects jobs. It may stand anywhere among the other arguments.
+    Selector,
     /// A command line of another program.
     Program,
     /// The name of one of these commands.

@@ -164,7 +164,18 @@ fn add_option(line: &mut CommandLine, option: &'static Opt, value: String) -> Re
 /// Adds an argument. `is_adjacent` is whether it directly follows the previous one.
 fn add_arg(line: &mut CommandLine, word: &str, is_adjacent: bool) -> Result<(), String> {
     let args = line.command.args;
-    let arg = match (args.get(line.args.len()), args.last()) {
+    let mut place = line.args.len();
+    if args.last().is_some_and(|last| last.kind == Kind::Selector) {
+        if word.contains('=') {
+            line.args.push(word.to_owned());
+            return Ok(());
+        }
+        place = line.args.iter().filter(|given| !given.contains('=')).count();
+        if place + 1 >= args.len() {
+            return Err(unexpected_arg(line.command, word));
+        }
+    }
+    let arg = match (args.get(place), args.last()) {
         (Some(arg), _) => arg,
         // In `rsync --timeout 5 a b`, the option is not meant for this program.
         (None, Some(last)) if last.kind == Kind::Program && !is_adjacent => {

@@ -163,9 +163,13 @@ fn candidates(kind: Kind) -> Candidates {
         Kind::File => Candidates::Files,
         Kind::Directory => Candidates::Directories,
         Kind::NameOf(_) | Kind::TextOf(_) => Candidates::Values,
-        Kind::Text | Kind::Name | Kind::Schedule | Kind::Part | Kind::Program | Kind::Command => {
-            Candidates::Words(&[])
-        }
+        Kind::Text
+        | Kind::Name
+        | Kind::Schedule
+        | Kind::Selector
+        | Kind::Part
+        | Kind::Program
+        | Kind::Command => Candidates::Words(&[]),
     }
 }
 

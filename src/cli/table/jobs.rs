@@ -11,6 +11,7 @@ const JOB_OR_RUN: Arg = Arg::new("JOB|RUN", Kind::NameOf(&[Values::Jobs, Values:
 const JOB_OR_DELETED: Arg = JOB.kind(Kind::JOB_OR_DELETED);
 /// Jobs that [`SET`] and [`USER`] can select instead.
 const JOBS: &[Arg] = &[JOB.optional().repeated()];
+const SELECTORS: Arg = Arg::new("KEY=VALUE", Kind::Selector).optional().repeated();
 pub(super) const SET: Opt = Opt::value("set", "NAME")
     .kind(Kind::NameOf(&[Values::Sets]))
     .help("Selects all jobs of this set instead of JOB.");
@@ -47,6 +48,7 @@ const RELEASED_JOB_OPTIONS: &[Opt] = &[
 
 pub(super) const INSPECT: &[Row] = &[
     reads("status", "show what needs you, what runs, and what is next")
+        .args(&[SELECTORS])
         .takes(&[
             Opt::flag("quiet")
                 .short('q')
@@ -71,6 +73,10 @@ suspended, the open runs, and what is due next. The text is for people, and may 
 
 At a terminal, each problem is one row, and a consequence stands below its cause. FOR is its
 age, and N the number of its due times. Silenced jobs do not count.
+
+KEY=VALUE and tags.KEY=VALUE select jobs as for the command jobs. All nodes are still shown. It is
+an error if no job matches:
+  bellwether status team=shop
 
 A worker shows only its own state and the names of the servers.
 
@@ -112,7 +118,7 @@ At a terminal and without a filter, problems come first, and a group is one row.
         )
         .remote(jobs::list::jobs),
     reads("runs", "list the runs of a job, or of all jobs")
-        .args(&[Arg::for_option("JOB", &OF_JOB)])
+        .args(&[Arg::for_option("JOB", &OF_JOB), SELECTORS])
         .takes(&[
             OF_JOB,
             Opt::value("state", "STATE")
@@ -142,6 +148,8 @@ At a terminal and without a filter, problems come first, and a group is one row.
             "Lists the runs, newest first. JOB may be a group:
   bellwether runs backup --since 2d
   bellwether runs --state failed,missed,lost
+
+KEY=VALUE and tags.KEY=VALUE select jobs as for the command status.
 
 TIME is local, such as 02:00 or yesterday. See TIMES in bellwether(1).",
         )
@@ -181,6 +189,7 @@ All times are in the time zone of the job. See TIMES in bellwether(1).",
         )
         .remote(runs::why::why),
     reads("upcoming", "list what is due next")
+        .args(&[SELECTORS])
         .takes(&[
             Opt::value("for", "TIME")
                 .alias("until")
@@ -195,7 +204,9 @@ All times are in the time zone of the job. See TIMES in bellwether(1).",
             "Lists the coming due times. A job that is due five times a day or more has one line,
 at the end:
   bellwether upcoming
-  bellwether upcoming --for 2h",
+  bellwether upcoming --for 2h
+
+KEY=VALUE and tags.KEY=VALUE select jobs as for the command status.",
         )
         .remote(jobs::upcoming::upcoming),
     reads("locks", "list the locks that are held")

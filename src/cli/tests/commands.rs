@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::command::{Effect, Kind, Opt};
+use crate::command::{Arg, Effect, Kind, Opt};
 use crate::table;
 
 /// The words of `name`, then `options`, then the required arguments of `command`.
@@ -15,6 +15,7 @@ fn words<'a>(command: &Command, name: &'a str, options: &[&'a str]) -> Vec<&'a s
 fn value_for(kind: Kind) -> &'static str {
     match kind {
         Kind::Choice(words) | Kind::Format(words) => words[0],
+        Kind::Selector => "a=1",
         _ => "1",
     }
 }
@@ -72,7 +73,8 @@ fn an_option_of_another_command_is_an_error_or_a_declared_warning() {
 
 #[test]
 fn a_surplus_argument_is_an_error() {
-    for command in commands().filter(|command| !command.args.iter().any(|arg| arg.repeats)) {
+    let takes_any = |arg: &Arg| arg.repeats && arg.kind != Kind::Selector;
+    for command in commands().filter(|command| !command.args.iter().any(takes_any)) {
         let args = command.args.iter().map(|arg| value_for(arg.kind));
         let line: Vec<_> = command.name.split(' ').chain(args).chain(["surplus"]).collect();
         assert!(error(&line).contains("\"surplus\""), "{line:?}: {}", error(&line));

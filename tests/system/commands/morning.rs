@@ -181,6 +181,24 @@ fn a_suggested_command_says_so_if_it_names_only_some_jobs_of_its_row() {
 }
 
 #[test]
+fn a_selector_hides_no_node_and_stays_in_a_suggested_command() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let net = Net::draw();
+    let mut agents = cluster(&net, home.path(), FILE);
+    add(&agents[0], "own", json!({"tags": {"node": "n1"}}));
+    for name in ["cert-renew.n2", "cert-renew.n3"] {
+        run(&agents[0], name);
+    }
+    agents[3].kill9();
+    let server = &agents[0];
+    wait_for_text(server, "status tags.node=n1", "n4 does not respond");
+    wait_for_text(server, "api /v1/members", "no_response");
+    check_seen(server, "status tags.node=n1", 80, &["node +n4 "]);
+    check_seen(server, "status tags.node=n2", 80, &["rerun cert-renew.n2$"]);
+    check_seen(server, "status file=certs.conf", 80, &["rerun cert-renew file=certs.conf$"]);
+}
+
+#[test]
 fn a_job_or_a_group_with_a_standing_problem_is_not_fine() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let net = Net::draw();

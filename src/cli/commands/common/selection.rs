@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{DeletedJob, Job};
-use bellwether_base::text::quoted;
-use bellwether_job::Feature;
+use bellwether_base::text::{escape_control, quoted};
+use bellwether_job::{Feature, Gate};
 
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path};
 use crate::context::Context;
+use crate::format::shell::shell_word;
 use crate::format::table::each;
 
 /// An existing job.
@@ -146,6 +147,46 @@ fn selectors<'c>(cx: &'c Context<'_>) -> impl Iterator<Item = Selector<'c>> {
     cx.line.args.iter().filter_map(|word| Selector::of(word))
 }
 
+/// `target` with a parameter for each [`Selector`].
+pub(crate) fn narrowed(cx: &Context<'_>, target: &str) -> String {
+    let mut target = target.to_owned();
+    for selector in selectors(cx) {
+        target.push(if target.contains('?') { '&' } else { '?' });
+        target += &selector.parameter();
+    }
+    target
+}
+
+/// The selectors for a suggested command, each after a space.
+pub(crate) fn selector_words(cx: &Context<'_>) -> String {
+    let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
+    words.map(|word| format!(" {}", escape_control(&shell_word(word)))).collect()
+}
+
+/// How many jobs the selectors match; `None` if there is no selector. It precedes the requests that
+/// are [`narrowed`].
+///
+/// # Errors
+/// When no job matches, because an empty view would look like good news; or when an older server
+/// would ignore the selectors.
+pub(crate) fn check_selectors(cx: &Context<'_>) -> Result<Option<u64>, Failure> {
+    if selectors(cx).next().is_none() {
+        return Ok(None);
+    }
+    cx.client.require_feature(Gate::SELECTORS, &format!("{} KEY=VALUE", cx.line.command.name))?;
+    let count = cx.client.open(&narrowed(cx, "/v1/jobs?fields=name&_end=1"))?.total;
+    if count == Some(0) {
+        return Err(Failure::refused(format!("no job {}", conditions(cx).join(" and "))));
+    }
+    Ok(count)
+}
+
+/// A clause for each selector.
+fn conditions(cx: &Context<'_>) -> Vec<String> {
+    let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
+    words.map(|word| format!("has {}", quoted(word))).collect()
+}
+
 fn is_selecting(cx: &Context<'_>) -> bool {
     cx.line.has("set") || cx.line.has("user") || selectors(cx).next().is_some()
 }
@@ -247,9 +288,7 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     let jobs = matching(cx)?;
     let set = cx.line.option("set").map(|set| format!("belongs to the set {}", quoted(set)));
     let user = user(cx)?.map(|user| format!("runs as {}", quoted(user)));
-    let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
-    let labels = words.map(|word| format!("has {}", quoted(word)));
-    let wanted: Vec<String> = set.into_iter().chain(user).chain(labels).collect();
+    let wanted: Vec<String> = set.into_iter().chain(user).chain(conditions(cx)).collect();
     if jobs.is_empty() && !wanted.is_empty() {
         return Err(Failure::refused(format!("no job {}", wanted.join(" and "))));
     }
@@ -258,10 +297,7 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 
 fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     let user = user(cx)?;
-    let mut target = "/v1/jobs?fields=name,dependent_jobs,run_as_user,tags".to_owned();
-    for selector in selectors(cx) {
-        target += &format!("&{}", selector.parameter());
-    }
+    let mut target = narrowed(cx, "/v1/jobs?fields=name,dependent_jobs,run_as_user,tags");
     if let Some(set) = cx.line.option("set") {
         target += &format!("&metadata[set]={}", in_path(set));
     }

@@ -10,7 +10,7 @@ use bellwether_cron::civil::parse_rfc3339;
 
 use crate::client::failure::Failure;
 use crate::client::read_json;
-use crate::commands::common::selection::user_to_send;
+use crate::commands::common::selection::{check_selectors, narrowed, user_to_send};
 use crate::commands::common::times::{until, with_times};
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, names};
@@ -25,7 +25,8 @@ const NOTHING: &str = "no job is due until then";
 /// Shows when the jobs are due next.
 pub(crate) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     user_to_send(cx)?;
-    let target = with_times(cx, "/v1/upcoming");
+    check_selectors(cx)?;
+    let target = narrowed(cx, &with_times(cx, "/v1/upcoming"));
     match Format::of(cx) {
         Format::Json => return copy(cx, cx.client.open(&target)?).map(|()| ExitCode::SUCCESS),
         Format::Name => {

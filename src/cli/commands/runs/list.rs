@@ -13,7 +13,7 @@ use bellwether_job::fields::value::Word;
 use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;
 use crate::client::in_path;
-use crate::commands::common::selection::user_to_send;
+use crate::commands::common::selection::{check_selectors, narrowed, selector_words, user_to_send};
 use crate::commands::common::states::{reason_with_line, word_of_run};
 use crate::commands::common::times::with_times;
 use crate::context::Context;
@@ -28,9 +28,11 @@ const FAILED: [&str; 4] = ["failed", "timed_out", "killed", "lost"];
 /// Shows the runs of a job, or of all jobs.
 pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     user_to_send(cx)?;
+    check_selectors(cx)?;
     let is_for_person = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
     let output_max = if is_for_person { SEARCHED_BYTES } else { 0 };
     let mut target = with_times(cx, &format!("/v1/executions?output_size_limit={output_max}"));
+    target = narrowed(cx, &target);
     let states = match cx.line.option("state") {
         _ if cx.line.has("failed") && is_for_person => FAILED.join(",") + ",missed",
         _ if cx.line.has("failed") => FAILED.join(","),
@@ -73,6 +75,7 @@ fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
     let user = in_path(cx.line.option("user").unwrap_or_default());
     let job = if let [only] = jobs { in_path(only) } else { String::new() };
     let target = format!("/v1/incidents?since={}&user={user}&job={job}", in_path(&time));
+    let target = narrowed(cx, &target);
     let is_lacking = |it: &IncidentItem| {
         it.first_execution_dropped
             && !it.kind.is(IncidentKindName::Missed)
@@ -81,7 +84,8 @@ fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
     };
     // An older server has no incidents.
     if cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default().iter().any(is_lacking) {
-        log::warn!("some failed runs are no longer kept; see: bellwether status --since {time}");
+        let status = format!("bellwether status{}", selector_words(cx));
+        log::warn!("some failed runs are no longer kept; see: {status} --since {time}");
     }
 }
 

@@ -12,6 +12,7 @@ use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;
 use crate::client::read_json;
 use crate::commands::common::incidents::{ENDED_STATES, clause, end_clause};
+use crate::commands::common::selection::narrowed;
 use crate::commands::common::times::with_times;
 use crate::context::Context;
 
@@ -23,7 +24,7 @@ const READ_MAX: usize = 10_000;
 
 /// Requests a list of incidents for the time of `--since`.
 pub(super) fn open(cx: &Context<'_>, target: &str) -> Result<ClientResponse, Failure> {
-    match cx.client.open(&with_times(cx, target)) {
+    match cx.client.open(&narrowed(cx, &with_times(cx, target))) {
         Err(failure) if failure.is(ErrorCode::NotFound) => {
             Err(Failure::refused("this server is too old for status --since; upgrade it first"))
         }

@@ -1,5 +1,6 @@
 //! Keeps each part of `status` short, unless `--all` is given.
 
+use crate::commands::common::selection::selector_words;
 use crate::context::Context;
 
 /// How many items a part shows that has this `limit`.
@@ -8,9 +9,9 @@ pub(super) fn shown_max(cx: &Context<'_>, limit: usize) -> usize {
 }
 
 /// The line that ends a part which shows only some of its `count` items.
-pub(super) fn rest_line(count: usize, shown: usize) -> String {
+pub(super) fn rest_line(cx: &Context<'_>, count: usize, shown: usize) -> String {
     match count.saturating_sub(shown) {
         0 => String::new(),
-        more => format!("  and {more} more; see: bellwether status --all\n"),
+        more => format!("  and {more} more; see: bellwether status{} --all\n", selector_words(cx)),
     }
 }

@@ -15,12 +15,14 @@ use std::time::Duration;
 use bellwether_api::host::ProblemKind;
 use bellwether_api::types::{JsonStr, Readiness, Summary};
 use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST};
+use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_core::store::ProblemCause;
 
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, read_json};
+use crate::commands::common::selection::{check_selectors, narrowed, selector_words};
 use crate::context::Context;
 use crate::format::table::{Format, copy};
 use crate::terminal::Content;
@@ -47,7 +49,7 @@ const REASONS: [(&str, &str); 11] = [
     ("anonymous", "callers without a token have a role; see the setting anonymous"),
 ];
 
-const STALLED: &str = "Without a leader, nothing is started. For the jobs: bellwether status --all";
+const STALLED: &str = "Without a leader, nothing is started. For the jobs: bellwether status";
 
 /// Gives some lines of the output.
 type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
@@ -62,6 +64,7 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let is_fault = |code: &str| code.ends_with("_invalid") || faults.contains(&code);
     let is_healthy = is_ready && !ready.warnings.iter().any(|code| is_fault(code.raw()));
     let code = if is_healthy { ExitCode::SUCCESS } else { ExitCode::from(REFUSED) };
+    let selected = selected(cx)?;
     if is_healthy && cx.line.has("quiet") {
         return Ok(code);
     }
@@ -79,7 +82,8 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(code);
     }
     // An error is reported by the part that needs the summary.
-    let summary = if is_ready { cx.client.get::<Summary<'_>>("/v1/summary").ok() } else { None };
+    let target = narrowed(cx, "/v1/summary");
+    let summary = if is_ready { cx.client.get::<Summary<'_>>(&target).ok() } else { None };
     let standing = summary.as_ref().and_then(|it| it.standing_problems.as_deref());
     let has_files = standing.is_some_and(|all| has_kind(all, ProblemCause::FileInvalid));
     let mut listed = Vec::new();
@@ -94,7 +98,9 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     let warnings = warnings(cx, &ready, &listed);
     cx.print(warnings.as_bytes())?;
-    let cluster = |cx: &Context<'_>| cluster(cx, &ready, has_files, triage.is_some());
+    let cluster = |cx: &Context<'_>| -> Result<String, Failure> {
+        Ok(cluster(cx, &ready, has_files, triage.is_some())? + &selected)
+    };
     let ended = |_: &Context<'_>| Ok(ended.clone());
     if let Some((summary, triage)) = summary.as_ref().zip(triage) {
         let fitted = |cx: &Context<'_>| {
@@ -106,17 +112,25 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     // The jobs would push the one thing that matters off the screen.
     if cx.is_terminal && !cx.line.has("all") && ready.reasons.iter().any(|it| *it == "no_leader") {
-        let stalled = |cx: &Context<'_>| Ok(cx.wrap(STALLED.into()));
+        let stalled =
+            |cx: &Context<'_>| Ok(cx.wrap(format!("{STALLED}{} --all", selector_words(cx))));
         return print_parts(cx, &ready, &[&paused, &cluster, &ended, &stalled]).map(|()| code);
     }
     let needs = |cx: &Context<'_>| match summary.clone() {
         Some(summary) => needs(cx, summary),
-        None => needs(cx, cx.client.get("/v1/summary")?),
+        None => needs(cx, cx.client.get(&target)?),
     };
     let notified = |cx: &Context<'_>| Ok(notified(cx, summary.as_ref()));
     let parts: [Part<'_>; 8] =
         [&paused, &cluster, &needs, &ended, &suspended, &running, &next, &notified];
     print_parts(cx, &ready, &parts).map(|()| code)
+}
+
+/// Says that the selectors leave jobs out; empty if there is no selector.
+fn selected(cx: &Context<'_>) -> Result<String, Failure> {
+    let Some(count) = check_selectors(cx)? else { return Ok(String::new()) };
+    let jobs = counted(count, "job");
+    Ok(cx.wrap(format!("Showing only the {jobs} with{}.", selector_words(cx))))
 }
 
 fn print_parts(cx: &Context<'_>, ready: &Readiness<'_>, parts: &[Part<'_>]) -> Result<(), Failure> {
@@ -147,7 +161,7 @@ fn open_json(cx: &Context<'_>) -> Result<ClientResponse, Failure> {
     if cx.line.has("since") {
         return ended::open(cx, "/v1/incidents");
     }
-    match cx.client.open("/v1/summary") {
+    match cx.client.open(&narrowed(cx, "/v1/summary")) {
         Err(failure) if failure.is(ErrorCode::NotAServer) => cx.client.open("/v1"),
         response => response,
     }

@@ -14,6 +14,7 @@ use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::commands::common::groups;
 use crate::commands::common::incidents::first_remedy_line;
+use crate::commands::common::selection::narrowed;
 use crate::commands::common::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
 use crate::compat::named_by_older_agent;
 use crate::context::Context;
@@ -82,7 +83,7 @@ fn standing_lines(cx: &Context<'_>, heading: &str, problems: &[StandingProblemIt
     for problem in problems.iter().take(shown) {
         lines += &cx.wrap(format!("  {}", problem.message));
     }
-    lines + &rest_line(problems.len(), shown)
+    lines + &rest_line(cx, problems.len(), shown)
 }
 
 /// The groups and the single jobs with a problem, also from the summary of an older agent.
@@ -97,23 +98,20 @@ fn problem_groups(summary: &mut Summary<'_>) -> Vec<JobGroup> {
 /// The problems besides the `known` ones, for which the summary has no room.
 fn further_problems(cx: &Context<'_>, known: &[JobGroup]) -> Result<Vec<JobGroup>, Failure> {
     let plain = "/v1/jobs?fields=name,states,silence";
+    let targets = [narrowed(cx, &format!("{plain},group&grouped")), narrowed(cx, plain)];
     let mut found = Vec::new();
-    each(
-        cx.client.open_first([format!("{plain},group&grouped"), plain.into()])?,
-        &mut |job: Job| {
-            let mut states = job.states.unwrap_or_default();
-            states.retain(JobState::needs_attention);
-            let silenced_until = job.totals.silence.map(|silence| silence.until);
-            let alone =
-                JobProblems { job_name: job.name, states, silenced_until, alerts_held: false };
-            let group = job.group.unwrap_or_else(|| alone.into());
-            let is_known = known.iter().any(|it| it.name == group.name && it.file == group.file);
-            if group.problem_jobs() > 0 && !is_known {
-                found.push(group);
-            }
-            Ok(())
-        },
-    )?;
+    each(cx.client.open_first(targets)?, &mut |job: Job| {
+        let mut states = job.states.unwrap_or_default();
+        states.retain(JobState::needs_attention);
+        let silenced_until = job.totals.silence.map(|silence| silence.until);
+        let alone = JobProblems { job_name: job.name, states, silenced_until, alerts_held: false };
+        let group = job.group.unwrap_or_else(|| alone.into());
+        let is_known = known.iter().any(|it| it.name == group.name && it.file == group.file);
+        if group.problem_jobs() > 0 && !is_known {
+            found.push(group);
+        }
+        Ok(())
+    })?;
     Ok(found)
 }
 
@@ -136,7 +134,7 @@ fn notification_lines(
     let all = warnings.iter().map(ToString::to_string).chain(undelivered.iter().map(about));
     let shown = shown_max(cx, STANDING_SHOWN);
     let lines: String = all.take(shown).map(|text| cx.wrap(format!("Warning: {text}"))).collect();
-    lines + &rest_line(warnings.len() + undelivered.len(), shown)
+    lines + &rest_line(cx, warnings.len() + undelivered.len(), shown)
 }
 
 /// The first of `groups` with their problems.
@@ -160,7 +158,7 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], summary: &Summary<'_>)
         let detail = if at < CAUSES_MAX { Detail::Since } else { Detail::Known };
         lines += &problem_lines(cx, group, width, detail);
     }
-    lines += &rest_line(count, shown.iter().map(JobGroup::problem_jobs).sum());
+    lines += &rest_line(cx, count, shown.iter().map(JobGroup::problem_jobs).sum());
     lines += "  See: bellwether why JOB, bellwether output JOB\n";
     lines + &remedy_lines(shown, summary.triage.as_ref())
 }

@@ -8,6 +8,7 @@ use bellwether_base::english::counted;
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::client::read_json;
+use crate::commands::common::selection::narrowed;
 use crate::context::Context;
 use crate::format::table::length;
 
@@ -20,7 +21,7 @@ const RUNS_READ: usize = 200;
 pub(super) fn running(cx: &Context<'_>) -> Result<String, Failure> {
     let end = if cx.line.has("all") { String::new() } else { format!("&_end={RUNS_READ}") };
     // An agent of an older version would refuse `fields` with a key that it does not know.
-    let response = cx.client.open(&format!("/v1/busy?output_size_limit=0{end}"))?;
+    let response = cx.client.open(&narrowed(cx, &format!("/v1/busy?output_size_limit=0{end}")))?;
     let count = response.total.unwrap_or(0) as usize;
     let runs: Vec<Execution<'_>> = read_json(response)?;
     let mut lines = String::new();
@@ -51,7 +52,7 @@ pub(super) fn running(cx: &Context<'_>) -> Result<String, Failure> {
             shown += runs.len();
         }
     }
-    Ok(lines + &rest_line(count, shown))
+    Ok(lines + &rest_line(cx, count, shown))
 }
 
 /// What the agent says that `run` is doing. An older one says it with other keys.
@@ -100,7 +101,7 @@ fn usual(run: &Execution<'_>) -> String {
 pub(super) fn next(cx: &Context<'_>) -> Result<String, Failure> {
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if pause.paused {
-        let first = match cx.client.get::<Summary<'_>>("/v1/summary")?.next {
+        let first = match cx.client.get::<Summary<'_>>(&narrowed(cx, "/v1/summary"))?.next {
             // An older agent names a due time that the pause covers.
             Some(job) if pause.until.is_some_and(|until| until <= job.next) => {
                 format!("{} at {}", job.job_name, cx.time(job.next))
@@ -109,7 +110,7 @@ pub(super) fn next(cx: &Context<'_>) -> Result<String, Failure> {
         };
         return Ok(cx.wrap(format!("Next:    {first}; the schedules are paused")));
     }
-    let response = cx.client.open("/v1/upcoming?_end=1&grouped")?;
+    let response = cx.client.open(&narrowed(cx, "/v1/upcoming?_end=1&grouped"))?;
     let count = response.total.unwrap_or(0);
     let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
     let Some(job) = jobs.first() else {

@@ -11,7 +11,7 @@ use super::suspensions::suspended;
 use super::table::Table;
 use crate::client::failure::Failure;
 use crate::commands::common::incidents::first_remedy_line;
-use crate::commands::common::selection;
+use crate::commands::common::selection::{self, selector_words};
 use crate::commands::common::states::EXPECTED;
 use crate::context::{Context, count_of_jobs};
 use crate::format::shell::shell_word;
@@ -41,10 +41,11 @@ pub(super) fn screen(
     let hints = hints(cx, triage);
     let silenced = silenced(cx, triage) + &expected(cx, triage);
     let alerts = alerts(cx, summary);
-    let mut suspensions = counts(summary);
+    let mut suspensions = counts(cx, summary);
     let mut runs = format!(
-        "Running: {}; see: bellwether runs --state open\n",
-        counted(summary.open_runs, "open run")
+        "Running: {}; see: bellwether runs{} --state open\n",
+        counted(summary.open_runs, "open run"),
+        selector_words(cx)
     );
     let short = [&verdict, &hints, &silenced, &alerts, &suspensions, &runs];
     let taken: usize = short.iter().map(|part| height(cx, part)).sum();
@@ -127,11 +128,12 @@ fn hints(cx: &Context<'_>, triage: &Triage) -> String {
     let has_name = |row: &&TriageRow| row.kind.is(RowKind::Job) || row.kind.is(RowKind::Group);
     let rows = || triage.open.iter().filter(has_name);
     let causes = || rows().filter(|row| row.depth == 0);
+    let all = format!("bellwether status{} --all", selector_words(cx));
     let mut lines = match rows().next() {
         _ if cx.line.has("all") => String::new(),
-        Some(row) => format!("  Details: bellwether why {}; bellwether status --all\n", row.name),
+        Some(row) => format!("  Details: bellwether why {}; {all}\n", row.name),
         None if triage.open.is_empty() => String::new(),
-        None => "  Details: bellwether status --all\n".into(),
+        None => format!("  Details: {all}\n"),
     };
     if let Some(row) = causes().find(|row| row.can_rerun) {
         let (jobs, part) = arguments(cx, triage, row);
@@ -160,7 +162,7 @@ fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> (String, Str
     let has_other_row = others.flat_map(TriageRow::jobs).any(|it| it.raw().starts_with(&prefix));
     let jobs = row.jobs();
     if jobs.len() > 1 && !has_other_row {
-        return (group_words(cx, row), String::new());
+        return (group_words(cx, row) + &selector_words(cx), String::new());
     }
     let names = Vec::from_iter(jobs.iter().take(shown_max(cx, NAMED_MAX)).map(ToString::to_string));
     let mut part = String::new();
@@ -221,15 +223,23 @@ fn ended(cx: &Context<'_>, triage: &Triage) -> String {
     }
     let jobs =
         triage.ended.iter().map(|row| row.jobs().len()).sum::<usize>() + triage.omitted_ended;
-    format!("Ended:   incidents of {}; see: bellwether status --since 24h\n", count_of_jobs(jobs))
+    format!(
+        "Ended:   incidents of {}; see: bellwether status{} --since 24h\n",
+        count_of_jobs(jobs),
+        selector_words(cx)
+    )
 }
 
 /// What stands for the list of suspensions.
-fn counts(summary: &Summary<'_>) -> String {
+fn counts(cx: &Context<'_>, summary: &Summary<'_>) -> String {
     match summary.disabled_jobs {
         0 => String::new(),
         count => {
-            format!("Disabled: {}; see: bellwether jobs --state disabled\n", count_of_jobs(count))
+            format!(
+                "Disabled: {}; see: bellwether jobs{} --state disabled\n",
+                count_of_jobs(count),
+                selector_words(cx)
+            )
         }
     }
 }

@@ -9,6 +9,7 @@ use bellwether_base::time::Wall;
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::client::read_json;
+use crate::commands::common::selection::narrowed;
 use crate::context::Context;
 
 /// How many lines are shown without `--all`.
@@ -61,13 +62,14 @@ pub(super) fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
         let names = job_names(jobs);
         lines += &cx.wrap(format!("  {names}  {head}{}", details(cx, *until, author, note)));
     }
-    Ok(lines + &rest_line(count, alike.iter().map(Vec::len).sum()))
+    Ok(lines + &rest_line(cx, count, alike.iter().map(Vec::len).sum()))
 }
 
 /// The suspensions, and their number. Without `--all`, these are the first ones and the last ones,
 /// which are those of the disabled jobs.
 fn read_suspensions(cx: &Context<'_>) -> Result<(Vec<Suspension<'static>>, usize), Failure> {
-    let response = match cx.client.open(&format!("/v1/suspensions?_end={SUSPENSIONS_PAGE}")) {
+    let first = narrowed(cx, &format!("/v1/suspensions?_end={SUSPENSIONS_PAGE}"));
+    let response = match cx.client.open(&first) {
         // An agent of an older version does not have this list.
         Err(failure) if failure.is(ErrorCode::NotFound) => return Ok((Vec::new(), 0)),
         response => response?,
@@ -79,8 +81,9 @@ fn read_suspensions(cx: &Context<'_>) -> Result<(Vec<Suspension<'static>>, usize
         start = start.max(count.saturating_sub(SUSPENSIONS_PAGE));
     }
     while start < count {
-        let page: Vec<_> =
-            cx.client.get(&format!("/v1/suspensions?_start={start}&_end={count}"))?;
+        let page: Vec<_> = cx
+            .client
+            .get(&narrowed(cx, &format!("/v1/suspensions?_start={start}&_end={count}")))?;
         if page.is_empty() {
             break;
         }
