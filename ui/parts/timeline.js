@@ -3,6 +3,7 @@
 import { parameter, remember } from "../base/address.js";
 import { get, now, query } from "../base/api.js";
 import { card, h, percent } from "../base/dom.js";
+import { selectors, withFilter } from "../base/filter.js";
 import { itemLink } from "../base/groups.js";
 import { OUTCOME_LEGEND, banner, colourOf, legend } from "../base/states.js";
 import {
@@ -87,11 +88,13 @@ async function read(job, period, laneCount) {
   const base = Math.floor(readAt / stepMs) * stepMs;
   const [start, end] = [base - period.backMs, base + period.aheadMs];
   const range = { from: isoTime(start), until: isoTime(end) };
-  const selection = { job, grouped: !job, _end: laneCount };
+  const filter = job ? {} : selectors();
+  const selection = { ...filter, job, grouped: !job, _end: laneCount };
   const { lanes, jobs, omitted_jobs: omitted, rest_empty: isRestEmpty } =
     await get(`/timeline/lanes${query({ ...range, ...selection })}`);
+  const steps = { step: `${period.step}m`, frequent: "false" };
   const totals = omitted > 0 && !job
-    && await get(`/timeline${query({ ...range, step: `${period.step}m`, frequent: "false" })}`);
+    && await get(`/timeline${query({ ...range, ...filter, ...steps })}`);
   // The page of a job also says that its runs are no longer kept.
   const isShown = (lane) =>
     lane.problem || lane.runs.length > 0 || lane.due.length > 0 || (job && lane.complete_since);
@@ -246,7 +249,9 @@ function totalsRow({ steps, frequent_jobs: frequent }, scale) {
   const column = ({ at, counts }) => {
     const range = { since: at, until: isoTime(moment(at) + stepMs) };
     const isPast = moment(at) < scale.readAt;
-    const open = () => { location.hash = isPast ? `#/runs${query(range)}` : "#/upcoming"; };
+    const open = () => {
+      location.hash = isPast ? withFilter("runs", range) : withFilter("upcoming");
+    };
     const parts = counts.map(([state, number]) => `${number.toLocaleString("en")} ${state}`);
     let y = TOTALS_HEIGHT;
     return h("g.column", { key: at, onclick: open },

@@ -2,10 +2,12 @@
 
 import { get, getOptional, getRuns, query } from "../base/api.js";
 import { choices, form, h, input, joined } from "../base/dom.js";
+import { filterText, selectors } from "../base/filter.js";
 import { FAILED_STATES, OPEN_STATES, UNDONE_STATES, banner, isOpen } from "../base/states.js";
 import {
   count, jobLink, moment, options, ownZone, quote, runPath, sentence, short,
 } from "../base/text.js";
+import { filteredCommand } from "../parts/filter-box.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { background, draw } from "../shell/page.js";
 
@@ -30,7 +32,8 @@ const STATE_OPTIONS = { all: "", [FAILED_STATES]: " --failed", [OPEN_STATES]: " 
  * @returns {import("../shell/page.js").View}
  */
 export function runsView({ state = "all", before, job, node, since, until }) {
-  const filters = { state, job, node, since, until };
+  const q = filterText();
+  const filters = { state, q, job, node, since, until };
   const address = (changed) => `#/runs${query({ ...filters, ...changed })}`;
   // The group of the newest run on the page. Newer ones wait until the user asks for them.
   let newest = null;
@@ -41,14 +44,16 @@ export function runsView({ state = "all", before, job, node, since, until }) {
   const selection = options({ node, since, until }) + (STATE_OPTIONS[state] ?? options({ state }));
   const timezone = (since || until) && ownZone;
   const kinds = INCIDENT_KINDS.filter((kind) => state.split(",").includes(kind));
+  const shared = { job, since, timezone, ...selectors(q) };
   const incidents = background(() =>
-    getOptional(`/incidents${query({ state: INCIDENT_STATES, job, since, timezone })}`));
+    getOptional(`/incidents${query({ ...shared, state: INCIDENT_STATES })}`));
+  const command = filteredCommand(`bellwether runs${job ? ` ${quote(job)}` : ""}`) + selection;
   return {
     title: "Runs",
-    command: inOwnZone(`bellwether runs${job ? ` ${quote(job)}` : ""}${selection}`, since, until),
+    command: inOwnZone(command, since, until),
     isLive: ({ runs }) => runs.some(isOpen),
     load: () => getRuns(
-      `/executions${query({ ...filters, timezone, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
+      `/executions${query({ ...filters, ...shared, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
       .then((runs) => {
         if (kinds.length > 0) incidents.poll(INCIDENTS_MAX_AGE_MS);
         return { runs };
@@ -62,6 +67,7 @@ export function runsView({ state = "all", before, job, node, since, until }) {
       const waiting = runs.length - shown.length;
       return [
         form((values) => { location.hash = address(values); },
+          input("q", "Filter", q, { placeholder: "team=shop", autocapitalize: "none" }),
           input("job", "Job", job), input("node", "Node", node), periodFields(since, until),
           h("button", "Filter"),
           h("span", { "aria-live": "polite" }, waiting > 0 && h("button.main",

@@ -201,7 +201,7 @@ fn the_incident_of_one_node_is_acknowledged_on_the_page_of_its_job() {
     leader.post("/v1/jobs/backup/run?wait=20s", "").expect(200);
     let tab = open(&browser, fleet.follower(), "#/jobs/backup");
     tab.sees("Open incidents");
-    assert_eq!(tab.texts(".banner .tools button"), ["Rerun", "Acknowledge"]);
+    assert_eq!(tab.texts(".banner .tools button"), ["Rerun", "Acknowledge", "Silence"]);
     tab.click(".incidents", "Acknowledge on n2");
     tab.sees("This ends 1 incident.");
     tab.focus("dialog [name=reason]");
@@ -213,7 +213,7 @@ fn the_incident_of_one_node_is_acknowledged_on_the_page_of_its_job() {
     assert_eq!((&open[0]["node_name"], &open[1]), (&json!("n3"), &Value::Null));
     leader.post("/v1/members/n3/drain", "").expect(200);
     tab.sees("To let n3 run it again: bellwether node undrain n3");
-    assert_eq!(tab.texts(".banner .tools button"), ["Acknowledge"]);
+    assert_eq!(tab.texts(".banner .tools button"), ["Acknowledge", "Silence"]);
     tab.go("#/", "1 problem needs attention");
     assert_eq!(tab.texts("[aria-label='Actions for backup'] button"), ["Acknowledge", "Silence"]);
     tab.open_row("backup");

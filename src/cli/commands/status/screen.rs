@@ -1,6 +1,8 @@
 //! Fits `status` on one screen. Each part has a short form, and gets its whole one if there is
 //! room.
 
+use std::collections::BTreeSet;
+
 use bellwether_api::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
 
@@ -221,8 +223,8 @@ fn ended(cx: &Context<'_>, triage: &Triage) -> String {
     if triage.ended.is_empty() || cx.line.has("since") {
         return String::new();
     }
-    let jobs =
-        triage.ended.iter().map(|row| row.jobs().len()).sum::<usize>() + triage.omitted_ended;
+    let named = BTreeSet::from_iter(triage.ended.iter().flat_map(TriageRow::jobs));
+    let jobs = named.len() + triage.omitted_ended;
     format!(
         "Ended:   incidents of {}; see: bellwether status{} --since 24h\n",
         count_of_jobs(jobs),
