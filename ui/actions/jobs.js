@@ -104,7 +104,7 @@ export function actionOn(kind, names, then) {
 
 // The agent counts a duration from the start, and a time from now.
 function periodOf({ from = "", end = "" }) {
-  const key = /^(\d+(\.\d+)?[a-z]+)+$/.test(end.trim()) ? "for" : "until";
+  const key = /^([\d.]+[dhms])+$/.test(end.trim()) ? "for" : "until";
   return { from: from.trim() || undefined, [key]: end.trim() || undefined };
 }
 

@@ -58,7 +58,7 @@ pub(super) fn absent_nodes(view: &ApiView<'_>) -> Option<TriageRow> {
     Some(TriageRow { cause: "away, as expected".into(), ..of_nodes(view, "away", &nodes) })
 }
 
-/// When the last of these nodes is to be back: at the end of its drain, or else of its grace period.
+/// When the last of these nodes is to be back: at the end of its drain, or of its grace period.
 pub(super) fn end_of_absence(view: &ApiView<'_>, names: &[JsonStr<'_>]) -> Option<Wall> {
     let state = view.state;
     let names = BTreeSet::from_iter(names.iter().map(JsonStr::raw));
