@@ -46,7 +46,7 @@ export function runsView({ state = "all", before, job, node, since, until }) {
   const kinds = INCIDENT_KINDS.filter((kind) => state.split(",").includes(kind));
   const shared = { job, since, timezone, ...selectors(q) };
   const incidents = background(() =>
-    getOptional(`/incidents${query({ ...shared, state: INCIDENT_STATES })}`));
+    getOptional(`/incidents${query({ state: INCIDENT_STATES, ...shared })}`));
   const command = filteredCommand(`bellwether runs${job ? ` ${quote(job)}` : ""}`) + selection;
   return {
     title: "Runs",

@@ -118,8 +118,8 @@ fn an_acknowledgement_offers_a_silence_and_a_silence_takes_free_times() {
 
     for (from, end, wanted) in [("tomorrow 22:00", "45m", 45), ("tomorrow 22:00", "02:00", 240)] {
         agent.post("/v1/jobs/sync/unsilence", "").expect(200);
+        tab.go("#/runs", "sync");
         tab.go("#/jobs/sync", "Definition");
-        tab.wait("!document.querySelector('main').innerText.includes('Unsilence')");
         tab.click(".heading", "Silence");
         fill(&tab, "end", end);
         fill(&tab, "from", from);
