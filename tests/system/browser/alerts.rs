@@ -106,7 +106,7 @@ fn an_acknowledgement_offers_a_silence_and_a_silence_takes_free_times() {
     fill(&tab, "reason", "fix on Monday");
     fill(&tab, "end", "soon");
     tab.press("Enter");
-    tab.wait("document.querySelector('dialog .effect .broken') && !document.querySelector('[aria-busy]')");
+    tab.wait("document.querySelector('dialog form:not([aria-busy]) .effect .broken')");
     assert_eq!(agent.get("/v1/incidents").json()[0]["state"], "open", "half of it is not done");
     fill(&tab, "end", "2h30m");
     tab.press("Enter");

@@ -15,7 +15,8 @@ use crate::notify::serve;
 #[track_caller]
 fn check_plan(tab: &Tab<'_>, wanted: &[&str]) {
     let rows = "[...document.querySelectorAll('.plan tbody tr')].map((row) =>
-        [...row.cells].slice(1, 3).map((cell) => cell.innerText).join(' | ').replace(/\\s+/g, ' '))";
+        [...row.cells].slice(1, 3).map((cell) => cell.innerText).join(' | ')
+            .replace(/\\s+/g, ' '))";
     tab.wait(&format!("JSON.stringify({rows}) === {}", json!(json!(wanted).to_string())));
 }
 
@@ -31,7 +32,8 @@ fn a_planned_reboot_in_the_browser_sends_no_message() {
     let keys = json!({"command": command, "shell": true, "tags": {"node": "n4"}});
     add_job(fleet.leader(), "backup", keys);
     let child = json!({
-        "name": "upload", "parent_job": "backup", "command": command, "shell": true, "run_on": "any",
+        "name": "upload", "parent_job": "backup", "command": command, "shell": true,
+        "run_on": "any",
     });
     fleet.leader().post("/v1/jobs", child).expect(201);
 
