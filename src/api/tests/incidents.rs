@@ -226,3 +226,21 @@ fn a_callback_that_is_posted_again_after_its_success_has_run() {
         ("GET /v1/jobs/a/why", r#"200 | ~ "slug":"ran" | ~ stored again | ~ succeeded"#),
     ]);
 }
+
+#[test]
+fn a_rerun_of_a_missed_run_mends_the_skip_that_it_has_become() {
+    let mut world = world();
+    world.talk(&[(&hourly(""), "201")]);
+    let run = why::run(&mut world, 60, None);
+    let ending = Ending::decided(Missed, store::Reason::Unreachable, why::at(61));
+    pass(&mut world, 61);
+    world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
+    world.talk(&[("GET /v1/jobs/a/executions?state=all&fields=id", "200 | ~ -skip")]);
+    let (group, _) = rerun(&mut world, &format!("executions/{}-n1-1/rerun", run.group.0));
+    world.end(group, 1, Succeeded, b"");
+    pass(&mut world, 119);
+    world.talk(&[
+        ("GET /v1/jobs/a/outcomes?fields=outcome", r#"200 | = [{"outcome":"succeeded"}]"#),
+        ("GET /v1/jobs/a?fields=states", r#"200 | = {"states":[]}"#),
+    ]);
+}

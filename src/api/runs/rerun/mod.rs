@@ -73,16 +73,25 @@ pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
 
 /// Repeats the due time of an execution: on its node, and wherever else it lacks a success.
 pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
-    let (owner, original) = find_named(call, call.segment(0), call.segment(1))?;
+    let (owner, mut original) = find_named(call, call.segment(0), call.segment(1))?;
     let job = existing_job(call, call.segment(0))?;
     let at = original.due_time();
+    if let HistoryEntry::Skip(_, _, skip) = original
+        && skip.count > 1
+        && skip.parent.is_none()
+    {
+        let first = shown(skip.first);
+        let message = format!("this stands for the due times from {first} to {}", shown(at));
+        return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
+    }
+    // A rerun of the run itself would count as another due time, and leave the job late.
+    if let HistoryEntry::Run(run) = original
+        && let Some(skip) = dropped::skip_of(owner, &run)
+    {
+        original = skip;
+    }
     let due = match original {
         HistoryEntry::Run(run) => Some(dropped::due_time_of(owner, &run)),
-        HistoryEntry::Skip(_, _, skip) if skip.count > 1 && skip.parent.is_none() => {
-            let first = shown(skip.first);
-            let message = format!("this stands for the due times from {first} to {}", shown(at));
-            return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
-        }
         HistoryEntry::Skip(index, ..) => {
             let is_meant = |due: &DueTime<'_>| due.skip.is_some_and(|entry| entry.index == index);
             let named = after_parent(call.view.state, job).find(is_meant);
