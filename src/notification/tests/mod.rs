@@ -508,6 +508,20 @@ fn missed_due_times_have_a_reason() {
 }
 
 #[test]
+fn the_link_names_a_run_only_if_that_has_started() {
+    for (end, has_run) in [(FinalState::Missed, false), (FinalState::Lost, true)] {
+        let mut world = World::new();
+        world.settings.url = "http://cron.example.org".into();
+        let job = world.job(named("invoices"));
+        let run = world.run(job, "03:00", Some((end, b"")));
+        let json =
+            world.json(&[notification(job, NotificationKind::Missed, "03:31", Some(run))], 0);
+        let rest = json["url"].as_str().unwrap().split_once("/ui/#/jobs/invoices").unwrap().1;
+        assert_eq!(rest.starts_with("/runs/"), has_run, "{json}");
+    }
+}
+
+#[test]
 fn a_mail_has_the_output_and_what_to_do() {
     let mut world = World::new();
     world.settings.url = "http://cron.example.org".into();

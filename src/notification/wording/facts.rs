@@ -375,7 +375,13 @@ impl<'a> NotificationFacts<'a> {
         self.execution.map(|execution| execution_id(self.state, execution.id()))
     }
 
-    /// The same if the run has failed or was lost, and `context` says that it can be rerun.
+    /// The same unless the run was missed: the history soon turns that into a skip.
+    pub(crate) fn linked_run(&self) -> Option<String> {
+        let is_missed = self.ending().is_some_and(|ending| ending.end == FinalState::Missed);
+        if is_missed { None } else { self.execution_id() }
+    }
+
+    /// The ID of the run if it has failed or was lost, and `context` says that it can be rerun.
     pub(crate) fn rerun_id(&self, context: &MessageContext<'_>) -> Option<String> {
         let is_lost = self.alert == NotificationKind::Missed && self.is_lost();
         let is_undone = self.is_failing() || is_lost;

@@ -276,7 +276,7 @@ impl<'m> NotificationMessage<'m, '_> {
         }
         let job = facts.filter(|facts| facts.job.is_some());
         let job = job.map_or_else(String::new, |facts| {
-            let run = facts.execution_id();
+            let run = facts.linked_run();
             let run = run.map(|run| format!("/runs/{}", percent_encoded(&run)));
             format!("jobs/{}{}", percent_encoded(&facts.name), run.unwrap_or_default())
         });
