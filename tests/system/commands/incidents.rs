@@ -355,3 +355,20 @@ fn the_jobs_of_a_user_are_listed_disabled_and_removed() {
     assert_eq!(agent.unix().get("/v1/jobs?fields=name").json(), json!([{"name": "ann1"}]));
     check(&agent, &["job", "enable", "--user", "bob"], 1, &[], &["no job runs as \"bob\""]);
 }
+
+#[test]
+fn a_list_of_failed_runs_says_that_the_history_has_dropped_some() {
+    let agent = Agent::start();
+    for command in ["false", "true", "true"] {
+        let job = json!({"name": "a", "schedule": "@manually", "command": command, "keep": 1});
+        agent.post("/v1/jobs", job).expect(201);
+        agent.post("/v1/jobs/a/run?wait=20s", "").expect(200);
+    }
+    for line in ["runs --failed", "runs a --failed", "runs --failed --since 1h"] {
+        let text = crate::common::commands::command(&agent, line).1;
+        assert!(
+            text.contains("no longer kept; see: bellwether status --since 20"),
+            "{line}: {text}"
+        );
+    }
+}

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use bellwether_api::types::{
     Execution, ExecutionState, IncidentItem, IncidentKindName, SkippedCount,
 };
+use bellwether_base::time::Wall;
 use bellwether_core::run::last_line::SEARCHED_BYTES;
 use bellwether_cron as cron;
 use bellwether_cron::moment::{self, Direction};
@@ -13,6 +14,7 @@ use bellwether_job::fields::value::Word;
 use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;
 use crate::client::in_path;
+use crate::commands::common::incidents::ENDED_STATES;
 use crate::commands::common::selection::{check_selectors, narrowed, selector_words, user_to_send};
 use crate::commands::common::states::{reason_with_line, word_of_run};
 use crate::commands::common::times::with_times;
@@ -69,22 +71,28 @@ pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Says so if the incidents of `jobs`, or else of all, have failures that the list lacks.
 fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
-    let Some(text) = cx.line.option("since") else { return };
-    let Ok(since) = moment::parse(text, cx.now, cx.zone(), Direction::Past) else { return };
-    let time = cron::civil::format_in(since.at.second(), cx.zone());
+    let since = cx.line.option("since").and_then(|text| {
+        moment::parse(text, cx.now, cx.zone(), Direction::Past).ok().map(|since| since.at)
+    });
+    let shown = |at: Wall| cron::civil::format_in(at.second(), cx.zone());
     let user = in_path(cx.line.option("user").unwrap_or_default());
     let job = if let [only] = jobs { in_path(only) } else { String::new() };
-    let target = format!("/v1/incidents?since={}&user={user}&job={job}", in_path(&time));
-    let target = narrowed(cx, &target);
-    let is_lacking = |it: &IncidentItem| {
+    let period = match since {
+        Some(since) => format!("since={}", in_path(&shown(since))),
+        None => format!("state=open,{ENDED_STATES}"),
+    };
+    let target = narrowed(cx, &format!("/v1/incidents?{period}&user={user}&job={job}"));
+    // An older server has no incidents.
+    let mut lacking = cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default();
+    lacking.retain(|it| {
         it.first_execution_dropped
             && !it.kind.is(IncidentKindName::Missed)
-            && it.scheduled_for.max(it.since) >= since.at
+            && Some(it.scheduled_for.max(it.since)) >= since
             && (jobs.is_empty() || jobs.iter().any(|name| name == it.job_name.raw()))
-    };
-    // An older server has no incidents.
-    if cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default().iter().any(is_lacking) {
+    });
+    if let Some(first) = lacking.iter().map(|it| it.since).min() {
         let status = format!("bellwether status{}", selector_words(cx));
+        let time = shown(since.unwrap_or(first));
         log::warn!("some failed runs are no longer kept; see: {status} --since {time}");
     }
 }
