@@ -79,7 +79,7 @@ impl UpcomingQuery {
 
     /// Whether a plan may have `child` after its parent.
     fn follows(&self, child: &Job) -> bool {
-        !child.facts.disabled && self.scope.permits(child)
+        (!child.facts.disabled || child.disabled_until().is_some()) && self.scope.permits(child)
     }
 }
 
@@ -87,7 +87,7 @@ impl UpcomingQuery {
 struct Branch<'a> {
     jobs: Vec<&'a Job>,
     depth: usize,
-    drain_above: Option<Stop>,
+    stops_above: Vec<Stop>,
     is_wanted: bool,
 }
 
@@ -101,19 +101,19 @@ pub(super) fn of<'a>(
 ) -> JobPlan {
     let state = view.state;
     let mut plan = JobPlan::default();
-    let mut unread = vec![Branch { jobs, depth: 0, drain_above: None, is_wanted: false }];
+    let mut unread = vec![Branch { jobs, depth: 0, stops_above: Vec::new(), is_wanted: false }];
     while plan.steps.len() < STEPS_MAX
-        && let Some(Branch { jobs, depth, drain_above, is_wanted }) = unread.pop()
+        && let Some(Branch { jobs, depth, stops_above, is_wanted }) = unread.pop()
     {
         let placement = Placement::of_all(state, &jobs);
         budget.spend(8 + 2 * jobs.len());
         budget.scan_entries(2 * state.members().len());
         let mut step = step_of(state, &jobs, &placement);
-        let own = placement.drain(state);
-        let drain_below =
-            drain_above.clone().or_else(|| inherited(own.as_ref()?, step.job_name.raw()));
+        let own = Vec::from_iter(disabling(&jobs).into_iter().chain(placement.drain(state)));
+        let mut stops_below = stops_above.clone();
+        stops_below.extend(own.iter().filter_map(|stop| inherited(stop, step.job_name.raw())));
         step.depth = depth;
-        step.stops = [pause(state), drain_above, own].into_iter().flatten().collect();
+        step.stops = pause(state).into_iter().chain(stops_above).chain(own).collect();
         plan.steps.push(step);
 
         let is_wanted = is_wanted || jobs.iter().any(|job| query.wants(state, job, budget));
@@ -127,8 +127,8 @@ pub(super) fn of<'a>(
         }
         plan.more |= children.next().is_some();
         for jobs in by_group(state, shown).into_iter().rev() {
-            let drain_above = drain_below.clone();
-            unread.push(Branch { jobs, depth: depth + 1, drain_above, is_wanted });
+            let stops_above = stops_below.clone();
+            unread.push(Branch { jobs, depth: depth + 1, stops_above, is_wanted });
         }
     }
     plan.more |= !unread.is_empty();
@@ -161,6 +161,20 @@ fn pause(state: &State) -> Option<Stop> {
         state: "paused".into(),
         reason: "the cluster is paused".into(),
         effect: "its due times are not caught up, unless it is ephemeral".into(),
+        partial: false,
+    })
+}
+
+/// The suspension that all `jobs` have, until the first of them is enabled.
+fn disabling(jobs: &[&Job]) -> Option<Stop> {
+    if jobs.iter().any(|job| !job.facts.disabled) {
+        return None;
+    }
+    Some(Stop {
+        until: jobs.iter().filter_map(|job| job.disabled_until()).min().map(Second::wall),
+        state: "disabled".into(),
+        reason: format!("{} is disabled", jobs.first()?.name).into(),
+        effect: "its due times are not caught up".into(),
         partial: false,
     })
 }

@@ -112,6 +112,9 @@ fn a_plan_shows_what_a_drain_or_a_pause_stops() {
     check_plans(&mut world, "node=w3&q=logs", &["logs.w3 1/1 w3 drained"]);
     let groups = world.body("GET /v1/jobs?grouped&q=logs&fields=group", 200);
     assert_eq!(groups[0]["group"]["drain"]["reason"], "w3 is drained");
+    world.body("POST /v1/jobs/mail/disable\n\n{\"for\":\"10m\"}", 200);
+    check_plans(&mut world, "q=mail", &["dump 1/1 w2", ">mail 1/13 n1 disabled"]);
+    world.talk(&[("POST /v1/jobs/mail/enable", "200")]);
     world.talk(&[("POST /v1/pause", "200"), ("GET /v1/upcoming", "200 | = []")]);
     check_plans(&mut world, "q=mail", &["dump 1/1 w2 paused", ">mail 1/13 n1 paused"]);
     assert_eq!(world.body("GET /v1/upcoming?plan", 200)[0]["count"], 1);

@@ -40,9 +40,9 @@ json_struct! {
         pub stops: Vec<Stop>,
     }
 
-    /// A pause or a drain that keeps a job from running, on all or some of its nodes.
+    /// A suspension or a drain that keeps a job from running, on all or some of its nodes.
     pub struct Stop {
-        /// paused or drained.
+        /// paused, disabled or drained.
         pub state: JsonStr<'static>,
         /// The cause, as a clause.
         pub reason: JsonStr<'static>,

@@ -130,14 +130,14 @@ pub(super) fn stops_next_run(view: &ApiView<'_>, stop: &Stop, job: &Job) -> bool
     }
 }
 
-/// What the `drain` of the job `parent` means for the jobs after it. They do not wait for a node
+/// What a `stop` of the job `parent` means for the jobs after it. They do not wait for a node
 /// that is drained without an end, if the parent has others.
-pub(crate) fn inherited(drain: &Stop, parent: &str) -> Option<Stop> {
-    if drain.partial && drain.until.is_none() {
+pub(crate) fn inherited(stop: &Stop, parent: &str) -> Option<Stop> {
+    if stop.partial && stop.until.is_none() {
         return None;
     }
     let effect = format!("it waits for a success of {parent}").into();
-    Some(Stop { effect, partial: false, ..drain.clone() })
+    Some(Stop { effect, partial: false, ..stop.clone() })
 }
 
 /// The parent of `job`, and the jobs above that.
