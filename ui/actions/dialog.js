@@ -25,6 +25,8 @@ import { commit, preview } from "./requests.js";
 
 /** How soon a dry run is repeated after a refusal that may pass. */
 const AGAIN_MS = 2_000;
+/** The pause in the typing after which the effect is shown anew. */
+const TYPING_MS = 600;
 const PASSING = [0, 409, 502, 503, 504];
 /** A message counts more successes than these. */
 const REPORTED_MAX = 5;
@@ -86,7 +88,11 @@ class Confirmation {
     this.form = form(() => this.submit(), fields?.(), this.effect, this.error,
       h("div.tools", this.confirm, cancel));
     this.form.onchange = () => this.tryOut();
-    this.form.oninput = () => drafts.set(title, this.values());
+    this.form.oninput = () => {
+      drafts.set(title, this.values());
+      clearTimeout(this.timer);
+      this.timer = setTimeout(() => this.dialog.open && this.tryOut(), TYPING_MS);
+    };
     this.form.onkeydown = (event) => this.press(event);
     this.dialog = h("dialog", { "aria-label": title, onclose: () => this.dialog.remove() },
       h("h2", title), text && h("p.off", text), this.form);

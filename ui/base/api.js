@@ -140,12 +140,13 @@ export function brokenOff() {
 export const path = (...parts) => parts.map((part) => `/${encodeURIComponent(part)}`).join("");
 
 /**
- * The query of a URL with these parameters. Empty ones are left out.
+ * The query of a URL with these parameters. Empty ones are left out, and a list repeats its key.
  * @param {object} parameters
  * @returns {string}
  */
 export function query(parameters) {
-  const given = Object.entries(parameters).filter(([, value]) => value);
+  const given = Object.entries(parameters)
+    .flatMap(([key, values]) => [values].flat().filter(Boolean).map((value) => [key, value]));
   return given.length ? `?${new URLSearchParams(given)}` : "";
 }
 

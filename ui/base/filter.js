@@ -4,7 +4,7 @@ import { parameters } from "./address.js";
 import { query } from "./api.js";
 
 const FILTERED_VIEW = /^(#\/?(jobs|runs|upcoming)?(\?|$)|$)/;
-const SELECTOR = /(tags\.)?([^\s=]+)=("[^"]+"|\S+)/g;
+const SELECTOR = /(tags\.)?("[^"]+"|[^\s=]+)=("[^"]+"|\S+)/g;
 
 // The selectors of the last view that had a filter.
 let carried = "";
@@ -20,8 +20,7 @@ export function filterText() {
   for (const [name, value] of Object.entries(others)) {
     const [, kind, key] = name.match(/^(metadata|tags)\[(.*)\]$/) ?? [];
     if (!kind || !value) continue;
-    const prefix = kind === "tags" ? "tags." : "";
-    words.push(/\s/.test(value) ? `${prefix}${key}="${value}"` : `${prefix}${key}=${value}`);
+    words.push(`${kind === "tags" ? "tags." : ""}${quoted(key)}=${quoted(value)}`);
   }
   const text = words.join(" ").trim();
   carried = (text.match(SELECTOR) ?? []).join(" ");
@@ -41,12 +40,14 @@ export function carriedText() {
 /**
  * The parameters of the API for a filter.
  * @param {string} [text]
- * @returns {Object<string, string>}
+ * @returns {Object<string, string | string[]>}
  */
 export function selectors(text = filterText()) {
   const labels = {};
   const rest = text.replace(SELECTOR, (_, isTag, key, value) => {
-    labels[`${isTag ? "tags" : "metadata"}[${key}]`] = unquoted(value);
+    const name = `${isTag ? "tags" : "metadata"}[${unquoted(key)}]`;
+    // With only the last value of a key, the problems of the others would seem to be none.
+    labels[name] = [...labels[name] ?? [], unquoted(value)];
     return "";
   });
   return { q: rest.trim(), ...labels };
@@ -58,7 +59,7 @@ export function selectors(text = filterText()) {
  * @returns {string[]}
  */
 export const selectorWords = (text = filterText()) => [...text.matchAll(SELECTOR)]
-  .map(([, prefix = "", key, value]) => `${prefix}${key}=${unquoted(value)}`);
+  .map(([, prefix = "", key, value]) => `${prefix}${unquoted(key)}=${unquoted(value)}`);
 
 /**
  * The address of a view with the same filter.
@@ -68,4 +69,5 @@ export const selectorWords = (text = filterText()) => [...text.matchAll(SELECTOR
  */
 export const withFilter = (view, more) => `#/${view}${query({ q: filterText(), ...more })}`;
 
+const quoted = (text) => (/[\s=]/.test(text) ? `"${text}"` : text);
 const unquoted = (value) => value.replace(/^"(.+)"$/, "$1");

@@ -12,7 +12,7 @@ const CHILDREN_SHOWN = 20;
  * @returns {import("../base/dom.js").Child}
  */
 export const scheduleOf = (job) => (job.parent_job
-  ? ["after ", h("a", { href: `#${path("jobs", job.parent_job)}` }, job.parent_job)]
+  ? ["after ", h("a.listed", { href: `#${path("jobs", job.parent_job)}` }, job.parent_job)]
   : job.schedule_text?.split(", counted")[0]);
 
 /**

@@ -71,7 +71,7 @@ export function statusBanners(job, shownRun) {
  */
 export function listedStates(job) {
   const states = shownStates(job);
-  if (job.drain) states.push({ state: "drained", reason: stopText(job.drain) });
+  if (job.drain) states.push(drainState(job.drain));
   for (const { message, since } of job.standing_problems ?? []) {
     states.push({ state: "misconfigured", reason: message, since });
   }
@@ -79,6 +79,15 @@ export function listedStates(job) {
   // A job from a backup has a status, but no history.
   return [job.last_outcome || job.status ? { state: "fine" } : NOT_RUN];
 }
+
+/**
+ * The state in a list of a job or a group whose next run a drain stops.
+ * @param {object} drain
+ * @returns {{state: string, text: string, reason: string}}
+ */
+export const drainState = (drain) => ({
+  state: "drained", text: drain.partial ? "drained in part" : "drained", reason: stopText(drain),
+});
 
 /** The state of a job that has neither a problem nor a run. */
 export const NOT_RUN = { state: "idle", text: "not run yet" };
@@ -117,12 +126,12 @@ function stateBanner(job, one, next, shownRun) {
       && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run")),
     isWorst && job.note && h("p.note", h("b", "Note: "), withLinks(job.note)),
     one === states.find(isIncident) && remedyLines(job.remedies),
-    (isWorst || isIncident(one)) && h("div.tools", buttonsOf(job, one, isWorst)));
+    (isWorst || isIncident(one)) && h("div.tools", buttonsOf(job, one, isWorst, shownRun)));
 }
 
-function buttonsOf(job, one, isWorst) {
+function buttonsOf(job, one, isWorst, shownRun) {
   const label = one.state === "missed" ? `Rerun ${count(one.count ?? 1, "due time")}` : "Rerun";
-  const attributes = isWorst && { class: "main" };
+  const attributes = { class: isWorst && "main", "data-key": shownRun && "r" };
   return [
     isWorst && nodeRemedies(one, job),
     canRerun(job, one) && rerunUndoneButton(job, { label, isLight: !job.silence, attributes }),

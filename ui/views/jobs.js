@@ -13,7 +13,7 @@ import {
   brief, cityOf, count, jobLink, options, ownZone, quote, span, stopText, time, zoneOf,
 } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
-import { NOT_RUN, listedStates } from "../parts/job-status.js";
+import { NOT_RUN, drainState, listedStates } from "../parts/job-status.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
 import { OUTPUTS_MAX, runAddress, stateLine } from "../parts/problems.js";
@@ -213,12 +213,12 @@ function groupRow(job, outputs) {
   const { group } = job;
   const [worst] = group.parts;
   let shown = worst;
-  if (worst.state === "fine" && group.drain) shown = group.drain;
+  if (worst.state === "fine" && group.drain) shown = drainState(group.drain);
   else if (hasNotRun(job)) shown = NOT_RUN;
   const cells = [
     [selectBox(job), clipped(mark(shown.state, shown.text),
       worst.silenced_until && stateIcon("silenced"),
-      group.drain && shown !== group.drain && stateIcon("drained"))],
+      group.drain && shown === worst && stateIcon("drained"))],
     clipped(splitName(groupLink(group.name)), " ", h("small", group.file)),
     clipped(scheduleOfGroup(group, job)),
     brief(job.next_run),

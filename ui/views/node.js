@@ -1,9 +1,9 @@
-// One node: its state, its next due times, its jobs and its last runs.
+// One node: its state, its open runs, its next due times, its jobs and its last runs.
 
 import { drainButton } from "../actions/cluster.js";
 import { get, getOptional, getRuns, query } from "../base/api.js";
 import { card, facts, h, table } from "../base/dom.js";
-import { banner, isOpen, mark } from "../base/states.js";
+import { OPEN_STATES, banner, mark } from "../base/states.js";
 import { count, jobLink, quote, time } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
 import { listedStates } from "../parts/job-status.js";
@@ -13,6 +13,7 @@ import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 
 const JOBS_SHOWN = 20;
 const RUNS_SHOWN = 10;
+const OPEN_RUNS_SHOWN = 20;
 const JOB_FIELDS = "name,parent_job,status,states,last_outcome,next_run,timezone,zone,"
   + "schedule_text,standing_problems,drain";
 
@@ -22,35 +23,38 @@ const JOB_FIELDS = "name,parent_job,status,states,last_outcome,next_run,timezone
  */
 export function nodeView(name) {
   const plan = planCard(name);
+  const runsPath = (state, end) =>
+    `/executions${query({ node: name, state, _end: end })}&${RUN_FIELDS}`;
   return {
     title: name,
     parents: [["Cluster", "#/nodes"]],
     command: `bellwether runs --node ${quote(name)}`,
-    isLive: ({ runs }) => runs.some(isOpen),
+    isLive: ({ open }) => open?.length > 0,
     async load() {
       const jobsPath = `/jobs${query({ node: name, grouped: true, _end: JOBS_SHOWN })}`;
-      const runsPath = `/executions${query({ node: name, state: "all", _end: RUNS_SHOWN })}`;
-      const [members, voters, jobs, runs] = await Promise.all([
+      const [members, voters, jobs, runs, open] = await Promise.all([
         get("/members?cluster&_sort=Name"),
         getOptional("/voters"),
         // A leader of version 0.5 refuses the key drain. It would ignore the node.
         getOptional(`${jobsPath}&fields=${JOB_FIELDS}`),
-        getRuns(`${runsPath}&${RUN_FIELDS}`),
+        getRuns(runsPath("all", RUNS_SHOWN)),
+        getOptional(runsPath(OPEN_STATES, OPEN_RUNS_SHOWN), getRuns),
       ]);
       if (jobs) plan.poll();
       // A node that has left keeps its name, even if another one has taken it.
       const named = members.filter((member) => member.Name === name);
       const node = named.find((member) => member.statusText !== "left") ?? named[0];
-      return { node, voters, jobs, runs };
+      return { node, voters, jobs, runs, open };
     },
     tools: ({ node, voters }) => node && [
       node.drained && node.statusText !== "left" && drainButton(name, "Change the end"),
       nodeButtons(node, voters),
     ],
-    render: ({ node, voters, jobs, runs }) => [
+    render: ({ node, voters, jobs, runs, open }) => [
       node ? h("div.card", { key: "facts" }, facts(nodeFacts(node, voters), "figures"),
         facts([["Tags", tagsOf(node)]]))
         : banner("warning", h("b", "The cluster has no node of this name.")),
+      node && open && openCard(name, open),
       node && jobs && [plan.render(), jobCard(name, jobs)],
       card("Last runs", h("a", { href: `#/runs${query({ node: name })}` }, "All runs"),
         runs.length ? runTable(runs) : h("p.empty", "There are no runs.")),
@@ -66,6 +70,12 @@ const nodeFacts = (node, voters) => [
   ["Last seen", time(node.last_seen)],
   ["Version", node.version],
 ];
+
+// Whoever is to reboot the host waits for this list to be empty.
+const openCard = (node, runs) => card("Open runs",
+  runs.length === OPEN_RUNS_SHOWN
+    && h("a", { href: `#/runs${query({ node, state: OPEN_STATES })}` }, "All open runs"),
+  runs.length ? runTable(runs) : h("p.empty", "No run is open on this node."));
 
 const jobCard = (node, jobs) => card("Jobs that it may run",
   jobs.total > 0 && h("a", { href: `#/jobs${query({ node })}` },

@@ -40,36 +40,33 @@ export function runView(name, id) {
     title: `Run ${id}`,
     parents: [["Jobs", "#/jobs"], [name, `#${path("jobs", name)}`]],
     command: `bellwether output ${id}`,
-    isLive: ({ run }) => isOpen(run),
+    isLive: ({ run }) => run && isOpen(run),
     async load() {
-      const [run, history, job] = await Promise.all([
-        get(runAddress(name, id)), readHistoryAround(name, id),
-        getOptional(`${path("jobs", name)}?masked`),
-      ]);
-      const hasStatus = job && isUndone(run);
-      const isKnown = origin && origin.version === run.job_version;
+      const data = await readRun(name, id);
+      const { run, job } = data;
+      const hasStatus = job && (!run || isUndone(run));
+      const isKnown = !run || (origin && origin.version === run.job_version);
       const [found, status] = await Promise.all([
-        isKnown ? origin : readOrigin(run, job), hasStatus && readStatus(name), output.follow(run),
+        isKnown ? origin : readOrigin(run, job), hasStatus && readStatus(name),
+        run && output.follow(run),
       ]);
       origin = found;
       if (hasStatus) versions.poll(job);
-      const { resolution } = history.find((other) => other.id === id) ?? {};
-      return {
-        run: { usual_ms: history[0]?.usual_ms, resolution, ...run },
-        history, job: job && { ...job, ...status }, definition: origin.definition,
-      };
+      return { ...data, job: job && { ...job, ...status }, definition: origin?.definition };
     },
-    tools: ({ run, history, job }) => [
-      job && canRerun(run) && rerunButton(job, run,
-        { class: isUndone(run) && !run.resolution && !offersRerun(job) && "main", "data-key": "r" },
-        offersRerun(job) ? "Rerun this run" : "Rerun"),
+    tools: ({ run, history, job }) => run && [
+      job && canRerun(run) && ownRerunButton(job, run),
       killButton(run, job ?? undefined),
       forgetButton(run, job ?? undefined),
       job && !run.node_name && explainLink(run),
       neighbours(run, history),
     ],
-    lead: ({ run, job }) => [outcomeBanner(run), job?.states && jobNow(job, run, versions)],
+    lead: ({ run, job, absence }) => [
+      run ? outcomeBanner(run) : banner("warning", sentence(absence)),
+      job?.states && jobNow(job, run, versions),
+    ],
     render({ run, history, job, definition }) {
+      if (!run) return [];
       const siblings = history.filter(({ group }) => group === run.group);
       return [
         h("div.card", { key: "facts" }, facts(runFacts(run), "figures"),
@@ -81,6 +78,29 @@ export function runView(name, id) {
       ];
     },
   };
+}
+
+// The link in an alert outlives its run, and must still lead to the job.
+async function readRun(name, id) {
+  const [{ run, failure }, history, job] = await Promise.all([
+    get(runAddress(name, id)).then((run) => ({ run }), (failure) => ({ failure })),
+    readHistoryAround(name, id),
+    getOptional(`${path("jobs", name)}?masked`),
+  ]);
+  if (failure?.status === 404 && job) return { job, absence: failure.message };
+  if (failure) throw failure;
+  const { resolution } = history.find((other) => other.id === id) ?? {};
+  return { run: { usual_ms: history[0]?.usual_ms, resolution, ...run }, history, job };
+}
+
+// The banner of the job has the button for the run that its problem names.
+function ownRerunButton(job, run) {
+  if (!offersRerun(job)) {
+    const isMain = isUndone(run) && !run.resolution;
+    return rerunButton(job, run, { class: isMain && "main", "data-key": "r" });
+  }
+  const isNamed = job.states.some((state) => state.execution_id === run.id);
+  return !isNamed && rerunButton(job, run, {}, "Rerun this run");
 }
 
 const isUndone = (run) =>
@@ -96,7 +116,7 @@ function outcomeBanner(run) {
 
 // The banner of a problem has the note.
 const jobNow = (job, run, versions) => h("section.job-now", h("h2", "The job now"),
-  statusBanners(job, run.id),
+  statusBanners(job, run?.id),
   job.note && !job.states.some(isProblem) && h("p.note", h("b", "Note: "), withLinks(job.note)),
   versions.lastEdit(job));
 

@@ -56,7 +56,7 @@ export function runsView({ state = "all", before, job, node, since, until }) {
       `/executions${query({ ...filters, ...shared, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
       .then((runs) => {
         if (kinds.length > 0) incidents.poll(INCIDENTS_MAX_AGE_MS);
-        return { runs };
+        return !runs.length && q ? explainEmptiness(q) : { runs };
       }, (failure) => explainMistake(failure, job)),
     tools: () => choices("States", STATES.map(([label, value]) =>
       [label, address({ state: value }), value === state])),
@@ -133,6 +133,12 @@ function droppedIncident(incident) {
   return h("p.cause", jobLink(name), ` ${incident.kind}, ${when} ${short(last)}: `,
     incident.reason, ". ", id && h("a", { href: runPath({ job_name: name, id }) },
       incident.count > 1 ? "Show the last run" : "Show the run"));
+}
+
+// A mistyped filter must not look like a night without failures.
+async function explainEmptiness(filter) {
+  const jobs = await get(`/jobs${query({ ...selectors(filter), fields: "name", _end: 1 })}`);
+  return { runs: [], mistake: !jobs.length && `no job has ${filter}`, similar: [] };
 }
 
 // A mistake in a filter is shown below its field, where it can be corrected.

@@ -58,6 +58,20 @@ fn the_link_of_an_alert_leads_to_a_rollback_and_a_rerun_on_a_phone() {
 }
 
 #[test]
+fn the_link_to_a_run_that_is_gone_leads_to_the_state_of_its_job() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "sync", json!({"command": "false", "keep": 1}));
+    let links = [(); 3].map(|()| run_to_end(&agent, "sync"));
+    let tab = open(&browser, &agent, &links[0]);
+    tab.sees("is no longer kept");
+    assert_eq!(tab.texts(".job-now button"), ["Rerun", "Acknowledge", "Silence"]);
+    tab.click(".job-now", "Show the run");
+    tab.sees("Exit code");
+    assert_eq!(tab.eval("location.hash"), links[2]);
+}
+
+#[test]
 fn a_phone_shows_the_state_of_a_job_before_its_buttons_and_run_asks_first() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
@@ -123,7 +137,6 @@ fn an_acknowledgement_offers_a_silence_and_a_silence_takes_free_times() {
         tab.click(".heading", "Silence");
         fill(&tab, "end", end);
         fill(&tab, "from", from);
-        tab.press("Tab");
         tab.sees("It will be silenced from ");
         tab.confirm("Silence");
         let planned = &job()["planned_silences"][0];

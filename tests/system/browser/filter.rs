@@ -80,4 +80,8 @@ fn a_filter_that_takes_no_job_is_no_all_clear() {
     tab.sees("No job matches");
     assert!(!tab.text().contains("attention") && !tab.text().contains("no jobs yet"));
     assert_eq!(tab.eval("document.title"), "(?) Now · bellwether");
+    add_job(&agent, "ledger", json!({"command": "true", "metadata": {"team": "pay"}}));
+    tab.go("#/?q=team%3Dshop+team%3Dpay", "No job matches");
+    tab.go("#/runs?state=failed&q=team%3Dshpo", "No job has team=shpo.");
+    tab.go("#/runs?state=failed&q=team%3Dpay", "No matching runs");
 }

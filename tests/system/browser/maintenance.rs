@@ -37,14 +37,24 @@ fn a_planned_reboot_in_the_browser_sends_no_message() {
     });
     fleet.leader().post("/v1/jobs", child).expect(201);
 
+    let gate = fleet.servers[0].home().join("gate");
+    let waits = format!("until [ -e {} ]; do sleep 0.1; done", gate.display());
+    let keys = json!({"command": waits, "shell": true, "tags": {"node": "n4"}});
+    add_job(fleet.leader(), "slow", keys);
+    fleet.leader().post("/v1/jobs/slow/run", "").expect(200);
+
     let tab = open(&browser, fleet.follower(), "#/nodes");
     tab.click("main", "n4");
     tab.sees("Jobs that it may run");
+    tab.sees("running");
     tab.click(".heading", "Drain");
-    tab.sees("The runs of backup will be caught up there after the drain");
+    tab.sees("The runs of backup, slow will be caught up there after the drain");
     inspect(&tab, "drain");
     tab.confirm("Drain");
     tab.sees("drain ends in 1 h");
+    assert!(!tab.text().contains("No run is open"), "{}", tab.text());
+    fs::write(gate, "").expect("room");
+    tab.sees("No run is open on this node");
     tab.go("#/", "n4 is drained until ");
     tab.sees("1 node drained");
 
@@ -116,7 +126,7 @@ fn a_forgotten_drain_and_a_pause_are_on_each_job_and_run_that_they_stop() {
     check_plan(&tab, &[&backup, &upload, "logs On fewer hosts: n4 is drained | n4 and n5"]);
     assert!(!tab.text().contains("healthy"));
     tab.go("#/jobs", "n4 is drained");
-    assert_eq!(tab.texts(".jobs td .state"), ["drained"; 3]);
+    assert_eq!(tab.texts(".jobs td .state"), ["drained", "drained in part", "drained"]);
     tab.go("#/jobs/backup", "Its next run is stopped: n4 is drained. It misses");
     assert!(!tab.text().contains("The next run is"), "{}", tab.text());
     inspect(&tab, "job-drained");
