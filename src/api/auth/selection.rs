@@ -12,6 +12,9 @@ pub(crate) struct Selection {
     text: Option<String>,
     metadata: Vec<(String, String)>,
     tags: Vec<(String, String)>,
+    /// A piece of JSON that the stored definition of each selected job has. Searching for that is
+    /// much faster than reading the definition.
+    piece: Option<String>,
 }
 
 impl Selection {
@@ -20,7 +23,14 @@ impl Selection {
         metadata: &[(&str, &str)],
         tags: &[(&str, &str)],
     ) -> Self {
-        Self { text: text.map(str::to_lowercase), metadata: owned(metadata), tags: owned(tags) }
+        let mut pairs = metadata.iter().chain(tags);
+        let plain = pairs.find(|(key, value)| needs_no_escape(key) && needs_no_escape(value));
+        Self {
+            text: text.map(str::to_lowercase),
+            metadata: owned(metadata),
+            tags: owned(tags),
+            piece: plain.map(|(key, value)| format!(r#""{key}":"{value}""#)),
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -28,6 +38,11 @@ impl Selection {
     }
 
     pub(crate) fn contains(&self, job: &Job) -> bool {
+        if let Some(piece) = &self.piece
+            && str::from_utf8(&job.spec).is_ok_and(|spec| !spec.contains(piece))
+        {
+            return false;
+        }
         let mut spec = SpecReader::new(&job.spec);
         if let Some(text) = &self.text
             && !job.name.to_lowercase().contains(text)
@@ -43,6 +58,10 @@ impl Selection {
     pub(crate) fn charge(&self, budget: &mut Budget) {
         budget.scan_entries(self.metadata.len() + self.tags.len());
     }
+}
+
+fn needs_no_escape(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
 }
 
 fn owned(pairs: &[(&str, &str)]) -> Vec<(String, String)> {

@@ -24,7 +24,7 @@ fn two_teams() -> World {
     let mut world = world();
     for (name, keys) in [
         ("cart", r#""metadata":{"team":"shop","tier":"1"},"tags":{"role":"web"}"#),
-        ("ledger", r#""metadata":{"team":"pay","tier":"1"},"displayname":"Books""#),
+        ("ledger", r#""metadata":{"team":"pay","tier":"1","a\"b":"é<"},"displayname":"Books""#),
     ] {
         world.body(&define(name, &format!(r#""schedule":"0 3 * * *",{keys}"#)), 201);
         exit(&mut world, name, 1, 1);
@@ -56,12 +56,14 @@ fn check(world: &mut World, selector: &str, wanted: &[&str]) {
 #[test]
 fn each_list_selects_the_same_jobs_as_the_list_of_jobs() {
     let mut world = two_teams();
-    let rows: [(&str, &[&str]); 9] = [
+    let rows: [(&str, &[&str]); 11] = [
         ("", &["cart", "ledger"]),
         ("metadata[team]=shop", &["cart"]),
         ("metadata[tier]=1", &["cart", "ledger"]),
         ("metadata[tier]=1&metadata[team]=pay", &["ledger"]),
         ("metadata[team]=shpo", &[]),
+        ("metadata[a%22b]=%C3%A9%3C", &["ledger"]),
+        ("metadata[role]=web", &[]),
         ("tags[role]=web", &["cart"]),
         ("q=CAR", &["cart"]),
         ("q=book", &["ledger"]),
