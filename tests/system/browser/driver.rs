@@ -341,10 +341,10 @@ impl Tab<'_> {
         self.click_on(&format!("document.querySelector('[aria-label=\"Details of {name}\"]')"));
     }
 
-    /// Presses a button of the dialog once that is enabled, and waits until the dialog closes.
+    /// Presses a button of the dialog once that takes a click, and waits until the dialog closes.
     #[track_caller]
     pub(crate) fn confirm(&self, text: &str) {
-        self.wait("document.querySelector('dialog[open]:not(:has(:disabled))')");
+        self.wait("document.querySelector('dialog[open]:not(:has(:disabled, [aria-busy]))')");
         self.click("dialog[open]", text);
         self.wait("!document.querySelector('dialog[open]')");
     }
