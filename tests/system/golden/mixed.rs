@@ -71,8 +71,13 @@ impl Cluster {
             let builder = net.node(agent, number, &key);
             let expects = ["--bootstrap-expect", "3"].into_iter().filter(|_| number <= 3);
             cluster.agents.push(builder.args(expects).launch());
+            // A released leader may take 20 seconds to notice a node that came during the founding.
+            if number >= 3 {
+                for agent in &mut cluster.agents {
+                    agent.wait_until_ready_again();
+                }
+            }
         }
-        cluster.agents.iter_mut().for_each(Agent::wait_until_ready_again);
         cluster
     }
 
