@@ -12,9 +12,6 @@ pub(crate) struct Selection {
     text: Option<String>,
     metadata: Vec<(String, String)>,
     tags: Vec<(String, String)>,
-    /// A piece of JSON that the stored definition of each selected job has. Searching for that is
-    /// much faster than reading the definition.
-    piece: Option<String>,
 }
 
 impl Selection {
@@ -23,14 +20,7 @@ impl Selection {
         metadata: &[(&str, &str)],
         tags: &[(&str, &str)],
     ) -> Self {
-        let mut pairs = metadata.iter().chain(tags);
-        let plain = pairs.find(|(key, value)| needs_no_escape(key) && needs_no_escape(value));
-        Self {
-            text: text.map(str::to_lowercase),
-            metadata: owned(metadata),
-            tags: owned(tags),
-            piece: plain.map(|(key, value)| format!(r#""{key}":"{value}""#)),
-        }
+        Self { text: text.map(str::to_lowercase), metadata: owned(metadata), tags: owned(tags) }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -38,11 +28,6 @@ impl Selection {
     }
 
     pub(crate) fn contains(&self, job: &Job) -> bool {
-        if let Some(piece) = &self.piece
-            && str::from_utf8(&job.spec).is_ok_and(|spec| !spec.contains(piece))
-        {
-            return false;
-        }
         let mut spec = SpecReader::new(&job.spec);
         if let Some(text) = &self.text
             && !job.name.to_lowercase().contains(text)
@@ -58,10 +43,6 @@ impl Selection {
     pub(crate) fn charge(&self, budget: &mut Budget) {
         budget.scan_entries(self.metadata.len() + self.tags.len());
     }
-}
-
-fn needs_no_escape(text: &str) -> bool {
-    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
 }
 
 fn owned(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
