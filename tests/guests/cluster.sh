@@ -6,6 +6,8 @@
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
+# shellcheck source=tests/guests/callbacks-common.sh
+. ./callbacks-common.sh
 all='n1 n2 n3 n4'
 
 # on NODE COMMAND: as an administrator who has sudo(8). The connection is kept, because a login
@@ -123,6 +125,7 @@ upgrade() {
     job long '"schedule": "@manually", "command": "timeout 1h sleep 1005; :", "tags": {"name": "n1"}'
     check "run" bellwether api POST /v1/jobs/long/run
     until_true 30 "it runs" is_sleeping
+    order_callbacks 192.0.2.1:9000 6
     follow 'Upgrade a cluster'
     for node in n1 n2 n3; do
         # shellcheck disable=SC2016 # the node expands it
@@ -131,6 +134,7 @@ upgrade() {
     done
     goes_on tick
     check "the run goes on" has long '"state":"running"'
+    each_callback_arrives_once
     sent_nothing cat_all /srv/messages
     check "kill" bellwether kill long
     until_true 30 "it is killed" has long '"state":"killed"'

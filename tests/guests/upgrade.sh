@@ -1,10 +1,12 @@
 #!/bin/bash
-# An upgrade from an earlier version while jobs run, in the machine of machine.sh. The directory has
-# released.deb and new.deb.
+# An upgrade from an earlier version while jobs run and callbacks wait, in the machine of machine.sh.
+# The directory has released.deb and new.deb.
 # needs: RELEASED=4e9bcdd8,f2510e77,343e8b73,24e6d28
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
+# shellcheck source=tests/guests/callbacks-common.sh
+. ./callbacks-common.sh
 export BELLWETHER_ADDR=/run/bellwether/api.sock
 conf=/etc/bellwether/bellwether.conf
 policy=/etc/bellwether/launcher.conf
@@ -40,6 +42,7 @@ job endless '"schedule": "@manually", "command": "sleep 1005 & wait"'
 job tick '"schedule": "* * * * * *", "catchup": "all", "command": "echo $BELLWETHER_SCHEDULED_FOR >>/tmp/due"'
 start long
 start endless
+order_callbacks 127.0.0.1:9000 2
 launcher=$(property bellwether-launcher MainPID)
 
 step "upgrade: the launcher becomes the new program, and keeps its jobs"
@@ -55,6 +58,7 @@ check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 200000
 touch /tmp/go
 until_true 30 "the job ends" has long '"state":"succeeded"'
 check "its output" has long 'bellwether-job.nend'
+each_callback_arrives_once
 sent_nothing cat /srv/messages
 check "kill" bellwether kill endless
 until_true 30 "it is killed" has endless '"state":"killed"'
