@@ -11,7 +11,7 @@ import {
 import { clipped, splitName } from "./rows.js";
 
 /** How much of the end of an output is read for its last line. */
-export const OUTPUT_END_BYTES = 400;
+const OUTPUT_END_BYTES = 400;
 /** The part of a query that asks for what the table shows. */
 export const RUN_FIELDS = `output_size_limit=${OUTPUT_END_BYTES}&fields=id,job_name,node_name,`
   + "group,state,trigger,scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,"
@@ -73,7 +73,7 @@ export function briefCause(reason = "", run) {
  * @param {string} cause
  * @returns {Element | false}
  */
-export function lastLine({ output = "" }, cause) {
+function lastLine({ output = "" }, cause) {
   const line = plainLines(output).map((line) => line.trim()).findLast(Boolean);
   return Boolean(line) && !cause.includes(line) && h("samp", line);
 }

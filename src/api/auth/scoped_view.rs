@@ -9,9 +9,6 @@ use super::selection::Selection;
 use super::urls::ONLY_CALLS;
 use crate::{ApiError, ApiView, ErrorCode};
 
-/// How many parent jobs above a job may block it.
-const ANCESTORS_MAX: usize = 16;
-
 impl<'a> ApiView<'a> {
     /// The same view for a caller with `scope`.
     pub fn within(&self, scope: &Scope) -> Self {
@@ -81,14 +78,6 @@ impl<'a> ApiView<'a> {
 
     /// Whether `job` or one of the parent jobs above it is hidden from the caller.
     fn has_hidden_ancestor(&self, job: &Job) -> bool {
-        let mut job = job;
-        for _ in 0..=ANCESTORS_MAX {
-            if !self.scope.permits(job) {
-                return true;
-            }
-            let Some(parent) = self.state.job_named(&job.timing.parent) else { break };
-            job = parent;
-        }
-        false
+        !self.scope.permits(job) || self.state.ancestors(job).any(|it| !self.scope.permits(it))
     }
 }

@@ -18,7 +18,6 @@ use bellwether_core::store::{
 };
 
 use super::order::{Order, Rank};
-use crate::jobs::read::placement::ancestors;
 use crate::response::paging::JobQuery;
 use crate::runs::query::RunQuery;
 use crate::status::attention;
@@ -297,7 +296,7 @@ impl JobLists {
             // A plan has the first job of a chain for the sake of the others.
             if matches!(list.query, ListQuery::Upcoming(_))
                 && let Some(job) = state.job_or_deleted(job)
-                && let Some(first) = ancestors(state, job).last()
+                && let Some(first) = state.ancestors(job).last()
                 && list.cursor.has_passed(first.id)
             {
                 list.changed.insert(first.id);

@@ -9,9 +9,6 @@ use bellwether_base::time::Wall;
 use super::launch::execution_id;
 use crate::store::{Execution, Job, MemberState, Overlap, State};
 
-/// Most parent jobs above a job that are examined.
-const ANCESTORS_MAX: usize = 16;
-
 /// A function that returns whether a node is registered and does not respond.
 pub type HasFailed<'a> = &'a dyn Fn(NodeId) -> bool;
 
@@ -41,13 +38,8 @@ impl Blockage {
         }
         let has_failed = &|node| has_failed(node) || state.is_unable(node);
         let own = exclusive_run(job, has_failed).map(|run| Self::by_run(state, job, job, run));
-        let parent_of = |job: &Job| match &*job.timing.parent {
-            "" => None,
-            parent => state.job_named(parent),
-        };
-        let ancestors = std::iter::successors(parent_of(job), |job| parent_of(job));
         own.or_else(|| Self::by_lock(state, job, has_failed)).or_else(|| {
-            ancestors.take(ANCESTORS_MAX).find_map(|parent| {
+            state.ancestors(job).find_map(|parent| {
                 let awaited = || awaited_run(state, parent, has_failed);
                 exclusive_run(parent, has_failed)
                     .or_else(awaited)

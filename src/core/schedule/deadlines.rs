@@ -14,8 +14,8 @@ use bellwether_job::{Feature, SpecReader, Spread};
 use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
 use crate::store::{
-    Closure, DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger, Job,
-    JudgedDueTime, Overlap, Reason, Removed, Role, RunState, SkipReason, State, Status,
+    ANCESTORS_MAX, Closure, DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger,
+    Job, JudgedDueTime, Overlap, Reason, Removed, Role, RunState, SkipReason, State, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -31,8 +31,6 @@ const LISTED_SEARCHED_MAX: usize = 100;
 const SPARE_MIN: Duration = Duration::from_secs(60);
 /// With this many replaced fires in a row, a job has too little time for its runs.
 const REPLACED_MIN: u32 = 2;
-/// Most jobs of a chain that are searched for a deadline.
-const ANCESTORS_MAX: usize = 16;
 /// Most runs of one job that are searched. Older ones count as dropped from the history.
 const SEARCHED_MAX: usize = 1_000;
 

@@ -53,6 +53,7 @@ pub use interruptions::{
 };
 pub use jobs::controls::RERUN_TIMES_MAX;
 pub use jobs::cursor::JobCursor;
+pub(crate) use jobs::dependencies::ANCESTORS_MAX;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::origins::{Origin, SettledDueTime};

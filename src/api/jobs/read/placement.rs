@@ -11,9 +11,6 @@ use crate::ApiView;
 use crate::jobs::stored::stored_spec;
 use crate::types::Stop;
 
-/// How many jobs above a child are read.
-const ANCESTORS_MAX: usize = 16;
-
 /// The nodes of a job, or of some jobs of a group.
 #[derive(Default)]
 pub(crate) struct Placement<'a> {
@@ -27,7 +24,7 @@ impl<'a> Placement<'a> {
     pub(crate) fn of(state: &'a State, job: &Job) -> Self {
         let mut placement = Self::by_tags(state, job);
         let mut follows_parent = job.runs_on_parent();
-        for parent in ancestors(state, job) {
+        for parent in state.ancestors(job) {
             if !follows_parent {
                 break;
             }
@@ -108,7 +105,7 @@ pub(crate) fn drain_of(view: &ApiView<'_>, job: &Job) -> Option<Stop> {
     }
     let mut found = Placement::of(state, job).drain(state);
     let mut first = job;
-    for parent in ancestors(state, job) {
+    for parent in state.ancestors(job) {
         if parent.facts.disabled || !view.scope.permits(parent) {
             break;
         }
@@ -138,15 +135,6 @@ pub(crate) fn inherited(stop: &Stop, parent: &str) -> Option<Stop> {
     }
     let effect = format!("it waits for a success of {parent}").into();
     Some(Stop { effect, partial: false, ..stop.clone() })
-}
-
-/// The parent of `job`, and the jobs above that.
-pub(crate) fn ancestors<'a>(
-    state: &'a State,
-    job: &Job,
-) -> impl Iterator<Item = &'a Job> + use<'a> {
-    let parent_of = |job: &Job| state.job_named(&job.timing.parent);
-    std::iter::successors(parent_of(job), move |job| parent_of(job)).take(ANCESTORS_MAX)
 }
 
 fn sorted(state: &State, is_wanted: impl Fn(&Member) -> bool) -> Vec<&Member> {

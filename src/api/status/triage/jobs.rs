@@ -114,8 +114,7 @@ fn awaited_job<'a>(view: &ApiView<'a>, job: &'a Job, state: JobStateName) -> Opt
 }
 
 fn lock_holder<'a>(state: &'a State, job: &Job) -> Option<&'a Job> {
-    let waiter = job.open_runs().find(|run| state.awaited_lock(*run).is_some())?;
-    let (_, mut holders) = state.awaited_lock(waiter)?;
+    let (_, mut holders) = state.awaited_lock(job.lock_waiter()?)?;
     job_of(state, holders.next()?)
 }
 

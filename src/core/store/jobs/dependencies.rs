@@ -21,6 +21,8 @@ use crate::store::runs::fires::FireKind;
 
 /// Maximum number of pending fires of one job. They add up while there is no leader to decide them.
 pub const CHAINED_MAX: usize = 100;
+/// Maximum number of jobs above a child that are searched for what delays or places it.
+pub(crate) const ANCESTORS_MAX: usize = 16;
 
 /// The children of each parent job, and their pending fires.
 #[derive(Debug, Default)]
@@ -146,6 +148,16 @@ impl State {
     pub fn children_from(&self, parent: &str, first: JobId) -> impl Iterator<Item = &Job> {
         let ids = self.chains.children.get(parent).map(|ids| ids.range(first..));
         ids.into_iter().flatten().filter_map(|id| self.job(*id))
+    }
+
+    /// The parent of `job` and the jobs above that, the nearest first; at most `ANCESTORS_MAX`.
+    #[doc(hidden)]
+    pub fn ancestors<'a>(&'a self, job: &Job) -> impl Iterator<Item = &'a Job> + use<'a> {
+        let parent_of = |job: &Job| match &*job.timing.parent {
+            "" => None,
+            parent => self.job_named(parent),
+        };
+        std::iter::successors(parent_of(job), move |job| parent_of(job)).take(ANCESTORS_MAX)
     }
 
     /// The jobs that run after the job `id`, directly or not.
