@@ -59,6 +59,7 @@ pub(super) fn is_node_miss(execution: &Execution) -> bool {
                 | Reason::Unable(_)
                 | Reason::Drained
                 | Reason::NodeRemoved
+                | Reason::StoreReplaced
                 | Reason::Hindered(Hindrance::StuckRun)
         )
     );

@@ -8,7 +8,7 @@
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::{Catchup, Feature, RunOn, SpecReader};
+use bellwether_job::{Catchup, Feature, Gate, RunOn, SpecReader};
 
 use super::{Job, RecordedSkip};
 use crate::store::State;
@@ -248,7 +248,8 @@ impl State {
     /// that supersedes the older ones, except under `catchup = all`.
     pub fn settled_by_removal(&self, parent: &Job, node: NodeId) -> Vec<SettledDueTime> {
         let mut settled = Vec::new();
-        if !parent.facts.per_node || !self.supports(Feature::OwedWork) {
+        if !parent.facts.per_node || !self.supports(Feature::OwedWork) || self.is_reinstalled(node)
+        {
             return settled;
         }
         let is_owed_by_node = |(on, ending): &(NodeId, Ending)| {
@@ -328,7 +329,16 @@ impl State {
 
     /// Whether `node` was removed, and no other node does its part of the work of `job`.
     fn is_gone(&self, job: &Job, node: NodeId) -> bool {
-        job.facts.per_node && self.member(node).is_none() && self.supports(Feature::OwedWork)
+        job.facts.per_node
+            && self.member(node).is_none()
+            && self.supports(Feature::OwedWork)
+            && !self.is_reinstalled(node)
+    }
+
+    /// Whether `node` is only the old entry of a host, which still owes its work.
+    fn is_reinstalled(&self, node: NodeId) -> bool {
+        let successor = self.successor(node);
+        successor != node && !self.is_transient(successor) && self.supports(Gate::NODE_INCIDENTS)
     }
 }
 
