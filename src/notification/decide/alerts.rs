@@ -436,13 +436,20 @@ impl Examined<'_> {
             (Some(notified), None) if self.is_still_failing(notified) => {}
             (Some(notified), None) if self.is_still_late(notified) => {}
             (Some(notified), None) => self.end(recovers, to, notified),
-            // Being late or long is new only for those who know of no alert.
-            (Some(notified), Some(alert))
-                if alert.kind == NotificationKind::Failure && notified.kind != alert.kind =>
-            {
+            (Some(notified), Some(alert)) if self.replaces(alert, notified) => {
                 self.notify(to, alert.kind, alert.since, Some(notified));
             }
             (Some(notified), Some(_)) => self.repeat(to, subscription, notified),
+        }
+    }
+
+    /// Whether `alert` is news to a recipient whose open alert is `notified`. A failure hides a
+    /// long run only while it lasts: the run may hang on another node.
+    fn replaces(&self, alert: Alert, notified: NotifiedAlert) -> bool {
+        if notified.kind == NotificationKind::Failure {
+            alert.kind == NotificationKind::Long && self.job.incidents().streak().is_none()
+        } else {
+            alert.kind == NotificationKind::Failure
         }
     }
 
