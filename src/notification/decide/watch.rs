@@ -93,6 +93,13 @@ impl Watch {
                 );
             }
         }
+        // Their incident may name only a newer loss.
+        for &(job, execution) in state.unretried_losses() {
+            if self.concerns(state, job) {
+                let run = NotableRun { execution, why: Notability::Lost, record, at };
+                self.runs.note_notable(job, run);
+            }
+        }
         for job in state.changed_incidents().filter_map(|id| state.job_or_deleted(id)) {
             self.note(state, job.id);
             if self.concerns(state, job.id) {

@@ -125,6 +125,12 @@ impl State {
         self.events.changed_incidents.iter().copied()
     }
 
+    /// The runs that were lost earlier, and whose retry the newest record has called off.
+    #[doc(hidden)]
+    pub fn unretried_losses(&self) -> &[(JobId, Execution)] {
+        &self.events.unretried_losses
+    }
+
     /// Opens or extends an incident if `execution`, a last attempt, has left its work undone.
     pub(in crate::store) fn note_attempt(&mut self, id: JobId, execution: &Execution, wall: Wall) {
         if let Some(job) = self.job_or_deleted(id)
@@ -132,6 +138,11 @@ impl State {
         {
             self.change_incidents(id, wall, |list, cx| list.note_run(&undone, cx));
             self.end_postponed_misses(id, wall);
+            if undone.run.record < self.applying()
+                && undone.run.outcome().is_some_and(|ending| ending.end == FinalState::Lost)
+            {
+                self.events.unretried_losses.push((id, undone));
+            }
         }
     }
 

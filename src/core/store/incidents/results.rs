@@ -346,6 +346,8 @@ impl<'a> DoneWork<'a> {
         if self.last.trigger == FireTrigger::Rerun && rules::rerun_has_age_of_original() {
             return self.due.at >= newest;
         }
+        // The older fires of that clock may end in any order.
+        let newest = if self.cx.has_node_rules { incident.due.last } else { newest };
         self.last.group >= incident.newest_claim || self.due.at > newest
     }
 

@@ -139,6 +139,7 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) dequeued: Vec<(JobId, RunId)>,
     pub(in crate::store) followers: Vec<JobId>,
     pub(in crate::store) changed_incidents: BTreeSet<JobId>,
+    pub(in crate::store) unretried_losses: Vec<(JobId, Execution)>,
 }
 
 impl RecordEvents {
