@@ -2,7 +2,7 @@
 //! `incidents`, `metadata`, `locks` and `suspensions`.
 //!
 //! For the summary, `problems` finds the jobs that need attention, `blocked` the jobs that wait for
-//! a node, and `standing` the misconfigurations. `triage` makes one list of all these problems.
+//! a node, and `visible` the standing problems. `triage` makes one list of all these problems.
 //! `attention` says since when a job is failing, late or long. `groups` sums up a job group,
 //! `period` is the time that the lanes cover, and `plan` what happens at an upcoming due time.
 
@@ -23,3 +23,4 @@ pub(super) mod suspensions;
 pub(super) mod timeline;
 mod triage;
 pub(super) mod upcoming;
+mod visible;

@@ -1,14 +1,11 @@
-//! Shows the standing problems, and warns if a new definition would have one.
+//! Shows the standing problems of a job, and warns if a new definition would have one.
 
 use std::collections::BTreeMap;
 
 use bellwether_base::ident::NodeId;
-use bellwether_base::sort::StableSort;
 use bellwether_core::problems::{HostFacts, problems_of, subjects_of, warning};
 use bellwether_core::schedule::{Budget, is_node_of};
-use bellwether_core::store::{
-    Feature, Finding, Job, ProblemId, ProblemSubject, StandingProblem, State,
-};
+use bellwether_core::store::{Finding, Job, ProblemId, ProblemSubject, State};
 use bellwether_job::Spec;
 use bellwether_job::fields::value::Word;
 use bellwether_report::{listed, problem_object};
@@ -16,43 +13,6 @@ use bellwether_report::{listed, problem_object};
 use crate::ApiView;
 use crate::jobs::stored::stored_spec;
 use crate::types::StandingProblemItem;
-
-/// The problems that the caller may see, in order of their kinds. A caller with a scope sees a
-/// problem only if the job that it names is in the scope. A selection leaves out a problem only if
-/// that is known to concern none of its jobs.
-pub(crate) fn list(view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
-    if !view.state.supports(Feature::Problems) {
-        return None;
-    }
-    Some(visible(view).into_iter().map(|(id, problem)| object(view, id, problem)).collect())
-}
-
-pub(super) fn visible<'a>(view: &ApiView<'a>) -> Vec<(ProblemId, &'a StandingProblem)> {
-    let mut problems = Vec::new();
-    for (id, problem) in view.state.standing_problems() {
-        let is_visible = match view.state.job_named(&problem.finding.job) {
-            Some(job) if problem.finding.has_other_jobs => view.scope.permits(job),
-            Some(job) => view.scope.contains(job),
-            None => !view.scope.keeps_secrets(),
-        };
-        if is_visible {
-            problems.push((id, problem));
-        }
-    }
-    problems.stable_sort_by_key(|(_, problem)| &problem.finding);
-    problems
-}
-
-pub(super) fn object(
-    view: &ApiView<'_>,
-    id: ProblemId,
-    problem: &StandingProblem,
-) -> StandingProblemItem {
-    // A caller with a scope must not learn that other jobs have the problem, too.
-    let job = view.scope.keeps_secrets().then_some(&*problem.finding.job);
-    let alerts_held = view.state.is_problem_held(problem, view.now.wall);
-    StandingProblemItem { alerts_held, ..problem_object(view.state, id, problem, job) }
-}
 
 /// The problems that concern `job`.
 pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<StandingProblemItem> {
@@ -67,13 +27,18 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<StandingProblemItem> 
 
 /// Whether any problem concerns `job`.
 pub(super) fn concerns(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> bool {
+    !ids_of(view, job, budget).is_empty()
+}
+
+pub(super) fn ids_of(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Vec<ProblemId> {
     let count = view.state.standing_problems().count();
     if count == 0 {
-        return false;
+        return Vec::new();
     }
     budget.spend(8);
     budget.scan_entries(count + view.state.members().len());
-    stored_spec(job).is_ok_and(|spec| !problems_of(view.state, &spec).is_empty())
+    let Ok(spec) = stored_spec(job) else { return Vec::new() };
+    problems_of(view.state, &spec).into_iter().map(|(id, _)| id).collect()
 }
 
 /// How many standing problems there are of each kind that has any.

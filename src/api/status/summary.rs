@@ -14,6 +14,7 @@ use super::problems::ProblemList;
 use super::suspensions::SilencedCount;
 use super::timeline::AlertList;
 use super::triage::TriageList;
+use super::visible::VisibleProblems;
 use crate::cluster::operations::pause_object;
 use crate::cluster::{count_members, leader_name};
 use crate::index::job_lists::ListQuery;
@@ -54,6 +55,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let mut examined = ProblemList::default();
     let mut problems = None;
     let mut triage = TriageList::default();
+    let mut standing = VisibleProblems::new();
     let mut disabled = None;
     let mut silenced = SilencedCount::new(call.view);
     let mut open = OpenRunList::default();
@@ -68,6 +70,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         blocked.step(view, budget, SHOWN_MAX)?;
         let problems = once(&mut problems, || examined.step(view, &mut blocked.affected, budget))?;
         triage.step(view, problems, budget)?;
+        standing.step(view, budget)?;
         let silenced_jobs = silenced.step(view, budget)?;
         let mut jobs = view.state.jobs().len();
         let mut first = None;
@@ -90,15 +93,16 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         let open: Vec<_> = open.collect();
         let undelivered = undelivered(view, SHOWN_MAX, style);
         problems.count = problems.count.max(blocked.count);
+        let triage = std::mem::take(&mut triage).finish(view, problems, &standing, &undelivered);
         let summary = Summary {
             jobs,
-            triage: Some(std::mem::take(&mut triage).finish(view, problems, &undelivered)),
+            triage: Some(triage),
             problems: Some(problems.jobs.iter().take(SHOWN_MAX).cloned().collect()),
             problem_jobs: problems.count,
             problem_groups: Some(problems.groups.iter().take(SHOWN_MAX).cloned().collect()),
             disabled_jobs,
             silenced_jobs,
-            standing_problems: super::standing::list(view),
+            standing_problems: standing.objects(view),
             attention: attention.iter().map(JobAlerts::object).collect(),
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,

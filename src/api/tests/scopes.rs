@@ -548,6 +548,22 @@ fn a_scope_has_only_the_standing_problems_of_its_jobs() {
 }
 
 #[test]
+fn a_scope_has_a_standing_problem_that_another_job_had_first() {
+    for (user, wanted) in [
+        ("ann", "200 | ~ a would fail on n1: add it | ! No job needs | ! hidden | ! other jobs"),
+        ("bob", "200 | ! would fail | ! hidden"),
+    ] {
+        let mut world = planted();
+        let subject = ProblemSubject::User(user.into());
+        let finding = Finding::new(ProblemCause::UserRefused, subject, "add it");
+        let finding = Finding { job: "hidden".into(), has_other_jobs: true, ..finding };
+        let problem = StandingProblem { finding, nodes: vec![node(1)], since: NOON, ended: None };
+        world.apply(Record::Problem(Box::new(problem)));
+        as_scoped(world, Role::Read, of_ann()).talk(&[("GET /v1/summary", wanted)]);
+    }
+}
+
+#[test]
 fn a_scope_without_user_or_node_searches_the_changes_of_its_names() {
     let calls = named("c*").with_urls("http://h/").unwrap();
     for (role, scope, target, wanted) in [

@@ -6,14 +6,13 @@ use bellwether_base::time::Wall;
 use bellwether_core::problems::title;
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::store::Impairment::{DiskFull, DiskLow, NoLauncher, NoResponse};
-use bellwether_core::store::{Member, MemberState, ProblemId, StandingProblem};
+use bellwether_core::store::{Member, MemberState, StandingProblem};
 use bellwether_job::UndeliveredNotification;
 use bellwether_job::fields::value::Word;
 use bellwether_report::listed;
 
 use crate::ApiView;
-use crate::status::standing;
-use crate::types::{JsonStr, MISCONFIGURED, RowKind, TriageRow};
+use crate::types::{JsonStr, MISCONFIGURED, RowKind, StandingProblemItem, TriageRow};
 
 /// One row for each impairment that nodes have unexpectedly, worst first. Servers and workers get
 /// separate rows.
@@ -97,10 +96,9 @@ fn of_nodes(view: &ApiView<'_>, state: &'static str, nodes: &[&Member]) -> Triag
 
 pub(super) fn standing_problem(
     view: &ApiView<'_>,
-    id: ProblemId,
     problem: &StandingProblem,
+    item: StandingProblemItem,
 ) -> TriageRow {
-    let item = standing::object(view, id, problem);
     let name = if item.job_name.is_empty() {
         title(view.state, problem).into()
     } else {
@@ -109,7 +107,7 @@ pub(super) fn standing_problem(
     let message = item.message.raw();
     let cause = message.strip_prefix(&format!("{}: ", item.job_name.raw())).unwrap_or(message);
     TriageRow {
-        id: format!("standing/{id}").into(),
+        id: format!("standing/{}", item.id.raw()).into(),
         kind: RowKind::Standing.into(),
         state: MISCONFIGURED.into(),
         name,

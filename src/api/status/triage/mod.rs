@@ -17,7 +17,7 @@ use bellwether_job::UndeliveredNotification;
 use bellwether_job::fields::value::Word;
 
 use super::problems::Problems;
-use super::standing;
+use super::visible::VisibleProblems;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::response::incremental::next_within;
@@ -61,6 +61,7 @@ impl TriageList {
         mut self,
         view: &ApiView<'_>,
         problems: &Problems,
+        visible: &VisibleProblems,
         undelivered: &[UndeliveredNotification],
     ) -> Triage {
         self.jobs.stable_sort_by_key(|it| {
@@ -72,21 +73,23 @@ impl TriageList {
 
         let mut open = arranged(cluster::impaired_nodes(view), loud);
         let jobs = problems.count - problems.silenced;
-        let (held, standing): (Vec<_>, Vec<_>) = standing::visible(view)
+        let (held, standing): (Vec<_>, Vec<_>) = visible
+            .sorted(view)
             .into_iter()
             .partition(|(_, problem)| view.state.is_problem_held(problem, view.now.wall));
         for (id, problem) in held.into_iter().take(OTHERS_MAX) {
             // A held problem only means that a job has run without a node that was away as
             // announced. That is a miss, not a misconfiguration.
             let state = JobStateName::Missed.as_str().into();
-            silenced.push(TriageRow { state, ..cluster::standing_problem(view, id, problem) });
+            let row = cluster::standing_problem(view, problem, visible.object(view, id, problem));
+            silenced.push(TriageRow { state, ..row });
         }
         for row in silenced.iter_mut().filter(|row| row.until.is_none()) {
             row.expected_until = cluster::end_of_absence(view, &row.nodes);
         }
         let omitted = without_row(jobs, &open) + standing.len().saturating_sub(OTHERS_MAX);
         for (id, problem) in standing.into_iter().take(OTHERS_MAX) {
-            open.push(cluster::standing_problem(view, id, problem));
+            open.push(cluster::standing_problem(view, problem, visible.object(view, id, problem)));
         }
         for (position, notification) in undelivered.iter().enumerate() {
             open.push(cluster::undelivered(position, notification));
