@@ -131,6 +131,7 @@ export function acknowledgeAction(names, { node, isDisabled } = {}) {
     text: [
       "Do this if nothing is left to do. The work is not caught up, and starts no dependent job.",
       !isDisabled && [" ", h("b", "The next failure alerts again,"), " unless you silence it."],
+      !isDisabled && node && " While other nodes fail, that can take an hour.",
     ],
     fields: () => [
       input("reason", "Reason", "", { required: true }), !isDisabled && silenceField(),

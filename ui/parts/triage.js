@@ -76,7 +76,10 @@ const jobsOf = (row) =>
   (row.kind === "group" ? namesIn(row, row.nodes) : row.job_names ?? [row.job_name]);
 
 function cellsOf(row, job, run, moment) {
-  const cause = row.author ? remarkOf(row) : briefCause(row.cause, run);
+  // The other nodes may have other causes. A group has a row for each.
+  const isOneOfMany = row.kind === "job" && row.state === "failing" && row.nodes?.length > 1;
+  const where = isOneOfMany && `${row.states[0].node_name}: `;
+  const cause = row.author ? remarkOf(row) : [where, briefCause(row.cause, run)];
   // Only a row about a present problem of a job has `states`. Any other row gets a link only if its
   // run was found: the history may have dropped the run of an incident that has ended.
   const href = !row.author && (row.states || run) && evidenceOf(row);

@@ -225,6 +225,13 @@ fn status_and_why_print_only_commands_that_work() {
     assert_eq!(["n1", "n2", "n3"].map(|node| hosts.runs_on("a", node)), [1, 2, 1]);
     assert_eq!(hosts.open(), [""; 0]);
 
+    hosts.run("a", [0, 2, 3]);
+    let shown = screen(hosts.server(), "status");
+    let causes = ["n2: it exited with status 2", "n3: it exited with status 3"];
+    assert!(causes.iter().any(|cause| shown.contains(cause)), "{shown}");
+    assert!(hosts.succeed(only_n2).contains("within an hour if other nodes fail"));
+    hosts.succeed(all);
+
     assert_eq!(command(hosts.server(), "ack a --node n9 --reason TEXT").0, Some(1));
     assert!(hosts.succeed(only_n2).contains("a has nothing to acknowledge on n2"));
 

@@ -316,7 +316,8 @@ impl Consequences {
             shared.retain(|job| !job.facts.disabled);
             if let Some(names) = followers(view, shared.clone()) {
                 let text = format!(
-                    "the runs of {names} will wait for {} on the other nodes too",
+                    "the runs of {names} will wait for {} on the other nodes too, and follow only \
+                     what it catches up",
                     member.name
                 );
                 self.add(Kind::Children, text);

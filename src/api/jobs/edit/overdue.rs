@@ -10,7 +10,8 @@ use crate::ApiView;
 pub(super) const TOO_LATE: &str = "schedule: the time has passed by more than start_deadline; \
                                    to run it anyway, use @after";
 
-pub(super) const REPEATED: &str = "schedule: this name has already had its run for that second";
+pub(super) const REPEATED: &str = "schedule: this name has already had its run for that second; \
+                                   to run it again, choose another one";
 
 /// What becomes of an `@at` that has passed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -252,6 +252,11 @@ fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option
     {
         state.nodes = due.results().count();
         state.failed_nodes = due.results().filter(|(_, ending)| ending.is_error()).count();
+    } else if newest.node.is_some()
+        && let Some(due) = newest.last.run().and_then(|run| job.due_time_of(run))
+    {
+        let nodes = due.executions().map(|it| view.state.successor(it.run.node));
+        state.nodes = BTreeSet::from_iter(nodes).len();
     }
     // The results of a due time include the nodes that have recovered, or were acknowledged.
     let nodes = incidents.iter().filter_map(|it| it.node).map(|node| view.state.successor(node));

@@ -7,7 +7,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::run::blocked::{Blockage, advice_if_lost};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{is_node_of, replaced_in_a_row};
-use bellwether_core::store::{DueTime, FinalState, Impairment, Silence};
+use bellwether_core::store::{DueTime, FinalState, Impairment, Job, Silence};
 use bellwether_job::Feature;
 
 use super::WhyQuestion;
@@ -42,6 +42,9 @@ impl WhyQuestion<'_> {
             remedy = rerun;
         } else if is_latest && let Some(end) = self.unsuccessful_parent(&account.event) {
             circumstances.push(Circumstance::UnsuccessfulParent(end));
+        }
+        if is_latest && let Some(ancestor) = self.disabled_ancestor() {
+            circumstances.push(Circumstance::DisabledAncestor(ancestor.name.to_string()));
         }
         if let Some(Blockage { reason, advice, .. }) = self.blockage(&account.event, is_latest) {
             circumstances.push(Circumstance::Blocked(reason));
@@ -171,6 +174,15 @@ impl WhyQuestion<'_> {
         let is_failure = matches!(end.last, ParentResult::Ended { result, .. }
             if result.end != FinalState::Succeeded);
         is_failure.then_some(end)
+    }
+
+    /// The nearest disabled job above this one, as far as the caller may know them.
+    fn disabled_ancestor(&self) -> Option<&Job> {
+        if self.job.facts.disabled || self.is_deleted() {
+            return None;
+        }
+        let ancestors = self.view.state.ancestors(self.job);
+        ancestors.take_while(|it| self.view.scope.permits(it)).find(|it| it.facts.disabled)
     }
 
     /// What blocks the job, if the question is about the present or a time that this explains.

@@ -75,6 +75,8 @@ pub(super) enum Circumstance {
     },
     /// The parent job has not succeeded since the last run.
     UnsuccessfulParent(ParentEnd),
+    /// The job with this name, which is the parent or above it, is disabled.
+    DisabledAncestor(String),
     /// A node blocks the job, for the reason in this clause.
     Blocked(String),
     Deleted(Option<Act>),

@@ -63,6 +63,9 @@ impl Wording {
                 result((*ending).into())
             ),
             Circumstance::UnsuccessfulParent(end) => self.parent(end),
+            Circumstance::DisabledAncestor(name) => {
+                format!("It waits for {name}, which is disabled.")
+            }
             Circumstance::Blocked(why) => format!("The job is blocked: {why}."),
             Circumstance::Deleted(by) => self.deleted(by.as_ref()),
             Circumstance::AlwaysReplaced(count) => {

@@ -138,6 +138,10 @@ fn has_dropped(job: &Job, incident: &Incident, kept: &[DueTime<'_>]) -> bool {
     let is_manual = incident.last.execution().is_some_and(|it| it.trigger == FireTrigger::Manual);
     let own = kept.iter().filter(|due| incident.due.contains(due.at));
     let count: usize = own.map(|due| due.count.max(1) as usize).sum();
+    // A due time lacks nothing until its runs on the other nodes have ended.
+    let open = job.open_fires().filter(|fire| !fire.is_rerun());
+    let open = open.map(|fire| fire.due.unwrap_or(fire.claimed.second()));
+    let count = count + open.filter(|due| incident.due.contains(*due)).count();
     let is_last_dropped = incident.last.run().is_some_and(|run| job.execution(run).is_none());
     let has_only_last = is_last_dropped && job.skip_of(incident).is_none();
     incident.values == WorkValues::Defaults

@@ -89,6 +89,10 @@ fn suggest_silence(cx: &Context<'_>, names: &[&str]) {
         [name] => (*name, *name),
         _ => ("each enabled job", "JOB..."),
     };
-    log::info!("the next failure of {who} alerts again");
+    if cx.line.has("node") {
+        log::info!("the next failure of {who} alerts again, within an hour if other nodes fail");
+    } else {
+        log::info!("the next failure of {who} alerts again");
+    }
     log::info!("to prevent that: bellwether silence {words} --for DURATION");
 }

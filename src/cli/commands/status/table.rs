@@ -101,6 +101,11 @@ impl Line {
                     run.reason.to_string()
                 };
                 whole_cause = reason_with_line(&run);
+                // The other nodes may have other causes. A group has a row for each.
+                if row.kind.is(RowKind::Job) && row.nodes.len() > 1 {
+                    gist = format!("{}: {gist}", run.node_name);
+                    whole_cause = format!("{}: {whole_cause}", run.node_name);
+                }
             }
             if !worst.params.is_empty() {
                 whole_cause = format!("with {}: {whole_cause}", worst.params);

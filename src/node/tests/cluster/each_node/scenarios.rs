@@ -162,6 +162,72 @@ fn a_child_on_the_nodes_of_its_parent_keeps_only_the_incident_of_a_drained_one()
 }
 
 #[test]
+fn a_child_waits_for_a_reinstalled_node_even_if_the_old_entry_is_removed() {
+    let rerun = "next SSS, post /v1/jobs/a/rerun?at=2026-06-01T00:01:00Z, wait 5";
+    for steps in ["wait 1", "remove 2"] {
+        let mut fleet = with_job(json!({ "schedule": DAILY }));
+        add(&mut fleet, "child", json!({ "parent_job": "a", "run_on": "any" }));
+        let runs = |fleet: &Fleet| fleet.processes().filter(|it| it.trigger == "parent").count();
+        act(&mut fleet, &format!("next SFS, until 65, reinstall 2, wait 120, {steps}, wait 5"));
+        assert_eq!(runs(&fleet), 0, "{steps}");
+        act(&mut fleet, rerun);
+        assert_eq!(runs(&fleet), 1, "{steps}");
+    }
+}
+
+#[test]
+fn a_reinstalled_node_catches_up_the_run_that_was_waiting_for_its_old_entry() {
+    for (catchup, wanted) in [("latest", 1), ("all", 1), ("skip", 0)] {
+        let keys = json!({ "schedule": DAILY, "start_deadline": "10m", "catchup": catchup });
+        let mut fleet = with_job(keys);
+        act(&mut fleet, "until 20, crash 2, until 70, reinstall 2, until 250");
+        assert_eq!(fleet.processes().filter(|it| it.node == "n2").count(), wanted, "{catchup}");
+        assert_eq!(fleet.processes().count(), 2 + wanted, "{catchup}");
+        assert_eq!(fleet.open_incidents().len(), 1 - wanted, "{catchup}");
+    }
+}
+
+#[test]
+fn a_run_that_hangs_is_sent_when_the_failure_that_hid_it_is_over() {
+    let hang = "SFS, next SSS 600, post /v1/jobs/a/run, wait 30";
+    let rows = [
+        (hang, "failure; failed on n2"),
+        (&format!("{hang}, SSS"), "failure long"),
+        (&format!("{hang}, ack 2"), "failure long"),
+        (&format!("{hang}, SSS, wait 600"), "failure long recovery"),
+    ];
+    check(&json!({ "warn_after": "15s" }), None, &rows);
+}
+
+#[test]
+fn a_reboot_is_not_sent_if_its_catch_up_waits_for_the_long_runs_of_other_nodes() {
+    let reboot = "next SSS 800, until 55, stop 3 100, until 90, next SSS, until 200";
+    for (catchup, wanted) in [("latest", ""), ("skip", "missed; missed on n3")] {
+        let keys = json!({ "schedule": DAILY, "start_deadline": "10s", "catchup": catchup });
+        let mut fleet = with_job(keys);
+        act(&mut fleet, reboot);
+        let undone = &fleet.get("/v1/jobs/a/rerun")["undone"];
+        assert!(undone["open"] == 1 && undone["incomplete"] != true, "{undone}");
+        act(&mut fleet, "until 900");
+        assert_eq!(outcome(&mut fleet), wanted, "{catchup}");
+    }
+}
+
+#[test]
+fn why_names_the_disabled_job_above_a_child() {
+    let mut fleet = with_job(json!({}));
+    add(&mut fleet, "b", json!({ "parent_job": "a" }));
+    add(&mut fleet, "c", json!({ "parent_job": "b" }));
+    for (steps, is_named) in [("SSS, wait 2", false), (r#"edit {"disabled":true}"#, true)] {
+        act(&mut fleet, steps);
+        for child in ["b", "c"] {
+            let why = fleet.get(&format!("/v1/jobs/{child}/why"));
+            assert_eq!(text(&why["text"]).contains("a, which is disabled"), is_named, "{why}");
+        }
+    }
+}
+
+#[test]
 fn a_skip_code_ends_a_failure_when_the_work_has_moved() {
     let rows = [
         ("IFI, IIS", "failure recovery"),
@@ -206,7 +272,13 @@ fn a_rerun_ends_the_miss_of_a_rerun_whose_due_time_had_succeeded() {
 
 #[test]
 fn the_state_of_a_job_counts_the_nodes_that_still_fail() {
-    for (steps, failing) in [("FFS", 2), ("FFS, ack 1", 1), ("FSS, drain 1, SFF", 3)] {
+    for (steps, failing) in [
+        ("FFS", 2),
+        ("FFS, ack 1", 1),
+        ("FSS, drain 1, SFF", 3),
+        ("stop 3, FFS", 2),
+        ("stop 3, FSS", 1),
+    ] {
         let mut fleet = with_job(json!({}));
         act(&mut fleet, steps);
         let state = &fleet.get("/v1/jobs/a?fields=states")["states"][0];
