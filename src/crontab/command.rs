@@ -12,6 +12,8 @@ const PERIODS: [&str; 5] = ["hourly", "daily", "weekly", "monthly", "yearly"];
 const GREPS: [&str; 3] = ["grep", "egrep", "fgrep"];
 /// Other programs that fail if they find nothing.
 const LOOKUPS: [&str; 6] = ["command", "mountpoint", "pgrep", "pidof", "type", "which"];
+/// The long forms of the options `-n` and `-w` of flock(1).
+const FLOCK_GIVES_UP: [&str; 4] = ["nb", "nonblock", "timeout", "wait"];
 
 /// What cron makes of the rest of a line.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -120,6 +122,11 @@ impl CronCommand {
                 "the exit code is not 0 if the test before && is false; cron ignores that, but a \
                  job fails; write if TEST; then COMMAND; fi",
             )
+        } else if simple_commands(&self.script).last().is_some_and(|it| fails_if_locked(it)) {
+            Some(
+                "the exit code is 1 while another run holds the lock; cron ignores that, but a \
+                 job fails; write flock -E 0",
+            )
         } else {
             None
         }
@@ -138,6 +145,24 @@ fn is_question(pipeline: &str) -> bool {
     let programs = programs(pipeline);
     let searches = |last: &String| GREPS.contains(&&**last) || LOOKUPS.contains(&&**last);
     programs.first().is_some_and(|first| is_test(first)) || programs.last().is_some_and(searches)
+}
+
+/// Whether `words` call flock(1) so that it exits with 1 instead of waiting for its lock.
+fn fails_if_locked(words: &[String]) -> bool {
+    let mut words = words.iter().skip_while(|word| word.rsplit('/').next() != Some("flock"));
+    words.next();
+    let mut gives_up = false;
+    // Only a number can be the value of an option.
+    for word in words.take_while(|word| word.starts_with('-') || word.parse::<f64>().is_ok()) {
+        if word.starts_with("--conflict-exit-code") || word.contains('E') {
+            return false;
+        }
+        gives_up |= match word.strip_prefix("--") {
+            Some(name) => FLOCK_GIVES_UP.iter().any(|option| name.starts_with(option)),
+            None => word.contains(['n', 'w']),
+        };
+    }
+    gives_up
 }
 
 /// The standard input for the text after the first `%`. Each further one is a new line.
@@ -174,6 +199,13 @@ mod tests {
             ("a | grep -v b || true", ""),
             ("grep a /b | mail c", ""),
             ("cd /a && b", ""),
+            ("flock -n /run/a a", "flock -E 0"),
+            ("cd /a && nice /usr/bin/flock -xn lock grep -E a b >/dev/null 2>&1", "flock -E 0"),
+            ("flock --timeout=5 /run/a -c 'a; b'", "flock -E 0"),
+            ("flock -w 0.5 -E 0 /run/a a", ""),
+            ("flock --conflict-exit-code 0 --nonblock /run/a a", ""),
+            ("flock --no-fork /run/a a -n", ""),
+            ("flock -n /run/a a; b", ""),
             ("if [ -x /a ]; then /a && /b; fi", ""),
         ] {
             let remark = CronCommand::split(text, Dialect::Debian).about_exit_code();

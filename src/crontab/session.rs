@@ -19,6 +19,10 @@ const FILE_MAX_BYTES: u64 = 4 << 20;
 /// Longest value of a variable in `pam_env.conf`, in bytes, as in pam_env(8).
 const VALUE_MAX_BYTES: usize = 8_192;
 
+/// The file from which PAM takes the variables of all sessions.
+#[doc(hidden)]
+pub const ENVIRONMENT_FILE: &str = "/etc/environment";
+
 /// The `PATH` of a service of systemd.
 const SERVICE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -191,7 +195,7 @@ impl Session {
             self.define(line);
         }
         if module.value("readenv=") != Some("0") {
-            let file = module.value("envfile=").unwrap_or("/etc/environment");
+            let file = module.value("envfile=").unwrap_or(ENVIRONMENT_FILE);
             read_environment(&read(root, file), &mut self.variables);
         }
     }

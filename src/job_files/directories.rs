@@ -19,6 +19,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
 use bellwether_core::settings::Settings;
 use bellwether_core::store::JOBS_MAX;
+use bellwether_crontab::session::ENVIRONMENT_FILE;
 use bellwether_job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path, is_job_file};
 use bellwether_job::{Context, DefinitionError, Spec};
@@ -123,10 +124,12 @@ impl JobDirs {
                     continue;
                 }
                 path.hash(&mut hasher);
-                // Unlike the time of modification, no tool keeps this one.
-                let stamp = |it: Metadata| (it.ino(), it.len(), it.ctime(), it.ctime_nsec());
-                fs::metadata(&path).ok().filter(Metadata::is_file).map(stamp).hash(&mut hasher);
+                stamp(&path).hash(&mut hasher);
             }
+        }
+        // Cron reads it for each start, and the lines get their variables when they are read.
+        if self.cron.is_some() {
+            stamp(Path::new(ENVIRONMENT_FILE)).hash(&mut hasher);
         }
         Fingerprint(hasher.finish())
     }
@@ -349,6 +352,12 @@ fn is_meant_to_be_read(path: &Path) -> bool {
     };
     let inner = if is_set_aside(path) { None } else { entries(path, ENTRIES_MAX).ok() };
     is_meant(path) || inner.is_some_and(|inner| inner.iter().any(|path| is_meant(path)))
+}
+
+fn stamp(path: &Path) -> Option<impl Hash> {
+    let file = fs::metadata(path).ok().filter(Metadata::is_file)?;
+    // Unlike the time of modification, no tool keeps this one.
+    Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
 }
 
 /// Editors and configuration management write such files before they rename them.

@@ -27,9 +27,7 @@ pub(super) fn check_on_host(
     rules: &ImportRules,
     is_installed: bool,
 ) {
-    let session = Session::read(root, rules.dialect);
-    let today = clock::now().wall.second().0 / 86_400;
-    let mut host = Host { root, rules, session, is_installed, today, accounts: BTreeMap::new() };
+    let mut host = Host::new(root, rules, is_installed);
     let mut users = BTreeSet::new();
     let mut zones = BTreeMap::new();
     let knows_zone = World::real().knows_zone;
@@ -59,6 +57,12 @@ pub(super) fn check_on_host(
     crontab.remarks.stable_sort_by_key(|remark| remark.line);
 }
 
+/// What cron on this host gives the lines of `user` through PAM, and their jobs lack.
+pub(crate) fn session_remarks(rules: &ImportRules, user: &str) -> Vec<String> {
+    let mut host = Host::new(Path::new("/"), rules, true);
+    if host.account(user).is_some() { host.about_user(user) } else { Vec::new() }
+}
+
 struct Host<'a> {
     root: &'a Path,
     rules: &'a ImportRules,
@@ -69,7 +73,13 @@ struct Host<'a> {
     accounts: BTreeMap<String, Option<User>>,
 }
 
-impl Host<'_> {
+impl<'a> Host<'a> {
+    fn new(root: &'a Path, rules: &'a ImportRules, is_installed: bool) -> Self {
+        let session = Session::read(root, rules.dialect);
+        let today = clock::now().wall.second().0 / 86_400;
+        Self { root, rules, session, is_installed, today, accounts: BTreeMap::new() }
+    }
+
     fn account(&mut self, name: &str) -> Option<User> {
         let known = self.accounts.entry(name.to_owned());
         known.or_insert_with(|| account(name).ok().flatten()).clone()

@@ -4,7 +4,7 @@
 //! this system. `migrate` has `bellwether migrate cron`, which moves the lines of crontabs into
 //! jobs.
 
-mod host;
+pub(super) mod host;
 pub(super) mod migrate;
 mod sources;
 #[cfg(test)]

@@ -60,7 +60,7 @@ fn own_name() -> String {
 
 #[test]
 fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
-    if !has(&[Need::NoStoppedCron]) {
+    if !has(&[Need::NoStoppedCron, Need::TimeZones]) {
         return;
     }
     let host = Host::new();
@@ -101,6 +101,11 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
         super::check(&host.agent, &["api", "PATCH", "/v1/jobs", "-d", &job], 0, &[], &[]);
         check_command(&mut host.migrate(&["--check"]), code, &[wanted], &[]);
     }
+    let path = format!("/v1/jobs/{name}");
+    let zone = host.agent.unix().get(&path).json()["timezone"].clone();
+    host.agent.unix().patch(&path, json!({"timezone": "Etc/GMT+11"})).expect(201);
+    check_command(&mut host.migrate(&["--check"]), 0, &[], &["would now use in timezone;"]);
+    host.agent.unix().patch(&path, json!({"timezone": zone})).expect(201);
     for (changed, wanted) in [
         (table.replace("0 3 1 1", "0 4 1 1"), "line 2: runs with its old text"),
         (table.replace("MAILTO=\"\"", "MAILTO=ann"), "line 3: a variable above has changed"),

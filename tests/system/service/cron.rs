@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
 use bellwether_needs::{Need, has};
 
@@ -76,4 +77,27 @@ fn the_comparison_names_the_lines_that_run_nowhere_and_none_that_runs_twice() {
         "{output:?}"
     );
     assert_eq!(output.status.code(), Some(1));
+}
+
+#[test]
+fn a_line_gets_the_new_variables_of_its_host_and_a_warning_about_its_limits() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
+    let script = "echo @yearly root true >/etc/ours/shop; echo TARGET=old >/etc/environment
+        echo root - nofile 4321 >/etc/security/limits.conf
+        echo session required pam_env.so >/etc/pam.d/cron
+        echo session required pam_limits.so >>/etc/pam.d/cron; export BELLWETHER_WATCH_FILES=true";
+    let agent = without_cron(script, true);
+    let has_target =
+        |value: &str| (agent.get("/v1/jobs").json()[0]["env"]["TARGET"] == value).then_some(());
+    wait_until(DEADLINE, "the job of the line", || has_target("old"));
+    let script = "echo TARGET=new >/etc/environment; \"$0\" job check /etc/ours/shop";
+    let mut change = Command::new("nsenter");
+    change.args(["-m", "-t", &agent.pid().to_string(), "sh", "-c", script]).arg(program());
+    let output = change.output().unwrap();
+    let warnings = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && warnings.contains("limits.conf sets nofile"), "{output:?}");
+    // The files are examined once a minute.
+    wait_until(Duration::from_secs(90) + DEADLINE, "the new value", || has_target("new"));
 }

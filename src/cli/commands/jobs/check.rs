@@ -1,5 +1,6 @@
 //! `bellwether job check`: finds the errors in files of jobs, without an agent.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -16,6 +17,7 @@ use bellwether_sys::clock;
 
 use super::apply::{STDIN, read};
 use crate::command::CommandLine;
+use crate::crontab::host::session_remarks;
 use crate::print;
 use bellwether_agent::FileZones;
 use bellwether_config::{World, load};
@@ -139,7 +141,13 @@ impl<'a> Checker<'a> {
         for warning in checked.warnings {
             log::warn!("{}", FileProblem::at(path, warning));
         }
+        let mut users = BTreeSet::new();
         for (job, spec) in checked.jobs.iter().filter(|(_, spec)| !spec.source_file.is_empty()) {
+            if matches!(kind, FileKind::Cron(_)) && users.insert(&spec.run_as_user) {
+                for remark in session_remarks(self.cron, &spec.run_as_user) {
+                    log::warn!("{}", FileProblem::at(path, (job.line, remark)));
+                }
+            }
             if let Some(what) = missing_on_host(spec) {
                 let why = format!("the job would fail on this host, which has no {what}");
                 log::warn!("{}", FileProblem::at(path, (job.line, why)));

@@ -5,20 +5,44 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::exec::crontab::{fingerprint, outdated_checksums};
 use bellwether_base::sort::StableSort;
 use bellwether_core::problems::original_command;
+use bellwether_job::fields::value::MASK;
 
 use super::marker;
 use super::plan::{JobState, MovedJob, RENAMED};
 use bellwether_crontab::ImportedJob;
 
 /// An enabled job that runs on this host.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct HostJob {
     pub(super) name: String,
     pub(super) user: String,
     pub(super) command: String,
     pub(super) schedule: String,
+    pub(super) timezone: String,
+    pub(super) env: BTreeMap<String, String>,
     /// Whether a crontab has been its origin: by a migration, or as a file in `cron-dir`.
     pub(super) is_from_cron: bool,
+}
+
+impl HostJob {
+    /// The keys that a migration copies once, and that its `line` would now get with other values.
+    /// `zone` is that of the host.
+    pub(super) fn differing_keys(&self, line: &ImportedJob, zone: &str) -> Vec<String> {
+        let mut names = BTreeSet::from_iter(self.env.keys().map(String::as_str));
+        names.extend(line.keys.iter().filter_map(|(key, _)| key.strip_prefix("env.")));
+        let mut keys = Vec::new();
+        for name in names {
+            let key = format!("env.{name}");
+            let stored = self.env.get(name).map(String::as_str);
+            if stored != Some(MASK) && stored != line.get(&key) {
+                keys.push(key);
+            }
+        }
+        if self.timezone != line.get("timezone").unwrap_or(zone) {
+            keys.push("timezone".into());
+        }
+        keys
+    }
 }
 
 /// How a crontab and a job disagree.
@@ -158,6 +182,34 @@ mod tests {
     use bellwether_crontab::{Dialect, ImportRules, read_crontab};
 
     #[test]
+    fn what_a_job_has_copied_from_its_host_is_compared() {
+        let import = |crontab: &str, session: &[(&str, &str)]| {
+            let session_env = session.iter().map(|it| (it.0.into(), it.1.into())).collect();
+            let rules = ImportRules {
+                session_env,
+                user: "ann".into(),
+                ..ImportRules::new(Dialect::Debian)
+            };
+            read_crontab(crontab.as_bytes(), &rules).jobs.remove(0)
+        };
+        for (crontab, stored, session, zone, wanted) in [
+            ("@daily dump\n", "1", &[("A", "1")][..], "UTC", ""),
+            ("@daily dump\n", "1", &[("A", "2")], "UTC", "env.A"),
+            ("@daily dump\n", "1", &[("B", "1")], "Asia/Tokyo", "env.A env.B timezone"),
+            ("@daily dump\n", MASK, &[("A", "2")], "UTC", ""),
+            ("A=3\n@daily dump\n", "3", &[("A", "2")], "UTC", ""),
+        ] {
+            let mut job = HostJob { timezone: "UTC".into(), ..HostJob::default() };
+            for (key, value) in import(crontab, &[]).keys {
+                job.env.extend(key.strip_prefix("env.").map(|name| (name.into(), value)));
+            }
+            job.env.insert("A".into(), stored.into());
+            let keys = job.differing_keys(&import(crontab, session), zone);
+            assert_eq!(keys.join(" "), wanted, "{crontab} {stored} {session:?}");
+        }
+    }
+
+    #[test]
     fn each_way_in_which_a_crontab_and_its_job_drift_apart_is_found() {
         const LINE: &str = "15 2 * * * dump\n";
         let moved = |line: &str| format!("#bellwether j 1970-01-01T00:00:15Z {line}");
@@ -194,6 +246,7 @@ mod tests {
                 command: "dump".into(),
                 schedule: "15 2 * * *".into(),
                 is_from_cron: true,
+                ..HostJob::default()
             });
             let found = compare(crontab.as_bytes(), &active, job.as_slice(), on_host.as_slice());
             let shown = |it: &Mismatch| format!("{} {:?}", it.line.unwrap_or(0), it.kind);

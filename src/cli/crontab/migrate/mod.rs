@@ -49,6 +49,8 @@ const STAYS: &str = "stays in the crontab: ";
 const NO_CATCHUP: &str = "as in cron, nothing is caught up: a line that is over five minutes late \
                           is missed; BELLWETHER_CATCHUP=latest in a crontab changes that for the \
                           lines below it";
+const READABLE: &str = "the role read sees these commands, and the audit log keeps them; first \
+                        move any password into a variable";
 
 /// Moves the crontabs that the command line selects.
 pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -96,10 +98,11 @@ pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         log::info!("{NO_CATCHUP}");
     }
     let users: BTreeSet<&str> = new_jobs.map(|job| &*job.definition.user).collect();
-    if !users.is_empty()
-        && let Some(warning) = host::selinux_warning(Path::new("/"))
-    {
-        log::warn!("{warning}");
+    if !users.is_empty() {
+        log::info!("{READABLE}");
+        if let Some(warning) = host::selinux_warning(Path::new("/")) {
+            log::warn!("{warning}");
+        }
     }
     for user in &users {
         try_user(cx, &host, user).map_err(advise)?;
@@ -284,6 +287,9 @@ impl<'a, 'b> Planner<'a, 'b> {
                 );
             }
             lines.extend(found.iter().map(|it| described(&site.source.label(), it)));
+            if found.iter().all(|it| !matches!(it.kind, MismatchKind::Variables(_))) {
+                self.warn_of_copies(&site, &crontab, moved);
+            }
         }
         lines.extend(self.of_removed_crontabs(&selected));
         if lines.is_empty() && self.skipped.is_empty() {
@@ -293,6 +299,31 @@ impl<'a, 'b> Planner<'a, 'b> {
             self.cx.print(format!("{line}\n").as_bytes())?;
         }
         self.result().map(|code| if lines.is_empty() { code } else { ExitCode::FAILURE })
+    }
+
+    /// Warns of each of the `moved` jobs to which cron would now give other variables or another
+    /// time zone. That is no mismatch, because somebody may have edited the job on purpose.
+    fn warn_of_copies(&self, site: &RealSite<'_, '_>, crontab: &[u8], moved: &[MovedJob]) {
+        let own = BTreeSet::from_iter(moved.iter().map(|job| &*job.name));
+        let jobs = BTreeMap::from_iter(self.on_host.iter().map(|job| (&*job.name, job)));
+        let texts = BTreeMap::from_iter(marker::lines(crontab));
+        for line in self.active_lines(site, &marker::restore(crontab, |_| true)).jobs {
+            let Some(marker) = texts.get(&line.line).and_then(|it| marker::parse(it)) else {
+                continue;
+            };
+            let Some(job) = jobs.get(marker.job) else { continue };
+            let keys = job.differing_keys(&line, &self.host.zone);
+            if own.contains(marker.job) && !keys.is_empty() {
+                log::warn!(
+                    "{}, line {}: the job {} differs from what cron would now use in {}; if that \
+                     is not meant, use job edit",
+                    site.source.label(),
+                    line.line,
+                    job.name,
+                    escape_control(&keys.join(", "))
+                );
+            }
+        }
     }
 
     /// With `--all`, a line for each job whose crontab is none of the `selected` origins.

@@ -69,6 +69,9 @@ pub(super) struct ListedJob {
     command: String,
     #[serde(default)]
     schedule: String,
+    #[serde(default)]
+    timezone: String,
+    env: Option<BTreeMap<String, String>>,
 }
 
 impl ListedJob {
@@ -78,7 +81,7 @@ impl ListedJob {
         let newer = if cx.client.has_feature(Feature::NodeFiles)? { ",source_file" } else { "" };
         Ok(format!(
             "/v1/jobs?consistent&fields=name,disabled,disabled_reason,metadata,tags,run_as_user,\
-             command,schedule{newer}"
+             command,schedule,timezone,env{newer}"
         ))
     }
 
@@ -93,6 +96,8 @@ impl ListedJob {
             user: self.run_as_user.clone(),
             command: self.command.clone(),
             schedule: self.schedule.clone(),
+            timezone: self.timezone.clone(),
+            env: self.env.clone().unwrap_or_default(),
             is_from_cron: is_of_cron_dir || self.is_from_crontab(),
         })
     }
