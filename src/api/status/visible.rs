@@ -44,7 +44,7 @@ impl VisibleProblems {
                 are_all_of_files &= matches!(finding.subject, ProblemSubject::File(_));
             }
         }
-        while !hidden.is_empty() {
+        while !hidden.is_empty() && !self.cursor.is_done() {
             if budget.is_spent() {
                 return Err(Pending::Turn);
             }

@@ -11,7 +11,7 @@ pub(super) const TOO_LATE: &str = "schedule: the time has passed by more than st
                                    to run it anyway, use @after";
 
 pub(super) const REPEATED: &str = "schedule: this name has already had its run for that second; \
-                                   to run it again, choose another one";
+                                   to run it again, choose another time";
 
 /// What becomes of an `@at` that has passed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
