@@ -135,6 +135,7 @@ impl Oracle {
         assert!(!self.claimed[&from.group].runs_on_each(), "{from} leaves its node");
         assert!(!self.ended.contains_key(&from) && !self.killed.contains(&from), "{from} is over");
         assert!(!self.ended.contains_key(&to), "{to} is made twice");
+        self.failures.moved(from, to);
         self.moved.insert(from);
         self.moved.remove(&to);
         for next in self.retried.values_mut().filter(|next| **next == from) {

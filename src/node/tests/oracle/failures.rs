@@ -51,6 +51,13 @@ impl Failures {
         fire.without_success.retain(|node| *node != run.node);
     }
 
+    pub(super) fn moved(&mut self, from: RunId, to: RunId) {
+        let fire = self.fires.get_mut(&from.group).expect("it was claimed");
+        for node in fire.without_success.iter_mut().filter(|node| **node == from.node) {
+            *node = to.node;
+        }
+    }
+
     /// Handles a run with nothing to do. Its work has moved if its due time succeeds elsewhere.
     fn was_idle(&mut self, run: RunId) {
         let fire = self.fires.get_mut(&run.group).expect("it was claimed");

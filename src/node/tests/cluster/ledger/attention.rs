@@ -205,7 +205,10 @@ impl Attention<'_> {
             "missed" => (MISSED_IS_NEWS, self.is_new_miss(new, before)),
             "late" => (LATE_IS_OVERDUE, is_first),
             "long" => {
-                (LONG_IS_LONG, is_first && (has_jumped || overdue::may_be_long(story, job, new.at)))
+                let ends_failure =
+                    alert.is_some_and(|it| it.event == "failure") && !self.fails_at(new);
+                let is_news = is_first || ends_failure;
+                (LONG_IS_LONG, is_news && (has_jumped || overdue::may_be_long(story, job, new.at)))
             }
             "unstable" => {
                 let earlier = || self.outcomes.iter().filter(|it| it.at.index < new.index);
@@ -224,13 +227,17 @@ impl Attention<'_> {
         self.story.jobs[self.job].silenced.may_be_on(span(old.at, new.at))
     }
 
+    /// Whether undone work certainly keeps the alert `failure` open when `message` is sent.
+    fn fails_at(&self, message: &Message) -> bool {
+        let now = moment(message.at).widened(SLACK_MS);
+        let mut certain = self.alerts.iter().filter(|it| it.is_certain);
+        certain.any(|it| it.from.when.until < now.from && message.index < it.until.index)
+    }
+
     fn may_end(&self, alert: &Message, new: &Message) -> bool {
         let own = &self.story.jobs[self.job];
         let now = moment(new.at).widened(SLACK_MS);
-        let lasts = self
-            .alerts
-            .iter()
-            .any(|it| it.is_certain && it.from.when.until < now.from && new.index < it.until.index);
+        let lasts = self.fails_at(new);
         if new.event == "resolved" {
             return !lasts || own.silenced.may_be_on(now) || own.disabled.may_be_on(now);
         }

@@ -124,17 +124,17 @@ impl<'a> Incident<'a> {
         if success.is_rerun && self.made_up.iter().all(|it| it.group != success.group) {
             self.made_up.push(success);
         }
-        let is_over = if is_miss
-            && success.value.is_none()
-            && own.catchup_at(success.at.index) == Catchup::All
-        {
-            self.outcomes.iter().all(|miss| self.is_made_up(miss))
-        } else if self.outcomes.iter().any(|it| it.due.until > success.at.clock) {
-            // A wrong clock has made these due times, so they say nothing about the order.
-            self.outcomes.last().is_some_and(|last| success.follows(last))
-        } else {
-            self.outcomes.iter().all(|undone| success.follows(undone))
-        };
+        let is_over =
+            if is_miss && value.is_none() && own.catchup_at(success.at.index) == Catchup::All {
+                self.outcomes.iter().all(|miss| self.is_made_up(miss))
+            } else if success.is_rerun
+                && self.outcomes.iter().any(|it| it.due.until > success.at.clock)
+            {
+                // A wrong clock has made these due times, so they say nothing about the order.
+                self.outcomes.last().is_some_and(|last| success.follows(last))
+            } else {
+                self.outcomes.iter().all(|undone| success.follows(undone))
+            };
         if is_over {
             self.ended = success.at;
         }
