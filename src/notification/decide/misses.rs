@@ -94,12 +94,21 @@ fn is_new(
     if incident.since.max(last) > now {
         return false;
     }
-    let has_begun = !incident.is_inherited && (incident.since > alert.since || alert.since > now);
+    let has_begun = !incident.is_inherited && has_begun_after(job, incident, alert, now);
     let was_hidden = job
         .silences()
         .last_ended(now)
         .is_some_and(|silence| alert.at < silence.until && silence.since <= last);
     has_begun || was_hidden || remind.is_some_and(|interval| alert.at + interval <= last)
+}
+
+fn has_begun_after(job: &Job, incident: &Incident, alert: &NotifiedAlert, now: Wall) -> bool {
+    if alert.since <= now {
+        return incident.since > alert.since;
+    }
+    // The clock was ahead, so only the order of the records tells.
+    let named = job.incidents().all().filter(|it| it.is_unstarted() && it.since == alert.since);
+    named.map(|it| it.opened).min() < Some(incident.opened)
 }
 
 /// The notification about the `new` ones among `all` misses. It begins with the newest of all, so

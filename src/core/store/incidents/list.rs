@@ -191,6 +191,8 @@ impl Incidents {
             match &incident.end {
                 _ if !is_own => {}
                 Some(end) if end.record < record => {}
+                // Its range is from a clock that was ahead, and the real due time has come later.
+                Some(end) if end.at < due.wall() => {}
                 Some(IncidentEnd { closure: Closure::Acknowledged { .. }, .. }) => return true,
                 Some(_) | None => has_incident = true,
             }

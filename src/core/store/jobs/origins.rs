@@ -220,6 +220,11 @@ impl State {
         follow_up.origin.kind = FireKind::Rerun;
         let earlier = due.without_fire(job, fire.group);
         if let Some(before) = self.follow_up_of(job, &earlier) {
+            // The children have followed the success on another node already.
+            let adds_nothing = before.is_success && fire.results().all(|(_, it)| it.is_idle());
+            if adds_nothing && self.supports(Gate::NODE_INCIDENTS) {
+                return None;
+            }
             return follow_up.without(before, fire);
         }
         let is_first_success = !fire.results().any(|(node, _)| earlier.was_done_on(node));

@@ -116,6 +116,19 @@ fn the_books_balance_in_rare_cases() {
 }
 
 #[test]
+fn the_books_balance_in_rare_cases_with_an_operator() {
+    for (seed, case) in [
+        (1_052, "a miss is sent while the clock is ahead, beside an older one"),
+        (1_175, "the misses of a clock that was ahead are acknowledged, and then missed again"),
+        (1_617, "a backfill moves to another node, and has nothing to do there"),
+    ] {
+        let audit = Audit::of(Trial::new(seed));
+        audit.print_complaints(seed);
+        assert!(audit.balance.complaints.is_empty(), "{case}");
+    }
+}
+
+#[test]
 fn each_due_time_runs_or_is_waived_or_is_reported_and_made_up() {
     let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "LEDGER", SEEDS, FRESH_SEEDS);
     let wrong = std::env::var("CLUSTER_MISTAKE").ok();
