@@ -196,6 +196,8 @@ SCRIPT
     # shellcheck disable=SC2016 # the script expands it
     printf '#!/bin/sh\nwhile [ "$(date +%%s)" -le %s ]; do sleep 1; done\n' $((start + 1)) |
         install -D /dev/stdin /lib/systemd/system-shutdown/stay-off
+    # systemd ends such a script after 90 seconds.
+    sleep_until $((start - 60))
 }
 
 if [ "$1" = 0 ]; then
