@@ -73,8 +73,10 @@ export const JOB_ACTIONS = {
  * @returns {Action}
  */
 export function actionOn(kind, names, then) {
-  const { verb, command, done, unchanged = done, text, fields, body, ends } = JOB_ACTIONS[kind];
-  const { options: optionsOf = (values) => values, foresee } = JOB_ACTIONS[kind];
+  const {
+    verb, command, done, unchanged = done, text, fields, body, ends, foresee,
+    options: optionsOf = (values) => values,
+  } = JOB_ACTIONS[kind];
   const areMany = names.length > 1;
   return {
     verb,

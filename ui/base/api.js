@@ -59,10 +59,16 @@ export async function request(method, path, options) {
   }
   const message = error ? forPeople(error, details)
     : `The request failed with status ${response.status}.`;
-  // The first word may be a name such as web1.
-  const capitalized = message.replace(/^[a-z](?=[a-z]*[ :])/, (first) => first.toUpperCase());
-  throw failure(response.status, capitalized, details);
+  throw failure(response.status, capitalized(message), details);
 }
+
+/**
+ * A clause of the API with a capital. A first word such as db1 or backup-db is a name, and stays.
+ * @param {string} clause
+ * @returns {string}
+ */
+export const capitalized = (clause) =>
+  clause.replace(/^[a-z](?=[a-z']*([ :,;]|\.?$))/, (first) => first.toUpperCase());
 
 /**
  * Reads JSON, and adds its entity `tag`, and to a list the `total` number of its items. While

@@ -1,6 +1,6 @@
 // Formats times, durations, numbers and links for display.
 
-import { now, path } from "./api.js";
+import { capitalized, now, path } from "./api.js";
 import { h } from "./dom.js";
 
 export const SECOND = 1_000;
@@ -254,13 +254,12 @@ export function size(bytes) {
 }
 
 /**
- * A clause of the API as a sentence. A first word such as db1 or backup-db is a name, and stays.
+ * A clause of the API as a sentence.
  * @param {string} clause
  * @returns {string}
  */
-export const sentence = (clause) => clause
-  && clause.replace(/^[a-z](?=[a-z']*([ :,;]|\.?$))/, (first) => first.toUpperCase())
-    + (/[.!?]$/.test(clause) ? "" : ".");
+export const sentence = (clause) =>
+  clause && capitalized(clause) + (/[.!?]$/.test(clause) ? "" : ".");
 
 /**
  * A word of the API as a label: "timed_out" becomes "timed out".
