@@ -303,7 +303,15 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             &[("11:00", Some((Lost, b"")))],
             "[lost] backup on db1: nobody knows how it ended",
             "A run of backup on db1 was lost at 11:31 (UTC): the node could not be reached in \
-             time.",
+             time. It may have done its work.",
+        ),
+        (
+            Failure,
+            1,
+            &[("11:00", Some((Lost, b"")))],
+            "[failing] backup on db1: nobody knows how it ended",
+            "A run of backup on db1 was lost at 11:31 (UTC): the node could not be reached in \
+             time. It may have done its work.",
         ),
         (Late, 0, &[], "[late] backup: no success yet", "backup is late: no success yet."),
         (

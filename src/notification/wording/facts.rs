@@ -256,17 +256,21 @@ impl<'a> NotificationFacts<'a> {
             NotificationKind::Resolved => {
                 format!("The alert about {name} has ended: {}.{rest}", self.resolution().clause())
             }
+            NotificationKind::Failure | NotificationKind::Missed | NotificationKind::Output
+                if self.is_lost() =>
+            {
+                let tries = self.tries();
+                format!(
+                    "A run of {name}{on} was lost at {at}{occasion}{tries}{}. It may have done \
+                     its work.",
+                    self.reason(with_output)
+                )
+            }
             NotificationKind::Failure
             | NotificationKind::Reminder
             | NotificationKind::Output
             | NotificationKind::Silent => {
-                // A retry that did not start is no attempt.
-                let unstarted = self.ending().is_some_and(|it| !it.was_tried());
-                let attempt = self.execution.map(|execution| execution.run.attempt);
-                let tries = match attempt.map(|last| last.saturating_sub(unstarted.into())) {
-                    Some(attempt @ 2..) => format!(", at attempt {attempt}"),
-                    _ => String::new(),
-                };
+                let tries = self.tries();
                 let took = self.took();
                 format!(
                     "{name} failed{on} at {at}{occasion}{tries}{took}{}.",
@@ -275,12 +279,6 @@ impl<'a> NotificationFacts<'a> {
             }
             NotificationKind::Recovery => {
                 format!("{name} recovered at {at}{occasion}, {}.{rest}", self.ended_alert())
-            }
-            NotificationKind::Missed if self.is_lost() => {
-                format!(
-                    "A run of {name}{on} was lost at {at}{occasion}{}.",
-                    self.reason(with_output)
-                )
             }
             NotificationKind::Missed => self.missed_text(&on),
             NotificationKind::Late => format!("{name} is late: {}.", self.no_success()),
@@ -523,6 +521,17 @@ impl<'a> NotificationFacts<'a> {
         text
     }
 
+    /// The number of the attempt after a comma; empty for the first.
+    fn tries(&self) -> String {
+        // A retry that did not start is no attempt.
+        let unstarted = self.ending().is_some_and(|it| !it.was_tried());
+        let attempt = self.execution.map(|execution| execution.run.attempt);
+        match attempt.map(|last| last.saturating_sub(unstarted.into())) {
+            Some(attempt @ 2..) => format!(", at attempt {attempt}"),
+            _ => String::new(),
+        }
+    }
+
     fn took(&self) -> String {
         let took = self.ending().filter(|ending| ending.end.is_measured());
         took.map_or_else(String::new, |ending| {
@@ -530,9 +539,9 @@ impl<'a> NotificationFacts<'a> {
         })
     }
 
-    /// Whether a notification of the kind `Missed` is about a lost run.
+    /// Whether it is about a lost run.
     fn is_lost(&self) -> bool {
-        self.notification.count == 0
+        (self.alert == NotificationKind::Missed && self.notification.count == 0)
             || self.ending().is_some_and(|ending| ending.end == FinalState::Lost)
     }
 
