@@ -643,6 +643,9 @@ fn failed_node(
         return Some((escape_control(&node), text));
     }
     let run = notification.run.filter(|run| has_failed(run.node) || state.is_unable(run.node))?;
+    if state.is_replaced(run.node) {
+        return None;
+    }
     let node = escape_control(state.last_name(run.node)?);
     let first_child = state.children(&job.name).find(|child| !child.facts.disabled);
     let effect = match first_child.and_then(|child| Blockage::of(state, child, &has_failed)) {

@@ -184,6 +184,9 @@ fn a_reinstalled_node_catches_up_the_run_that_was_waiting_for_its_old_entry() {
         assert_eq!(fleet.processes().filter(|it| it.node == "n2").count(), wanted, "{catchup}");
         assert_eq!(fleet.processes().count(), 2 + wanted, "{catchup}");
         assert_eq!(fleet.open_incidents().len(), 1 - wanted, "{catchup}");
+        let messages = about_job(&mut fleet);
+        let missed = messages.iter().find(|it| it.event() == "missed").expect(catchup);
+        assert!(!missed.text().contains("does not respond"), "{missed:?}");
     }
 }
 
