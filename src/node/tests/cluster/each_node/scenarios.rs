@@ -217,6 +217,16 @@ fn a_reboot_is_not_sent_if_its_catch_up_waits_for_the_long_runs_of_other_nodes()
 }
 
 #[test]
+fn a_rerun_of_a_period_counts_a_miss_whose_due_time_is_open_on_other_nodes() {
+    for (fault, wanted) in [("wait 1", 0), ("crash 2", 1)] {
+        let mut fleet = with_job(json!({ "schedule": DAILY, "start_deadline": "10s" }));
+        act(&mut fleet, &format!("next SSS 600, until 50, {fault}, until 200"));
+        let preview = fleet.get("/v1/jobs/a/rerun?since=2026-06-01T00:00:00Z");
+        assert_eq!(preview["open"].as_u64().unwrap_or(0), wanted, "{preview}");
+    }
+}
+
+#[test]
 fn why_names_the_disabled_job_above_a_child() {
     let mut fleet = with_job(json!({}));
     add(&mut fleet, "b", json!({ "parent_job": "a" }));
