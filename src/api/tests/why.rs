@@ -246,6 +246,15 @@ fn a_failure_does_not_hide_a_lost_run_on_another_node() {
 }
 
 #[test]
+fn the_cause_of_a_failure_on_several_nodes_is_that_of_one() {
+    let mut world = world();
+    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
+    world.talk(&[(&hourly(""), "201")]);
+    reruns::fire(&mut world, 1, &[FinalState::Failed, FinalState::Failed]);
+    check(&mut world, "", "ran", &["on n2 and one other node and failed", ". On n2: it exited"]);
+}
+
+#[test]
 fn a_miss_on_one_node_names_its_due_time() {
     let mut world = world();
     world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));

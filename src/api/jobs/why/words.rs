@@ -294,6 +294,8 @@ impl Wording {
         };
         match cause.trim_end_matches('.') {
             "" => format!("{text}."),
+            // The other nodes may have other causes.
+            cause if run.alike > 1 => format!("{text}. On {}: {cause}.", run.node),
             cause => format!("{text}: {cause}."),
         }
     }
