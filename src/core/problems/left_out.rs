@@ -123,6 +123,24 @@ impl LeftOut {
     }
 }
 
+/// Whether the job `spec` for all nodes has had no run on `member` at its last due time, nor since.
+/// Unlike [`LeftOut`], each server knows this.
+pub(super) fn has_left_out(state: &State, spec: &Spec, member: &Member) -> bool {
+    let Some(job) = state.job_named(&spec.name) else { return false };
+    if !job.facts.per_node || !needs(state, spec, member) {
+        return false;
+    }
+    for due in job.due_times() {
+        if due.executions().any(|execution| execution.run.node == member.id) {
+            return false;
+        }
+        if due.first_execution().is_some_and(|first| !first.trigger.is_requested()) {
+            return true;
+        }
+    }
+    false
+}
+
 /// Whether the job `spec` may lack `member` without a miss. A run that follows its parent to a
 /// drained node is missed, and so is that of a file.
 fn needs(state: &State, spec: &Spec, member: &Member) -> bool {

@@ -5,6 +5,7 @@ use bellwether_cron as cron;
 use bellwether_job::Spec;
 
 use super::host::{missing_shell, subjects_of};
+use super::left_out::has_left_out;
 use super::needs::{check_count, check_tags, node_count};
 use crate::schedule::is_node_of;
 use crate::store::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem, State};
@@ -20,6 +21,9 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
         let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
         let concerns = match &problem.finding.subject {
             ProblemSubject::Job(name) => *name == spec.name,
+            ProblemSubject::SeveralNodes if has_other_left_out(&problem.finding, spec) => {
+                members.any(|member| has_left_out(state, spec, member))
+            }
             _ if !is_about(&problem.finding, spec, &subjects) => false,
             ProblemSubject::NodeCount(count) => check_count(state, &spec.tags, *count).is_some(),
             ProblemSubject::Tags => check_tags(state, &spec.tags).is_some(),
@@ -31,6 +35,14 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
         }
     }
     found
+}
+
+/// Whether `finding` is about jobs that have left out a node, and may mean `spec` without naming it.
+fn has_other_left_out(finding: &Finding, spec: &Spec) -> bool {
+    finding.cause == ProblemCause::NodeLeftOut
+        && finding.has_other_jobs
+        && finding.job != spec.name
+        && !spec.disabled
 }
 
 /// Whether the job `spec`, which has these `subjects`, has the problem on a node with `finding`.
@@ -46,7 +58,7 @@ pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubjec
         }
         _ if spec.disabled => false,
         ProblemSubject::User(user) => *user == spec.run_as_user && spec.unit.is_empty(),
-        // Only the leader knows the other jobs that have left out the node, or lost their comment.
+        // Only the leader knows the other jobs that have lost their comment.
         ProblemSubject::SeveralNodes | ProblemSubject::Crontab(_) => finding.job == spec.name,
         ProblemSubject::NodeCount(count) => node_count(spec) == Some(*count),
         ProblemSubject::Tags => spec.source_file.is_empty(),
@@ -92,7 +104,11 @@ pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
         | ProblemCause::UnitRefused
         | ProblemCause::SecretRefused
         | ProblemCause::UnitMissing => format!("{jobs} would fail{on}: {message}"),
-        ProblemCause::CrontabChanged => format!("the crontab of {jobs} has changed{on}: {message}"),
+        // The message is a part of the ID, so another one would end the alert and begin a new one.
+        ProblemCause::CrontabChanged => format!(
+            "the crontab of {jobs} has changed{on}: {message}; if you have removed the line to \
+             retire it, delete the job too"
+        ),
         ProblemCause::TimerActive | ProblemCause::CronDuplicate => {
             format!("{jobs} would run twice{on}: {message}")
         }

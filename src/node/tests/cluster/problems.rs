@@ -165,6 +165,27 @@ fn a_job_that_leaves_out_a_drained_node_is_a_problem_until_it_has_run_there() {
 }
 
 #[test]
+fn each_job_that_has_left_out_a_drained_node_has_its_problem() {
+    let mut world = with_two_workers(5);
+    let rows = [
+        ("first", json!({ "schedule": "@every 100s", "run_on": "all" }), 1),
+        ("second", json!({ "schedule": "@every 100s", "run_on": "all" }), 1),
+        ("later", json!({ "schedule": "@every 900s", "run_on": "all" }), 0),
+        ("one", json!({ "schedule": "@every 100s", "run_on": "any" }), 0),
+        ("pinned", json!({ "schedule": "@every 100s", "tags": { "node": "n1" } }), 0),
+    ];
+    for (name, keys, _) in &rows {
+        add(&mut world, name, keys.clone());
+    }
+    set_drained(&mut world, WORKER, true);
+    world.pass(170 * SECOND);
+    for (name, _, count) in rows {
+        let path = format!("/v1/jobs/{name}/why?at=2001-01-01T00:00:00Z");
+        assert_eq!(listed(&mut world, &path, "kind"), vec!["node_left_out"; count], "{name}");
+    }
+}
+
+#[test]
 fn a_job_that_has_run_on_too_few_nodes_is_a_problem_until_it_has_had_enough() {
     let mut world = with_two_workers(7);
     add(&mut world, "four", json!({ "schedule": "@every 200s", "run_on": 4 }));
@@ -252,6 +273,7 @@ fn a_moved_line_whose_comment_is_gone_is_a_problem_once_the_launcher_has_had_tim
     assert_eq!(comments(&mut world, Some(&["a"])), ["b"]);
     world.pass(70 * SECOND);
     assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["crontab_changed"]);
+    assert!(listed(&mut world, "/v1/summary", "message").concat().ends_with("delete the job too"));
     assert_eq!(told(&world), [[Failure]]);
     let keys = json!({ "metadata": { "crontab": null } });
     assert_eq!(request(&mut world, Method::Patch, "/v1/jobs/b", &keys), 201);
