@@ -123,9 +123,10 @@ fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<CronEntry<'a>, String
     }
     let mut user = "";
     if rules.is_system {
-        (user, command) = command.split_once(BLANKS).ok_or("it has no user and command")?;
+        (user, command) =
+            command.split_once(BLANKS).ok_or_else(|| lacks_user("it has no user and command"))?;
         if user.contains(['/', ':', '=', '\r']) {
-            return Err("the word after the schedule is not the name of a user".into());
+            return Err(lacks_user("the word after the schedule is not the name of a user"));
         }
     }
     if !is_cronie && command.len() > DEBIAN_TEXT_MAX_BYTES {
@@ -141,6 +142,11 @@ fn entry<'a>(line: &'a str, rules: &ImportRules) -> Result<CronEntry<'a>, String
         command = rest.trim_start_matches(BLANKS);
     }
     Ok(CronEntry { schedule, user, command, mails_only_failures })
+}
+
+/// The file may be the crontab of a user, in which the line is valid.
+fn lacks_user(fault: &str) -> String {
+    format!("{fault}; this assumes the format of /etc/cron.d, not that of a user's crontab")
 }
 
 /// The keyword or the five fields, and the rest of the line.

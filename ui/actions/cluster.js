@@ -51,8 +51,8 @@ export const unpauseButton = () => mayForAll("write") && button({
 export const drainButton = (name, label) => mayForAll("admin") && button({
   verb: "Drain",
   title: `Drain ${name}`,
-  text: "It gets no new runs. With a duration, its absence raises no alert, and it catches up what"
-    + " it has missed.",
+  text: "It gets no new runs. With a duration, it catches up what it has missed, without an alert."
+    + " A miss that a job's catchup leaves out is reported.",
   fields: () => [durationMenu("Until undrained", "1h")],
   command: (values) => `bellwether node drain ${name}${options(values)}`,
   changes: (values) => [{

@@ -208,6 +208,14 @@ fn mailto_says_who_is_notified() {
 }
 
 #[test]
+fn a_line_without_a_user_is_refused_only_for_a_system_crontab() {
+    let rules = ImportRules { is_system: true, ..cronie() };
+    for text in ["@daily backup\n", "@daily /bin/backup --all\n"] {
+        check(&rules, text, "", &["not that of a user's crontab"]);
+    }
+}
+
+#[test]
 fn output_is_mailed_to_mailto_or_the_owner() {
     let rules = ImportRules { is_system: true, mails_output: true, ..cronie() };
     for (text, wanted) in [

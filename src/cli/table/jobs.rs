@@ -513,7 +513,8 @@ if a version contains a password:
             ),
             Opt::flag("cron-dir").help(
                 "Checks crontabs by the rules of the setting cron-dir. This is the default in a \
-                 directory named cron.d, and for a file that looks like a crontab.",
+                 directory named cron.d, and for a file that looks like a crontab. For that of a \
+                 user, use import crontab.",
             ),
         ])
         .guesses(&["job validate", "job lint", "validate", "lint"])

@@ -104,7 +104,8 @@ fn an_interrupted_migration_is_finished_by_its_repetition_and_can_be_undone() {
     let path = format!("/v1/jobs/{name}");
     let zone = host.agent.unix().get(&path).json()["timezone"].clone();
     host.agent.unix().patch(&path, json!({"timezone": "Etc/GMT+11"})).expect(201);
-    check_command(&mut host.migrate(&["--check"]), 0, &[], &["would now use in timezone;"]);
+    let except = ["except for what the warnings name"];
+    check_command(&mut host.migrate(&["--check"]), 0, &except, &["would now use in timezone;"]);
     host.agent.unix().patch(&path, json!({"timezone": zone})).expect(201);
     for (changed, wanted) in [
         (table.replace("0 3 1 1", "0 4 1 1"), "line 2: runs with its old text"),

@@ -54,6 +54,9 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     };
     let nothing = format!("{who} {verb} nothing to acknowledge{on_node}");
     cx.report(&nothing, &format!("not change {who}"))?;
+    if cx.line.has("node") {
+        log::info!("only a job for all nodes has incidents of a node; for others, omit --node");
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -270,6 +270,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn check(&mut self, sources: Vec<LocalCrontab>, place: &str) -> Result<ExitCode, Failure> {
         let mut lines = Vec::new();
         let mut selected = BTreeSet::new();
+        let mut has_warned = false;
         for source in sources {
             let mut site = RealSite::new(self.cx, self.host, source);
             selected.insert(site.origin());
@@ -288,12 +289,13 @@ impl<'a, 'b> Planner<'a, 'b> {
             }
             lines.extend(found.iter().map(|it| described(&site.source.label(), it)));
             if found.iter().all(|it| !matches!(it.kind, MismatchKind::Variables(_))) {
-                self.warn_of_copies(&site, &crontab, moved);
+                has_warned |= self.warn_of_copies(&site, &crontab, moved);
             }
         }
         lines.extend(self.of_removed_crontabs(&selected));
         if lines.is_empty() && self.skipped.is_empty() {
-            self.cx.print(format!("The jobs agree with {place}.\n").as_bytes())?;
+            let except = if has_warned { ", except for what the warnings name" } else { "" };
+            self.cx.print(format!("The jobs agree with {place}{except}.\n").as_bytes())?;
         }
         for line in &lines {
             self.cx.print(format!("{line}\n").as_bytes())?;
@@ -303,7 +305,9 @@ impl<'a, 'b> Planner<'a, 'b> {
 
     /// Warns of each of the `moved` jobs to which cron would now give other variables or another
     /// time zone. That is no mismatch, because somebody may have edited the job on purpose.
-    fn warn_of_copies(&self, site: &RealSite<'_, '_>, crontab: &[u8], moved: &[MovedJob]) {
+    /// Returns whether there is such a job.
+    fn warn_of_copies(&self, site: &RealSite<'_, '_>, crontab: &[u8], moved: &[MovedJob]) -> bool {
+        let mut has_warned = false;
         let own = BTreeSet::from_iter(moved.iter().map(|job| &*job.name));
         let jobs = BTreeMap::from_iter(self.on_host.iter().map(|job| (&*job.name, job)));
         let texts = BTreeMap::from_iter(marker::lines(crontab));
@@ -322,8 +326,10 @@ impl<'a, 'b> Planner<'a, 'b> {
                     job.name,
                     escape_control(&keys.join(", "))
                 );
+                has_warned = true;
             }
         }
+        has_warned
     }
 
     /// With `--all`, a line for each job whose crontab is none of the `selected` origins.
