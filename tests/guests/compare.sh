@@ -150,7 +150,8 @@ observe() {
     local from=$1 count=$2 slack=${3:-0}
     sleep_until $((from + 60 * (count - 1) + 10))
     # These two lines name jobs too, but give no reason.
-    bellwether status --all 2>&1 | tee -a /run/statuses | grep -Ev '^(Running|Next):' >/run/status || :
+    bellwether status --all 2>&1 | tee -a /run/statuses |
+        grep -Ev '^(Running|Next):' >/run/status || :
     each "$round" judge
 }
 

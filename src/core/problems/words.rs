@@ -37,7 +37,7 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
     found
 }
 
-/// Whether `finding` is about jobs that have left out a node, and may mean `spec` without naming it.
+/// Whether `finding` is about jobs that have left out a node, and may mean the unnamed `spec` too.
 fn has_other_left_out(finding: &Finding, spec: &Spec) -> bool {
     finding.cause == ProblemCause::NodeLeftOut
         && finding.has_other_jobs
