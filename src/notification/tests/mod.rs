@@ -305,14 +305,6 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
             "A run of backup on db1 was lost at 11:31 (UTC): the node could not be reached in \
              time. It may have done its work.",
         ),
-        (
-            Failure,
-            1,
-            &[("11:00", Some((Lost, b"")))],
-            "[failing] backup on db1: nobody knows how it ended",
-            "A run of backup on db1 was lost at 11:31 (UTC): the node could not be reached in \
-             time. It may have done its work.",
-        ),
         (Late, 0, &[], "[late] backup: no success yet", "backup is late: no success yet."),
         (
             Long,
@@ -370,6 +362,17 @@ fn each_kind_of_notice_has_a_subject_and_a_sentence() {
         let json = world.json(&[notification], 0);
         assert_eq!((&json["event"], &json["text"]), (&kind.name().into(), &sentence.into()));
     }
+}
+
+#[test]
+fn the_failure_of_a_lost_run_does_not_say_that_it_has_failed() {
+    let mut world = World::new();
+    let job = world.job(named("a"));
+    let run = world.run(job, "11:00", Some((FinalState::Lost, b"")));
+    let json = world.json(&[notification(job, NotificationKind::Failure, "11:31", Some(run))], 0);
+    let wanted = "A run of a on db1 was lost at 11:31 (UTC): the node could not be reached in \
+                  time. It may have done its work.";
+    assert_eq!((&json["event"], &json["text"]), (&"failure".into(), &wanted.into()));
 }
 
 #[test]
