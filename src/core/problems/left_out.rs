@@ -127,11 +127,11 @@ impl LeftOut {
 /// Unlike [`LeftOut`], each server knows this.
 pub(super) fn has_left_out(state: &State, spec: &Spec, member: &Member) -> bool {
     let Some(job) = state.job_named(&spec.name) else { return false };
-    if !job.facts.per_node || !needs(state, spec, member) {
+    if spec.disabled || !job.facts.per_node || !needs(state, spec, member) {
         return false;
     }
     for due in job.due_times() {
-        if due.executions().any(|execution| execution.run.node == member.id) {
+        if due.executions().any(|execution| state.is_same_node(execution.run.node, member.id)) {
             return false;
         }
         if due.first_execution().is_some_and(|first| !first.trigger.is_requested()) {

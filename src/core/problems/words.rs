@@ -21,9 +21,7 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
         let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
         let concerns = match &problem.finding.subject {
             ProblemSubject::Job(name) => *name == spec.name,
-            ProblemSubject::SeveralNodes if has_other_left_out(&problem.finding, spec) => {
-                members.any(|member| has_left_out(state, spec, member))
-            }
+            ProblemSubject::SeveralNodes => members.any(|member| has_left_out(state, spec, member)),
             _ if !is_about(&problem.finding, spec, &subjects) => false,
             ProblemSubject::NodeCount(count) => check_count(state, &spec.tags, *count).is_some(),
             ProblemSubject::Tags => check_tags(state, &spec.tags).is_some(),
@@ -35,14 +33,6 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
         }
     }
     found
-}
-
-/// Whether `finding` is about jobs that have left out a node, and may mean the unnamed `spec` too.
-fn has_other_left_out(finding: &Finding, spec: &Spec) -> bool {
-    finding.cause == ProblemCause::NodeLeftOut
-        && finding.has_other_jobs
-        && finding.job != spec.name
-        && !spec.disabled
 }
 
 /// Whether the job `spec`, which has these `subjects`, has the problem on a node with `finding`.
@@ -59,7 +49,7 @@ pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubjec
         _ if spec.disabled => false,
         ProblemSubject::User(user) => *user == spec.run_as_user && spec.unit.is_empty(),
         // Only the leader knows the other jobs that have lost their comment.
-        ProblemSubject::SeveralNodes | ProblemSubject::Crontab(_) => finding.job == spec.name,
+        ProblemSubject::Crontab(_) => finding.job == spec.name,
         ProblemSubject::NodeCount(count) => node_count(spec) == Some(*count),
         ProblemSubject::Tags => spec.source_file.is_empty(),
         ProblemSubject::Lock(name) => *name == spec.lock && spec.source_file.is_empty(),

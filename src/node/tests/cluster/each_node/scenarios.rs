@@ -176,6 +176,19 @@ fn a_child_waits_for_a_reinstalled_node_even_if_the_old_entry_is_removed() {
 }
 
 #[test]
+fn a_job_that_ran_on_a_node_before_its_reinstallation_has_not_left_it_out() {
+    let mut fleet = with_job(json!({ "schedule": DAILY }));
+    for name in ["b", "c"] {
+        add(&mut fleet, name, json!({ "schedule": "@every 100s" }));
+    }
+    act(&mut fleet, "until 70, reinstall 2, until 150, drain 2, until 300");
+    for (name, wanted) in [("a", false), ("b", true), ("c", true)] {
+        let problems = fleet.get(&format!("/v1/jobs/{name}/why"))["standing_problems"].to_string();
+        assert_eq!(problems.contains("node_left_out"), wanted, "{name}: {problems}");
+    }
+}
+
+#[test]
 fn a_reinstalled_node_catches_up_the_run_that_was_waiting_for_its_old_entry() {
     for (catchup, wanted) in [("latest", 1), ("all", 1), ("skip", 0)] {
         let keys = json!({ "schedule": DAILY, "start_deadline": "10m", "catchup": catchup });
