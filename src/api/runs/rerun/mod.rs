@@ -15,7 +15,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::{
     RERUNS_MAX, Repeated, Unsuccessful, after_parent, is_open, next_of_second,
 };
-use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job, Role, SkipReason};
+use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job, SkipReason};
 use bellwether_cron::civil::{FIRST, LAST};
 use bellwether_cron::moment::{Direction, Form};
 use bellwether_http::Response;
@@ -165,7 +165,7 @@ fn add_lacking(
     let mut lacks_node_by_rerun = BTreeMap::new();
     for due in &candidates(view, job, range) {
         if due.is_open() {
-            if due.reruns() > 0 || has_failed_in_part(job, due) {
+            if due.reruns() > 0 || due.pending_endings().any(|ending| job.needs_rerun(&ending)) {
                 preview.open += 1;
             }
             continue;
@@ -203,13 +203,6 @@ fn add_lacking(
         }
         add_left_out(view, job, due, &work, &mut preview.left_out_nodes);
     }
-}
-
-/// Whether the open `due` has failed or was missed on a node whose last attempt is over.
-fn has_failed_in_part(job: &Job, due: &DueTime<'_>) -> bool {
-    let last_attempts = due.runs.iter().filter(|run| run.role == Role::Pending);
-    let mut endings = last_attempts.filter_map(|run| run.execution.run.outcome());
-    endings.any(|ending| job.needs_rerun(&ending))
 }
 
 /// Whether one of the `doubtful` results of `due` is lost.

@@ -82,6 +82,13 @@ impl<'a> DueTime<'a> {
         self.runs.iter().any(|run| run.role == Role::Pending)
     }
 
+    /// How its open fire has ended on the nodes whose last attempt is over.
+    #[doc(hidden)]
+    pub fn pending_endings(&self) -> impl Iterator<Item = Ending> {
+        let pending = self.runs.iter().filter(|run| run.role == Role::Pending);
+        pending.filter_map(|run| run.execution.run.outcome())
+    }
+
     /// The result for each node. While a rerun is open, these are the results before it.
     pub fn results(&self) -> impl Iterator<Item = (&Execution, Ending)> + Clone {
         self.runs.iter().filter(|run| run.role == Role::Result).filter_map(DueRun::with_outcome)
