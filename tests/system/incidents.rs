@@ -54,6 +54,19 @@ fn failures_that_the_history_has_dropped_are_shown_and_repeated_with_their_value
 }
 
 #[test]
+fn ack_says_why_a_job_for_one_node_has_no_incident_of_that_node() {
+    let agent = Agent::start();
+    let job = json!({"name": "one", "schedule": "@manually", "command": "false", "run_on": "any"});
+    agent.post("/v1/jobs", job).expect(201);
+    check(&agent, &["run", "one", "-f"], 1, &[], &[]);
+    let members = agent.get("/v1/members").expect(200).json();
+    let node = members[0]["Name"].as_str().expect("a name");
+    let of_node = ["ack", "one", "--node", node, "--reason", "x"];
+    check(&agent, &of_node, 0, &["nothing to acknowledge"], &["omit --node"]);
+    check(&agent, &["ack", "one", "--reason", "x"], 0, &["acknowledged 1 incident"], &[]);
+}
+
+#[test]
 fn an_acknowledgement_survives_a_restart_with_its_author_and_reason() {
     let mut agent = agent_after_runs(&[1]);
     check(&agent, &["silence", "pay", "--for", "1h", "--reason", "on it"], 0, &[], &[]);

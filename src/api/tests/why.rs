@@ -237,21 +237,18 @@ fn a_miss_for_lack_of_a_node_names_one_that_is_drained() {
 }
 
 #[test]
-fn a_failure_does_not_hide_a_lost_run_on_another_node() {
-    let mut world = world();
-    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
-    world.talk(&[(&hourly(""), "201")]);
-    reruns::fire(&mut world, 1, &[FinalState::Failed, FinalState::Lost]);
-    check(&mut world, "", "ran", &["Its run on n2 was lost. It ran at", "on n1 and failed"]);
-}
-
-#[test]
-fn the_cause_of_a_failure_on_several_nodes_is_that_of_one() {
-    let mut world = world();
-    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
-    world.talk(&[(&hourly(""), "201")]);
-    reruns::fire(&mut world, 1, &[FinalState::Failed, FinalState::Failed]);
-    check(&mut world, "", "ran", &["on n2 and one other node and failed", ". On n2: it exited"]);
+fn the_failure_on_one_node_is_not_taken_for_the_result_of_another() {
+    let rows = [
+        (FinalState::Lost, ["Its run on n2 was lost. It ran at", "on n1 and failed"]),
+        (FinalState::Failed, ["on n2 and one other node and failed", ". On n2: it exited"]),
+    ];
+    for (on_n2, wanted) in rows {
+        let mut world = world();
+        world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
+        world.talk(&[(&hourly(""), "201")]);
+        reruns::fire(&mut world, 1, &[FinalState::Failed, on_n2]);
+        check(&mut world, "", "ran", &wanted);
+    }
 }
 
 #[test]
