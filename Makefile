@@ -78,8 +78,8 @@ optimised = $(abspath $(CARGO_TARGET_DIR))/released/optimised-$(NEWEST_RELEASE)
 bench-dashboard:
 	$(if $(BENCH_BASE),,CARGO="$(CARGO)" sh tests/compat/optimised.sh $(NEWEST_RELEASE) "$(optimised)")
 	BENCH_BASE="$(or $(BENCH_BASE),$(optimised))" \
-		$(CARGO) test --locked --release --test system browser::cost:: -- --ignored --nocapture \
-		--test-threads 1
+		$(CARGO) test --locked --release -p bellwether --test system browser::cost:: -- \
+		--ignored --nocapture --test-threads 1
 
 # The picture of the dashboard in the README. It looks best with Debian's package fonts-inter.
 screenshot: build

@@ -111,6 +111,9 @@ fn with_50_failing_jobs_on_200_hosts_the_problems_come_no_later_than_in_the_rele
 
 /// The release and this version.
 fn programs() -> [PathBuf; 2] {
+    if bellwether::fault::HAS_HOOKS {
+        panic!("this build has the hooks of the unit tests; add -p bellwether");
+    }
     let release = std::env::var_os("BENCH_BASE").expect("run this by make bench-dashboard");
     [std::path::absolute(release).expect("a path"), program()]
 }
