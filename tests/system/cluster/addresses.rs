@@ -130,7 +130,7 @@ fn a_wiped_server_fails_the_probe_of_the_manifest_until_it_votes_again() {
     assert_eq!(command(wiped, "reset --rejoin DIR --yes").0, Some(0));
     wiped.relaunch();
     wiped.wait_until_listening();
-    // At this moment, it closes the connections that it has accepted.
+    // When it joins, it closes the connections that it has accepted until then.
     wiped.wait_for_log("joined a cluster");
     await_status(wiped, "/ready", 200);
     assert_eq!(wiped.get(path).expect(503).json()["reasons"][0], "no_vote");
