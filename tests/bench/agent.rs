@@ -48,9 +48,7 @@ fn main() {
     if !args.iter().any(|arg| arg == "--bench") {
         return;
     }
-    if bellwether::fault::HAS_HOOKS {
-        panic!("this build has the hooks of the unit tests; add -p bellwether");
-    }
+    common::refuse_test_hooks();
     let runs = args.iter().position(|arg| arg == "--runs").and_then(|at| args.get(at + 1));
     let runs = runs.map_or(RUNS, |runs| runs.parse().expect("--runs takes a number"));
     let tools = lateness::Tools::compile(Path::new(env!("CARGO_TARGET_TMPDIR")));

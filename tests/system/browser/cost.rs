@@ -5,7 +5,7 @@
 use super::driver::{Browser, Tab};
 use super::fleet::{Fleet, nightly};
 use super::{address, open, run_to_end};
-use crate::common::{Agent, DEADLINE, pass, program, say, wait_until};
+use crate::common::{Agent, DEADLINE, pass, program, refuse_test_hooks, say, wait_until};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -111,9 +111,7 @@ fn with_50_failing_jobs_on_200_hosts_the_problems_come_no_later_than_in_the_rele
 
 /// The release and this version.
 fn programs() -> [PathBuf; 2] {
-    if bellwether::fault::HAS_HOOKS {
-        panic!("this build has the hooks of the unit tests; add -p bellwether");
-    }
+    refuse_test_hooks();
     let release = std::env::var_os("BENCH_BASE").expect("run this by make bench-dashboard");
     [std::path::absolute(release).expect("a path"), program()]
 }

@@ -27,6 +27,13 @@ pub(crate) fn program() -> PathBuf {
     other.unwrap_or_else(|| env!("CARGO_BIN_EXE_bellwether").into())
 }
 
+/// Fails a benchmark in a build with the hooks for tests, which cost time.
+pub(crate) fn refuse_test_hooks() {
+    if bellwether::fault::HAS_HOOKS {
+        panic!("this build has the hooks of the unit tests; add -p bellwether");
+    }
+}
+
 /// The arguments and the environment for an agent. The environment contains only the mark, `PATH`,
 /// and the variables that [`Builder::env`] adds.
 #[derive(Clone, Debug)]
