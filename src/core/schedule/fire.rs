@@ -1,4 +1,24 @@
-//! Decides one fire: the scheduler claims it, skips it, or waits for reachable nodes.
+//! Decides one *fire*: one triggering of a job, by a due time or by a success of its parent job.
+//! The scheduler calls [`Scheduler::fire`] for each fire, and gets one of three results:
+//!
+//! - A [`Claim`] record names the nodes that run the job.
+//! - A [`Skip`] record says why nothing runs.
+//! - A [`NodeWait`] says how long the fire may wait for nodes to become reachable.
+//!
+//! Suppose `report` is due at 03:00:00 and may run on web1 and web2. Its `start_deadline` is the
+//! default, one minute, and its `run_on` says how many nodes it needs.
+//!
+//! | `run_on` | reachable nodes | result |
+//! |---|---|---|
+//! | `all` | both, one or none | `Claim` for both nodes at once |
+//! | `any` | both | `Claim` for one of the nodes at once |
+//! | `any` | none, then web2 at 03:00:03 | `NodeWait`, then `Claim` for web2 at 03:00:03 |
+//! | `any` | none | `NodeWait`, then `Skip` as `Unreachable` at 03:01:00 |
+//! | `2` | only web1 | `NodeWait`, then `Claim` for web1 at 03:00:10 |
+//!
+//! So a fire that has no node waits until its start deadline, and a fire that has too few nodes
+//! waits at most [`NODES_WITHIN`] seconds. A wait writes no record: the scheduler tries the fire
+//! again when a node connects or the wait ends.
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Now, Second};
@@ -12,8 +32,8 @@ use crate::store::{
     TARGETS_MAX,
 };
 
-/// How long, in seconds, a fire waits until the requested number of nodes is reachable. After this
-/// time it runs on fewer nodes. A fire for all nodes does not wait.
+/// How long, in seconds, a fire waits if fewer nodes are reachable than its job requests. After
+/// this time it runs on the nodes that are reachable. A fire for all nodes does not wait.
 pub const NODES_WITHIN: i64 = 10;
 
 /// The cause of a fire.
@@ -22,7 +42,7 @@ pub(super) enum FireCause {
     /// A due time of the job.
     Due {
         due: Second,
-        /// The time up to which earlier due times are decided.
+        /// All due times of the job up to this time already have a claim or a skip.
         after: Second,
         /// Whether the due time has passed while this leader was stalled.
         is_overdue: bool,
@@ -51,13 +71,15 @@ impl FireCause {
     }
 }
 
-/// Which nodes are reachable, whether a fire may be claimed or wait for other nodes, and for how
-/// many runs there is room.
+/// The circumstances in which the scheduler decides a fire.
 #[derive(Clone, Copy)]
 pub(super) struct Reach<'a> {
     pub(super) is_reachable: NodeReach<'a>,
+    /// If this is false, the fire is skipped, because its job is about to be disabled.
     pub(super) may_claim: bool,
+    /// Whether the fire may wait for more nodes to become reachable.
     pub(super) may_wait: bool,
+    /// How many more runs may be claimed now.
     pub(super) room: usize,
 }
 
@@ -71,10 +93,10 @@ pub(super) struct NodeWait {
 }
 
 impl Scheduler {
-    /// Returns the record that decides a fire of `job`.
+    /// Returns the claim or the skip that decides a fire of `job`.
     ///
     /// # Errors
-    /// If the fire must wait for nodes: when the wait began and when it ends.
+    /// If the fire must wait for nodes, the error says when the wait began and when it ends.
     pub(super) fn fire(
         &self,
         state: &State,
@@ -95,8 +117,8 @@ impl Scheduler {
                     return Err(wait);
                 }
             } else if choice.targets.is_empty() {
-                // Unreachable nodes may be chosen, because they can still connect before the start
-                // deadline.
+                // No node is reachable, and the fire may not wait. So it gets unreachable nodes,
+                // which can still connect before the start deadline.
                 choice = choose(state, spec, job.id, cause.salt(), &|_| true);
             }
         }
@@ -132,7 +154,8 @@ impl Scheduler {
         };
         let deadline = whole_seconds(spec.start_deadline);
         let until = if choice.targets.is_empty() {
-            // A new leader has no connections to other nodes yet.
+            // A new leader has no connections to other nodes yet. So the nodes get time to connect,
+            // even if the start deadline is shorter.
             since.plus(deadline).max(self.live_since.plus(NODES_WITHIN))
         } else {
             since.plus(deadline.min(NODES_WITHIN))
@@ -149,7 +172,8 @@ impl Scheduler {
         targets: Vec<NodeId>,
     ) -> Claim {
         let origin = cause.origin(state, job.id);
-        // A server that can't read inputs may have joined since the parent has ended.
+        // The claim stores the parent's due time only if all servers can read `Inputs`. An older
+        // server may have joined since the parent ended.
         let parent_due = match origin {
             Some(origin) if state.supports(Feature::Inputs) => Some(origin.due),
             Some(_) | None => None,
@@ -195,7 +219,7 @@ impl Scheduler {
     }
 }
 
-/// The nodes that a fire gets now.
+/// Chooses the nodes that the fire would get if it were claimed now.
 fn choose_for_cause(
     state: &State,
     job: &Job,
@@ -215,14 +239,15 @@ fn choose_for_cause(
         }
         return TargetChoice { targets, missing: 0 };
     }
-    // A fire that is only recorded as missed needs no node that responds.
+    // This fire will only be recorded as missed and starts nothing, so its nodes need not be
+    // reachable.
     if origin.is_some_and(|origin| origin.is_missed) {
         return choose(state, spec, job.id, cause.salt(), &|_| true);
     }
     let mut choice = choose(state, spec, job.id, cause.salt(), is_reachable);
     if job.facts.per_node && rules::timed_drain_is_owed() {
-        // A node whose drain has an end stays a target. Its run is missed at once, and is caught up
-        // after the drain.
+        // The job runs on each node, and that includes a node which is drained only until a set
+        // time. The run of such a node is missed at once, and is caught up after the drain.
         let owing = state.drained_nodes().filter(|&node| !state.is_left_out(node));
         choice.targets.extend(owing.filter(|&node| has_node(state, spec, node)));
         choice.targets.truncate(TARGETS_MAX);
@@ -231,12 +256,12 @@ fn choose_for_cause(
     choice
 }
 
-/// If `origin` is a rerun of the parent, and `job` has missed its fire after the original, turns
-/// `claim` into the rerun of that missed fire.
+/// Turns `claim` into a rerun of the child `job`, if `origin` is a rerun of the parent, and the
+/// child has missed the fire that should have followed the parent's original run.
 ///
-/// For example, the parent succeeds during a pause, so the fire of its child is missed. A rerun of
-/// the parent starts the child. If the child's run were a new fire, the miss would remain, and its
-/// work would later be done a second time.
+/// For example, the parent succeeds during a pause, so the fire of its child is missed. Later, a
+/// rerun of the parent starts the child. If that counted as a new fire, the missed fire would
+/// remain, and a rerun of it would do the child's work a second time.
 fn repeat_missed_follow_up(state: &State, job: &Job, origin: &Origin, claim: &mut Claim) {
     if origin.kind == FireKind::Rerun
         && !origin.is_missed

@@ -1,5 +1,21 @@
-//! Computes past due times from the schedule. The history stores a range of skipped due times only
-//! as its bounds and a count, and has nothing for the period of a backfill.
+//! Computes the past due times of a job from its schedule, because the history does not list them
+//! all. The API calls this module to explain or rerun due times, and the leader to catch them up.
+//!
+//! Suppose `backup` is due every hour, and the cluster is down from 17:50 to 20:40. The leader then
+//! writes a *skip*, the record for due times that get no run. One [`Skip`] stands for all three due
+//! times, but stores only `first` = 18:00, `until` = 20:00 and `count` = 3. When a user wants to
+//! rerun what was missed, [`PastTimes`] follows the schedule from `first` to `until`, and finds
+//! 18:00, 19:00 and 20:00. Once 19:00 has a rerun, only 18:00 and 20:00 are left of the skip.
+//!
+//! The current schedule is not always enough, because the history merges consecutive skips. If
+//! `backup` misses 13:00, the cluster is paused from 13:30 to 14:30, and `backup` then misses
+//! 15:00, the merged skip reaches from 13:00 to 15:00. But 14:00 was not missed, so the search
+//! leaves out pauses. It also leaves out the times when the job was disabled, and uses the schedule
+//! that the job had at each time.
+//!
+//! A *backfill* runs a job for past times of which the history may have nothing, such as the week
+//! before the job was created. [`PastTimes::scheduled`] computes these due times from the current
+//! schedule alone.
 
 use std::ops::RangeInclusive;
 
@@ -8,32 +24,34 @@ use bellwether_cron::{self as cron, JobTraits, Schedule, Zone, Zones};
 
 use crate::store::{DueTime, InterruptionCause, Job, JobTiming, RecordedSkip, Skip, State};
 
-/// Most due times of one skip that are searched.
+/// One search of a skip visits at most this many due times.
 const SEARCHED_MAX: usize = 20_000;
-/// Most due times that [`PastTimes::last_due_time`] visits. A list calls it for each job.
+/// [`PastTimes::last_due_time`] visits at most this many due times. The limit is low because a list
+/// of jobs calls that function for each job.
 const LEFT_MAX: usize = 1_000;
 
-/// Finds due times of the past. It needs the state for the pauses, and the time zones.
+/// Finds the past due times of jobs.
 #[derive(Clone, Copy)]
 pub struct PastTimes<'a> {
-    /// The state of the jobs.
+    /// The state of the cluster, which says when the cluster was paused.
     pub state: &'a State,
     /// The time zones of this node.
     pub zones: &'a dyn Zones,
 }
 
-/// A time in which a job has had one schedule.
+/// A span of time in which a job had one schedule, and was either enabled or disabled throughout.
 struct Period<'a> {
-    /// The last second before it.
+    /// The last second before the period.
     after: Second,
-    /// Its last second.
+    /// The last second of the period.
     until: Second,
     timing: &'a JobTiming,
     disabled: bool,
 }
 
 impl<'a> PastTimes<'a> {
-    /// The time of `due`. If `due` is a range of skips, that is its last due time without a rerun.
+    /// Returns the time of `due`. If `due` stands for all due times of a skip, this is the last of
+    /// them that has no rerun.
     pub fn last_due_time(self, job: &'a Job, due: &DueTime<'a>) -> Second {
         match (due.skip, due.range()) {
             (Some(entry), Some(skip)) if job.was_rerun(skip.until) => {
@@ -56,8 +74,9 @@ impl<'a> PastTimes<'a> {
 
     /// The newest `count` due times of `skip`, oldest first.
     pub(super) fn newest(self, job: &'a Job, skip: &'a Skip, count: usize) -> Vec<Second> {
-        // A schedule can only be read forwards, and the range may be too long to read as a whole.
-        // So the search covers a growing span at the end of the range.
+        // A schedule can only be read forwards, and the skip may have too many due times to read
+        // them all. So the search begins near the end of the skip, and begins earlier each time it
+        // finds too few.
         let mut span: i64 = 0;
         loop {
             let from = skip.until.plus(-span).max(skip.first);
@@ -69,8 +88,11 @@ impl<'a> PastTimes<'a> {
         }
     }
 
-    /// The due times of `skip` in `range`. Skips in a row share one entry, so the job may have been
-    /// changed, disabled or paused between two of them.
+    /// Lists the due times that `skip` stands for, oldest first, but only those that lie in
+    /// `range`.
+    ///
+    /// The history merges consecutive skips into one. So the job may have been changed or disabled,
+    /// or the cluster paused, between `skip.first` and `skip.until`.
     fn skipped(
         self,
         job: &'a Job,
@@ -90,8 +112,9 @@ impl<'a> PastTimes<'a> {
         Box::new(times.flatten().take(SEARCHED_MAX).filter(is_outside_pauses))
     }
 
-    /// The due times of `skip` in `period`, between `from` and `to`, regardless of pauses. `None`
-    /// if the job had none there, or its schedule can't be read.
+    /// Lists the due times of `skip` that lie both in `period` and between `from` and `to`,
+    /// including those in pauses. Returns `None` if the job was not active at that time, or if its
+    /// schedule can't be read.
     fn skipped_in(
         self,
         job: &'a Job,
@@ -107,7 +130,9 @@ impl<'a> PastTimes<'a> {
             return None;
         }
         let (schedule, zone) = self.schedule(timing)?;
-        // Only `@every` depends on the anchor. Its intervals count from the change of the schedule.
+        // The anchor is the time from which `@every` counts its intervals; other schedules ignore
+        // it. The intervals count from the change of the schedule. If that change was before the
+        // skip, the first due time of the skip gives the same intervals.
         let anchor = if period.after < skip.first {
             skip.first
         } else if *timing == *job.timing {
@@ -123,7 +148,8 @@ impl<'a> PastTimes<'a> {
         Some(std::iter::successors(start, next))
     }
 
-    /// The pauses inside `skip` that overlap the seconds between `from` and `to`.
+    /// Returns the pauses of the cluster that lie between the first and the last due time of
+    /// `skip`, and overlap the time between `from` and `to`.
     fn pauses_within(self, skip: &Skip, from: Second, to: Second) -> Vec<RangeInclusive<Second>> {
         let mut pauses = Vec::new();
         for interruption in self.state.interruptions() {
@@ -140,8 +166,8 @@ impl<'a> PastTimes<'a> {
         pauses
     }
 
-    /// The due times in `range` by the schedule that `job` has now, oldest first, whether or not
-    /// the job existed and was enabled.
+    /// Lists the due times that the current schedule of `job` has in `range`, oldest first. It does
+    /// not matter whether the job existed or was enabled at those times.
     pub fn scheduled<'j>(
         self,
         job: &'j Job,
@@ -167,7 +193,8 @@ impl<'a> PastTimes<'a> {
     }
 }
 
-/// The periods of the revisions of `job`, oldest first, and then that of its current schedule.
+/// Divides the life of `job` into periods, oldest first. Each revision, which is a former schedule
+/// of the job, has one period, and the current schedule has the last.
 fn periods_of(job: &Job) -> impl Iterator<Item = Period<'_>> {
     let revisions = job.revisions();
     (0..=revisions.len()).map(move |at| {

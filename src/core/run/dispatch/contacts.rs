@@ -1,8 +1,24 @@
-//! What the leader knows about runs and nodes, and how many runs may wait for their nodes.
+//! Tracks what the leader knows about open runs and their nodes, and limits how many runs may wait
+//! for their nodes. The rest of [`Dispatch`] updates this knowledge; the leader, the API and the
+//! metrics read it.
 //!
-//! An ordered run waits until its node accepts it. If more is due than the nodes can start, the
-//! leader claims nothing more until some of these runs are accepted. The due times that it leaves
-//! undecided take no memory, and those that are missed share a record.
+//! The journal has a `Claim` record before a run and a `Finished` record after it, but no record
+//! for the steps between. So the leader keeps the current step of each open run in memory, as its
+//! *contact*: a [`RunContact`]. Suppose `backup` is claimed for web1, and web1 has a *session*, a
+//! connection to the leader:
+//!
+//! | event | contact |
+//! |---|---|
+//! | The leader sends the *order* to start the run. | `Ordered`: the run *waits* for its node |
+//! | web1 accepts the order. | `Starting` |
+//! | web1 reports that the process has started. | `Running` |
+//! | web1 reports the end, and the leader writes `Finished`. | `Concluding` |
+//!
+//! Now suppose that 5,000 jobs, each with one run, are due at 03:00, and only web1 and web2 have
+//! sessions. [`Dispatch::room`] lets 2 × [`WAITING_PER_NODE`] = 4,096 runs wait. The leader claims
+//! that many, and claims the other 904 only as the nodes accept orders. Until then, these due times
+//! have no record and take no memory. If a job misses several due times in this way, they share one
+//! `Skip` record.
 
 use std::ops::Bound;
 use std::time::Duration;
@@ -15,30 +31,34 @@ use super::{Dispatch, RunContact, Tracked};
 use crate::run::rules;
 use crate::store::{Condition, Execution, Fire, Impairment, State};
 
-/// While this many runs wait for each node on average, no further due time is claimed. A node
-/// cannot start more while the next claims are written to disk.
+/// While this many runs wait for each node on average, the leader claims no more due times. That is
+/// enough to keep a node busy while the next claims are written to disk.
 pub const WAITING_PER_NODE: usize = 2_048;
-/// Most runs that wait, for however many nodes.
+/// At most this many runs wait for their nodes, however many nodes there are.
 const WAITING_MAX: usize = 65_536;
-/// Most claims that await their commit in a burst of callbacks. Nothing else slows their claims
-/// down, since they wait for no node, and one turn applies all that is committed.
+/// While more than this many callbacks are open, at most this many claims may await their commit.
+///
+/// A callback that is queued for its receiver does not wait for a node, so the two limits above do
+/// not slow down a burst of callbacks. The event loop applies all committed records in one turn,
+/// and too many claims would make that turn too long.
 const CLAIMED_AT_ONCE: usize = 64;
-/// Most waiting runs that users have started. They do not count for the other two limits, so that
-/// nobody can keep schedules from being followed.
+/// At most this many runs that users have started may wait for their nodes. These runs do not count
+/// towards [`WAITING_PER_NODE`] and `WAITING_MAX`, so that users cannot crowd out scheduled runs.
 pub const BY_HAND_MAX: usize = 4_096;
-/// While so many callbacks are open or wait, users can start no further run.
+/// While this many callbacks are in progress or waiting, users can start no more runs.
 #[doc(hidden)]
 pub const CALLS_MAX: usize = 1_000_000;
 
-/// How long a node that is back needs to ask its launcher, and to record what has ended.
+/// How long a node needs after its return to ask its launcher which runs have ended, and to record
+/// those ends.
 const ENDS_REPORTED_WITHIN: Duration = Duration::from_secs(3);
-/// In this time, the nodes that work have found a new leader.
+/// Every working node is expected to find a new leader within this time.
 const NODES_HEARD_WITHIN: Duration = Duration::from_secs(30);
 
 /// How many open runs one call of [`Dispatch::count_runs`] looks at.
 const COUNTED_AT_ONCE: usize = 4_096;
 
-/// The open runs by state, while they are being counted.
+/// The number of open runs in each state. [`Dispatch::count_runs`] fills it in over several calls.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct OpenRunCounts {
     /// The last run that was counted.
@@ -90,8 +110,9 @@ impl Dispatch {
         self.waiting.manual + self.waiting.others
     }
 
-    /// Counts further open runs. Returns whether all are counted. Those that wait for other runs
-    /// are left out.
+    /// Adds the next batch of open runs to `counts`, and returns whether all runs are now counted.
+    /// It leaves out the runs that wait for other runs; [`OpenRunCounts::by_state`] reports those
+    /// as `queued`.
     pub fn count_runs(&self, state: &State, counts: &mut OpenRunCounts) -> bool {
         let from = counts.last.map_or(Bound::Unbounded, Bound::Excluded);
         let mut runs = self.runs.range((from, Bound::Unbounded));
@@ -129,7 +150,7 @@ impl Dispatch {
         }
     }
 
-    /// Notes a message of `node` after a silence.
+    /// Notes that `node` has responded again after a time without messages.
     pub fn responded(&mut self, node: NodeId, now: Now) {
         self.returned.insert(node, now.mono);
         self.moves.want_search();
@@ -139,13 +160,15 @@ impl Dispatch {
         }
     }
 
-    /// Whether `node` has returned after `at`, which is in the term of this leader.
+    /// Whether `node` counts as away at `at`, because its last return was no earlier than that.
+    /// This is false for a time before this node became the leader.
     pub(super) fn was_away_at(&self, node: NodeId, at: Mono) -> bool {
         at > self.began && self.returned.get(&node).is_some_and(|returned| at <= *returned)
     }
 
-    /// Continues the conditions that former leaders have recorded. One of an older version has only
-    /// left its alerts.
+    /// Takes over what former leaders have recorded about impaired nodes. A leader of an older
+    /// version recorded no conditions, only alerts, so a node with an alert counts as not
+    /// responding.
     pub(super) fn inherit_conditions(&mut self, state: &State) {
         for (node, _, alert) in state.notifications().node_alerts() {
             let cause = Impairment::NoResponse;
@@ -168,7 +191,7 @@ impl Dispatch {
         self.moves.searches_wanted()
     }
 
-    /// The `max-running` of `node`, if orders wait there because of it.
+    /// Returns the `max-running` of `node` if that limit makes orders wait on the node.
     #[doc(hidden)]
     pub fn exceeded_limit(&self, node: NodeId) -> Option<u16> {
         let load = self.loads.of(node);
@@ -188,7 +211,8 @@ impl Dispatch {
             && self.condition(node).is_none_or(|condition| !condition.cause.stops_runs())
     }
 
-    /// Whether a run on `node` can be recorded only on a disk that lacks space.
+    /// Whether recording a run on `node` may use the *reserve*, the disk space that an agent has
+    /// allocated in advance. That is so if `node` or a majority of the voters lacks disk space.
     pub(super) fn may_use_reserve(&self, state: &State, node: NodeId) -> bool {
         let lacks_space =
             |node: &NodeId| self.condition(*node).is_some_and(|it| it.cause.is_about_disk());
@@ -201,7 +225,7 @@ impl Dispatch {
         self.condition(node).filter(|condition| condition.cause.is_inability())
     }
 
-    /// How long `node` has been unable.
+    /// How long `node` has been unable to start runs, because it has a full disk or no launcher.
     pub(super) fn unable_for(&self, node: NodeId, now: Now) -> Duration {
         let since = self.inability(node).map_or(now.wall, |condition| condition.since);
         Duration::from_millis(u64::try_from(now.wall.ms_since(since)).unwrap_or(0))
@@ -216,7 +240,8 @@ impl Dispatch {
         open.any(|run| !matches!(self.contact(run), RunContact::Unsent | RunContact::Concluding))
     }
 
-    /// Whether the node of `run` may have an order for it, and has reported no process.
+    /// Whether `run` may still start: its node may have an order for it, and has reported no
+    /// process.
     pub fn may_start_later(&self, run: RunId) -> bool {
         self.runs.get(&(run.node, run)).is_some_and(Tracked::may_start_later)
             || self.is_untracked(run)
@@ -243,13 +268,18 @@ impl Dispatch {
     /// Since when the run has been running. `None` if it has no process, or its node can't tell.
     pub fn running_since(&self, execution: &Execution) -> Option<Wall> {
         let RunContact::Running(since) = self.contact(execution.id()) else { return None };
-        // The clock of the node may be behind.
+        // The clock of the node may be behind, so the result is never earlier than the start that
+        // the state has recorded.
         self.is_reachable(execution.run.node).then(|| since.max(execution.recorded_start()))
     }
 
-    /// Like [`Dispatch::running_since`], for judging a job. A run that the leader cannot know about
-    /// for a moment counts as just started, so that it makes its job neither late nor long. So
-    /// does a callback that waits while others reach its receiver.
+    /// Returns the start of a run for deciding whether its job is late or long. Usually that is
+    /// [`Dispatch::running_since`]. In two cases the run counts as just started, so that it makes
+    /// its job neither late nor long:
+    ///
+    /// - The leader cannot know the state of the run for a moment, as after an election.
+    /// - The run is a callback that is queued for its receiver, and other calls to that receiver
+    ///   succeed.
     pub fn presumed_start(&self, execution: &Execution, now: Now) -> Option<Wall> {
         let node = execution.run.node;
         let is_unheard = match self.contact(execution.id()) {
@@ -271,20 +301,21 @@ impl Dispatch {
         self.running_since(execution)
     }
 
-    /// Whether `node` has had time to report the runs that have ended while it or its leader was
-    /// away. Its first reports come from its runs log.
+    /// Whether `node` has had time to report the runs that ended while it or its leader was away.
+    /// The node's first reports come from its runs log, which may not have these ends yet.
     pub fn has_reported_ends(&self, node: NodeId, now: Mono) -> bool {
         let back = self.returned.get(&node).copied().unwrap_or(self.began);
         now.since(back) >= ENDS_REPORTED_WITHIN
     }
 
-    /// Begins to keep what the leader knows about `run`.
+    /// Begins to track `run`.
     pub(super) fn track(&mut self, state: &State, run: RunId, tracked: Tracked) {
         self.runs.insert((run.node, run), tracked);
         self.add_call(state, run);
     }
 
-    /// Notes what the leader knows about a run now.
+    /// Sets the contact of `run`, and updates what depends on it: the number of waiting runs, the
+    /// slot of a callback, and the load of the node.
     pub(super) fn note(&mut self, run: RunId, contact: RunContact) {
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
         let before = std::mem::replace(&mut tracked.contact, contact);

@@ -1,9 +1,27 @@
-//! The success of a parent job that a fire of its child follows.
+//! Decides whether a due time of a parent job starts its *children*, the jobs that name it as their
+//! `parent_job`. The state calls this module when a parent's runs end or a node is removed; the
+//! scheduler and the API call it to rerun a child, or to explain why a child waits.
 //!
-//! A child runs when its parent has succeeded on all nodes, except removed and idle ones. If the
-//! parent has failed or was missed on a node, the child waits for a rerun there. If the parent's
-//! run there was skipped or replaced on purpose, no alert asks for a rerun, so the child is
-//! recorded as missed.
+//! Suppose `dump` is due at 13:00 on db1 and db2. Its child `upload` has `run_on = parent`, so it
+//! runs where `dump` has succeeded. Usually, both `Finished` records of `dump` report a success.
+//! The second record gives `upload` a pending *fire*, one triggering of the job, and the scheduler
+//! writes a `Claim` for it. We say that this fire *follows* the due time of `dump`. Its [`Origin`]
+//! says what it follows: 13:00, on db1 and db2.
+//!
+//! If `dump` succeeds only on db1, the result depends on what happens on db2:
+//!
+//! | `dump` on db2 | `upload` |
+//! |---|---|
+//! | has nothing to do, as its `skip_codes` say | runs on db1 |
+//! | fails or is missed | waits, and runs on both nodes when a rerun succeeds on db2 |
+//! | fails or is missed, and db2 is then removed | runs on db1 after the removal |
+//! | is skipped or replaced on purpose | is recorded as missed |
+//!
+//! In the last case, `upload` does not wait, because no alert would ask anyone to rerun `dump`.
+//!
+//! Much of this file keeps a child from doing the same work twice. If the removed db2 returns, and
+//! a rerun of 13:00 succeeds there, `upload` runs only on db2. For this purpose, a *follow-up*
+//! ([`FollowUp`]) holds the origin together with the facts that are needed to leave out db1.
 
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
@@ -21,17 +39,19 @@ use crate::store::runs::fires::{Fire, FireKind};
 /// The due time of a parent job that a fire of its child follows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Origin {
-    /// The due time of the first job in the chain of parents.
+    /// The due time of the parent. If the parent is itself a child, this is the due time of the
+    /// first job in the chain of parents.
     pub due: Wall,
-    /// The nodes on which it has succeeded, in order.
+    /// The nodes on which the parent has succeeded, in ascending order.
     pub nodes: Vec<NodeId>,
-    /// The kind of the fire that follows it.
+    /// The kind of the child's fire.
     pub kind: FireKind,
-    /// Whether that fire is only recorded as missed, so that a rerun can start it.
+    /// Whether the child's fire starts nothing and is only recorded as missed. A rerun can then
+    /// start it.
     pub is_missed: bool,
 }
 
-// A snapshot stores `kind` and `is_missed` apart, because older schemas lack them.
+// A snapshot stores `kind` and `is_missed` separately, because older schemas lack these fields.
 fields!(Origin { due, nodes, ..Self::default() } check Origin::check);
 
 impl Origin {
@@ -40,39 +60,51 @@ impl Origin {
     }
 }
 
-/// A due time of a parent job that only the removal of a node has completed.
+/// A due time of a parent job whose children wait for only one node, so that removing this node
+/// ends their wait.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SettledDueTime {
-    /// Index of its first claim.
+    /// The journal index of the first claim of the due time.
     pub group: Index,
-    /// When it ended.
+    /// When the due time ended.
     pub finished: Option<Wall>,
     /// What the children follow.
     pub origin: Origin,
 }
 
-/// What a due time of a parent job means for its children.
+/// What a due time of a parent job means for its children: the origin of their fires, and the facts
+/// from which [`FollowUp::origin_for`] tells what a child has already done.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(in crate::store) struct FollowUp {
     pub(in crate::store) origin: Origin,
-    /// Whether the due time has succeeded, without an exception for any node.
+    /// Whether the parent has succeeded or had nothing to do on every node. This is false if the
+    /// run on a node was skipped or replaced on purpose, or is ignored because the node was
+    /// removed.
     pub(in crate::store) is_success: bool,
-    /// Whether the children have followed it before, so that only further nodes have work.
+    /// Whether the children have already followed this due time. If so, `origin` names only the
+    /// nodes on which the parent has succeeded since.
     pub(in crate::store) is_addition: bool,
-    /// The nodes that had succeeded when the children were recorded as missed, because the runs on
-    /// the other nodes were skipped or replaced.
+    /// The nodes on which the parent had already succeeded when its children were recorded as
+    /// missed, because its other runs were skipped or replaced. A rerun of a child's missed fire
+    /// covers these nodes.
     pub(in crate::store) missed_on: Vec<NodeId>,
-    /// Set if a rerun has given a node its first success: the first claim of the due time. A child
-    /// may have run since that claim, because the node was removed for a while.
+    /// If this is set, a child may have followed the due time already, in a fire that was claimed
+    /// after this journal index. It is set in two cases:
+    ///
+    /// - A rerun has given a node its first success. The child may have run while that node was
+    ///   removed. The index is that of the first claim of the due time.
+    /// - A lost run turns out to have succeeded. The index is that of the claim of this run.
     completed_since: Option<Index>,
-    /// Whether the late report of a lost run has completed the due time. Unlike a rerun, that does
-    /// not repeat a child that has already followed and failed.
+    /// Whether the due time is complete because a lost run turns out to have succeeded. Such a late
+    /// success does not repeat a child that has already followed the due time and failed. A rerun
+    /// of the parent does.
     is_late: bool,
 }
 
 impl FollowUp {
-    /// The origin for a new fire of `child`, without the nodes that `child` has followed already,
-    /// as by a rerun. `None` if nothing is left to do.
+    /// Returns the origin for a new fire of `child`. It leaves out the nodes that `child` has
+    /// already covered for this due time, for example in a rerun. Returns `None` if nothing is left
+    /// to do.
     pub(super) fn origin_for(&self, state: &State, child: &Job) -> Option<Origin> {
         let mut origin = self.origin.clone();
         let mut is_addition = self.is_addition;
@@ -94,7 +126,8 @@ impl FollowUp {
         Some(origin)
     }
 
-    /// The due time of `child` that has already followed this origin: see `completed_since`.
+    /// Finds the due time of `child` that has already followed this origin, after the claim at
+    /// `completed_since`. It must be open or done, unless `is_late` is set.
     fn followed_meanwhile<'a>(&self, child: &'a Job) -> Option<DueTime<'a>> {
         let since = self.completed_since?;
         child.due_times().find(|due| {
@@ -104,7 +137,8 @@ impl FollowUp {
         })
     }
 
-    /// What the rerun `fire` adds to `before`, the follow-up of the due time without that rerun.
+    /// Reduces this follow-up to what the rerun `fire` has added. `before` is the follow-up of the
+    /// same due time without that rerun. Returns `None` if nothing is left for the children.
     fn without(mut self, before: Self, fire: &Fire) -> Option<Self> {
         if before.origin.is_missed {
             if self.origin.is_missed {
@@ -124,8 +158,9 @@ impl FollowUp {
 }
 
 impl State {
-    /// The success of the parent of `child` that `skip` was meant to follow, or else the newest one
-    /// before it; without `skip`, the newest one in the history.
+    /// Finds a success of the parent of `child` in the history. Without `skip`, this is the newest
+    /// success. With `skip`, it is the success that the child's skipped fire was meant to follow,
+    /// or else the newest success before the skip.
     pub fn last_origin(&self, child: &Job, skip: Option<&RecordedSkip>) -> Option<Origin> {
         let parent = self.job_named(&child.timing.parent)?;
         if !self.supports(Feature::Inputs) {
@@ -152,7 +187,8 @@ impl State {
         None
     }
 
-    /// The success of `parent` that the skip of a child names, if the history still has it.
+    /// Finds the success of `parent` that `entry`, a skip of its child, was meant to follow.
+    /// Returns `None` if the history no longer has that success.
     fn origin_of_skip(&self, parent: &Job, entry: &RecordedSkip) -> Option<Origin> {
         let end = entry.skip.parent?;
         if !self.supports(Feature::OwedWork) {
@@ -164,8 +200,9 @@ impl State {
         Some(follow_up.origin)
     }
 
-    /// The due time of `child` that was recorded as missed instead of following `parent_due`,
-    /// because the cluster was paused, or the parent's run was skipped or replaced on a node.
+    /// Finds the due time of `child` that should have followed `parent_due`, but was recorded as
+    /// missed. That happens if the cluster was paused, or if the parent's run on a node was skipped
+    /// or replaced.
     pub fn missed_follow_up<'a>(&self, child: &'a Job, parent_due: Wall) -> Option<DueTime<'a>> {
         child.due_times().find(|due| self.is_missed_for(child, due, parent_due))
     }
@@ -193,7 +230,7 @@ impl State {
         })
     }
 
-    /// What follows `fire`, which is over and is the only one of its due time.
+    /// Returns the follow-up of `fire`, which has ended and is the only fire of its due time.
     pub(in crate::store) fn follow_up_of_fire(&self, job: &Job, fire: &Fire) -> Option<FollowUp> {
         let parent_due = job.inputs(fire.group).and_then(|inputs| inputs.parent_due);
         let own_due = fire.due.map_or(fire.claimed, Second::wall);
@@ -205,7 +242,7 @@ impl State {
         Some(follow_up)
     }
 
-    /// What follows the rerun `fire`, which was just added to the history.
+    /// Returns the follow-up of the rerun `fire`, which was just added to the history.
     pub(in crate::store) fn follow_up_of_rerun(&self, job: &Job, fire: &Fire) -> Option<FollowUp> {
         let has_owed_work = self.supports(Feature::OwedWork);
         let done_targets = fire.results().filter(|(_, ending)| ending.is_done()).count();
@@ -220,7 +257,8 @@ impl State {
         follow_up.origin.kind = FireKind::Rerun;
         let earlier = due.without_fire(job, fire.group);
         if let Some(before) = self.follow_up_of(job, &earlier) {
-            // The children have followed the success on another node already.
+            // If the rerun had nothing to do, it adds nothing: the children have already followed
+            // the success on another node.
             let adds_nothing = before.is_success && fire.results().all(|(_, it)| it.is_idle());
             if adds_nothing && self.supports(Gate::NODE_INCIDENTS) {
                 return None;
@@ -228,15 +266,17 @@ impl State {
             return follow_up.without(before, fire);
         }
         let is_first_success = !fire.results().any(|(node, _)| earlier.was_done_on(node));
-        // If the job has run twice for one due time of its own parent, a fire of its child may
-        // belong to either run.
+        // If `job` has run twice for one due time of its own parent, a fire of its child may belong
+        // to either run. That fire then does not prove that the child has followed this run, so
+        // `completed_since` stays unset.
         if job.facts.per_node && is_first_success && !job.has_followed_twice(follow_up.origin.due) {
             follow_up.completed_since = earlier.first_execution().map(|first| first.group);
         }
         Some(follow_up)
     }
 
-    /// What follows `due` after the late report of a success in its fire `group`.
+    /// Returns the follow-up of `due` after a node has reported that a lost run has succeeded after
+    /// all. That run was claimed at the index `group`.
     pub(in crate::store) fn follow_up_of_late_success(
         &self,
         job: &Job,
@@ -248,9 +288,11 @@ impl State {
         Some(FollowUp { completed_since: Some(group), is_late: true, ..follow_up })
     }
 
-    /// The due times of `parent` that wait only for `node`, newest first, whether or not its
-    /// removal is applied. The search stops at a due time that has succeeded on all nodes, because
-    /// that supersedes the older ones, except under `catchup = all`.
+    /// Lists the due times of `parent` whose children wait only for `node`, newest first. It may be
+    /// called before or after the removal of `node` is applied.
+    ///
+    /// The search stops at a due time that has succeeded on all nodes, because that success makes
+    /// up for the older due times. With `catchup = all` it does not, so the search continues.
     pub fn settled_by_removal(&self, parent: &Job, node: NodeId) -> Vec<SettledDueTime> {
         let mut settled = Vec::new();
         if !parent.facts.per_node || !self.supports(Feature::OwedWork) || self.is_reinstalled(node)
@@ -291,14 +333,16 @@ impl State {
         self.follow_up_of_results(job, job.due_for_children(due), due.results_by_node())
     }
 
-    /// What followed the successes of `due`, although reruns may have replaced them.
+    /// Returns the follow-up of all successful runs of `due`, including those whose result a rerun
+    /// has replaced since.
     fn former_follow_up(&self, job: &Job, due: &DueTime<'_>) -> Option<FollowUp> {
         let ends = due.executions().filter_map(|it| Some((it.run.node, it.run.outcome()?)));
         let successes = ends.filter(|(_, ending)| ending.end == FinalState::Succeeded);
         self.follow_up_of_results(job, job.due_for_children(due), successes)
     }
 
-    /// `None` if no node has succeeded, or if the children must wait for a rerun on some node.
+    /// Computes the follow-up of a due time from its result on each node. Returns `None` if no node
+    /// has succeeded, or if the children must wait for a rerun on some node.
     fn follow_up_of_results(
         &self,
         job: &Job,
@@ -340,15 +384,16 @@ impl State {
             && !self.is_reinstalled(node)
     }
 
-    /// Whether `node` is only the old entry of a host, which still owes its work.
+    /// Whether the host of `node` has joined again as a new node with the same name, and is not a
+    /// transient worker. The host then still has to do the work of `node`.
     fn is_reinstalled(&self, node: NodeId) -> bool {
         let successor = self.successor(node);
         successor != node && !self.is_transient(successor) && self.supports(Gate::NODE_INCIDENTS)
     }
 }
 
-/// Whether a run was skipped or replaced on purpose, so that its work is undone without an
-/// incident.
+/// Whether a run was skipped or replaced on purpose. Its work was not done, but no incident reports
+/// that.
 fn is_waived(ending: &Ending) -> bool {
     (ending.end == FinalState::Skipped && !ending.is_idle()) || ending.is_replaced()
 }
@@ -384,13 +429,14 @@ impl Job {
         SpecReader::new(&self.spec).run_on().get() == RunOn::Parent
     }
 
-    /// Whether it has `catchup = all`, so that no success makes up for another due time.
+    /// Whether the job has `catchup = all`, so that the success of one due time does not make up
+    /// for another due time.
     pub(in crate::store) fn catches_up_all(&self) -> bool {
         SpecReader::new(&self.spec).catchup().try_get() == Some(Catchup::All)
     }
 
-    /// The [`DueTime::scheduled_for`] of the fire that the rerun `run` repeats, if there is such a
-    /// fire.
+    /// Returns the time for which the original of the rerun `run` was scheduled, as in
+    /// [`DueTime::scheduled_for`]. Returns `None` if the history has no such original fire.
     pub fn original_time(&self, run: RunId) -> Option<Wall> {
         match self.repeat_of(run.group).map(|repeat| repeat.original) {
             Some(Original::Fire(group)) => self.past.as_ref()?.history.scheduled_for(group),
@@ -414,13 +460,14 @@ impl Job {
         self.inputs_of(due)?.parent_due
     }
 
-    /// Whether several of its due times follow the due time `parent_due` of its parent.
+    /// Whether the job has followed the due time `parent_due` of its parent more than once.
     fn has_followed_twice(&self, parent_due: Wall) -> bool {
         let followers = self.due_times().filter(|due| self.parent_due_of(due) == Some(parent_due));
         followers.take(2).count() == 2
     }
 
-    /// The due time that the children of this job follow: that of the first job in the chain.
+    /// Returns the time that the children of this job follow after `due`. That is the due time of
+    /// the first job in the chain of parents, which may be this job.
     pub fn due_for_children(&self, due: &DueTime<'_>) -> Wall {
         self.parent_due_of(due).unwrap_or(due.scheduled_for())
     }

@@ -1,7 +1,21 @@
-//! Withdraws what a callback has yet to send when it is changed with `?kill`.
+//! Withdraws the calls that a callback has not sent yet, when a user changes it with `?kill`. A
+//! *callback* is an HTTP job with a one-off time, and each of its runs sends one *call* to a
+//! server, the *receiver*. [`State`] uses this module to apply a `Withdrawal` record.
 //!
-//! An open call continues, because a receiver may move its own callback. The state does not know
-//! which runs have a process, so it marks them all, and the leader skips those that have none.
+//! Suppose the callback `remind` is due at 12:00. Its call fails, and a `Retry` record adds a
+//! second run, which waits for its backoff. Meanwhile, a user moves `remind` to 13:00.
+//!
+//! - Without `?kill`, the leader writes a `JobPut` record, which only stores the new definition.
+//!   The retry is still sent, and another call follows at 13:00.
+//! - With `?kill`, the leader writes a `Withdrawal` record, which also marks the second run as
+//!   [`Killed::Withdrawn`]. The run ends as skipped, and the next call is the one at 13:00.
+//!
+//! A call that is already in progress continues, but gets no retry. It must continue because a
+//! receiver may move the callback while it handles the call.
+//!
+//! The state does not know which runs have a process, so it marks all unfinished runs of the former
+//! definitions. It ends only those that certainly have no process, such as a run that waits for a
+//! lock. The leader skips the others if they have not started, like the retry of `remind`.
 
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -14,8 +28,9 @@ use crate::store::runs::fires::Killed;
 use crate::store::{State, StateChange};
 
 impl Job {
-    /// The runs that a withdrawal with the definition `spec` concerns. It spares the runs of that
-    /// definition, so that a repeated request does not withdraw the call which it has asked for.
+    /// Returns the runs to withdraw when `spec` becomes the definition of the job. Runs that
+    /// already have this definition are spared. Otherwise, a request that is sent twice would
+    /// withdraw the call that it asked for the first time.
     #[doc(hidden)]
     pub fn runs_to_withdraw(&self, spec: &[u8]) -> Vec<RunId> {
         let mut runs = Vec::new();
@@ -37,7 +52,7 @@ impl Job {
 }
 
 impl State {
-    /// Whether the open `run` must not start any more.
+    /// Whether `run` was withdrawn, so that it must not start any more.
     pub(crate) fn is_withdrawn(&self, run: RunId) -> bool {
         self.open_or_lost(run).is_some_and(|run| run.killed == Killed::Withdrawn)
     }
@@ -51,7 +66,8 @@ impl State {
         let change = self.put_job(put, index, wall);
         let StateChange::JobPut(id) = change else { return change };
         let Some(job) = self.job(id) else { return change };
-        // Newest first, so that the end of a run takes no other one from its queue.
+        // The newest run comes first. Otherwise, ending an older run could release a newer one from
+        // its queue before that one is withdrawn.
         for run in job.runs_to_withdraw(&job.spec).into_iter().rev() {
             if self.open_run(run).or(self.owed_retry(run)).is_none() {
                 continue;
