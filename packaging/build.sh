@@ -127,10 +127,7 @@ stage() {
         warn "the program needs glibc $glibc, not $glibc_max: build on Debian 12, or set GLIBC_MAX"
         exit 1
     fi
-    install -d "$doc/docs" "$doc/examples"
-    install -m 644 README.md SECURITY.md "$doc"
-    install -m 644 docs/*.md "$doc/docs"
-    install -m 644 packaging/examples/*.yml packaging/examples/*.json "$doc/examples"
+    sh packaging/install-docs.sh "$doc"
     find "$stage/usr/share/man" -type f -exec gzip -9n {} +
     gzip -9n <CHANGELOG.md >"$doc/changelog.gz"
     licenses | gzip -9n >"$doc/licenses-of-crates.gz"

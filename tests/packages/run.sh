@@ -47,6 +47,13 @@ same_files() {
     diff "$work/deb" "$work/rpm" >&2 || fail "the packages differ"
 }
 
+manual() {
+    step "the packages have the manual whose links tests/tidy resolves"
+    sh packaging/install-docs.sh "$work/manual"
+    diff -r -x '*.gz' -x copyright "$work/manual" "$work/old/usr/share/doc/bellwether" >&2 ||
+        fail "the manual differs"
+}
+
 # rpmbuild finds out what the program needs.
 libraries() {
     step "both packages ask for the same glibc"
@@ -178,6 +185,7 @@ trap 'exit 1' INT TERM HUP
 mkdir "$work/test"
 packages
 same_files
+manual
 libraries
 lint
 launcher
