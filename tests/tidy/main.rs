@@ -5,6 +5,8 @@
 mod circles;
 mod dashboard;
 mod dependencies;
+mod links;
+mod markdown;
 mod privileged;
 mod shape;
 mod source;
