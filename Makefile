@@ -29,8 +29,8 @@ test-as-user:
 	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" sh tests/as-user.sh
 
 # The released versions beside this one. Each is a row in tests/system/golden/baselines.rs.
-NEWEST_RELEASE = 4e9bcdd8
-RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 $(NEWEST_RELEASE)
+NEWEST_RELEASE = b76bd521
+RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 4e9bcdd8 $(NEWEST_RELEASE)
 compat: compat-library
 	CARGO="$(CARGO)" sh tests/compat/fuzz-targets.sh $(NEWEST_RELEASE)
 	CARGO="$(CARGO)" sh tests/compat/programs.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)

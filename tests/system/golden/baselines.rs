@@ -37,6 +37,8 @@ pub(crate) struct Baseline {
     pub(crate) has_safe_names: bool,
     /// Whether it has record schema 11, with incidents.
     pub(crate) has_incidents: bool,
+    /// Whether its launcher has a caller, and so can take over open calls.
+    pub(crate) has_caller: bool,
     /// Command lines, each with its exit code and a part of its output, in order.
     pub(crate) commands: &'static [(&'static str, i32, &'static str)],
 }
@@ -59,6 +61,7 @@ pub(crate) const FIRST: Baseline = Baseline {
     has_outcomes: false,
     has_safe_names: false,
     has_incidents: false,
+    has_caller: false,
     // It has no command that sends a request.
     commands: &[],
 };
@@ -98,6 +101,7 @@ pub(crate) const SECOND: Baseline = Baseline {
     has_outcomes: false,
     has_safe_names: false,
     has_incidents: false,
+    has_caller: false,
     commands: &[
         ("add greet @manually -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -169,6 +173,7 @@ pub(crate) const THIRD: Baseline = Baseline {
     has_outcomes: false,
     has_safe_names: false,
     has_incidents: false,
+    has_caller: false,
     commands: &[
         ("add greet @manually --lock disk -- echo hello", 0, "greet"),
         ("add fails @manually -- false", 0, "fails"),
@@ -227,6 +232,7 @@ pub(crate) const FOURTH: Baseline = Baseline {
     has_outcomes: true,
     has_safe_names: false,
     has_incidents: false,
+    has_caller: false,
     commands: THIRD.commands,
 };
 
@@ -257,6 +263,7 @@ pub(crate) const FIFTH: Baseline = Baseline {
     has_outcomes: true,
     has_safe_names: true,
     has_incidents: false,
+    has_caller: false,
     commands: THIRD.commands,
 };
 
@@ -285,13 +292,50 @@ pub(crate) const SIXTH: Baseline = Baseline {
     has_outcomes: true,
     has_safe_names: true,
     has_incidents: true,
+    has_caller: false,
+    commands: THIRD.commands,
+};
+
+/// Version 0.6.0: record schema 12 and launcher protocol 8.
+///
+/// Its callbacks are signed with a key that was not recorded, so no test sends one.
+pub(crate) const SEVENTH: Baseline = Baseline {
+    commit: "b76bd521",
+    rewrite_body: |body| body,
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single", "waiting"],
+    flags: THIRD.flags,
+    paths: &[
+        "/v1/audit",
+        "/v1/audit/changes",
+        "/v1/audit/runs",
+        "/v1/deleted-jobs",
+        "/v1/jobs/shop-cancelled-early/why",
+        "/v1/jobs/shop-cancelled-late/why",
+        "/v1/jobs/shop-delivered-early/why",
+        "/v1/jobs/shop-delivered-late/why",
+        "/v1/jobs/shop-moved-early/versions",
+        "/v1/jobs/shop-moved-late/versions",
+        "/v1/suspensions",
+    ],
+    not_restored: &["version", "recent"],
+    forwarded_restore: 200,
+    upgrades_launcher: true,
+    user_agent: "bellwether/",
+    has_controls: true,
+    has_job_files: true,
+    has_outcomes: true,
+    has_safe_names: true,
+    has_incidents: true,
+    has_caller: true,
     commands: THIRD.commands,
 };
 
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.
 pub(crate) fn selected() -> Vec<&'static Baseline> {
     let named = std::env::var("GOLDEN_BASELINE").ok();
-    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH, &SIXTH];
+    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH, &SIXTH, &SEVENTH];
     all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
     assert!(!all.is_empty(), "{named:?} is not a baseline");
     all

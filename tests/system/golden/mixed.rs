@@ -9,7 +9,7 @@ use super::program;
 use crate::callbacks::Receivers;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use crate::notify::incidents::Alerts;
-use crate::processes::callers::{OpenCalls, only_caller};
+use crate::processes::callers::OpenCalls;
 use crate::processes::programs::check_upgrade_from;
 use crate::survival::audit::{Job, Losses, audit};
 use crate::survival::jobs::{by_hand, every_second, is_busy};
@@ -559,15 +559,27 @@ fn open_calls_outlast_an_upgrade_and_a_downgrade_of_their_node() {
     let keys = json!({"tags": {"node": "n4"}});
     let mut calls = OpenCalls::new();
     calls.open(&cluster.agents[0], "released", &keys);
-    for (name, version, line) in [
-        ("upgraded", Version::This, "the launcher is upgraded"),
-        ("downgraded", Version::Released, "the new program cannot take over"),
-    ] {
+    let upgraded = "the launcher is upgraded";
+    // Each program that takes over starts a caller, while the earlier ones finish their calls.
+    let steps = if baseline().has_caller {
+        [("upgraded", Version::This, upgraded, 2), ("downgraded", Version::Released, upgraded, 3)]
+    } else {
+        let refused = "the new program cannot take over";
+        [("upgraded", Version::This, upgraded, 1), ("downgraded", Version::Released, refused, 1)]
+    };
+    let log = cluster.agents[3].data_dir().join("launcher.log");
+    let count = |line: &str| fs::read_to_string(&log).unwrap_or_default().matches(line).count();
+    for (name, version, line, callers) in steps {
+        let before = count(line);
         cluster.replace(3, version, false);
-        let log = cluster.agents[3].data_dir().join("launcher.log");
-        wait_until(DEADLINE, line, || fs::read_to_string(&log).ok()?.find(line));
+        wait_until(DEADLINE, line, || (count(line) > before).then_some(()));
         calls.open(&cluster.agents[0], name, &keys);
-        only_caller(&cluster.agents[3]);
+        assert_eq!(count_callers(&cluster.agents[3]), callers, "{name}");
     }
     calls.finish(&cluster.agents[0]);
+}
+
+fn count_callers(agent: &Agent) -> usize {
+    let words = |pid| fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    agent.others().into_iter().filter(|&pid| words(pid).contains("job-caller")).count()
 }

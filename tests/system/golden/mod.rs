@@ -26,6 +26,7 @@ mod notes;
 mod outcomes;
 mod records;
 mod restore;
+mod retries;
 mod sealed;
 mod small_files;
 mod suspensions;

@@ -1,0 +1,44 @@
+//! The retries that were waiting when b76bd521 stopped. An upgrade neither starts nor drops one.
+//!
+//! That of `shop-twelfth` is in the snapshot, and the others are in the journal after it.
+
+use super::agent;
+use super::answers::{MASKED, answers};
+use super::baselines::SEVENTH;
+use super::compare::check_answers;
+use super::directory::copy;
+use bellwether_needs::{Need, has};
+use serde_json::json;
+use std::process::Command;
+
+/// After the end of the recording, and minutes before the first retry.
+const CLOCK: &str = "@2026-01-05 09:04:30";
+
+#[test]
+fn retries_go_on_waiting() {
+    if !has(&[Need::Program("faketime")]) {
+        return;
+    }
+    let library = Command::new("faketime").args(["-f", "+0", "printenv", "LD_PRELOAD"]).output();
+    let library = String::from_utf8(library.expect("faketime runs").stdout).expect("a path");
+    let dir = copy(&SEVENTH, "waiting");
+    let mut agent = agent()
+        .args(["--node-name", "golden", "--timezone", "UTC"])
+        .env("LD_PRELOAD", library.trim())
+        .env("FAKETIME", CLOCK)
+        .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+        .env("TZ", "UTC")
+        .data_dir(dir.path())
+        .start();
+    let client = agent.unix();
+    // A retry that is taken for due starts no later than this run.
+    let job = json!({"name": "control", "schedule": "@manually", "command": "true"});
+    client.post("/v1/jobs", job).expect(201);
+    let runs = client.post("/v1/jobs/control/run?wait=20s", "").expect(200).json();
+    client.delete("/v1/jobs/control", "").expect(200);
+    let got = answers(&SEVENTH, &client, &["/v1/jobs?_end=1000", "/v1/busy"], &MASKED);
+    // If it is killed, libfaketime leaves a semaphore that fails the next faketime with that PID.
+    assert!(agent.stop().success());
+    assert_eq!(runs[0]["state"], "succeeded", "{runs}");
+    check_answers(&SEVENTH, "waiting.answers", &got);
+}
