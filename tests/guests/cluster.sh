@@ -2,7 +2,7 @@
 # Executes the commands of the chapter on clusters, on four machines of machine.sh with the
 # package. The directory has clusters.md, new.deb, and released.deb with the newest release. The
 # machine n1 runs the test, and reaches the others with ssh(1).
-# needs: RELEASED=4e9bcdd8 MACHINES=4
+# needs: RELEASED=b76bd521 MACHINES=4
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh

@@ -2,8 +2,9 @@
 # The rpm package and its scripts, from a released version to a new installation after an erase. The
 # machine is a Debian, so rpm ignores the dependencies, and neither dnf nor Red Hat's systemd is
 # tried. Runs in the machine of machine.sh, whose argument is the number of reboots so far.
-# f2510e77 is the last release whose package has bellwether.conf, which its erase renames.
-# needs: PACKAGE=rpm RELEASED=4e9bcdd8,f2510e77 MACHINE_PACKAGES=rpm
+# f2510e77 is the last release whose package has bellwether.conf, and 4e9bcdd8 the last one with
+# launcher.conf. Their erase renames these files.
+# needs: PACKAGE=rpm RELEASED=b76bd521,4e9bcdd8,f2510e77 MACHINE_PACKAGES=rpm
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
@@ -64,8 +65,9 @@ saved_settings() {
     install_package released.rpm
     echo '# changed' | tee -a $etc/bellwether.conf >>$etc/launcher.conf
     settings >/root/settings
+    # For the next step. Only an erase of an older release leaves such a file.
+    cp -p $etc/launcher.conf /root/launcher.conf.rpmsave
     erase
-    cp -p $etc/launcher.conf.rpmsave /root
     install_package new.rpm
     check "the files are the same" diff /root/settings <(settings)
 
