@@ -238,6 +238,7 @@ impl Program {
             Self::Dkron(path) => {
                 let server = Server::dkron(path, &Net::draw(), 1, 1);
                 wait_until(ELECTION_DEADLINE, "Dkron leads", || server.leads().then_some(()));
+                server.wait_for_dkron_scheduler();
                 server
             }
         }
@@ -251,7 +252,10 @@ impl Program {
                 agents.into_iter().map(Server::bellwether).collect()
             }
             Self::Dkron(path) => {
-                (1..=SERVERS).map(|number| Server::dkron(path, &net, number, SERVERS)).collect()
+                let start = |number| Server::dkron(path, &net, number, SERVERS);
+                let servers = Vec::from_iter((1..=SERVERS).map(start));
+                servers[leader(&servers)].wait_for_dkron_scheduler();
+                servers
             }
         }
     }
@@ -292,6 +296,14 @@ impl Server {
         assert!(alive(self.agent.pid()), "a server has ended");
         let response = self.api.try_request("GET", "/v1/isleader", &[], None);
         response.is_ok_and(|response| response.status == 200)
+    }
+
+    /// A new leader accepts jobs before its scheduler has started, but may never run those.
+    fn wait_for_dkron_scheduler(&self) {
+        wait_until(ELECTION_DEADLINE, "Dkron's scheduler has started", || {
+            let variables = self.api.get("/debug/vars").expect(200).json();
+            (variables["scheduler_started"] == 1).then_some(())
+        });
     }
 }
 
