@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -46,14 +47,15 @@ pub(crate) fn measure(tools: &Tools, runs: usize) {
         return println!("\nbeside Dkron: left out, because BENCH_DKRON is not set");
     };
     let path = fs::canonicalize(path).expect("BENCH_DKRON is the path of a program");
-    println!("\nbeside {}", path.display());
+    println!("\nbeside Dkron {}, {}", dkron_version(&path), path.display());
     print_row(["", "bellwether", "Dkron", "bellwether / Dkron"]);
     let dkron = Program::Dkron(path);
     // nginx inherits the limit.
     raise_descriptors();
 
     println!("one server");
-    compare(&dkron, runs, ["idle memory, MB", "new jobs per second"], |it, _| idle_and_posts(it));
+    let rows = ["idle processes", "idle memory, MB", "new jobs per second"];
+    compare(&dkron, runs, rows, |program, _| idle_and_posts(program));
 
     println!("{BURST_JOBS} starts that are due at once");
     compare_bursts(&dkron, runs, |program, lead_s| starts(program, tools, lead_s));
@@ -77,6 +79,13 @@ pub(crate) fn measure(tools: &Tools, runs: usize) {
         let offset = Duration::from_secs_f64((run as f64 + 0.5) / runs as f64);
         failover(program, tools, offset)
     });
+}
+
+fn dkron_version(path: &Path) -> String {
+    let output = Command::new(path).arg("version").output().expect("BENCH_DKRON can be run");
+    let text = String::from_utf8_lossy(&output.stdout);
+    let version = text.lines().find_map(|line| line.strip_prefix("Version: "));
+    version.expect("BENCH_DKRON prints its version as Dkron does").to_owned()
 }
 
 fn compare<const N: usize>(
@@ -113,10 +122,11 @@ fn print_row([name, ours, theirs, ratio]: [&str; 4]) {
     println!("  {name:20} {ours:31} {theirs:29} {ratio}");
 }
 
-fn idle_and_posts(program: &Program) -> [f64; 2] {
+fn idle_and_posts(program: &Program) -> [f64; 3] {
     let server = program.start(&[]);
     pass(SETTLE);
-    let idle_mb = resident_kib(server.agent.pid()) as f64 * 1_024.0 / 1e6;
+    let sizes_kib = resident_kib(server.agent.pid());
+    let idle_mb = sizes_kib.iter().sum::<u64>() as f64 * 1_024.0 / 1e6;
     let job = json!({
         "name": "job-#", "schedule": "@every 1h", "disabled": true, "executor": "shell",
         "executor_config": { "command": "true" },
@@ -126,7 +136,7 @@ fn idle_and_posts(program: &Program) -> [f64; 2] {
     let stored = store(&server.api, |number| {
         if began.elapsed() < POSTING { Some(job.replace('#', &number.to_string())) } else { None }
     });
-    [idle_mb, stored as f64 / began.elapsed().as_secs_f64()]
+    [sizes_kib.len() as f64, idle_mb, stored as f64 / began.elapsed().as_secs_f64()]
 }
 
 fn starts(program: &Program, tools: &Tools, lead_s: u64) -> Option<[f64; 3]> {
@@ -366,14 +376,14 @@ fn pass_until(time: Duration) {
     pass(time.saturating_sub(unix_time()));
 }
 
-/// The sum for `pid` and its descendants: the launcher, or Dkron's plugins.
-fn resident_kib(pid: Pid) -> u64 {
+/// One size for `pid` and for each of its descendants: the launcher, or Dkron's plugins.
+fn resident_kib(pid: Pid) -> Vec<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
-    let mut kib = field(&status, "VmRSS:");
+    let mut kib = vec![field(&status, "VmRSS:")];
     for task in fs::read_dir(format!("/proc/{pid}/task")).expect("it runs") {
         let children = task.expect("a thread has an entry").path().join("children");
         for child in fs::read_to_string(children).unwrap_or_default().split_whitespace() {
-            kib += resident_kib(child.parse().expect("a process number"));
+            kib.extend(resident_kib(child.parse().expect("a process number")));
         }
     }
     kib
