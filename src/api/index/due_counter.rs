@@ -8,11 +8,11 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::schedule::Budget;
+use bellwether_core::schedule::{Budget, Timeline};
 use bellwether_core::store::{Job, JobTiming};
 
+use crate::ApiError;
 use crate::router::params::UNTIL;
-use crate::{ApiError, ApiView};
 
 /// Most work of one request, a few seconds, and what it may do in addition for each job that is
 /// counted. The unit is a period with a due time, or half a year of a calendar schedule. Unit tests
@@ -52,8 +52,6 @@ pub(crate) struct DueCounter {
     shared: BTreeMap<(Rc<JobTiming>, Second), Counts>,
     partial: Option<Partial>,
     work_left: usize,
-    /// Whether the due times that a pause covers are counted too.
-    pub(crate) ignores_pause: bool,
 }
 
 /// The counts of one version of a job, from `after` up to `until`.
@@ -70,23 +68,16 @@ impl DueCounter {
         Self { after, ends, work_left: WORK_MAX, ..Self::default() }
     }
 
-    /// The due times of `job` that will run. `None` if the budget is spent first; the next call for
-    /// this job then continues.
+    /// Counts `times`, which are the due times of `job`. `None` if the budget is spent first; the
+    /// next call for this job then continues.
     pub(crate) fn count(
         &mut self,
-        view: &ApiView<'_>,
         job: &Job,
+        times: Option<Timeline<'_>>,
         budget: &mut Budget,
     ) -> Result<Option<Counts>, TooMuchWork> {
         budget.spend(1);
-        let times = if self.ignores_pause {
-            view.scheduler.planned_runs(job)
-        } else {
-            view.scheduler.coming_runs(view.state, job)
-        };
-        let Some(times) = times else {
-            return Ok(Some(Counts::default()));
-        };
+        let Some(times) = times else { return Ok(Some(Counts::default())) };
         let version = (job.id, job.version);
         let after = times.skip_to_start(self.after);
         if let Some(counts) = self.shared.get(&(Rc::clone(&job.timing), after)) {

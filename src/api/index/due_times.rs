@@ -190,7 +190,8 @@ impl DueCounts {
             if !view.scope.contains_within(job, budget) {
                 continue;
             }
-            let Some(counts) = self.counter.count(view, job, budget)? else {
+            let times = view.scheduler.coming_runs(view.state, job);
+            let Some(counts) = self.counter.count(job, times, budget)? else {
                 self.cursor.rewind_to(job.id);
                 break;
             };

@@ -74,7 +74,7 @@ pub(crate) fn of_jobs(
         }
         if fields.names_state() {
             budget.read_state(view.scheduler, job);
-            out.bytes(&state::keys(view, job).to_json());
+            out.bytes(&state::keys(view, job, |key| fields.names(key)).to_json());
         }
         if has_many_children(view, job) {
             out.put(&view.state.applied());

@@ -1,16 +1,16 @@
 //! Says what happens at a due time: where the job runs, for how long, which jobs follow it, and
 //! what stops them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bellwether_base::time::Second;
-use bellwether_core::schedule::{Budget, usual_duration};
+use bellwether_core::schedule::{Budget, Timeline, usual_duration};
 use bellwether_core::store::{Job, State};
 use bellwether_report::NAMED_MAX;
 
 use crate::index::order::Rank;
-use crate::jobs::read::placement::{Placement, inherited, is_on_node};
+use crate::jobs::read::placement::{Placement, is_on_node};
 use crate::types::{JobPlan, JsonStr, PlanStep, Stop};
 use crate::{ApiView, Scope};
 
@@ -45,13 +45,16 @@ impl UpcomingQuery {
             return None;
         }
         budget.spend(view.scheduler.search_cost(job));
-        let times = if self.is_plan {
+        let next = self.due_times(view, job)?.next_after(view.now.wall.second())?;
+        Some(Rank { number: next.0, text: Rc::clone(&job.name) })
+    }
+
+    pub(super) fn due_times<'a>(&self, view: &ApiView<'a>, job: &'a Job) -> Option<Timeline<'a>> {
+        if self.is_plan {
             view.scheduler.planned_runs(job)
         } else {
             view.scheduler.coming_runs(view.state, job)
-        };
-        let next = times?.next_after(view.now.wall.second())?;
-        Some(Rank { number: next.0, text: Rc::clone(&job.name) })
+        }
     }
 
     fn wants(&self, state: &State, job: &Job, budget: &mut Budget) -> bool {
@@ -111,7 +114,8 @@ pub(super) fn of<'a>(
         let mut step = step_of(state, &jobs, &placement);
         let own = Vec::from_iter(disabling(&jobs).into_iter().chain(placement.drain(state)));
         let mut stops_below = stops_above.clone();
-        stops_below.extend(own.iter().filter_map(|stop| inherited(stop, step.job_name.raw())));
+        let name = step.job_name.raw();
+        stops_below.extend(own.iter().filter_map(|stop| placement.inherited(stop, name)));
         step.depth = depth;
         step.stops = pause(state).into_iter().chain(stops_above).chain(own).collect();
         plan.steps.push(step);
@@ -136,11 +140,11 @@ pub(super) fn of<'a>(
 }
 
 fn step_of(state: &State, jobs: &[&Job], placement: &Placement<'_>) -> PlanStep {
-    let names = placement.nodes.iter().take(NAMED_MAX).map(|member| member.name.clone());
+    let names = BTreeSet::from_iter(placement.nodes.iter().map(|member| &member.name));
     let usual = jobs.iter().filter_map(|job| usual_duration(job)).max();
     let mut step = PlanStep {
         job_name: jobs[0].name.to_string().into(),
-        nodes: JsonStr::all(names),
+        nodes: JsonStr::all(names.into_iter().take(NAMED_MAX).cloned()),
         node_count: placement.nodes.len(),
         wanted_nodes: placement.wanted,
         usual_ms: usual.map(|usual| usual.as_millis() as u64),

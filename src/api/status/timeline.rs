@@ -75,7 +75,8 @@ fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
         let mut due = steps.zeros();
         let mut ended = EndedRuns::default();
         if let Some(job) = view.job_or_deleted(id) {
-            let Ok(counts) = counter.count(view, job, budget) else { return Ok(too_much_work()) };
+            let times = view.scheduler.coming_runs(view.state, job);
+            let Ok(counts) = counter.count(job, times, budget) else { return Ok(too_much_work()) };
             add(&mut due, &counts.ok_or(Pending::Turn)?);
             ended = EndedRuns::of_job(view.state, job, budget);
         }

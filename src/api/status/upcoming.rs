@@ -50,7 +50,6 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         is_plan: call.has(&PLAN),
     };
     let mut counter = DueCounter::new(now, vec![until]);
-    counter.ignores_pause = query.is_plan;
     let mut unread = None;
     let mut rows = Rows::default();
     let mut shown = None;
@@ -71,7 +70,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         })?;
         while let Some(row) = shown.front() {
             if let Some(job) = view.job(row.first.id) {
-                let Ok(counts) = counter.count(view, job, budget) else {
+                let Ok(counts) = counter.count(job, query.due_times(view, job), budget) else {
                     return Ok(too_much_work());
                 };
                 let mut item = item_of(view, job, row, budget);

@@ -133,6 +133,7 @@ fn a_job_names_a_drain_only_if_that_stops_its_next_run() {
         (r#""run_on":"any""#, None, "", ""),
         (r#""run_on":"all""#, None, "w2 is drained: it runs only on its other nodes", ""),
         (r#""run_on":"all""#, Some("2h"), caught_up, "w2 is drained until 14: it waits"),
+        (r#""run_on":13"#, Some("2h"), "w2 is drained until 14: it runs only on its other", ""),
         (r#""disabled":true,"tags":{"node":"w2"}"#, None, "", ""),
     ];
     for (keys, length, of_job, of_child) in rows {
@@ -150,6 +151,32 @@ fn a_job_names_a_drain_only_if_that_stops_its_next_run() {
                 if wanted.is_empty() { found == ": " } else { found.starts_with(wanted) };
             assert!(is_right, "{name} with {keys} and {length:?}: {found}");
         }
+    }
+}
+
+#[test]
+fn the_dry_run_of_a_drain_says_what_becomes_of_each_job() {
+    let caught_up = "a will be caught up there after the drain";
+    let left_out = "a will start only on the other nodes, and not be caught up";
+    let on_w2 = r#""tags":{"node":"w2"}"#;
+    for (keys, length, wanted, has_hint) in [
+        (on_w2, None, Some("a will be missed until the drain ends"), true),
+        (on_w2, Some("2h"), Some(caught_up), false),
+        (r#""run_on":"all""#, None, Some(left_out), true),
+        (r#""run_on":"all""#, Some("2h"), Some(caught_up), false),
+        (r#""run_on":13"#, None, Some(left_out), false),
+        (r#""run_on":13"#, Some("2h"), Some(left_out), false),
+        (r#""run_on":12"#, None, None, false),
+        (r#""run_on":"any""#, None, None, false),
+    ] {
+        let mut world = fleet();
+        add(&mut world, "a", &format!("{AT_ONE},{keys}"));
+        let request =
+            format!("POST /v1/members/w2/drain?dry-run=effect\n\n{}", json!({"for": length}));
+        let text = world.body(&request, 200).to_string();
+        let is_right = wanted.map_or(!text.contains("the runs of a"), |it| text.contains(it));
+        assert!(is_right, "{keys} and {length:?}: {text}");
+        assert_eq!(text.contains("--for DURATION"), has_hint, "{keys} and {length:?}: {text}");
     }
 }
 

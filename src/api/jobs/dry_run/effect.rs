@@ -4,7 +4,7 @@
 //! what is wide or cannot be undone: a change without a consequence needs no confirmation. No text
 //! begins with a name, because clients turn it into a sentence.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
@@ -20,6 +20,7 @@ use bellwether_job::Feature;
 
 use crate::cluster::voters::name_of;
 use crate::jobs::control::suspension::waiting_retries;
+use crate::jobs::read::placement::{DrainEffect, Placement};
 use crate::jobs::stored::stored_spec;
 use crate::runs::activity::{Activity, OpenRun, Wait};
 use crate::runs::holders::{HIDDEN, job_of};
@@ -298,8 +299,9 @@ impl Consequences {
     /// Names the jobs that have no node after the removal of `node`.
     fn abandon_jobs(&mut self, view: &ApiView<'_>, node: NodeId) {
         let Some(member) = view.state.member(node) else { return };
-        let only = JobsOfNode::find(view.state, member).only;
-        let names = job_names(view, only.into_iter().filter(|job| !job.facts.disabled));
+        let mut jobs = jobs_that_need(view.state, member);
+        jobs.retain(|(job, has_other_node)| !has_other_node && !job.facts.disabled);
+        let names = job_names(view, jobs.into_iter().map(|(job, _)| job));
         if !names.is_empty() {
             let text =
                 format!("the runs of {names} will be missed until another node matches the tags");
@@ -310,41 +312,43 @@ impl Consequences {
     /// Names the jobs that no other node does in the place of `member`.
     fn leave_jobs(&mut self, view: &ApiView<'_>, member: &Member, has_end: bool) {
         let state = view.state;
-        let JobsOfNode { mut only, mut shared, is_complete } = JobsOfNode::find(state, member);
-        only.extend(state.jobs_of_files(&member.name));
-        if has_end {
-            shared.retain(|job| !job.facts.disabled);
-            if let Some(names) = followers(view, shared.clone()) {
-                let text = format!(
-                    "the runs of {names} will wait for {} on the other nodes too, and follow only \
-                     what it catches up",
-                    member.name
-                );
-                self.add(Kind::Children, text);
+        let mut jobs = jobs_that_need(state, member);
+        jobs.extend(state.jobs_of_files(&member.name).map(|job| (job, false)));
+        let mut affected = BTreeMap::<DrainEffect, Vec<&Job>>::new();
+        let mut awaited = Vec::new();
+        let mut is_end_better = false;
+        for (job, has_other_node) in jobs.into_iter().filter(|(job, _)| !job.facts.disabled) {
+            let effect = DrainEffect::of(job.facts.per_node, has_other_node, has_end);
+            is_end_better |= effect != DrainEffect::of(job.facts.per_node, has_other_node, true);
+            if has_other_node && effect == DrainEffect::CaughtUp {
+                awaited.push(job);
             }
-            only.append(&mut shared);
+            affected.entry(effect).or_default().push(job);
         }
-        let is_affected = !only.is_empty() || !shared.is_empty();
-        let missed = if has_end {
-            "will be caught up there after the drain, as far as catchup allows"
-        } else {
-            "will be missed until the drain ends"
-        };
-        for (jobs, fate) in [
-            (only, missed),
-            (shared, "will start only on the other nodes, and not be caught up there"),
-        ] {
-            let names = job_names(view, jobs.into_iter().filter(|job| !job.facts.disabled));
-            if !names.is_empty() {
-                self.add(Kind::Schedules, format!("the runs of {names} {fate}"));
-            }
+        if let Some(names) = followers(view, awaited) {
+            let text = format!(
+                "the runs of {names} will wait for {} on the other nodes too, and follow only \
+                 what it catches up",
+                member.name
+            );
+            self.add(Kind::Children, text);
         }
-        if is_affected && !has_end {
+        for (effect, jobs) in affected {
+            let fate = match effect {
+                DrainEffect::CaughtUp => {
+                    "be caught up there after the drain, as far as catchup allows"
+                }
+                DrainEffect::Missed => "be missed until the drain ends",
+                DrainEffect::LeftOut => "start only on the other nodes, and not be caught up there",
+            };
+            self.add(Kind::Schedules, format!("the runs of {} will {fate}", job_names(view, jobs)));
+        }
+        if is_end_better {
             let command = format!("bellwether node drain {} --for DURATION", member.name);
             let text = format!("to catch up all jobs, without alerts: {command}").into();
             self.0.push(Consequence { kind: Kind::Schedules.into(), text, hint: true });
         }
-        if !is_complete {
+        if state.jobs().filter(|job| job.source().is_none()).nth(EXAMINED_MAX).is_some() {
             let text = format!("apart from its files, only {EXAMINED_MAX} jobs were examined");
             self.add(Kind::Schedules, text);
         }
@@ -372,39 +376,24 @@ impl Consequences {
     }
 }
 
-/// The jobs of a node that no file defines, and that no other node would do in its place.
-struct JobsOfNode<'a> {
-    /// Those that have no other node.
-    only: Vec<&'a Job>,
-    /// Those that run on each of several nodes.
-    shared: Vec<&'a Job>,
-    /// Whether all jobs were examined.
-    is_complete: bool,
-}
-
-impl<'a> JobsOfNode<'a> {
-    fn find(state: &'a State, member: &Member) -> Self {
-        let mut only = Vec::new();
-        let mut shared = Vec::new();
-        // A node that has left the cluster can be removed, too.
-        let member = &Member { state: MemberState::Registered, ..member.clone() };
-        let mut jobs = state.jobs().filter(|job| job.source().is_none());
-        for job in jobs.by_ref().take(EXAMINED_MAX) {
-            let Ok(spec) = stored_spec(job) else { continue };
-            if !is_node_of(state, member, &spec) || job.runs_on_parent() {
-                continue;
-            }
-            let is_other = |it: &Member| {
-                it.id != member.id && !state.is_drained(it.id) && is_node_of(state, it, &spec)
-            };
-            if !state.members().any(is_other) {
-                only.push(job);
-            } else if job.facts.per_node {
-                shared.push(job);
-            }
+/// The jobs that no file defines and that have too few nodes without `member`, each with whether it
+/// has another node.
+fn jobs_that_need<'a>(state: &'a State, member: &Member) -> Vec<(&'a Job, bool)> {
+    let mut found = Vec::new();
+    // A node that has left the cluster can be removed, too.
+    let member = &Member { state: MemberState::Registered, ..member.clone() };
+    for job in state.jobs().filter(|job| job.source().is_none()).take(EXAMINED_MAX) {
+        let Ok(spec) = stored_spec(job) else { continue };
+        if !is_node_of(state, member, &spec) || job.runs_on_parent() {
+            continue;
         }
-        Self { only, shared, is_complete: jobs.next().is_none() }
+        let Placement { mut nodes, wanted, .. } = Placement::of(state, job);
+        nodes.retain(|it| it.id != member.id && !state.is_drained(it.id));
+        if nodes.is_empty() || nodes.len() < wanted {
+            found.push((job, !nodes.is_empty()));
+        }
     }
+    found
 }
 
 /// The jobs that the successes of `parents` start, and those after them; `None` if there are none.

@@ -14,10 +14,32 @@ use crate::types::Stop;
 /// The nodes of a job, or of some jobs of a group.
 #[derive(Default)]
 pub(crate) struct Placement<'a> {
-    /// Those that may run it unless they are drained, by name.
+    /// Those that may run it unless they are drained.
     pub(crate) nodes: Vec<&'a Member>,
     /// On how many of them a due time runs.
     pub(crate) wanted: usize,
+    /// Whether each of them has its own run, which no other one can do.
+    per_node: bool,
+}
+
+/// What becomes of the due times of a job when a drain leaves it fewer nodes than it wants.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum DrainEffect {
+    CaughtUp,
+    Missed,
+    /// They run without the drained node, which does not catch them up.
+    LeftOut,
+}
+
+impl DrainEffect {
+    pub(crate) fn of(per_node: bool, has_other_node: bool, has_end: bool) -> Self {
+        match (has_end, has_other_node) {
+            (true, true) if per_node => Self::CaughtUp,
+            (true, false) => Self::CaughtUp,
+            (false, false) => Self::Missed,
+            (_, true) => Self::LeftOut,
+        }
+    }
 }
 
 impl<'a> Placement<'a> {
@@ -32,6 +54,7 @@ impl<'a> Placement<'a> {
             let ids = BTreeSet::from_iter(above.nodes.iter().map(|member| member.id));
             placement.nodes.retain(|member| ids.contains(&member.id));
             placement.wanted = above.wanted.min(placement.nodes.len());
+            placement.per_node = above.per_node;
             follows_parent = parent.runs_on_parent();
         }
         placement
@@ -46,15 +69,15 @@ impl<'a> Placement<'a> {
         for job in jobs {
             names.extend(state.group_of(job.id).map(|group| group.node_of(job)));
         }
-        let nodes =
-            sorted(state, |it| it.state == MemberState::Registered && names.contains(&*it.name));
-        Self { wanted: nodes.len(), nodes }
+        let mut nodes = Vec::from_iter(state.members());
+        nodes.retain(|it| it.state == MemberState::Registered && names.contains(&*it.name));
+        Self { wanted: nodes.len(), nodes, per_node: true }
     }
 
     fn by_tags(state: &'a State, job: &Job) -> Self {
         let Ok(spec) = stored_spec(job) else { return Self::default() };
-        let nodes = sorted(state, |member| is_node_of(state, member, &spec));
-        Self { wanted: wanted_nodes(&spec).min(nodes.len()), nodes }
+        let nodes = Vec::from_iter(state.members().filter(|it| is_node_of(state, it, &spec)));
+        Self { wanted: wanted_nodes(&spec).min(nodes.len()), nodes, per_node: job.facts.per_node }
     }
 
     /// The drain that leaves too few nodes. It lasts until enough of them are back.
@@ -68,14 +91,15 @@ impl<'a> Placement<'a> {
         let mut ends = Vec::from_iter(drained.iter().filter_map(|it| state.drain_end(it.id)));
         ends.sort_unstable();
         let until = ends.get(self.wanted - free - 1).copied().map(Second::wall);
-        let effect = if until.is_some() && (free == 0 || self.wanted == self.nodes.len()) {
-            "its due times there are caught up afterwards, as far as catchup allows"
-        } else if free == 0 {
-            "it misses its due times until the drain ends"
-        } else {
-            "it runs only on its other nodes"
+        let effect = match DrainEffect::of(self.per_node, free > 0, until.is_some()) {
+            DrainEffect::CaughtUp => {
+                "its due times there are caught up afterwards, as far as catchup allows"
+            }
+            DrainEffect::Missed => "it misses its due times until the drain ends",
+            DrainEffect::LeftOut => "it runs only on its other nodes",
         };
-        let names = Vec::from_iter(drained.iter().map(|member| &*member.name));
+        let mut names = Vec::from_iter(drained.iter().map(|member| &*member.name));
+        names.sort_unstable();
         let verb = if names.len() == 1 { "is" } else { "are" };
         Some(Stop {
             state: "drained".into(),
@@ -84,6 +108,17 @@ impl<'a> Placement<'a> {
             partial: free > 0,
             until,
         })
+    }
+
+    /// What a `stop` of this job, `parent`, means for the jobs after it. They do not wait for a
+    /// node that it leaves out.
+    pub(crate) fn inherited(&self, stop: &Stop, parent: &str) -> Option<Stop> {
+        let own = DrainEffect::of(self.per_node, stop.partial, stop.until.is_some());
+        if own == DrainEffect::LeftOut {
+            return None;
+        }
+        let effect = format!("it waits for a success of {parent}").into();
+        Some(Stop { effect, partial: false, ..stop.clone() })
     }
 }
 
@@ -110,10 +145,9 @@ pub(crate) fn drain_of(view: &ApiView<'_>, job: &Job) -> Option<Stop> {
             break;
         }
         first = parent;
-        if found.as_ref().is_none_or(|own| own.partial)
-            && let Some(stop) = Placement::of(state, parent).drain(state)
-        {
-            found = inherited(&stop, &parent.name).or(found);
+        if found.as_ref().is_none_or(|own| own.partial) {
+            let above = Placement::of(state, parent);
+            found = above.drain(state).and_then(|it| above.inherited(&it, &parent.name)).or(found);
         }
     }
     found.filter(|stop| stops_next_run(view, stop, first))
@@ -125,20 +159,4 @@ pub(super) fn stops_next_run(view: &ApiView<'_>, stop: &Stop, job: &Job) -> bool
         (Some(until), Some(next)) => next.wall() < until,
         _ => true,
     }
-}
-
-/// What a `stop` of the job `parent` means for the jobs after it. They do not wait for a node
-/// that is drained without an end, if the parent has others.
-pub(crate) fn inherited(stop: &Stop, parent: &str) -> Option<Stop> {
-    if stop.partial && stop.until.is_none() {
-        return None;
-    }
-    let effect = format!("it waits for a success of {parent}").into();
-    Some(Stop { effect, partial: false, ..stop.clone() })
-}
-
-fn sorted(state: &State, is_wanted: impl Fn(&Member) -> bool) -> Vec<&Member> {
-    let mut nodes = Vec::from_iter(state.members().filter(|member| is_wanted(member)));
-    nodes.sort_unstable_by_key(|member| &member.name);
-    nodes
 }

@@ -88,8 +88,8 @@ pub(crate) fn add_named(
         keys.schedule_text = schedule_words(view, job).map(Into::into);
     }
     keys.add_to(out);
-    if JobStateKeys::keys().any(wants) && out.pop_if(|last| *last == b'}').is_some() {
-        state::keys(view, job).finish_object(out);
+    if JobStateKeys::keys().any(&wants) && out.pop_if(|last| *last == b'}').is_some() {
+        state::keys(view, job, wants).finish_object(out);
     }
 }
 

@@ -31,19 +31,21 @@ use crate::runs::render::HistoryEntry;
 use crate::status::standing;
 use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateName};
 
-/// The keys of the JSON object of `job` that describe its state.
-pub(crate) fn keys(view: &ApiView<'_>, job: &Job) -> JobStateKeys {
+/// The keys of the JSON object of `job` that describe its state. Those that must examine the nodes
+/// or the deadlines again are there only if the client `wants` them.
+pub(crate) fn keys(view: &ApiView<'_>, job: &Job, wants: impl Fn(&str) -> bool) -> JobStateKeys {
     let states = states(view, job);
     let last = job.due_times().find(|due| !due.is_open());
     let worst = states.iter().find(|it| it.needs_attention()).and_then(|it| it.state.known());
     JobStateKeys {
-        can_acknowledge: worst.is_some_and(|worst| ends_by_acknowledgement(view, job, worst)),
+        can_acknowledge: wants("can_acknowledge")
+            && worst.is_some_and(|worst| ends_by_acknowledgement(view, job, worst)),
         state: Some(states.first().map_or(JobStateName::Idle.into(), |it| it.state.clone())),
         states: Some(states),
         last_outcome: last.and_then(|due| outcomes::object(view, job, &due)),
         next_run: view.scheduler.next_run(view.state, job, view.now).map(Second::wall),
         standing_problems: standing::of_job(view, job),
-        drain: placement::drain_of(view, job),
+        drain: if wants("drain") { placement::drain_of(view, job) } else { None },
     }
 }
 

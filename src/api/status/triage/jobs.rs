@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use bellwether_core::schedule::{Budget, deadline_source, is_node_of};
+use bellwether_core::schedule::{Budget, deadline_source};
 use bellwether_core::store::{Hindrance, Impairment, Job, Member, MemberState, SkipReason, State};
 use bellwether_job::fields::value::Word;
 
 use crate::ApiView;
+use crate::jobs::read::placement::Placement;
 use crate::jobs::read::state::{ends_by_acknowledgement, name_of};
-use crate::jobs::stored::stored_spec;
 use crate::runs::holders::job_of;
 use crate::runs::rerun::remedies;
 use crate::types::JobStateName::{self, Failing, Late, Long, Lost, Missed};
@@ -134,11 +134,8 @@ fn nodes_of(view: &ApiView<'_>, job: &Job, worst: &JobState) -> Vec<JsonStr<'sta
     if !worst.node_name.is_empty() {
         names.insert(worst.node_name.raw());
     }
-    if names.is_empty()
-        && lacks_node
-        && let Ok(spec) = stored_spec(job)
-    {
-        names.extend(state.members().filter(|it| is_node_of(state, it, &spec)).map(|it| &*it.name));
+    if names.is_empty() && lacks_node {
+        names.extend(Placement::of(state, job).nodes.into_iter().map(|member| &*member.name));
     }
     JsonStr::all(names.into_iter().map(str::to_owned))
 }
