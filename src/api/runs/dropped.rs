@@ -4,7 +4,6 @@ use bellwether_base::ident::RunId;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::store::{DueRun, DueTime, Execution, Incident, Job, Role};
 
-use super::render::HistoryEntry;
 use crate::{ApiError, ApiView, ErrorCode};
 
 /// The run `id`, if it is the last one of an incident.
@@ -19,16 +18,6 @@ pub(super) fn refer_to_last(view: &ApiView<'_>, job: &Job, id: &str) -> Option<A
     let last = execution_id(view.state, incident.last.run()?);
     let message = format!("the run {id} is no longer kept; the last one of its incident is {last}");
     Some(ApiError::new(ErrorCode::NotFound, message))
-}
-
-/// The skip into which the history has turned the missed `run`.
-pub(super) fn skip_of<'a>(job: &'a Job, run: &Execution) -> Option<HistoryEntry<'a>> {
-    if job.execution(run.id()).is_some() {
-        return None;
-    }
-    let incident = job.incidents().all().find(|it| it.last.run() == Some(run.id()))?;
-    let entry = job.skip_of(incident)?;
-    Some(HistoryEntry::Skip(entry.index, entry.wall, &entry.skip))
 }
 
 pub(crate) fn is_dropped(job: &Job, run: RunId) -> bool {

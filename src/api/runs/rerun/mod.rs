@@ -12,9 +12,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::{
-    RERUNS_MAX, Repeated, Unsuccessful, after_parent, is_open, next_of_second,
-};
+use bellwether_core::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
 use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job, SkipReason};
 use bellwether_cron::civil::{FIRST, LAST};
 use bellwether_cron::moment::{Direction, Form};
@@ -24,7 +22,7 @@ use bellwether_json::object::ToJson;
 
 use super::outcomes::decisive;
 use super::render::HistoryEntry;
-use super::{dropped, existing_job, find_named};
+use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::trigger::lacks_node;
 use crate::jobs::why::why_absent;
@@ -73,33 +71,19 @@ pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
 
 /// Repeats the due time of an execution: on its node, and wherever else it lacks a success.
 pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
-    let (owner, mut original) = find_named(call, call.segment(0), call.segment(1))?;
+    let (owner, original) = find_named(call, call.segment(0), call.segment(1))?;
     let job = existing_job(call, call.segment(0))?;
-    let at = original.due_time();
     if let HistoryEntry::Skip(_, _, skip) = original
         && skip.count > 1
         && skip.parent.is_none()
     {
         let first = shown(skip.first);
-        let message = format!("this stands for the due times from {first} to {}", shown(at));
+        let last = shown(original.due_time());
+        let message = format!("this stands for the due times from {first} to {last}");
         return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
     }
-    // A rerun of the run itself would count as another due time, and leave the job late.
-    if let HistoryEntry::Run(run) = original
-        && let Some(skip) = dropped::skip_of(owner, &run)
-    {
-        original = skip;
-    }
-    let due = match original {
-        HistoryEntry::Run(run) => Some(dropped::due_time_of(owner, &run)),
-        HistoryEntry::Skip(index, ..) => {
-            let is_meant = |due: &DueTime<'_>| due.skip.is_some_and(|entry| entry.index == index);
-            let named = after_parent(call.view.state, job).find(is_meant);
-            named.or_else(|| call.view.past().due_times(job, &(at..=at), 1).remove(&at))
-        }
-    };
-    let due = due.unwrap_or_else(|| DueTime::new(at, None));
-    start(call, job, &due, &Work::of_execution(job, &due, &original))
+    let (due, work) = Work::of_execution(call.view, job, owner, original);
+    start(call, job, &due, &work)
 }
 
 /// Lists the due time that `at` names; nothing if the job has none.

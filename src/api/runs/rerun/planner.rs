@@ -17,6 +17,7 @@ use bellwether_job::fields::http::DEFAULT_TIMEOUT;
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::control::trigger::claim_rerun;
+use crate::jobs::read::state::last_entry;
 use crate::jobs::stored::stored_spec;
 use crate::runs::dropped;
 use crate::runs::history::id_of;
@@ -43,16 +44,39 @@ impl Work {
         Self { repeated, is_whole: false }
     }
 
-    /// That of `original` on its node, and wherever else `due` lacks a success.
-    pub(super) fn of_execution(job: &Job, due: &DueTime<'_>, original: &HistoryEntry<'_>) -> Self {
-        let mut repeated = Unsuccessful::of(job, due).lacking;
+    /// The due time of `original`, and its work: on its node, and wherever else it lacks a success.
+    /// `owner` has `original` in its history; it is `job`, or a deleted job of that name.
+    pub(super) fn of_execution<'a>(
+        view: &ApiView<'a>,
+        job: &'a Job,
+        owner: &'a Job,
+        mut original: HistoryEntry<'a>,
+    ) -> (DueTime<'a>, Self) {
+        let at = original.due_time();
+        // The history turns a missed run into a skip. A rerun of the run itself would count as
+        // another due time, and leave the job late.
+        if let HistoryEntry::Run(run) = original
+            && let Some(kept) = owner.incidents().all().find(|it| it.last.run() == Some(run.id()))
+        {
+            original = last_entry(owner, kept).unwrap_or(original);
+        }
+        let due = match original {
+            HistoryEntry::Run(run) => Some(dropped::due_time_of(owner, &run)),
+            HistoryEntry::Skip(index, ..) => {
+                let is_meant = |due: &DueTime<'_>| due.skip.is_some_and(|it| it.index == index);
+                let named = after_parent(view.state, job).find(is_meant);
+                named.or_else(|| view.past().due_times(job, &(at..=at), 1).remove(&at))
+            }
+        };
+        let due = due.unwrap_or_else(|| DueTime::new(at, None));
+        let mut repeated = Unsuccessful::of(job, &due).lacking;
         if job.facts.per_node || repeated.is_empty() {
             match original {
-                HistoryEntry::Run(run) => repeated.runs.push(*run),
+                HistoryEntry::Run(run) => repeated.runs.push(run),
                 HistoryEntry::Skip(..) => repeated.is_skip = true,
             }
         }
-        Self::only(repeated)
+        (due, Self::only(repeated))
     }
 
     pub(super) fn rerun(&self, view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Rerun {

@@ -105,25 +105,24 @@ pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> O
             || is_dropped(job, run.id())
             || !other_values(job, run).is_empty()
     };
-    let named;
     let (due, work, selection) = match due.worst() {
         Some((run, _)) if needs_id(run) => {
-            let work = Work::of_execution(job, due, &HistoryEntry::Run(*run));
+            let (due, work) = Work::of_execution(view, job, job, HistoryEntry::Run(*run));
             (due, work, execution_id(view.state, run.id()))
         }
         Some(_) | None => {
             let found = view.past().due_times(job, &(due.at..=due.at), 1).remove(&due.at)?;
-            named = next_of_second(view.state, job, due.at).unwrap_or(found);
+            let named = next_of_second(view.state, job, due.at).unwrap_or(found);
             let work = Work::only(Repeated::named(job, &named));
-            (&named, work, format!("{} --at {}", job.name, shown(due.at)))
+            (named, work, format!("{} --at {}", job.name, shown(due.at)))
         }
     };
     let spec = stored_spec(job).ok()?;
-    let left_out = work.rerun(view, job, due).left_out_nodes(view.state, job, &spec, due.at);
+    let left_out = work.rerun(view, job, &due).left_out_nodes(view.state, job, &spec, due.at);
     if let Some(drained) = left_out.into_iter().find(|node| view.state.is_drained(*node)) {
         return Some(NextStep::Undrain(view.state.last_name(drained)?.to_owned()));
     }
-    if work.repeated.is_empty() || !starts(view, job, due, &work, false) {
+    if work.repeated.is_empty() || !starts(view, job, &due, &work, false) {
         return None;
     }
     Some(NextStep::Rerun(format!("bellwether rerun {selection}")))
@@ -136,8 +135,8 @@ pub fn can_rerun(view: &ApiView<'_>, job: &Job, run: &Execution) -> bool {
 }
 
 fn starts_again(view: &ApiView<'_>, job: &Job, run: &Execution, force: bool) -> bool {
-    let due = due_time_of(job, run);
-    starts(view, job, &due, &Work::of_execution(job, &due, &HistoryEntry::Run(*run)), force)
+    let (due, work) = Work::of_execution(view, job, job, HistoryEntry::Run(*run));
+    starts(view, job, &due, &work, force)
 }
 
 fn starts(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, work: &Work, force: bool) -> bool {
