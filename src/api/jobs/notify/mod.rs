@@ -43,16 +43,16 @@ pub struct NotificationTestResult {
 impl NotificationTestResult {
     fn object(&self, known: KnownRecipients) -> NotifyResult<'_> {
         let failure = self.result.as_ref().and_then(|result| result.as_ref().err());
-        let stand_in = known.stand_in(&self.to, self.is_of_job);
+        let (label, is_known) = known.label(&self.to, self.is_of_job);
         // A reason quotes the recipient, or what that has printed.
-        let reason = match (stand_in, failure) {
-            (None, _) => failure.unwrap_or(&self.remark).as_str(),
-            (Some(_), Some(_)) => "the reason is hidden like the recipient",
-            (Some(_), None) if self.remark.is_empty() => "",
-            (Some(_), None) => "the request was redirected",
+        let reason = match failure {
+            _ if is_known => failure.unwrap_or(&self.remark).as_str(),
+            Some(_) => "the reason is hidden like the recipient",
+            None if self.remark.is_empty() => "",
+            None => "the request was redirected",
         };
         NotifyResult {
-            to: stand_in.map_or_else(|| self.to.label(), str::to_owned).into(),
+            to: label.into(),
             delivered: self.result.as_ref().map(Result::is_ok),
             reason: reason.into(),
         }

@@ -35,13 +35,15 @@ impl KnownRecipients {
         Self { secret: sees_secrets, of_settings: !view.scope.keeps_secrets() }
     }
 
-    /// What stands for `recipient`; `None` if the caller may know it.
-    pub(super) fn stand_in(self, recipient: &Recipient, is_of_job: bool) -> Option<&'static str> {
+    /// The name of `recipient` or what stands for it, and whether the caller may know it.
+    pub(super) fn label(self, recipient: &Recipient, is_of_job: bool) -> (String, bool) {
         match recipient {
-            _ if !is_of_job && !self.of_settings => Some("a recipient of the agent"),
-            Recipient::Command(_) if !self.secret => Some("a program"),
-            Recipient::Webhook(_) if !self.secret => Some("a webhook"),
-            Recipient::Mail(_) | Recipient::Command(_) | Recipient::Webhook(_) => None,
+            _ if !is_of_job && !self.of_settings => ("a recipient of the agent".into(), false),
+            Recipient::Command(_) if !self.secret => ("a program".into(), false),
+            Recipient::Webhook(_) if !self.secret => ("a webhook".into(), false),
+            Recipient::Mail(_) | Recipient::Command(_) | Recipient::Webhook(_) => {
+                (recipient.label(), true)
+            }
         }
     }
 }
@@ -95,9 +97,8 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job, sees_secrets: bool) -> Vec<J
     for rule in rules(&job.spec, view.notification_rules).iter() {
         for recipient in recipients(rule) {
             let of_job = recipient.is_of_job(&job.spec);
-            let stand_in = known.stand_in(&recipient, of_job);
             found.push(JobRecipient {
-                to: stand_in.map_or_else(|| recipient.label(), str::to_owned).into(),
+                to: known.label(&recipient, of_job).0.into(),
                 on: JsonStr::all(rule.on.iter().map(|event| event.as_str())),
                 after: rule.after,
                 of_job,
@@ -191,15 +192,15 @@ pub(in crate::jobs) fn undelivered_to(
         let recipient = state.recipient(view.notification_rules, (subject, to), ends_alert)?;
         let job_name = state.notified_name((subject, to)).unwrap_or_default().to_owned().into();
         let is_of_job = visible_job(subject).is_some_and(|job| recipient.is_of_job(&job.spec));
-        let stand_in = KnownRecipients::of(view, sees_secrets).stand_in(&recipient, is_of_job);
+        let (label, is_known) =
+            KnownRecipients::of(view, sees_secrets).label(&recipient, is_of_job);
         // It may quote what the recipient has responded.
         let reason = match view.leads {
-            Some(leads) if stand_in.is_none() => leads.delivery_failures.get(&to).cloned(),
+            Some(leads) if is_known => leads.delivery_failures.get(&to).cloned(),
             Some(_) | None => None,
         };
         let reason = reason.unwrap_or_default().into();
-        let to = stand_in.map_or_else(|| recipient.label(), str::to_owned).into();
-        Some(UndeliveredNotification { job_name, to, since, reason })
+        Some(UndeliveredNotification { job_name, to: label.into(), since, reason })
     };
     let given_up = state.notifications().given_up().get(&to);
     let given_up = given_up.filter(|one| now < one.until && is_wanted(one.job));
