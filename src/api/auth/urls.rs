@@ -5,7 +5,7 @@
 
 use bellwether_base::text::shown_name;
 use bellwether_job::DefinitionError;
-use bellwether_job::fields::http::SIGNING_KEY;
+use bellwether_job::fields::http::{SIGNING_KEY, header_name};
 use bellwether_job::fields::url::Url;
 use bellwether_json::compact::{CompactObject, pairs};
 
@@ -196,8 +196,8 @@ fn are_allowed_headers(json: &[u8]) -> bool {
     let Ok(lines) = serde_json::from_str::<Vec<String>>(&array) else {
         return array.trim().is_empty();
     };
-    let mut names = lines.iter().filter_map(|line| line.split(':').next());
-    !names.any(|name| REFUSED_HEADERS.iter().any(|refused| refused.eq_ignore_ascii_case(name)))
+    let mut names = lines.iter().map(|line| header_name(line));
+    !names.any(|name| REFUSED_HEADERS.iter().any(|refused| refused.eq_ignore_ascii_case(&name)))
 }
 
 fn refused(key: &str, advice: &str) -> DefinitionError {

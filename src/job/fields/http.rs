@@ -166,10 +166,7 @@ pub(crate) fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
         options.extend([("location", None), ("max-redirs", Some(REDIRECTIONS_MAX.to_string()))]);
     }
     let headers = headers(get(spec, HEADERS))?;
-    let has = |name: &str| {
-        let mut names = headers.iter().filter_map(|header| header.split([':', ';']).next());
-        names.any(|known| known.eq_ignore_ascii_case(name))
-    };
+    let has = |name: &str| headers.iter().any(|line| header_name(line) == name);
     // Like Go, leave the encoding alone if the job cares about it.
     if method != "HEAD" && !has("accept-encoding") && !has("range") {
         options.extend([("compressed", None), ("header", Some("Accept-Encoding: gzip".into()))]);
@@ -226,6 +223,12 @@ pub fn header(line: &str) -> Option<String> {
         "" => format!("{name};"),
         _ => format!("{name}: {value}"),
     })
+}
+
+/// The name of a header in lower case. The `line` may be `Name;`, as curl wants an empty one.
+#[doc(hidden)]
+pub fn header_name(line: &str) -> String {
+    line.split([':', ';']).next().unwrap_or_default().to_ascii_lowercase()
 }
 
 /// The options that say what to do with the response.

@@ -9,7 +9,9 @@ use std::time::Duration;
 use bellwether_base::exec::STRICT_REQUEST;
 
 use super::config::{FINAL_CODE, HEADERS};
-use super::http::{self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header};
+use super::http::{
+    self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header, header_name,
+};
 use super::limits::Limits;
 use super::secrets::Secrets;
 use super::url::Url;
@@ -371,11 +373,6 @@ pub(crate) fn check_secrets(spec: &Spec) -> Result<(), DefinitionError> {
         return Err(DefinitionError::new("secrets", why));
     }
     Ok(())
-}
-
-/// The name in a line of a header, in lower case.
-fn header_name(line: &str) -> String {
-    line.split([':', ';']).next().unwrap_or_default().to_ascii_lowercase()
 }
 
 /// The value that [`config`] has written as `text`.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::text::{escape_control, shortened};
+use bellwether_job::fields::http::header_name;
 
 use super::escaping::{BodyType, SLOT, TemplateFlaw, TemplateValue};
 
@@ -112,8 +113,8 @@ impl Template {
 
 /// The value of the header `Content-Type` among `headers`, which are as curl wants them.
 pub(crate) fn content_type(headers: &[String]) -> Option<&str> {
-    let mut pairs = headers.iter().filter_map(|header| header.split_once([':', ';']));
-    pairs.find(|(name, _)| name.eq_ignore_ascii_case("content-type")).map(|(_, value)| value.trim())
+    let line = headers.iter().find(|line| header_name(line) == "content-type")?;
+    Some(line.split_once(':').map_or("", |(_, value)| value.trim()))
 }
 
 /// The name between two pairs of braces. As in Go, a dash removes blanks outside, which matters
