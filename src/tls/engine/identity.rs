@@ -114,10 +114,10 @@ fn lifetime(
         }
     }
     for block in chain.certificates.iter().skip(1).filter(|block| !is_needed(block)) {
-        let Certificate { subject, validity, .. } = &block.certificate;
+        let validity = block.certificate.validity;
         let what = if let Some(error) = validity.error(now) {
             format!("{error}; remove it, or replace it if it is still needed")
-        } else if !path.iter().any(|link| link.issuer == *subject) {
+        } else if !path.iter().any(|link| block.certificate.may_have_issued(link)) {
             "is not a CA of the first one; remove it".to_owned()
         } else if validity.until < lifetime.validity.until {
             format!("expires at {}, before the first one", format_utc(validity.until))

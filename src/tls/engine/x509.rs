@@ -153,13 +153,13 @@ impl Certificate {
         escape_control(shortened(&parts.join(", "), NAME_MAX_BYTES))
     }
 
-    /// This certificate and its issuers among `others`, by their names. Of several issuers with one
-    /// name, that one counts which is valid at `now` and for the longest time.
+    /// This certificate and its issuers among `others`. If several may have issued one, as after a
+    /// renewal, the path takes the one that is valid at `now` and for the longest time.
     pub(super) fn path<'a>(&'a self, others: &[&'a Self], now: Wall) -> Vec<&'a Self> {
         let mut path = vec![self];
         let mut last = self;
         while !last.is_self_issued() && path.len() < PATH_MAX {
-            let issuers = others.iter().filter(|other| other.subject == last.issuer);
+            let issuers = others.iter().filter(|other| other.may_have_issued(last));
             let best = issuers.max_by_key(|it| (it.validity.includes(now), it.validity.until));
             let Some(&issuer) = best else { break };
             path.push(issuer);
@@ -307,10 +307,30 @@ mod tests {
     }
 
     #[test]
+    fn the_path_does_not_take_a_namesake_of_the_issuer() {
+        let with_key_id = |id: u8, until: &[u8]| {
+            let der = certificate(VERSION_3, &wrapped(UTC_TIME, until), &name(0x0c, b"a"), &[]);
+            let mut ca = Certificate::parse(&der).unwrap();
+            ca.extensions.key_id = Some(vec![id]);
+            ca
+        };
+        let old = with_key_id(1, b"300101000000Z");
+        let new = with_key_id(2, b"400101000000Z");
+        for (named, wanted) in
+            [(Some(1), Some(&old)), (Some(2), Some(&new)), (None, Some(&new)), (Some(3), None)]
+        {
+            let mut own = parsed(VERSION_3, &name(0x0c, b"b"), &[]);
+            own.extensions.issuer_key_id = named.map(|id| vec![id]);
+            let path = own.path(&[&old, &new], Wall(2_000));
+            assert_eq!(path.get(1).map(|it| &it.der), wanted.map(|it| &it.der), "{named:?}");
+        }
+    }
+
+    #[test]
     fn issuers_in_a_circle_end_the_path() {
         let one = parsed(&[], &name(0x0c, b"b"), &[]);
         let two =
-            Certificate { subject: one.issuer.clone(), issuer: one.subject.clone(), ..one.clone() };
+            Certificate { issuer: one.subject.clone(), ..parsed(&[], &name(0x0c, b"a"), &[]) };
         assert_eq!(one.path(&[&one, &two], Wall(0)).len(), PATH_MAX);
     }
 }
