@@ -80,11 +80,13 @@ pub fn is_running(root: &Path) -> bool {
 
 /// Whether it is certain that nothing runs the crontabs of the system below `root`.
 #[doc(hidden)]
-pub fn is_gone(root: &Path) -> bool {
+pub fn is_gone(root: &Path, has_crontab_program: bool) -> bool {
     // With the mount option hidepid, only root sees the processes of others.
     let may_be_hidden = !root.join("proc/1").exists() && recorded_pids(root).next().is_some();
     let has_generator = GENERATORS.iter().any(|path| root.join(path).exists());
-    !is_running(root) && !may_be_hidden && !has_generator
+    // A cron without this file may be of a kind whose process cannot be recognised.
+    let is_other_kind = has_crontab_program && !root.join("etc/crontab").exists();
+    !is_running(root) && !may_be_hidden && !has_generator && !is_other_kind
 }
 
 fn recorded_pids(root: &Path) -> impl Iterator<Item = u32> {
@@ -153,6 +155,8 @@ mod tests {
             (&[init, (GENERATORS[1], "")], false),
             (&[pid], false),
             (&[], true),
+            (&[init, ("bin/crontab", "")], false),
+            (&[init, ("bin/crontab", ""), ("etc/crontab", "")], true),
         ] {
             let root = tempfile::tempdir().unwrap();
             for (path, text) in files {
@@ -160,7 +164,8 @@ mod tests {
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
                 fs::write(&path, text).unwrap();
             }
-            assert_eq!(is_gone(root.path()), wanted, "{files:?}");
+            let has_program = root.path().join("bin/crontab").exists();
+            assert_eq!(is_gone(root.path(), has_program), wanted, "{files:?}");
         }
     }
 

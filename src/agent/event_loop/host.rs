@@ -21,7 +21,7 @@ use bellwether_node::Input;
 use bellwether_sys::watch::DirWatch;
 
 use super::{Agent, HOST};
-use crate::{Account, AgentSettings};
+use crate::{Account, AgentSettings, programs};
 use bellwether_crontab::running::{is_gone, is_running, running_lines, system_lines};
 use bellwether_timers::lookup::UnitPath;
 
@@ -126,7 +126,7 @@ impl Agent<'_> {
     /// Adds a line that nothing runs to `facts`, which must have the lines in `cron-dir`.
     fn find_line_without_cron(&mut self, facts: &mut HostFacts) {
         let root = Path::new("/");
-        if !is_gone(root) {
+        if !is_gone(root, !programs::is_missing("crontab", "/bin:/usr/bin")) {
             self.host.cron_seen = self.now.mono;
         }
         if self.now.mono.since(self.host.cron_seen) < CRON_GONE_AFTER {

@@ -21,10 +21,9 @@ const SYSTEM_FILE: &str = "/etc/crontab";
 const SYSTEM_DIR: &str = "/etc/cron.d";
 const NOT_INSTALLED: &str = "this host has no program crontab; install cron";
 
-/// Whether it is certain that no crontab of this host runs. A cron without [`SYSTEM_FILE`] may be
-/// of a kind whose process cannot be recognised.
+/// Whether it is certain that no crontab of this host runs.
 pub(super) fn is_cron_gone(world: &World) -> bool {
-    is_gone(Path::new("/")) && (Path::new(SYSTEM_FILE).exists() || !has_crontab_program(world))
+    is_gone(Path::new("/"), has_crontab_program(world))
 }
 
 fn has_crontab_program(world: &World) -> bool {
