@@ -36,7 +36,7 @@ impl Blockage {
         if job.facts.disabled {
             return None;
         }
-        let has_failed = &|node| has_failed(node) || state.is_unable(node);
+        let has_failed = &|node| is_stuck(state, node, has_failed);
         let own = exclusive_run(job, has_failed).map(|run| Self::by_run(state, job, job, run));
         own.or_else(|| Self::by_lock(state, job, has_failed)).or_else(|| {
             state.ancestors(job).find_map(|parent| {
@@ -78,6 +78,13 @@ impl Blockage {
         let reason = format!("its lock {lock} is held on {node}, which {what}");
         Some(Self { node, holder, run, since, reason, advice: advice(state, run.node, Some(run)) })
     }
+}
+
+/// Whether `node` has failed or is unable. A node that was replaced is neither, because its host
+/// works under a new ID.
+#[doc(hidden)]
+pub fn is_stuck(state: &State, node: NodeId, has_failed: HasFailed<'_>) -> bool {
+    (has_failed(node) || state.is_unable(node)) && !state.is_replaced(node)
 }
 
 /// What an operator can do about `node`, which has failed or is unable, and about its open `run`.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Wall};
-use bellwether_core::run::blocked::{Blockage, advice};
+use bellwether_core::run::blocked::{Blockage, advice, is_stuck};
 use bellwether_core::run::last_line::{quotable, with_last_line};
 use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
@@ -642,10 +642,7 @@ fn failed_node(
         let text = escape_control(&format!("The job is blocked: {reason}. {advice}."));
         return Some((escape_control(&node), text));
     }
-    let run = notification.run.filter(|run| has_failed(run.node) || state.is_unable(run.node))?;
-    if state.is_replaced(run.node) {
-        return None;
-    }
+    let run = notification.run.filter(|run| is_stuck(state, run.node, &has_failed))?;
     let node = escape_control(state.last_name(run.node)?);
     let first_child = state.children(&job.name).find(|child| !child.facts.disabled);
     let effect = match first_child.and_then(|child| Blockage::of(state, child, &has_failed)) {
