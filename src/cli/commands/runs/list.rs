@@ -85,7 +85,7 @@ fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
     // An older server has no incidents.
     let mut lacking = cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default();
     lacking.retain(|it| {
-        it.first_execution_dropped
+        it.history_incomplete
             && !it.kind.is(IncidentKindName::Missed)
             && Some(it.scheduled_for.max(it.since)) >= since
             && (jobs.is_empty() || jobs.iter().any(|name| name == it.job_name.raw()))
