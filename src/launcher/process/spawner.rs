@@ -290,11 +290,11 @@ fn copier_image(job: &Image, path: &str, mode: u32) -> io::Result<Image> {
 
 /// Copies the output of a job into the file. It goes on if nobody reads the output any more.
 /// Nothing is written by name, because others may write to the directory. Without the file, the
-/// shell finds out why.
+/// shell finds out why. It prints that in one write, because the job shares its output.
 const COPY_SCRIPT: &str = r#"trap '' PIPE; [ -f /proc/self/fd/4 ] && exec tee /proc/self/fd/4
-if [ -e "$1" ]; then echo "sh: cannot create $1: File exists"
-elif ls -d -- "${1%/*}/." > /dev/null; then set -C; true > "$1"; fi
-exec cat"#;
+why=$(exec 2>&1; if [ -e "$1" ]; then echo "sh: cannot create $1: File exists"
+elif ls -d -- "${1%/*}/." > /dev/null; then set -C; true > "$1"; fi)
+[ -z "$why" ] || printf '%s\n' "$why"; exec cat"#;
 
 /// The limits that a process gets with setrlimit(2).
 fn limits_of(limits: &ProcessLimits) -> Vec<(Resource, u64)> {
