@@ -276,6 +276,8 @@ mod tests {
     fn blocked_signals_wait_until_the_mask_is_restored() {
         let code = in_fork(|| {
             let pipe = SignalPipe::new().unwrap();
+            // Some programs, such as perf, start the tests with this signal ignored.
+            set_action(libc::SIGUSR2, libc::SIG_DFL).unwrap();
             let blocked = block_all().unwrap();
             // SAFETY: sends a signal that is blocked to this very thread.
             unsafe { libc::raise(libc::SIGUSR2) };
