@@ -3,15 +3,26 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, RunId};
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{
-    CHAINED_MAX, Claim, Ending, FinalState, FireKind, FireTrigger, Job, Reason, Retry, StateChange,
+    CHAINED_MAX, Claim, Ending, FinalState, FireKind, FireTrigger, Job, Original, Reason, Repeat,
+    Retry, StateChange,
 };
 use bellwether_job::spec::RETRY_WAIT_MAX;
 use bellwether_job::{Feature, Spec};
 
 use super::Oracle;
 use crate::tests::turns::Turn;
+
+/// Tells one due time from all others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct DueKey {
+    pub(super) job: JobId,
+    pub(super) at: Second,
+    parent_due: Option<Wall>,
+    /// The claim of a manual run, which may be in the second of a scheduled one.
+    manual: Option<Index>,
+}
 
 impl Oracle {
     /// The run that has waited longest for its retry, and since when.
@@ -132,8 +143,18 @@ impl Oracle {
 
     /// Notes which fires belong to the due time of `claim`.
     pub(super) fn note_due_time(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
-        let due = claim.due.unwrap_or(wall.second());
-        let key = (claim.job, due, claim.inputs.parent_due);
+        let at = claim.due.unwrap_or(wall.second());
+        let mut key =
+            DueKey { job: claim.job, at, parent_due: claim.inputs.parent_due, manual: None };
+        // Before this feature, a rerun names only the second of its original.
+        if claim.trigger == FireTrigger::Manual && self.state.supports(Feature::OwedWork) {
+            key.manual = Some(index);
+        }
+        if let Some(Repeat { original: Original::Fire(first), .. }) = claim.inputs.repeats()
+            && self.due_fires.contains_key(&DueKey { manual: Some(first), ..key })
+        {
+            key.manual = Some(first);
+        }
         let targets = self.due_targets.entry(key).or_default();
         let is_partial = targets.iter().any(|node| !claim.targets.contains(node));
         targets.extend(&claim.targets);

@@ -27,6 +27,7 @@ use bellwether_cron::Schedule;
 use bellwether_job::Spec;
 
 use self::failures::Failures;
+use self::follow_ups::DueKey;
 use self::starts::Starts;
 use super::launcher::Launchers;
 use super::slots::Slots;
@@ -57,9 +58,9 @@ pub(super) struct Oracle {
     /// The targets of each fire, with its job, while it may still succeed.
     fires: BTreeMap<Index, (JobId, Vec<NodeId>)>,
     /// The targets of all claims for each due time.
-    due_targets: BTreeMap<(JobId, Second, Option<Wall>), BTreeSet<NodeId>>,
+    due_targets: BTreeMap<DueKey, BTreeSet<NodeId>>,
     /// The fires for each due time, and those before each rerun that leaves out a target.
-    due_fires: BTreeMap<(JobId, Second, Option<Wall>), Vec<Index>>,
+    due_fires: BTreeMap<DueKey, Vec<Index>>,
     fires_before: BTreeMap<Index, Vec<Index>>,
     /// The earlier fires in the second of each rerun.
     repeated: BTreeMap<Index, Vec<Index>>,

@@ -105,7 +105,7 @@ impl Oracle {
                 .map(|(run, _)| run.node)
                 .collect()
         };
-        let mut fires = self.due_fires.iter().filter(|((of, ..), _)| *of == job);
+        let mut fires = self.due_fires.iter().filter(|(key, _)| key.job == job);
         let (_, all) = fires.find(|(_, all)| all.contains(&group)).expect("it has a due time");
         let least =
             if child.run_on == RunOn::Parent { succeeded_in(&[group]) } else { BTreeSet::new() };
@@ -121,7 +121,7 @@ impl Oracle {
             let earlier = self
                 .due_fires
                 .iter()
-                .filter(|((job, at, _), _)| (*job, *at) == (claim.job, own.second()));
+                .filter(|(key, _)| key.job == claim.job && key.at == own.second());
             let earlier = earlier.flat_map(|(_, fires)| fires);
             dues.extend(earlier.filter_map(|it| self.starts.dues.get(it)).flatten());
         }

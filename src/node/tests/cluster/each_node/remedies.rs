@@ -87,6 +87,12 @@ fn each_recommended_command_works_as_printed() {
     }
 }
 
+/// In this history, the oracle of the runs objects if it takes the two for one due time.
+#[test]
+fn a_manual_run_is_not_taken_for_the_due_time_of_its_second() {
+    History::of(78);
+}
+
 #[test]
 fn a_remedy_that_has_not_asked_the_planner_is_detected() {
     let _injection = Injection::new(Some(InjectedFault::RemedyIsUnchecked));
@@ -103,8 +109,7 @@ impl History {
         history.create_jobs();
         for period in 1..=PERIODS {
             let begin = period * PERIOD_MS;
-            // The oracle of the runs takes a manual run in the second of a due time for that one.
-            for at in [begin - 2_000, begin + 1_200, begin + 30_000] {
+            for at in [begin - 2_000, begin + 500, begin + 30_000] {
                 history.fleet.pass_until(at);
                 history.act();
             }
