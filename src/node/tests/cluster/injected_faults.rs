@@ -1,5 +1,8 @@
 //! The simulations must detect each rule that is broken on purpose. Random faults reveal some
 //! faults too rarely; these have their own scenarios.
+//!
+//! A search begins at the seed that last revealed its fault. A change of the product or of a
+//! simulation can make the search longer; then copy the seeds that `--show-output` prints.
 
 use std::any::Any;
 use std::panic::catch_unwind;
@@ -13,12 +16,12 @@ use super::{ledger, live, views, with_recipient};
 const FAULTS: [(InjectedFault, u64, &str); 10] = [
     (InjectedFault::StartBeforeCommit, 0, "is not on the disks of a majority"),
     (InjectedFault::AcceptedNotFsynced, 0, "is asked for, and the runs log has"),
-    (InjectedFault::ResumeFromNow, 0, "due times are decided in order"),
+    (InjectedFault::ResumeFromNow, 6, "due times are decided in order"),
     (InjectedFault::MarkNotResetOnEdit, 0, "an edit of the times or an enable moves the mark"),
     (InjectedFault::SecondTargetRefused, 0, "runs stay open"),
     (InjectedFault::BackStepRefires, 10, "no clock was wrong by hours"),
     (InjectedFault::LostIsRetried, 176, "is started a second time"),
-    (InjectedFault::SkipWithoutRecord, 0, "due times are decided in order"),
+    (InjectedFault::SkipWithoutRecord, 10, "due times are decided in order"),
     (InjectedFault::NoSessionMeansSkip, 18, "is recorded as missed after"),
     (InjectedFault::ApplyReadsClock, 0, "has made another state"),
 ];
@@ -41,22 +44,22 @@ const OF_DUE_TIMES: [(InjectedFault, u64, &str); 6] = [
     (InjectedFault::OwedWorkIsSkipped, 2, ledger::OWED_WORK_WAITS),
     (InjectedFault::OtherWorkDisplaces, 38, ledger::ONLY_WAIVERS_SKIP),
     (InjectedFault::CorrectedClockRepeats, 20, ledger::NOTHING_RUNS_TWICE),
-    (InjectedFault::RerunIsGuessed, 191, ledger::SUCCESS_STAYS),
+    (InjectedFault::RerunIsGuessed, 222, ledger::SUCCESS_STAYS),
 ];
 /// Likewise, the faults of incidents and of `late`.
 const OF_ATTENTION: [(InjectedFault, u64, &str); 13] = [
     (InjectedFault::OldRerunEndsIncident, 23, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::OtherValuesEndIncident, 17, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::OtherNodeEndsIncident, 5, ledger::UNDONE_IS_SHOWN),
-    (InjectedFault::DrainedNodeRecovers, 0, ledger::UNDONE_IS_SHOWN),
-    (InjectedFault::MovedWorkStaysFailed, 0, ledger::SHOWN_IS_UNDONE),
-    (InjectedFault::NewDefaultIsOtherWork, 0, ledger::SHOWN_IS_UNDONE),
+    (InjectedFault::DrainedNodeRecovers, 23, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::MovedWorkStaysFailed, 14, ledger::SHOWN_IS_UNDONE),
+    (InjectedFault::NewDefaultIsOtherWork, 18, ledger::SHOWN_IS_UNDONE),
     (InjectedFault::SuccessEndsOwedMisses, 0, ledger::UNDONE_IS_SHOWN),
-    (InjectedFault::SkipCodeEndsFailure, 14, ledger::UNDONE_IS_SHOWN),
+    (InjectedFault::SkipCodeEndsFailure, 26, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::AcknowledgedIsCaughtUp, 21, ledger::ACKNOWLEDGED_RESTS),
     (InjectedFault::AcknowledgedIsLate, 84, ledger::LATE_IS_OVERDUE),
     (InjectedFault::IncidentOutlivesNode, 32, ledger::SHOWN_IS_UNDONE),
-    (InjectedFault::LiveRunIsLate, 1, ledger::LATE_IS_OVERDUE),
+    (InjectedFault::LiveRunIsLate, 4, ledger::LATE_IS_OVERDUE),
     (InjectedFault::LeaderJudgesUnheard, 16, ledger::LATE_IS_OVERDUE),
 ];
 /// Most simulations that may be needed to detect a fault.
@@ -64,7 +67,7 @@ const WORLDS_MAX: u64 = 100;
 
 /// The faults that the simulation of a single node detects. Its clock may be wrong by years.
 const OF_ONE: [(InjectedFault, u64, &str); 1] =
-    [(InjectedFault::FutureClockBlocks, 7, "fires late, or never")];
+    [(InjectedFault::FutureClockBlocks, 25, "fires late, or never")];
 
 /// The fault of that name.
 pub(super) fn named(name: &str) -> Option<InjectedFault> {

@@ -62,7 +62,7 @@ pub(super) struct World {
     pub(super) metrics_jobs: usize,
     /// The time of the next event on each machine, and the same times in order. They are unknown
     /// for machines that have changed since.
-    dues: Vec<u64>,
+    dues: Vec<(u64, Event)>,
     order: BTreeSet<(u64, usize)>,
     touched: Vec<usize>,
     pub(super) trace: u64,
@@ -95,6 +95,8 @@ impl Crew {
     }
 }
 
+/// Events of the same time happen in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     Fault,
     Word,
@@ -168,7 +170,7 @@ impl World {
             rng,
             snapshot_bytes,
             metrics_jobs: 2,
-            dues: vec![NEVER; crew.count()],
+            dues: vec![(NEVER, Event::Fault); crew.count()],
             order: BTreeSet::new(),
             touched: Vec::new(),
             trace: 0,
@@ -230,29 +232,24 @@ impl World {
     }
 
     fn next_event(&mut self) -> Option<(u64, Event)> {
+        // A machine is usually touched twice in a row, by its event and by the input.
+        self.touched.dedup();
         for at in std::mem::take(&mut self.touched) {
             let machine = &self.machines[at];
-            let due = machine.start_next().min(machine.node_due());
-            let due = due.min(machine.disk_next()).min(machine.launcher_next());
-            self.order.remove(&(self.dues[at], at));
-            self.order.insert((due, at));
-            self.dues[at] = due;
+            let next = (machine.start_next(), Event::Start(at))
+                .min((machine.node_due(), Event::Node(at)))
+                .min((machine.disk_next(), Event::Disk(at)))
+                .min((machine.launcher_next(), Event::Launcher(at)));
+            self.order.remove(&(self.dues[at].0, at));
+            self.order.insert((next.0, at));
+            self.dues[at] = next;
         }
         let item = self.plan.items.get(self.next_item).map_or(NEVER, |&(at, _)| at);
-        let mut first = (item, Event::Fault);
-        let mut weigh = |at: u64, event: Event| {
-            if at < first.0 {
-                first = (at, event);
-            }
-        };
-        weigh(self.net.next(), Event::Word);
-        weigh(self.clients.next(), Event::Client);
+        let mut first = (item, Event::Fault)
+            .min((self.net.next(), Event::Word))
+            .min((self.clients.next(), Event::Client));
         if let Some(&(_, at)) = self.order.first() {
-            let machine = &self.machines[at];
-            weigh(machine.start_next(), Event::Start(at));
-            weigh(machine.node_due(), Event::Node(at));
-            weigh(machine.disk_next(), Event::Disk(at));
-            weigh(machine.launcher_next(), Event::Launcher(at));
+            first = first.min(self.dues[at]);
         }
         Some(first).filter(|(at, _)| *at < NEVER)
     }
@@ -403,7 +400,7 @@ impl World {
         new.agent_at = self.t + SECOND;
         self.machines[at].is_gone = true;
         self.touched.push(self.machines.len());
-        self.dues.push(NEVER);
+        self.dues.push((NEVER, Event::Fault));
         self.machines.push(new);
     }
 

@@ -127,10 +127,10 @@ fn a_job_for_all_nodes_does_what_a_file_on_each_node_does() {
 #[test]
 fn the_comparison_detects_each_fault_that_hides_a_node() {
     for (fault, first, rule) in [
-        (InjectedFault::DrainedNodeRecovers, 0, SAME_WORK_IS_OPEN),
+        (InjectedFault::DrainedNodeRecovers, 34, SAME_WORK_IS_OPEN),
         (InjectedFault::OtherNodeEndsIncident, 0, SAME_WORK_IS_OPEN),
-        (InjectedFault::AckCoversOtherNodes, 0, SAME_WORK_STARTS),
-        (InjectedFault::FurtherNodeIsSilent, 0, OPEN_WORK_IS_SENT),
+        (InjectedFault::AckCoversOtherNodes, 13, SAME_WORK_STARTS),
+        (InjectedFault::FurtherNodeIsSilent, 5, OPEN_WORK_IS_SENT),
     ] {
         let breaks = |seed: &u64| History::of(*seed).complaints.contains_key(rule);
         let injection = Injection::new(Some(fault));
