@@ -1,5 +1,7 @@
 //! How long things may be, and what must not be left in them.
 
+use std::cell::LazyCell;
+
 use crate::source::{Source, functions, tokens};
 use crate::{Complaint, complain};
 
@@ -12,7 +14,7 @@ const MAIN_LINES_MAX: usize = 40;
 /// of a supervisor, which must not take an instance of inotify for each run.
 const SLEEPERS: [(&str, &str); 4] = [
     ("src/launcher/unit/streams.rs", "repeat"),
-    ("tests/system/common/mod.rs", "wait_until"),
+    ("tests/system/common/mod.rs", "pause"),
     ("src/cli/poll.rs", "pause"),
     ("src/agent/disk/mod.rs", "next"),
 ];
@@ -83,7 +85,8 @@ pub(crate) fn leftovers(source: &Source) -> Vec<Complaint> {
 
 /// Nobody sleeps: a loop waits for events, a test for what it tests.
 pub(crate) fn sleeps(source: &Source) -> Vec<Complaint> {
-    let functions = functions(&source.code);
+    // Finding the functions of each file would take seconds.
+    let functions = LazyCell::new(|| functions(&source.code));
     let allowed = |line: usize| {
         let is_sleeper = |name: &str| SLEEPERS.contains(&(source.path.as_str(), name));
         functions.iter().any(|f| is_sleeper(f.name) && (f.first_line..=f.last_line).contains(&line))
@@ -194,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_sleep_is_seen() {
-        let helper = "fn wait_until() {\n std::thread::sleep(x);\n}\n";
+        let helper = "fn pause() {\n std::thread::sleep(x);\n}\n";
         check(sleeps, "tests/system/common/mod.rs", helper, 0);
         check(sleeps, "tests/other.rs", helper, 1);
         check(sleeps, "tests/system/common/mod.rs", "fn f() { sleep(x) } // sleep(y)", 1);

@@ -269,8 +269,8 @@ fn blank_literals(text: &str) -> String {
     let mut code = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
-        let before = code.chars().next_back();
-        let length = literal_length(rest, before);
+        let may_begin = matches!(first, '/' | '"' | 'r' | '\'');
+        let length = if may_begin { literal_length(rest, code.chars().next_back()) } else { 0 };
         if length == 0 {
             code.push(first);
             rest = &rest[first.len_utf8()..];

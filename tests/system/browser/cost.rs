@@ -175,6 +175,7 @@ fn with_failing_hosts(program: &Path, hosts: usize) -> Fleet {
 }
 
 fn tab_with_stopwatch(browser: &Browser) -> Tab<'_> {
+    browser.report_network();
     let tab = browser.tab();
     tab.resize(1280, false);
     tab.call("Network.setCacheDisabled", json!({"cacheDisabled": true}));

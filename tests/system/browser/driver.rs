@@ -7,7 +7,7 @@ use bellwether::sys::user;
 use bellwether::text::from_base64;
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
-use std::cell::{RefCell, RefMut};
+use std::cell::{Cell, RefCell, RefMut};
 use std::fs;
 use std::io::{self, BufRead, BufReader, PipeWriter, Write};
 use std::path::Path;
@@ -67,6 +67,7 @@ pub(crate) struct Browser {
     /// `None` only after it was passed on.
     chromium: RefCell<Option<Chromium>>,
     context: Value,
+    reports_network: Cell<bool>,
     _permit: Permit,
 }
 
@@ -84,6 +85,7 @@ struct Chromium {
 pub(crate) struct Tab<'b> {
     browser: &'b Browser,
     session: String,
+    reports_network: bool,
 }
 
 impl Permit {
@@ -179,7 +181,13 @@ impl Browser {
         let mut chromium = idle.unwrap_or_else(Chromium::start);
         let created = chromium.call(None, "Target.createBrowserContext", json!({}));
         let context = created["browserContextId"].clone();
-        Some(Self { chromium: RefCell::new(Some(chromium)), context, _permit: permit })
+        let chromium = RefCell::new(Some(chromium));
+        Some(Self { chromium, context, reports_network: Cell::new(false), _permit: permit })
+    }
+
+    /// Lets the tabs that are opened from now on report their requests, which costs time.
+    pub(crate) fn report_network(&self) {
+        self.reports_network.set(true);
     }
 
     /// Opens an empty page in a window of its own: what is hidden asks for nothing.
@@ -192,13 +200,17 @@ impl Browser {
         let target = json!({"targetId": target["targetId"], "flatten": true});
         let session = self.call(None, "Target.attachToTarget", target)["sessionId"].clone();
         let session = session.as_str().expect("a session").to_owned();
-        let tab = Tab { browser: self, session };
-        for domain in ["Page", "Runtime", "Log", "Network"] {
+        let latency = std::env::var("BROWSER_LATENCY_MS").ok();
+        let tab = Tab { browser: self, session, reports_network: self.reports_network.get() };
+        for domain in ["Page", "Runtime", "Log"] {
             tab.call(&format!("{domain}.enable"), json!({}));
+        }
+        if tab.reports_network || latency.is_some() {
+            tab.call("Network.enable", json!({}));
         }
         tab.call("Runtime.addBinding", json!({"name": "clickMissed"}));
         // Slow responses reveal a test that does not wait for one.
-        if let Ok(latency) = std::env::var("BROWSER_LATENCY_MS") {
+        if let Some(latency) = latency {
             let conditions = json!({
                 "latency": latency.parse::<u32>().expect("a number"),
                 "offline": false, "downloadThroughput": -1, "uploadThroughput": -1,
@@ -445,6 +457,7 @@ impl Tab<'_> {
 
     /// The events of the page with this name that have come since the last call.
     pub(crate) fn events(&self, method: &str) -> Vec<Value> {
+        assert!(self.reports_network || !method.starts_with("Network."), "see report_network");
         // Everything that came before the reply to a new command is there.
         self.eval("0");
         self.take_events(method)

@@ -55,6 +55,20 @@ impl Fleet {
         self.workers.push(worker);
     }
 
+    /// Restarts all nodes, which must be of [`Builder::in_the_past`], with the real clock.
+    pub(super) fn restart_in_the_present(&mut self) {
+        let mut agents = Vec::from_iter(self.workers.iter_mut().chain(&mut self.servers));
+        for agent in &mut agents {
+            agent.stop_in_the_past();
+        }
+        for agent in &mut agents {
+            agent.relaunch();
+        }
+        for agent in &mut agents {
+            agent.wait_until_ready_again();
+        }
+    }
+
     pub(super) fn leader(&self) -> &Agent {
         &self.servers[leader_of(&self.servers)]
     }

@@ -12,7 +12,7 @@ use super::fleet::{Fleet, SETTLES_WITHIN, nightly};
 use super::overviews::rows_in_sight;
 use super::{add_job, open, run_to_end};
 use crate::common::commands::{COLUMNS, command, screen, wait_for_text};
-use crate::common::{Agent, wait_until};
+use crate::common::{Agent, Builder, wait_until};
 use crate::disk_full::small_disk::SmallDisk;
 
 const WORKERS: usize = 12;
@@ -240,13 +240,15 @@ fn the_row_of_a_group_counts_the_failing_hosts_of_all_causes() {
 
 #[test]
 fn a_group_whose_problem_has_no_run_is_shown() {
-    if !has(&[Need::Program("chromium")]) {
+    if !has(&[Need::Program("chromium"), Need::Program("faketime")]) {
         return;
     }
-    let mut fleet = Fleet::new(|server| server);
+    let mut fleet = Fleet::new(Builder::in_the_past);
     fleet.write_file("feed.conf", "[feed]\nschedule = @manually\ncommand = true\nexpect = 1m\n");
-    fleet.add_worker(Agent::builder());
-    fleet.add_worker(Agent::builder());
+    fleet.add_worker(Agent::builder().in_the_past());
+    fleet.add_worker(Agent::builder().in_the_past());
+    fleet.wait_for_jobs("", 2);
+    fleet.restart_in_the_present();
     fleet.wait_for_jobs("state=late", 2);
     let Some(browser) = Browser::start() else { return };
     let tab = open(&browser, fleet.follower(), "");

@@ -6,6 +6,7 @@ use super::fleet::SETTLES_WITHIN;
 use super::{Cluster, add_job, open, run_to_end};
 use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, leader_of, wait_until};
+use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 #[test]
@@ -275,14 +276,19 @@ fn a_lost_run_that_still_has_a_process_can_be_killed() {
 
 #[test]
 fn a_late_child_stands_under_its_failing_parent_and_a_manual_run_warns() {
+    if !has(&[Need::Program("faketime")]) {
+        return;
+    }
     let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
+    let mut agent = Agent::builder().in_the_past().start();
     add_job(&agent, "export", json!({"command": "false", "expect": "1m"}));
     add_job(&agent, "send", json!({"command": "true", "parent_job": "export"}));
     add_job(&agent, "archive", json!({"command": "true", "parent_job": "send"}));
+    agent.stop_in_the_past();
+    agent.restart();
+    run_to_end(&agent, "export");
     add_job(&agent, "dump", json!({"command": "sleep 600"}));
     add_job(&agent, "upload", json!({"command": "true", "parent_job": "dump"}));
-    run_to_end(&agent, "export");
     agent.post("/v1/jobs/dump/run", "").expect(200);
     let tab = open(&browser, &agent, "#/jobs");
     for (child, cause) in [

@@ -25,6 +25,7 @@ const ELEMENTS_MAX: u64 = 2_000;
 #[test]
 fn every_view_stays_small_with_many_jobs() {
     let Some(browser) = Browser::start() else { return };
+    browser.report_network();
     let agent = Agent::start();
     let wanted = std::env::var("BROWSER_JOBS").ok().and_then(|jobs| jobs.parse().ok());
     let jobs = wanted.unwrap_or(JOBS);

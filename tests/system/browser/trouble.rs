@@ -9,6 +9,7 @@ use serde_json::json;
 #[test]
 fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
     let Some(browser) = Browser::start() else { return };
+    browser.report_network();
     let mut agent = Agent::start();
     add_job(&agent, "backup", json!({"command": "true"}));
     let proxy = Proxy::start(&agent);

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 use std::sync::mpsc::Receiver;
 
 use bellwether_needs::{Need, has};
@@ -132,14 +131,8 @@ fn a_webhook_hears_the_truth_about_each_node() {
     }
     let clock = tempfile::NamedTempFile::new().expect("a file can be made");
     fs::write(clock.path(), "+0").expect("room");
-    let library = Command::new("faketime").args(["-f", "+0", "printenv", "LD_PRELOAD"]).output();
-    let library = String::from_utf8(library.expect("faketime runs").stdout).expect("a path");
-    let mut hosts = Hosts::start(|agent| {
-        agent
-            .env("LD_PRELOAD", library.trim())
-            .env("FAKETIME_TIMESTAMP_FILE", &clock.path().to_string_lossy())
-            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
-    });
+    let path = clock.path().to_string_lossy();
+    let mut hosts = Hosts::start(|agent| agent.fake_time("FAKETIME_TIMESTAMP_FILE", &path));
 
     // n2 fails while n3 reboots.
     hosts.cluster.agents[2].stop();

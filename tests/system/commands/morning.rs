@@ -3,9 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::Duration;
 
-use bellwether_needs::is_root;
+use bellwether_needs::{Need, has, is_root};
 use regex_lite::Regex;
 use serde_json::json;
 
@@ -13,23 +12,31 @@ use super::check_command;
 use super::mistakes::{line, succeed};
 use super::on_call::{add, check_seen, piped};
 use crate::common::commands::wait_for_text;
-use crate::common::{Agent, Net, at_terminal, make_key, program, typing_at_terminal, wait_until};
+use crate::common::{Agent, Builder, Net, at_terminal, make_key, program, typing_at_terminal};
 
 const FILE: &str = "[cert-renew]\nschedule = @manually\nshell = true\n\
                     command = echo acme: 429 too many requests; false\n";
 
 /// The server `n1`, and the workers `n2` to `n4` with this job file.
 fn cluster(net: &Net, home: &Path, text: &str) -> Vec<Agent> {
+    with_workers(server(net, home).start(), net, home, text)
+}
+
+fn server(net: &Net, home: &Path) -> Builder {
+    let key = home.join("key");
+    make_key(&program(), &key);
+    let server = Agent::builder().flag("--node-name", "n1").flag("--bind-addr", &net.address(1));
+    server.flag("--encrypt-file", &key.display().to_string())
+}
+
+fn with_workers(server: Agent, net: &Net, home: &Path, text: &str) -> Vec<Agent> {
     let dir = home.join("jobs.d");
     fs::create_dir(&dir).expect("room");
     fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).expect("it is ours");
     let name = "certs.conf";
     fs::write(dir.join(name), text).expect("room");
     fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o644)).expect("it is ours");
-    let key = home.join("key");
-    make_key(&program(), &key);
-    let server = Agent::builder().flag("--node-name", "n1").flag("--bind-addr", &net.address(1));
-    let mut agents = vec![server.flag("--encrypt-file", &key.display().to_string()).start()];
+    let mut agents = vec![server];
     for number in 2..=4 {
         agents.push(worker(net, home, number));
         wait_for_text(&agents[0], "jobs", &format!("cert-renew.n{number}"));
@@ -47,29 +54,38 @@ fn run(agent: &Agent, name: &str) {
     agent.unix().post(&format!("/v1/jobs/{name}/run?wait=20s"), "").expect(200);
 }
 
+/// Gives `server` the jobs that will be late when it has the real clock.
+fn evening(server: &mut Agent) {
+    for (name, command) in
+        [("invoices", "echo the bank refuses the login; false"), ("heartbeat", "true")]
+    {
+        add(server, name, json!({"command": command, "expect": "1m", "tags": {"node": "n1"}}));
+    }
+    add(server, "invoices-mail", json!({"parent_job": "invoices"}));
+    server.stop_in_the_past();
+    server.restart();
+}
+
 fn bad_night(agents: &mut [Agent]) {
     let [server, .., last] = agents else { panic!("several nodes") };
     for (name, mut keys) in [
         ("payroll", json!({"command": "false"})),
         ("flaky", json!({"command": "false"})),
-        ("invoices", json!({"command": "echo the bank refuses the login; false", "expect": "1m"})),
         ("disk-check", json!({"command": "echo /var is 97% full; exit 2"})),
         ("export", json!({"command": "sleep 60", "timeout": "100ms"})),
         ("report-for-the-board-of-directors", json!({"command": "reprot", "shell": false})),
-        ("heartbeat", json!({"expect": "1m"})),
     ] {
         keys["tags"] = json!({"node": "n1"});
         add(server, name, keys);
         run(server, name);
     }
-    for name in ["cert-renew.n2", "cert-renew.n4", "disk-check"] {
+    for name in ["invoices", "cert-renew.n2", "cert-renew.n4", "disk-check"] {
         run(server, name);
     }
     let hangs =
         |node| json!({"command": "exec sleep 600", "tags": {"node": node}, "warn_after": "1s"});
     add(server, "search-index", hangs("n1"));
     add(server, "sync", hangs("n4"));
-    add(server, "invoices-mail", json!({"parent_job": "invoices"}));
     add(server, "gpu-train", json!({"tags": {"role": "gpu"}, "schedule": "@every 1000h"}));
     add(server, "old", json!({"disabled": true}));
     for words in [
@@ -91,17 +107,20 @@ fn bad_night(agents: &mut [Agent]) {
         );
     }
     wait_for_text(server, "api /v1/summary", "backup, logs");
-    // No job is late in less than a minute.
-    let is_late = || piped(server, "jobs --state late -o name").contains("heartbeat");
-    wait_until(Duration::from_secs(120), "it is late", || is_late().then_some(()));
+    wait_for_text(server, "jobs --state late -o name", "heartbeat");
     wait_for_text(server, "status", "standing problem");
 }
 
 #[test]
 fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works() {
+    if !has(&[Need::Program("faketime")]) {
+        return;
+    }
     let home = tempfile::tempdir().expect("a directory can be made");
     let net = Net::draw();
-    let mut agents = cluster(&net, home.path(), FILE);
+    let mut server = server(&net, home.path()).in_the_past().start();
+    evening(&mut server);
+    let mut agents = with_workers(server, &net, home.path(), FILE);
     bad_night(&mut agents);
     let server = &agents[0];
     let (code, text) = at_terminal(&mut line(server, "status"), 80);

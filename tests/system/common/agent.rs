@@ -65,6 +65,22 @@ impl Builder {
         self
     }
 
+    /// Gives the agent the wall clock of libfaketime, which the variable `name` configures.
+    pub(crate) fn fake_time(self, name: &str, value: &str) -> Self {
+        let found = Command::new("faketime").args(["-f", "+0", "printenv", "LD_PRELOAD"]).output();
+        let library = String::from_utf8(found.expect("faketime runs").stdout).expect("a path");
+        self.env("LD_PRELOAD", library.trim())
+            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+            .env(name, value)
+    }
+
+    /// Puts the wall clock two minutes back until [`Agent::stop_in_the_past`]. No job is late in
+    /// less than a minute, and this saves that wait. It needs the program `faketime`. The launcher
+    /// keeps the real clock, so store jobs in the past, but run them afterwards.
+    pub(crate) fn in_the_past(self) -> Self {
+        self.fake_time("FAKETIME", "-2m")
+    }
+
     /// Uses the data directory `dir`, which may be missing, instead of a new one. It is not removed
     /// after the test.
     pub(crate) fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
@@ -198,6 +214,14 @@ impl Agent {
     pub(crate) fn stop(&mut self) -> ExitStatus {
         self.signal(libc::SIGTERM);
         self.wait()
+    }
+
+    /// Stops an agent of [`Builder::in_the_past`]. Its next start has the real clock.
+    #[track_caller]
+    pub(crate) fn stop_in_the_past(&mut self) {
+        // If it is killed, libfaketime leaves a semaphore that fails the next one with that PID.
+        self.stop();
+        self.builder.env.retain(|(name, _)| name != "LD_PRELOAD");
     }
 
     /// Restarts the agent with the same flags and data, and waits until it is ready. Stops it first

@@ -32,6 +32,7 @@ pub(crate) struct Keeper {
 impl Keeper {
     /// Starts `command` below a keeper, each of the two in a session of its own.
     pub(crate) fn start(mut command: Command) -> io::Result<Self> {
+        keep_the_heap_small();
         let (keeper_life, life_line) = io::pipe()?;
         let (mut reports, keeper_reports) = io::pipe()?;
         let life = keeper_life.as_raw_fd();
@@ -80,6 +81,16 @@ impl Drop for Keeper {
             }
         }
         let _ = self.child.wait();
+    }
+}
+
+/// A fork takes time for each page of this process. After the first tests with large buffers, glibc
+/// would keep hundreds of megabytes that are free.
+fn keep_the_heap_small() {
+    #[cfg(target_env = "gnu")]
+    for threshold in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
+        // SAFETY: mallopt takes two integers, and locks what it changes.
+        unsafe { libc::mallopt(threshold, 1 << 20) };
     }
 }
 

@@ -37,8 +37,12 @@ use std::time::{Duration, Instant};
 /// under load is slow. Successful tests never wait until it has passed.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 
-/// The pause between two attempts of [`wait_until`].
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(10);
+/// The pause between two attempts of [`wait_until`] grows with the wait, because tests that ask a
+/// hundred times a second take the processors from all others. Benchmarks, which are optimised,
+/// measure their waits and so keep the shortest pause.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration =
+    if cfg!(debug_assertions) { Duration::from_millis(200) } else { PAUSE_MIN };
 
 /// Prints a message that is visible even if the test passes, for instance a measured time.
 pub(crate) fn say(what: &str) {
@@ -49,8 +53,8 @@ pub(crate) fn say(what: &str) {
     writeln!(std::io::stderr(), "{module}: {what}").expect("standard error is open");
 }
 
-/// Calls `question` until it returns a value, and returns that value. This is the only place in the
-/// tests that sleeps. Use it only if there is no event to wait for.
+/// Calls `question` until it returns a value, and returns that value. Use it only if there is no
+/// event to wait for.
 ///
 /// # Panics
 /// When there is no value before `deadline` has passed. The message contains `what`.
@@ -60,12 +64,18 @@ pub(crate) fn wait_until<T>(
     what: &str,
     mut question: impl FnMut() -> Option<T>,
 ) -> T {
-    let end = Instant::now() + deadline;
+    let began = Instant::now();
     loop {
         if let Some(answer) = question() {
             return answer;
         }
-        assert!(Instant::now() < end, "waited {deadline:?} in vain until {what}");
-        std::thread::sleep(ASK_AGAIN_AFTER);
+        let waited = began.elapsed();
+        assert!(waited < deadline, "waited {deadline:?} in vain until {what}");
+        pause(PAUSE_MAX.min(PAUSE_MIN + waited / 10));
     }
+}
+
+/// The only place in the tests that sleeps.
+fn pause(time: Duration) {
+    std::thread::sleep(time);
 }

@@ -1,6 +1,6 @@
 //! Random moments, drawn from a seed, for tests that kill processes.
 
-use super::{DEADLINE, wait_until};
+use super::pause;
 use bellwether::rng::Rng;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -9,15 +9,11 @@ use std::time::{Duration, Instant};
 /// condition.
 pub(crate) fn pass(time: Duration) {
     let end = Instant::now() + time;
-    wait_until(DEADLINE, "the moment has come", || {
-        while Instant::now() + Duration::from_millis(12) > end {
-            if Instant::now() >= end {
-                return Some(());
-            }
-            std::hint::spin_loop();
-        }
-        None
-    });
+    // A sleep may take a little longer than it should.
+    pause(time.saturating_sub(Duration::from_millis(2)));
+    while Instant::now() < end {
+        std::hint::spin_loop();
+    }
 }
 
 /// Waits until a log or a snapshot is being rewritten in `data_dir`, but not longer than `longest`.

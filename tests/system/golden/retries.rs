@@ -9,7 +9,6 @@ use super::compare::check_answers;
 use super::directory::copy;
 use bellwether_needs::{Need, has};
 use serde_json::json;
-use std::process::Command;
 
 /// After the end of the recording, and minutes before the first retry.
 const CLOCK: &str = "@2026-01-05 09:04:30";
@@ -19,14 +18,10 @@ fn retries_go_on_waiting() {
     if !has(&[Need::Program("faketime")]) {
         return;
     }
-    let library = Command::new("faketime").args(["-f", "+0", "printenv", "LD_PRELOAD"]).output();
-    let library = String::from_utf8(library.expect("faketime runs").stdout).expect("a path");
     let dir = copy(&SEVENTH, "waiting");
     let mut agent = agent()
         .args(["--node-name", "golden", "--timezone", "UTC"])
-        .env("LD_PRELOAD", library.trim())
-        .env("FAKETIME", CLOCK)
-        .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+        .fake_time("FAKETIME", CLOCK)
         .env("TZ", "UTC")
         .data_dir(dir.path())
         .start();

@@ -535,6 +535,7 @@ fn a_new_job_can_be_pasted_as_text() {
     let job = agent.get("/v1/jobs/backup").json();
     assert_eq!((&job["env"], &job["owner"]), (&json!({"A": "d"}), &json!("ann")));
     // The page of a job needs no description of the API.
+    browser.report_network();
     let tab = open(&browser, &agent, "#/jobs/backup");
     tab.sees("ann");
     let requests = tab.events("Network.requestWillBeSent");
