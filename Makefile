@@ -7,8 +7,8 @@ INSTALL ?= install
 # Where cargo puts what it builds; the same variable that cargo reads.
 CARGO_TARGET_DIR ?= target
 
-.PHONY: all build release test test-as-user compat compat-library check lint audit run bench fuzz \
-        fuzz-api client-test sim soak install \
+.PHONY: all build release test test-quick test-as-user compat compat-library check lint audit run \
+        bench fuzz fuzz-api client-test sim soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
         image-full arm64-test sign-on-test screenshot bench-dashboard clean
 
@@ -23,6 +23,10 @@ release:
 # Needs only Rust and a C compiler. A test that needs more is skipped until `make setup`.
 test:
 	CARGO="$(CARGO)" sh tests/run.sh
+
+# Before each commit: the part of `make test` that takes little time. It says what it leaves out.
+test-quick:
+	CARGO="$(CARGO)" sh tests/quick.sh
 
 # For root, after `make test`: what depends on the user, again as an ordinary one. Builds nothing.
 test-as-user:

@@ -13,6 +13,9 @@ record=$target/tmp/first-run
 # with little beside them. So does completion, which gives up after half a second.
 trials="cluster:: soak:: survival:: processes::faults:: commands::completion::"
 
+# These unit tests start processes and have deadlines, so they must not starve.
+waiting="bellwether_launcher bellwether_sys bellwether_agent bellwether_cli"
+
 # The program refuses files that others can write, and some tests act as other users.
 umask 022
 
@@ -47,6 +50,25 @@ test_messages() { grep '"profile":{[^}]*"test":true' "$record/messages"; }
 # built PROGRAM KEY: what Cargo has said about a test program.
 built() { test_messages | grep -F "\"name\":\"$1\"" | values "$2"; }
 
+# Builds all test programs. Lists them in `programs`, and those that only compute in `computing`.
+build_tests() {
+    rm -rf "$record"
+    build_began=$(date +%s)
+    "${CARGO:-cargo}" test --locked --no-run --message-format=json-render-diagnostics >"$logs/messages"
+    build_ended=$(date +%s)
+    mkdir -p "$record" "$logs/taken"
+    cp "$logs/messages" "$record"
+    programs=$(test_messages | values name)
+    # The longest come first. A program that is named nowhere comes last.
+    computing="bellwether_node bellwether_consensus bellwether_core bellwether_api parsers"
+    for program in $programs; do
+        case " system $waiting $computing " in
+        *" $program "*) ;;
+        *) computing="$computing $program" ;;
+        esac
+    done
+}
+
 # run TITLE NICENESS PROGRAM ARGUMENT...: runs it in the directory of its package, as Cargo does,
 # and then prints its output and its time to descriptor 3. For `lacking`, see mark-skips.awk.
 run() (
@@ -67,6 +89,26 @@ run() (
     flock "$logs" cat "$logs/$title.out" >&3
     rm "$log"
 )
+
+# run_each NICENESS PROGRAMS ARGUMENT...: runs those of the list in turn that no other call has taken.
+run_each() {
+    niceness=$1 list=$2
+    shift 2
+    for program in $list; do
+        if mkdir "$logs/taken/$program" 2>/dev/null; then
+            run "$program" "$niceness" "$program" "$@"
+        fi
+    done
+}
+
+# skip FILTER...: the arguments that leave these tests out.
+skip() { printf -- '--skip %s ' "$@"; }
+
+print_times() {
+    echo
+    sort -rn "$logs/times"
+    echo "$((build_ended - build_began)) s to build, $(($(date +%s) - build_ended)) s to run"
+}
 
 # have_passed COUNT: whether so many calls of `run` have succeeded, and none has failed.
 have_passed() {

@@ -1,7 +1,8 @@
 //! Chooses the seeds of a simulation from environment variables. Only tests use it.
 //!
 //! A simulation has a prefix, such as `VIEW`, and fixed seeds from 0 on. `VIEW_SEEDS=n` runs n
-//! seeds, from `VIEW_FROM` on, and `VIEW_SEED=n` repeats one.
+//! seeds, from `VIEW_FROM` on, and `VIEW_SEED=n` repeats one. `SEEDS_MAX=n` leaves each simulation
+//! at most n of these seeds.
 //!
 //! `FRESH_SEEDS_FROM` adds a few fresh seeds, which are derived from its 15 hexadecimal digits. CI
 //! takes these from the hash of the tree, so that each change meets cases that no other has met.
@@ -43,7 +44,8 @@ impl Seeds {
         let replayed = number(&format!("{prefix}_SEED"));
         let first = number(&format!("{prefix}_FROM")).unwrap_or(0);
         let count = number(&format!("{prefix}_SEEDS")).unwrap_or(fixed_count);
-        let mut chosen = first..first + count;
+        let limit = number("SEEDS_MAX").unwrap_or(u64::MAX);
+        let mut chosen = first..first + count.min(limit);
         let mut fresh = 0..0;
         if let Some(seed) = replayed {
             chosen = seed..seed + 1;
@@ -73,11 +75,6 @@ impl Seeds {
     /// Whether all fixed seeds are among them.
     pub fn has_all_fixed(&self) -> bool {
         self.chosen.start == 0 && self.chosen.end >= self.fixed_count
-    }
-
-    /// Whether the variables repeat a single seed, or later ones than the first.
-    pub fn is_excerpt(&self) -> bool {
-        self.is_replay || self.chosen.start > 0
     }
 
     /// Whether a variable names a single seed.

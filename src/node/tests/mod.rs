@@ -43,7 +43,7 @@ fn a_node_keeps_its_promises_whatever_dies() {
     }
     println!("{counts:?}");
     let has_all = counts.restored > 0 && counts.set_back > 0;
-    assert!(has_all || seeds.is_excerpt(), "no restore was in force, or no step back");
+    assert!(has_all || !seeds.has_all_fixed(), "no restore was in force, or no step back");
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn no_due_time_starts_twice_across_a_recovery() {
     }
     println!("{lost_runs} runs and {lost_records} records were lost");
     let has_lost = lost_runs > 0 && lost_records > 0;
-    assert!(has_lost || seeds.is_excerpt(), "the survivors have lost nothing");
+    assert!(has_lost || !seeds.has_all_fixed(), "the survivors have lost nothing");
 }
 
 #[test]
