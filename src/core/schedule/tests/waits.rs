@@ -5,7 +5,10 @@ use bellwether_base::ident::{ClusterId, RunId};
 use bellwether_job::RunOn;
 
 use super::*;
-use crate::store::{Claim, Ending, FinalState, Finished, Inputs, Reason, SCHEMA, Servers, Skip};
+use crate::store::{
+    Claim, Condition, Ending, FinalState, Finished, Impairment, Inputs, Reason, SCHEMA, Servers,
+    Skip,
+};
 
 fn node(number: u32) -> NodeId {
     NodeId::new(number).unwrap()
@@ -141,6 +144,18 @@ fn a_fire_waits_for_its_nodes_until_its_deadline() {
     assert_eq!(leader.fire(25), "");
     assert_eq!(leader.fire(34), "");
     assert_eq!(leader.fire(35), "a20-20(1)");
+}
+
+#[test]
+fn a_new_leader_claims_the_due_times_that_waited_for_a_node_until_their_deadline() {
+    for (now, wanted) in [(100, "s20-20(1) u40 u60 u80 c100"), (101, "s20-40(2) u60 u80 u100")] {
+        let (mut leader, _) = leadership(1, &on(RunOn::Any, "@every 20s"));
+        let condition = Condition { cause: Impairment::NoResponse, since: at(10).wall };
+        leader.apply(Record::Condition { node: node(1), condition: Some(condition) }, at(10));
+        leader.away.clear();
+        leader.lead(now);
+        assert_eq!(leader.fire(now), wanted, "at {now}");
+    }
 }
 
 /// A new connection leads to another try, but a thousand connections in one second lead to only
