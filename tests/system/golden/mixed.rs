@@ -9,7 +9,7 @@ use super::program;
 use crate::callbacks::Receivers;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use crate::notify::incidents::Alerts;
-use crate::processes::callers::OpenCalls;
+use crate::processes::callers::{OpenCalls, processes};
 use crate::processes::programs::check_upgrade_from;
 use crate::survival::audit::{Job, Losses, audit};
 use crate::survival::jobs::{by_hand, every_second, is_busy};
@@ -574,12 +574,7 @@ fn open_calls_outlast_an_upgrade_and_a_downgrade_of_their_node() {
         cluster.replace(3, version, false);
         wait_until(DEADLINE, line, || (count(line) > before).then_some(()));
         calls.open(&cluster.agents[0], name, &keys);
-        assert_eq!(count_callers(&cluster.agents[3]), callers, "{name}");
+        assert_eq!(processes(&cluster.agents[3], "job-caller").len(), callers, "{name}");
     }
     calls.finish(&cluster.agents[0]);
-}
-
-fn count_callers(agent: &Agent) -> usize {
-    let words = |pid| fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    agent.others().into_iter().filter(|&pid| words(pid).contains("job-caller")).count()
 }

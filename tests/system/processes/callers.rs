@@ -85,7 +85,7 @@ impl OpenCalls {
 }
 
 /// The processes below `agent` that have this argument.
-fn processes(agent: &Agent, argument: &str) -> Vec<Pid> {
+pub(crate) fn processes(agent: &Agent, argument: &str) -> Vec<Pid> {
     let words = |pid: &Pid| fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     agent.others().into_iter().filter(|pid| words(pid).contains(argument)).collect()
 }

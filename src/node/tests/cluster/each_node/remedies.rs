@@ -87,7 +87,8 @@ fn each_recommended_command_works_as_printed() {
     }
 }
 
-/// In this history, the oracle of the runs objects if it takes the two for one due time.
+/// A due time fails on two nodes, where a manual run in its second succeeds. When the last node has
+/// caught the due time up, the children must still wait.
 #[test]
 fn a_manual_run_is_not_taken_for_the_due_time_of_its_second() {
     History::of(78);
