@@ -114,7 +114,7 @@ export function duration(run) {
   const ms = isOpen(run) ? Math.max(0, now() - moment(run.started_at)) : run.duration_ms;
   const isKnown = hasStarted(run) && !["lost", "unknown"].includes(stateOf(run));
   return isKnown && h("span.whole", span(ms),
-    run.usual_ms > 0 && [" ", h("small", `usually ${span(run.usual_ms)}`)]);
+    Number.isFinite(run.usual_ms) && [" ", h("small", `usually ${span(run.usual_ms)}`)]);
 }
 
 /**
