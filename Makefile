@@ -138,7 +138,7 @@ sim:
 	SIM_SEEDS=$(SEEDS) SIM_FAILOVERS=$(FAILOVERS) SIM_HOURS=1 SIM_GATE=15 \
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
 	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) FILE_SEEDS=$(VIEWS) \
-		PROBLEM_SEEDS=$(VIEWS) CALLBACK_SEEDS=$(VIEWS) \
+		PROBLEM_SEEDS=$(VIEWS) CALLBACK_SEEDS=$(VIEWS) WAITING_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node tests::cluster
 	LEDGER_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node ledger::each_due_time -- --nocapture

@@ -162,6 +162,16 @@ pub enum InjectedFault {
     AnyCatchupHoldsMiss,
     /// A rerun is recommended without asking whether it would start.
     RemedyIsUnchecked,
+    /// A waiting run is ordered before its release is committed.
+    OrderBeforeRelease,
+    /// A move opens a run that waits for its release.
+    MoveReleases,
+    /// A callback is given up for its long wait after its release.
+    WaitOutlivesRelease,
+    /// A rerun applies although the retry that it was to replace is released.
+    RerunOutlivesRelease,
+    /// A callback is ordered without asking whether its job still exists.
+    DeletedCallIsOrdered,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

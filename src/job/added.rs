@@ -23,6 +23,9 @@ impl Gate {
     pub const LINE_GUARDS: Self = Self { schema: 12 };
     /// The lists about several jobs select them by name, metadata and tags.
     pub const SELECTORS: Self = Self { schema: 12 };
+    /// Retries and callbacks wait in the journal until the leader releases them. A rerun replaces a
+    /// waiting retry, and the retry of a callback expires with its job.
+    pub const WAITING_RUNS: Self = Self { schema: 13 };
 
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }

@@ -16,11 +16,31 @@ pub fn is_callback(stored: &[u8]) -> bool {
 
 /// The scheme, the host and the port that such a definition calls; `None` for all other jobs.
 pub fn receiver(stored: &[u8]) -> Option<String> {
-    if !is_callback(stored) {
-        return None;
+    Some(Endpoint::of(stored)?.receiver)
+}
+
+/// Where a callback is sent.
+#[doc(hidden)]
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Endpoint {
+    /// The scheme, the host and the port.
+    pub receiver: String,
+    /// The path, without the query.
+    pub path: String,
+}
+
+impl Endpoint {
+    /// `None` unless `stored` is the canonical form of a callback.
+    pub fn of(stored: &[u8]) -> Option<Self> {
+        if !is_callback(stored) {
+            return None;
+        }
+        let config = SpecReader::new(stored).executor_config().get();
+        let url = Url::parse(config.get(URL)?).ok()?;
+        let path = url.path.split(['?', '#']).next()?.to_owned();
+        Some(Self { receiver: url.receiver(), path })
     }
-    let config = SpecReader::new(stored).executor_config().get();
-    Some(Url::parse(config.get(URL)?).ok()?.receiver())
 }
 
 impl Spec {

@@ -164,7 +164,7 @@ impl Recovery {
         let Some(run) = self.state.fire(job, run.group).and_then(|fire| fire.run(run)) else {
             return false;
         };
-        !run.is_queued() || run.awaits_offset() && run.not_before <= Some(self.now.wall)
+        run.state.is_admitted() || run.awaits_offset() && run.not_before <= Some(self.now.wall)
     }
 
     /// Opens the next attempt after the failed `run`, so that the history shows that it may have
@@ -316,6 +316,17 @@ mod tests {
             assert_eq!((b.counts().error_count, b.counts().missed_count), (children, 0), "{what}");
             assert_eq!(a.decided_until, at(due_times).wall.second(), "{what}");
         }
+    }
+
+    #[test]
+    fn a_retry_that_waited_for_its_release_may_have_started() {
+        let Record::Node(me) = records_of(&every_second()).swap_remove(2) else { panic!("a node") };
+        let failed = Finished { run: run(), ending: ending(FinalState::Failed), tail: vec![] };
+        let retry = Retry { run: run(), node: node_id(), not_before: at(100).wall };
+        let upgrade = Record::Node(Member { schema: SCHEMA, ..me });
+        let state = recovered(vec![upgrade, Record::Finished(failed), Record::Retry(retry)], &[]);
+        let retry = state.job(JobId(4)).unwrap().execution(RunId { attempt: 2, ..run() }).unwrap();
+        assert!(matches!(retry.run.state, RunState::Ended(it) if it.end == FinalState::Lost));
     }
 
     #[test]

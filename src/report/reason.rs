@@ -18,6 +18,7 @@ use bellwether_core::store::{
     SkipReason, State,
 };
 use bellwether_job::SpecReader;
+use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::EmptyingRedirect;
 use bellwether_job::warnings::lasting;
@@ -149,6 +150,7 @@ impl Cause {
         {
             clauses.push(redirect.to_string());
         }
+        clauses.extend(self.timeout_advice().map(String::from));
         if ending.reason == Some(Reason::FinalStatus) {
             clauses.push("finalCode rules out a retry".into());
         }
@@ -191,6 +193,19 @@ impl Cause {
         let spec = self.is_current.then_some(&*self.spec);
         let failure = http::failure(spec, self.ending.exit_code?, output)?;
         Some(shortened(&failure, QUOTE_MAX_BYTES).to_owned())
+    }
+
+    /// The keys that help if a request has timed out. Its receiver may have handled it all the same.
+    fn timeout_advice(&self) -> Option<&'static str> {
+        let has_timed_out = self.ending.end == FinalState::TimedOut
+            || (self.has_failed() && self.ending.exit_code == Some(http::TIMED_OUT));
+        if !has_timed_out || !http::is_request(&self.spec) {
+            None
+        } else if is_callback(&self.spec) {
+            Some("if the receiver is only slow, raise timeout or lower max-callbacks")
+        } else {
+            Some("if the server is only slow, raise timeout")
+        }
     }
 
     /// Whether the process started, and failed by itself.
@@ -308,6 +323,8 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         Some(Reason::FullReceiver) => {
             "its lock_timeout passed while max-callbacks was reached for its receiver".into()
         }
+        Some(Reason::Expired) => "its expires_at had passed".into(),
+        Some(Reason::Rerun) => "a rerun has taken its place".into(),
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),
         Some(Reason::Unable(cause)) => of_skip(SkipReason::Unable(cause)),
@@ -466,7 +483,7 @@ fn errno_text(errno: i32) -> Cow<'static, str> {
 #[cfg(test)]
 mod tests {
     use bellwether_base::time::Wall;
-    use bellwether_job::Spec;
+    use bellwether_job::{Executor, Spec};
 
     use super::*;
 
@@ -540,7 +557,7 @@ mod tests {
             (false, 22, response, "the response, with the status 400, was not as expected"),
             (true, 22, "", "the response was not as expected"),
             (true, 7, "", "curl failed with error 7"),
-            (false, 28, "half a linecurl: (28) timed out\n", "curl: (28) timed out"),
+            (false, 56, "half a linecurl: (56) reset\n", "curl: (56) reset"),
             (false, 22, "output of an earlier command", "it exited with status 22"),
         ] {
             let cause = Cause { is_current, ..cause(keys, failed(Some(code))) };
@@ -548,6 +565,28 @@ mod tests {
             assert_eq!(cause.describe(Some(output.as_bytes())), wanted);
         }
         assert!(!cause("", failed(Some(22))).needs_output());
+    }
+
+    #[test]
+    fn a_request_that_has_timed_out_names_the_keys_that_help() {
+        let executor_config = [("url".to_owned(), "http://a/".to_owned())].into();
+        let request = Spec { executor: Executor::Http, executor_config, ..Spec::default() };
+        let killed = Ending { end: FinalState::TimedOut, ..failed(None) };
+        for (schedule, ending, wanted) in [
+            (
+                "@daily",
+                failed(Some(28)),
+                "curl: (28) slow; if the server is only slow, raise timeout",
+            ),
+            ("@at 2030-01-01T00:00:00Z", failed(Some(28)), "raise timeout or lower max-callbacks"),
+            ("@at 2030-01-01T00:00:00Z", killed, "raise timeout or lower max-callbacks"),
+        ] {
+            let spec = Spec { schedule: schedule.into(), ..request.clone() }.to_bytes().into();
+            let cause = Cause { spec, ..Cause::without_job(ending) };
+            let text = cause.describe(Some(b"curl: (28) slow\n"));
+            assert!(text.ends_with(wanted), "{text}");
+        }
+        assert_eq!(cause("", failed(Some(28))).describe(None), "it exited with status 28");
     }
 
     #[test]

@@ -64,7 +64,7 @@ fn is_past_killing(view: &ApiView<'_>, execution: &Execution) -> bool {
 
 fn give_up(view: &ApiView<'_>, execution: &mut Execution) -> Result<Change, ApiError> {
     let run = execution.id();
-    if execution.run.is_queued() {
+    if execution.run.is_queued() && !execution.run.awaits_release() {
         return Err(conflict("the run is queued, so that its node knows nothing of it; kill it"));
     }
     let name = node_name(view.state, run);
@@ -212,7 +212,7 @@ fn pause_warnings(call: &Call<'_>, about_current: Option<String>) -> Vec<JsonStr
     let state = call.view.state;
     let mut queued = 0;
     for (run, _) in state.open_runs() {
-        if state.queue_of(run).is_some_and(|queue| queue != Queue::Offset)
+        if matches!(state.queue_of(run), Some(Queue::Job | Queue::Lock))
             || call.view.awaited_receiver(run).is_some()
         {
             queued += 1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_base::time::Wall;
 use bellwether_core::run::dispatch::{Dispatch, RunContact};
 use bellwether_core::run::launch::node_name;
-use bellwether_core::store::{Execution, Impairment, RunState};
+use bellwether_core::store::{Execution, Impairment, Queue, RunState};
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::duration;
 
@@ -76,16 +76,15 @@ impl OpenRun {
                 return Some(Self { activity: Activity::Lost, state, ..run });
             }
             RunState::Ended(_) => return None,
-            RunState::Queued(_) => {
-                let wait = if execution.run.awaits_offset() { Wait::Offset } else { Wait::Turn };
-                run.activity = Activity::Queued(wait);
+            RunState::Queued(Queue::Offset) => {
+                run.activity = Activity::Queued(Wait::Offset);
                 run.state = ExecutionState::Queued;
             }
-            RunState::Open if view.awaited_receiver(execution.id()).is_some() => {
+            _ if view.awaits_turn(execution) => {
                 run.activity = Activity::Queued(Wait::Turn);
                 run.state = ExecutionState::Queued;
             }
-            RunState::Open => {
+            RunState::Open | RunState::Queued(_) => {
                 if let Some(leads) = view.leads {
                     run.add_reports(view, leads.dispatch);
                 }
@@ -97,10 +96,11 @@ impl OpenRun {
         Some(run)
     }
 
-    /// Adds what the leader knows about a run that has left the queues.
+    /// Adds what the leader knows about a run whose turn has come.
     fn add_reports(&mut self, view: &ApiView<'_>, dispatch: &Dispatch) {
         let run = self.execution.id();
-        let reported = dispatch.contact(run);
+        let is_unreleased = self.execution.run.awaits_release();
+        let reported = if is_unreleased { RunContact::Unsent } else { dispatch.contact(run) };
         if reported == RunContact::Starting {
             self.state = ExecutionState::Starting;
         } else if dispatch.has_started(run) {
@@ -174,6 +174,9 @@ impl OpenRun {
             return format!("the kill waits for {node}, which does not respond");
         }
         match (self.obstacle, self.activity) {
+            (Some(_), _) if view.state.member(self.execution.run.node).is_none() => {
+                "its node was removed, and no other one can start it".into()
+            }
             (Some(cause), _) => format!("its node {}", cause.predicate()),
             (None, Activity::Queued(wait)) => self.awaited(view, wait),
             (None, Activity::Lost) => "it was given up, but is still running".into(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Now, Wall};
 use bellwether_core::schedule::PastTimes;
-use bellwether_core::store::{Condition, Execution, Impairment, Job};
+use bellwether_core::store::{Condition, Execution, Fire, Impairment, Job, Queue, RunState};
 
 use crate::{ApiView, LeaderView};
 
@@ -49,10 +49,15 @@ impl<'a> ApiView<'a> {
         self.leads?.dispatch.awaited_receiver(run)
     }
 
-    /// The runs of `job` that wait in a queue of the state, or for a slot at their receiver.
-    pub(crate) fn queued_runs(&self, job: &Job) -> impl Iterator<Item = RunId> {
-        let calls = job.open_runs().filter(|run| self.awaited_receiver(*run).is_some());
-        job.queued_runs().chain(calls)
+    /// Whether the run waits for other runs: of its job, of its lock or to its receiver.
+    pub(crate) fn awaits_turn(&self, execution: &Execution) -> bool {
+        matches!(execution.run.state, RunState::Queued(Queue::Job | Queue::Lock))
+            || self.awaited_receiver(execution.id()).is_some()
+    }
+
+    /// How many runs of `job` do.
+    pub(crate) fn count_awaiting_turn(&self, job: &Job) -> usize {
+        job.open_fires().flat_map(Fire::executions).filter(|it| self.awaits_turn(it)).count()
     }
 
     /// Since when an open run has been running; `None` if this node does not know that it is.

@@ -299,7 +299,7 @@ first nonzero code counts, but one of skip_codes only if no node had work.",
         .help(
             "Repeats a run, with its due time in BELLWETHER_SCHEDULED_FOR and the job's current
 definition. JOB alone repeats the last failure of each open incident, with the values of its
-parameters, and the missed due times:
+parameters, and the missed due times. A retry that waits is replaced, and so starts now:
   bellwether rerun 8123-db1-1 -f
   bellwether rerun invoices --since 3d --dry-run
 

@@ -124,7 +124,7 @@ fn exclusive_run(job: &Job, has_failed: HasFailed<'_>) -> Option<Execution> {
     }
     // A job that runs on each of several nodes continues on the others.
     let fires = job.open_fires().filter(|fire| !job.facts.per_node || fire.targets() == 1);
-    let mut runs = fires.flat_map(|fire| fire.started_runs());
+    let mut runs = fires.flat_map(|fire| fire.admitted_runs());
     job.execution(runs.find(|run| has_failed(run.node))?)
 }
 

@@ -25,7 +25,7 @@ use bellwether_job::{Concurrency, Executor, Feature, Gate, Lock, Shell, Spec, Sp
 pub use super::compat::wait_left;
 use super::{backoff, rules};
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Job, Original, Queue, Run, RunState, Skip, State};
+use crate::store::{Fire, Job, Original, Queue, Run, RunState, SCHEMA, Skip, State};
 
 /// Most bytes of output that the runs of one fire write to the journal together.
 const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
@@ -93,7 +93,7 @@ pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
             }
             Some(remaining(since, spec.kill_grace + spec.start_deadline, now))
         }
-        RunState::Open | RunState::Queued(Queue::Job) | RunState::Ended(_) => None,
+        RunState::Open | RunState::Queued(Queue::Job | Queue::Start) | RunState::Ended(_) => None,
     }
 }
 
@@ -151,8 +151,19 @@ pub fn late_time_left(
 pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option<SpawnOrder> {
     let fire = state.fire(job, run.group)?;
     let job = state.job_or_deleted(job)?;
-    let Invocation { program, input } = invocation(state, job, fire, run, spec)?;
+    let id = if spec.executor == Executor::Http { call_id(job, fire, run) } else { 0 };
     let tail_max = (TAILS_PER_FIRE_BYTES / fire.targets().max(1)).max(TAIL_MIN_BYTES);
+    Some(SpawnOrder {
+        env: environment(spec, job, fire, run, state),
+        tail_max_bytes: tail_max.min(TAIL_MAX_BYTES) as u32,
+        ..bare_order(state, run, id, spec)?
+    })
+}
+
+/// The order of `run` without its environment and its share of the journal. `id` is that of its
+/// call.
+fn bare_order(state: &State, run: RunId, id: u128, spec: &Spec) -> Option<SpawnOrder> {
+    let Invocation { program, input } = invocation(state, run, id, spec)?;
     let cwd = if spec.cwd.is_empty() { None } else { Some(spec.cwd.clone()) };
     let mut output_limit = None;
     if spec.output_limit != OUTPUT_KEPT_BYTES && schema_of(state, run.node) > 1 {
@@ -162,11 +173,11 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
         run,
         instance: Instance(0),
         program,
-        env: environment(spec, job, fire, run, state),
+        env: Vec::new(),
         cwd,
         timeout_ms: spec.timeout.map_or(0, millis),
         kill_grace_ms: millis(spec.kill_grace),
-        tail_max_bytes: tail_max.min(TAIL_MAX_BYTES) as u32,
+        tail_max_bytes: 0,
         extras: Box::new(SpawnExtras {
             input,
             output_limit,
@@ -181,15 +192,16 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
     })
 }
 
-/// Lets a caller carry out `order`, if its job allows that. `has_waited` says whether it is a
-/// callback that has waited for a slot.
-pub(super) fn mark_call(order: &mut SpawnOrder, fire: &Fire, spec: &Spec, has_waited: bool) {
+/// Lets a caller carry out `order`, if its job allows that. `may_share` says whether its receiver
+/// may get it on a used connection.
+pub(super) fn mark_call(order: &mut SpawnOrder, fire: &Fire, spec: &Spec, may_share: bool) {
     if !order.program.wraps_curl() || !request::can_share_process(spec) {
         return;
     }
-    // A server may close a used connection at any moment, and only a retry sends the call again.
-    let has_retry = order.run.attempt <= u32::from(fire.retries);
-    let may_reuse = has_waited && has_retry && request::can_share_connection(spec);
+    // A server may close a used connection at any moment. Only a retry sends the call again, and it
+    // must not fail for the same reason.
+    let is_first_of_several = order.run.attempt == 1 && fire.retries > 0;
+    let may_reuse = may_share && is_first_of_several && request::can_share_connection(spec);
     let value = if may_reuse { KEEP_ALIVE } else { "close" };
     order.env.insert(0, (CALL_MARK.to_owned(), value.to_owned()));
 }
@@ -201,18 +213,12 @@ struct Invocation {
 }
 
 /// What the node of `run` executes; `None` if the definition names no program.
-fn invocation(
-    state: &State,
-    job: &Job,
-    fire: &Fire,
-    run: RunId,
-    spec: &Spec,
-) -> Option<Invocation> {
+fn invocation(state: &State, run: RunId, id: u128, spec: &Spec) -> Option<Invocation> {
     if !spec.unit.is_empty() {
         return Some(Invocation { program: Program::Words(Vec::new()), input: String::new() });
     }
     match spec.executor {
-        Executor::Http => http_invocation(state, run, call_id(job, fire, run), spec),
+        Executor::Http => http_invocation(state, run, id, spec),
         Executor::Shell => {
             let program = match spec.shell {
                 Shell::Standard => Program::Shell(spec.command.clone()),
@@ -274,9 +280,25 @@ pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
     state.member(node).map_or(1, |member| member.schema)
 }
 
-/// The node for the next attempt after `run`. It is the same node if that can start runs, as
-/// `may_stay` says, and is not drained, or if the job runs on each node. Otherwise it is a node
-/// that may run the job, has no run of the same fire, and for which `is_free` returns true.
+/// Whether a retry or a rerun of `spec` should avoid the node on which it has failed. Other commands
+/// may resume from the files of their failed attempt.
+#[doc(hidden)]
+pub fn prefers_other_node(spec: &Spec) -> bool {
+    (spec.executor == Executor::Http || spec.idempotent) && !spec.runs_on_each()
+}
+
+/// Whether the version of `node` can read the orders of `spec`.
+#[doc(hidden)]
+pub fn reads_orders(state: &State, node: NodeId, spec: &Spec) -> bool {
+    let run = RunId { group: Index(0), node, attempt: 1 };
+    schema_of(state, node) >= SCHEMA
+        || bare_order(state, run, 0, spec).is_some_and(|order| can_be_read(state, &order))
+}
+
+/// The node for the next attempt after `run`. It is the same node if the job runs on each node. It
+/// also is if that can start runs, as `may_stay` says, and is not drained, unless the job
+/// [`prefers_other_node`]. Otherwise it is a node that may run the job, has no run of another target
+/// of the fire, and for which `is_free` returns true.
 pub(super) fn retry_node(
     state: &State,
     job: JobId,
@@ -286,14 +308,19 @@ pub(super) fn retry_node(
     may_stay: bool,
     is_free: &dyn Fn(NodeId) -> bool,
 ) -> NodeId {
-    if (may_stay && !state.is_drained(run.node)) || spec.runs_on_each() {
+    let may_stay = may_stay && !state.is_drained(run.node);
+    if spec.runs_on_each() || (may_stay && !prefers_other_node(spec)) {
         return run.node;
     }
-    // If a fire has several targets, no node may get the runs of two targets.
-    let has_one_target = fire.targets() == 1;
-    let is_eligible = |node| is_free(node) && (has_one_target || !fire.has_run_on(node));
     let salt = i64::from(run.attempt);
-    choose_other(state, spec, job, salt, &is_eligible).unwrap_or(run.node)
+    let is_able = |node| is_free(node) && reads_orders(state, node, spec);
+    // Several hosts may be broken in the same way, so each gets an attempt before any gets a second.
+    let is_new = |node| !fire.has_run_on(node) && is_able(node);
+    let mut other = choose_other(state, spec, job, salt, &is_new);
+    if other.is_none() && fire.targets() == 1 {
+        other = choose_other(state, spec, job, salt, &|node| node != run.node && is_able(node));
+    }
+    other.unwrap_or(run.node)
 }
 
 /// The id of an execution for users: the claim, the name of the node at that time, and the attempt.
@@ -390,7 +417,7 @@ fn remaining(since: Wall, wait: Duration, now: Wall) -> Duration {
     time_until(since + wait, now).min(wait)
 }
 
-fn time_until(at: Wall, now: Wall) -> Duration {
+pub(super) fn time_until(at: Wall, now: Wall) -> Duration {
     Duration::from_millis(u64::try_from(at.ms_since(now)).unwrap_or(0))
 }
 

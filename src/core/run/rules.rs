@@ -36,6 +36,16 @@ pub(super) fn move_needs_withdrawal() -> bool {
     !is_injected(InjectedFault::MoveWithoutWithdrawal)
 }
 
+/// Whether a retry or a callback is ordered only after its release is committed.
+pub(super) fn order_needs_release() -> bool {
+    !is_injected(InjectedFault::OrderBeforeRelease)
+}
+
+/// Whether a call that has got its slot is no longer given up for its long wait.
+pub(super) fn slot_ends_wait() -> bool {
+    !is_injected(InjectedFault::WaitOutlivesRelease)
+}
+
 /// Whether a new leader asks about the state of `run`, which is open in the journal.
 pub(super) fn is_queried(run: RunId) -> bool {
     run.attempt == 1 || retries_are_owed()

@@ -15,7 +15,7 @@ use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
 use crate::store::{
     ANCESTORS_MAX, Closure, DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger,
-    Job, JudgedDueTime, Overlap, Reason, Removed, Role, RunState, SkipReason, State, Status,
+    Job, JudgedDueTime, Overlap, Reason, Removed, Role, SkipReason, State, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -270,7 +270,7 @@ fn oldest_process<'a>(
     starts: RunStarts<'_>,
 ) -> Option<(Wall, RunId)> {
     let starts = if rules::long_run_has_process() { starts } else { &earliest_start };
-    let open = fires.flat_map(Fire::executions).filter(|it| it.run.state == RunState::Open);
+    let open = fires.flat_map(Fire::executions).filter(|it| it.run.state.is_admitted());
     open.filter_map(|execution| Some((starts(&execution)?, execution.id()))).min()
 }
 

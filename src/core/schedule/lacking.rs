@@ -129,7 +129,11 @@ pub fn after_parent<'a>(
 
 /// Whether `due` has an open run, or the job has an open rerun that may repeat `due`.
 pub fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
-    let repeats_it = |fire: &Fire| job.may_repeat(due, fire.due, job.inputs(fire.group));
+    let repeats_it = |fire: &Fire| {
+        // `due` itself says whether its own fires count as open.
+        job.may_repeat(due, fire.due, job.inputs(fire.group))
+            && due.executions().all(|run| run.group != fire.group)
+    };
     due.is_open() || job.open_reruns().any(repeats_it)
 }
 

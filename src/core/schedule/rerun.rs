@@ -21,6 +21,8 @@ pub const RERUNS_MAX: usize = 100;
 pub struct Rerun {
     /// The nodes whose runs are repeated.
     nodes: BTreeSet<NodeId>,
+    /// Those of them on which the run has failed.
+    failed: BTreeSet<NodeId>,
     /// Whether the rerun is for as many nodes as the job has now, however few runs it repeats.
     is_whole: bool,
     /// The nodes that must not substitute for one of `nodes`, because they have a result of their
@@ -41,6 +43,9 @@ impl Rerun {
     ) -> Self {
         let mut nodes: BTreeSet<NodeId> =
             repeated.runs.iter().map(|execution| state.successor(execution.run.node)).collect();
+        let errors =
+            repeated.runs.iter().filter(|it| it.run.outcome().is_some_and(|it| it.is_error()));
+        let failed = errors.map(|execution| execution.run.node).collect();
         if job.runs_on_parent() {
             if nodes.is_empty()
                 && due.skip.is_some()
@@ -48,22 +53,28 @@ impl Rerun {
             {
                 nodes.extend(origin.nodes.iter().map(|&node| state.successor(node)));
             }
-            return Self { nodes, is_whole: false, excluded: None };
+            return Self { nodes, failed, is_whole: false, excluded: None };
         }
         if is_whole || repeated.is_skip {
-            return Self { nodes, is_whole: true, excluded: Some(BTreeSet::new()) };
+            return Self { nodes, failed, is_whole: true, excluded: Some(BTreeSet::new()) };
         }
         if job.may_lack_runs_of(due) {
-            return Self { nodes, is_whole: false, excluded: None };
+            return Self { nodes, failed, is_whole: false, excluded: None };
         }
         let with_result = due.results().map(|(execution, _)| state.successor(execution.run.node));
         let excluded = with_result.filter(|node| !nodes.contains(node)).collect();
-        Self { nodes, is_whole: false, excluded: Some(excluded) }
+        Self { nodes, failed, is_whole: false, excluded: Some(excluded) }
     }
 
     /// Whether the rerun is for as many nodes as the job has now.
     pub fn is_whole(&self) -> bool {
         self.is_whole
+    }
+
+    /// The nodes on which the repeated runs have failed.
+    #[doc(hidden)]
+    pub fn failed_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.failed
     }
 
     /// Chooses the nodes of the rerun. It stays on the nodes whose runs it repeats. Another node

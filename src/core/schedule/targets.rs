@@ -99,7 +99,7 @@ fn busy_nodes(state: &State, id: JobId) -> BTreeSet<NodeId> {
     // After an edit of the job, a later fire may run on nodes that this fire did not use.
     for fire in job.open_fires() {
         // A run that waits for its lock has its place already.
-        busy.extend(fire.started_runs().chain(fire.runs_in(Queue::Lock)).map(|run| run.node));
+        busy.extend(fire.admitted_runs().chain(fire.runs_in(Queue::Lock)).map(|run| run.node));
     }
     busy
 }

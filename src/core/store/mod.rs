@@ -505,8 +505,8 @@ impl State {
         &self.events.skipped
     }
 
-    /// The runs that the newest record has taken from a queue, with their jobs. The runs of one
-    /// fire are adjacent.
+    /// The runs that the newest record has admitted from a queue, or has released, with their jobs.
+    /// The runs of one fire are adjacent.
     pub fn dequeued(&self) -> &[(JobId, RunId)] {
         &self.events.dequeued
     }

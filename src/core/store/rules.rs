@@ -6,11 +6,11 @@ use bellwether_base::fault;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_job::Feature;
+use bellwether_job::{Feature, Gate};
 
-use super::State;
 use super::record::{Claim, Entry, Finished, FireTrigger, Reason, Retry, Skip};
 use super::runs::fires::Queue;
+use super::{Job, State};
 
 impl State {
     /// Whether `claim` has an effect. The leader decided it from an earlier state, and the records
@@ -33,7 +33,15 @@ impl State {
         let is_bound_child =
             || claim.parent.is_some() && self.supports(Feature::OwedWork) && job.runs_on_parent();
         let is_drained = drained > 0 && !is_partial && !is_bound_child();
-        is_current && is_due && is_owed && !is_paused && !is_drained
+        let is_stale = !is_current || !is_due || !is_owed || is_paused || is_drained;
+        !is_stale && !self.repeats_released_retry(job, claim)
+    }
+
+    /// Whether the retry that the rerun `claim` was to replace has been released meanwhile.
+    fn repeats_released_retry(&self, job: &Job, claim: &Claim) -> bool {
+        job.fires_repeated_by(claim).into_iter().any(|fire| !fire.has_only_waiting_retries())
+            && self.supports(Gate::WAITING_RUNS)
+            && !is_injected(InjectedFault::RerunOutlivesRelease)
     }
 
     /// Whether `skip`, which is about due times of the schedule, has an effect.
@@ -83,6 +91,16 @@ pub(super) fn pause_decides() -> bool {
 /// Whether `run` needs the lock of its job. Every attempt does.
 pub(super) fn needs_lock(run: RunId) -> bool {
     run.attempt == 1 || !is_injected(InjectedFault::RetrySkipsLock)
+}
+
+/// Whether a retry or a callback needs a release after its move.
+pub(super) fn moved_run_keeps_waiting() -> bool {
+    !is_injected(InjectedFault::MoveReleases)
+}
+
+/// Whether a released retry or callback that has not started ends with its job.
+pub(super) fn deletion_cancels_calls() -> bool {
+    !is_injected(InjectedFault::DeletedCallIsOrdered)
 }
 
 /// Whether a run that leaves a lock lets the next one have it.

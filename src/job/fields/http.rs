@@ -39,6 +39,9 @@ pub const REDIRECTIONS_MAX: u32 = 10;
 pub const UNEXPECTED: i32 = 22;
 /// The exit code of curl when nobody reads its output.
 pub const WRITE_FAILED: i32 = 23;
+/// The exit code of a request that has timed out.
+#[doc(hidden)]
+pub const TIMED_OUT: i32 = 28;
 /// The exit code of a run whose body nobody has searched. curl has it for a missing feature.
 const NOT_SEARCHED: i32 = 4;
 const OLD_LAUNCHER: &str = "the response is too long for a search for expectBody without the \
@@ -316,7 +319,7 @@ pub(crate) fn schema(stored: &[u8]) -> u16 {
 }
 
 /// The status codes that the job expects; empty if it names none.
-fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
+pub(super) fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> {
     statuses(spec, "expectCode")
 }
 

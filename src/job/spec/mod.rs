@@ -353,7 +353,7 @@ job_fields! {
     /// The job is not due before this time.
     starts_at: Option<Wall> = None, (), "null", example = r#""2030-01-31T08:00:00Z""#,
         is_time = true;
-    /// The job is not due after this time.
+    /// The job is not due after this time, and no retry of a callback starts after it.
     expires_at: Option<Wall> = None, (), "null", example = r#""2030-12-31T00:00:00Z""#,
         is_time = true;
     /// Environment variables of the process, added to those that every job gets; only clients that
@@ -404,7 +404,8 @@ job_fields! {
     output_limit: u64 = 16 << 20, 1 << 20..=1 << 40, "16777216", example = "33554432";
     /// How many due times the history of the job keeps.
     keep: u64 = 100, 0..=10_000, "100", example = "1000";
-    /// Whether a run with an unknown outcome may be repeated.
+    /// Whether a run with an unknown outcome may be repeated. Retries and reruns then prefer
+    /// another node.
     idempotent: bool = false, (), "false", example = "true";
     /// The recipients of notifications about the job; by default those in the configuration of the
     /// agent.
@@ -452,8 +453,8 @@ job_fields! {
     /// agree.
     lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,
         example = r#""node""#, is_ignorable = true;
-    /// How long a run may wait for the lock, or a callback for a slot at its receiver; after that
-    /// it is recorded as missed.
+    /// How long a run may wait for the lock, or a callback for a node or a slot at its receiver;
+    /// after that it is recorded as missed.
     lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
         example = r#""2h""#, is_ignorable = true;
     /// Whether the other processes of a run are ended when its first process has exited. By default

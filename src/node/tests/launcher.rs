@@ -309,7 +309,8 @@ impl Launcher {
             let entry = if killed {
                 ended(slot, ExitStatus::Signal(15), EndCause::Killed, now)
             } else if let Some(call) = self.calls.get(&run) {
-                ended_with(slot, ExitStatus::Code(0), EndCause::Own, call.output(), now)
+                let status = ExitStatus::Code(call.exit_code());
+                ended_with(slot, status, EndCause::Own, call.output(), now)
             } else if let Some(end) = end {
                 ended(slot, end.status(), end.cause(), now)
             } else {

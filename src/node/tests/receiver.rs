@@ -2,11 +2,14 @@
 //! knows.
 //!
 //! `ms` is the time of a response. Until the second `until` of the simulation, the response has
-//! the `status`, by default 500, and perhaps `retry-after`. Later, it has 200.
+//! the `status`, by default 500, and perhaps `retry-after`. Later, it has 200. The status 0 stands
+//! for no response. The node with the number `broken` always gets 500.
 
 use std::time::Duration;
 
 use bellwether_base::exec::order::SpawnOrder;
+use bellwether_base::exec::{CALL_MARK, KEEP_ALIVE};
+use bellwether_base::ident::RunId;
 use bellwether_base::time::Wall;
 use bellwether_job::fields::request::HttpRequest;
 
@@ -15,6 +18,7 @@ use super::world::BEGIN;
 /// A request that has arrived.
 #[derive(Clone, Debug)]
 pub(super) struct Call {
+    pub(super) run: RunId,
     /// The host and the path.
     pub(super) target: String,
     pub(super) id: Option<String>,
@@ -22,6 +26,8 @@ pub(super) struct Call {
     pub(super) at_ms: u64,
     pub(super) lasts: Duration,
     pub(super) status: u64,
+    /// Whether it may have come on a used connection.
+    pub(super) is_shared: bool,
     retry_after: Option<u64>,
 }
 
@@ -34,14 +40,17 @@ impl Call {
             query.split('&').find_map(|pair| pair.strip_prefix(key))?.parse().ok()
         };
         let at_ms = u64::try_from(now.0 - BEGIN).ok()?;
-        let is_down = at_ms < 1_000 * number("until=").unwrap_or(0);
+        let is_broken = number("broken=") == Some(order.run.node.get().into());
+        let is_down = is_broken || at_ms < 1_000 * number("until=").unwrap_or(0);
         let id = request.headers().find_map(|line| line.strip_prefix("webhook-id: "));
         Some(Self {
+            run: order.run,
             target: target.into(),
             id: id.map(String::from),
             at_ms,
             lasts: Duration::from_millis(number("ms=")?),
             status: if is_down { number("status=").unwrap_or(500) } else { 200 },
+            is_shared: order.env.contains(&(CALL_MARK.into(), KEEP_ALIVE.into())),
             retry_after: if is_down { number("retry-after=") } else { None },
         })
     }
@@ -50,8 +59,16 @@ impl Call {
         (self.at_ms..self.at_ms + self.lasts.as_millis() as u64).contains(&ms)
     }
 
+    /// The exit code of the client.
+    pub(super) fn exit_code(&self) -> i32 {
+        if self.status == 0 { 52 } else { 0 }
+    }
+
     /// What the client prints.
     pub(super) fn output(&self) -> Vec<u8> {
+        if self.status == 0 {
+            return b"curl: (52) Empty reply from server\n".into();
+        }
         let wait = self.retry_after.map(|seconds| format!("\nRetry-After: {seconds}"));
         format!("body{}\nHTTP status {}\n", wait.unwrap_or_default(), self.status).into()
     }

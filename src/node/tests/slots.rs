@@ -57,7 +57,7 @@ impl Slots {
             let lock = || Spec::from_bytes(&fire().spec).unwrap().lock();
             if self.locks.entry(run.group).or_insert_with(lock).is_some() {
                 match state.queue_of(run) {
-                    None => self.holders.insert(run),
+                    None | Some(Queue::Start) => self.holders.insert(run),
                     Some(Queue::Lock) => self.waiters.insert(run),
                     Some(Queue::Offset | Queue::Job) => continue,
                 };

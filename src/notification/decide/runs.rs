@@ -101,7 +101,9 @@ impl RunEvents {
             }
         }
         for &(job, run) in state.dequeued().iter().filter(|(_, run)| run.attempt == 1) {
-            if let Some(execution) = self.execution(state, job, run) {
+            if let Some(execution) = self.execution(state, job, run)
+                && !execution.run.awaits_release()
+            {
                 self.push(index, RunEvent::start(job, execution, at));
             }
         }

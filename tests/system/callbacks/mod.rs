@@ -149,7 +149,7 @@ fn the_recipes_of_the_manual_work() {
         .replace("-m 640 -g bellwether", "-m 600");
     let blocks = page.split("```").skip(1).step_by(2);
     let blocks = Vec::from_iter(blocks.map(|block| block.split_once('\n').expect("a language").1));
-    let [token, settings, create, postpone, cancel, search] = blocks[..] else {
+    let [token, settings, create, rerun, postpone, cancel, search] = blocks[..] else {
         panic!("{blocks:?}")
     };
     let shell = |script: &str| {
@@ -188,6 +188,17 @@ fn the_recipes_of_the_manual_work() {
     wait_until(DEADLINE, "the log says so", || {
         send(search).contains("has succeeded").then_some(())
     });
+    let patient = create.replace(r#""retries""#, r#""retry_backoff": "5m", "retries""#);
+    send(&patient.replace("+10 minutes", "now").replace("1042", "1043"));
+    wait_for_text(&agent, "why shop-remind-1043", "it is retried at");
+    let socket = agent.data_dir().join("api.sock");
+    send(&format!("BELLWETHER_ADDR={} {}", socket.display(), rerun.replace("1042", "1043")));
+    wait_until(DEADLINE, "the rerun has succeeded", || {
+        (agent.unix().get("/v1/jobs/shop-remind-1043").status == 404).then_some(())
+    });
+    let requests = receiver.take();
+    let id = |at: usize| requests[at].lines().find(|line| line.starts_with("webhook-id"));
+    assert!(requests.len() == 2 && id(0).is_some() && id(0) == id(1), "{requests:?}");
 }
 
 #[test]

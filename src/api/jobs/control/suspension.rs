@@ -6,7 +6,7 @@ use bellwether_base::ident::RunId;
 use bellwether_base::text::{abridged, quoted};
 use bellwether_base::time::Wall;
 use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::store::{Job, Queue, Run, RunState};
+use bellwether_core::store::{Fire, Job, Queue, Run};
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Spec;
 
@@ -113,10 +113,20 @@ pub(crate) fn about_queued(count: usize, job: Option<&str>) -> Option<String> {
     ))
 }
 
-/// The warning that a change does not affect the retries for which `job` waits.
-pub(in crate::jobs) fn about_retries(view: &ApiView<'_>, job: &Job) -> Option<String> {
+/// The warning that a change does not affect the retries for which `job` waits. It may be a
+/// correction, unless it disables the job.
+pub(in crate::jobs) fn about_retries(
+    view: &ApiView<'_>,
+    job: &Job,
+    may_be_correction: bool,
+) -> Option<String> {
     let runs = waiting_retries(view, job)?;
-    Some(format!("a retry will still start unchanged; to cancel it: bellwether kill {runs}"))
+    let mut text =
+        format!("a retry will still start unchanged; to cancel it: bellwether kill {runs}");
+    if may_be_correction && job.open_fires().any(Fire::has_only_waiting_retries) {
+        text += &format!("; to start it now with this change: bellwether rerun {}", job.name);
+    }
+    Some(text)
 }
 
 /// The warning that a change does not affect a run of `job` that waits at a full node.
@@ -134,7 +144,7 @@ pub(in crate::jobs) fn waiting_retries(view: &ApiView<'_>, job: &Job) -> Option<
     let mut runs: Vec<RunId> = job.owed_retries().collect();
     for fire in job.open_fires() {
         let waits = |run: &&Run| run.is_retry() && run.not_before > Some(view.now.wall);
-        let open = fire.runs.iter().filter(|run| run.state == RunState::Open);
+        let open = fire.runs.iter().filter(|run| run.state.is_admitted());
         runs.extend(open.filter(waits).map(|run| fire.run_id(run)));
     }
     let ids = Vec::from_iter(runs.iter().take(NAMED_MAX).map(|run| execution_id(view.state, *run)));

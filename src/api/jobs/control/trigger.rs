@@ -7,7 +7,7 @@ use serde_json::Value;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::quoted;
 use bellwether_core::run::dispatch::{BY_HAND_MAX, CALLS_MAX};
-use bellwether_core::run::launch::execution_id;
+use bellwether_core::run::launch::{execution_id, prefers_other_node, reads_orders};
 use bellwether_core::schedule::{
     NODES_WITHIN, NodeReach, Rerun, TargetChoice, choose_targets, nodes_after_parent, rerun_inputs,
     why_no_node,
@@ -358,7 +358,8 @@ fn choose(
     is_reachable: NodeReach<'_>,
 ) -> TargetChoice {
     if let Some(rerun) = rerun {
-        return rerun.choose(state, job, spec, is_reachable);
+        let elsewhere = choose_elsewhere(state, job, spec, rerun, is_reachable);
+        return elsewhere.unwrap_or_else(|| rerun.choose(state, job, spec, is_reachable));
     }
     if spec.run_on != RunOn::Parent {
         return choose_targets(state, spec, job.id, state.applied().0 as i64, is_reachable);
@@ -369,4 +370,26 @@ fn choose(
         targets.clear();
     }
     TargetChoice { targets, missing: 0 }
+}
+
+/// The nodes of `rerun` without those on which it has failed, if the job prefers that and has enough
+/// others.
+fn choose_elsewhere(
+    state: &State,
+    job: &Job,
+    spec: &Spec,
+    rerun: &Rerun,
+    is_reachable: NodeReach<'_>,
+) -> Option<TargetChoice> {
+    if rerun.failed_nodes().is_empty() || !prefers_other_node(spec) {
+        return None;
+    }
+    let is_other = |node| {
+        !rerun.failed_nodes().contains(&node)
+            && is_reachable(node)
+            && !state.is_unable(node)
+            && reads_orders(state, node, spec)
+    };
+    let choice = rerun.choose(state, job, spec, &is_other);
+    if choice.missing == 0 && !choice.targets.is_empty() { Some(choice) } else { None }
 }

@@ -14,7 +14,7 @@ use bellwether_core::run::launch::node_name;
 use bellwether_core::schedule::is_node_of;
 use bellwether_core::store::{
     Claim, DELETED_KEEP, DueTime, FinalState, FireTrigger, Job, Member, MemberState, Operation,
-    Overlap, Record, Servers, State,
+    Overlap, Queue, Record, Servers, State,
 };
 use bellwether_job::Feature;
 
@@ -177,7 +177,9 @@ impl Consequences {
     }
 
     fn delete(&mut self, view: &ApiView<'_>, job: &Job, kill: bool) {
-        let queued = view.queued_runs(job).count();
+        let is_queued =
+            |run: &RunId| view.state.is_queued(*run) || view.awaited_receiver(*run).is_some();
+        let queued = job.open_runs().filter(is_queued).count();
         let fate = if kill { "will be killed" } else { "will continue" };
         self.count_runs(job.open_runs().count() - queued, "open run", fate);
         self.count_runs(queued + job.owed_retries().count(), "queued run", "will not start");
@@ -200,7 +202,8 @@ impl Consequences {
         let execution = job_of(view.state, run).and_then(|job| job.execution(run));
         let open = execution.and_then(|execution| OpenRun::of(view, &execution));
         let text = match open.map(|open| open.activity) {
-            Some(Activity::Queued(Wait::Offset | Wait::Turn)) => "the run will not start".into(),
+            _ if view.state.is_queued(run) => "the run will not start".into(),
+            Some(Activity::Queued(Wait::Turn)) => "the run will not start".into(),
             Some(Activity::Unknown(_)) => {
                 format!("the run stays open until {node} responds again, or it is given up")
             }
@@ -243,7 +246,7 @@ impl Consequences {
             text += ", unless that job is ephemeral";
         }
         self.add(Kind::Schedules, text);
-        let started = view.state.open_runs().filter(|(run, _)| view.state.queue_of(*run).is_none());
+        let started = view.state.open_runs().filter(|(run, _)| is_admitted(view, *run));
         self.count_runs(started.count(), "open run", "will continue");
         if let Some(text) = children_in_pause(view) {
             self.add(Kind::Children, text);
@@ -277,7 +280,7 @@ impl Consequences {
         let state = view.state;
         let runs = state.open_runs().chain(state.owed_retries());
         let runs: Vec<(RunId, JobId)> = runs.filter(|(run, _)| run.node == node).collect();
-        let stays = |run: RunId| state.queue_of(run).is_none() && !state.is_movable(run);
+        let stays = |run: RunId| is_admitted(view, run) && !state.is_movable(run);
         let bound = runs.iter().filter(|(run, _)| stays(*run)).count();
         self.count_runs(bound, "run", "will continue there, with any retries");
         let parents: BTreeSet<JobId> = runs.into_iter().map(|(_, job)| job).collect();
@@ -442,4 +445,8 @@ fn node_names(view: &ApiView<'_>, nodes: &[NodeId]) -> String {
     let mut names: Vec<String> = nodes.iter().map(|node| name_of(view, *node)).collect();
     names.sort_unstable();
     abridged(&names, NAMED_MAX)
+}
+
+fn is_admitted(view: &ApiView<'_>, run: RunId) -> bool {
+    matches!(view.state.queue_of(run), None | Some(Queue::Start))
 }

@@ -16,9 +16,11 @@ use std::collections::BTreeSet;
 
 use serde_json::Map;
 
-use bellwether_base::ident::{Index, RunId, check_job_name};
+use bellwether_base::ident::{Index, check_job_name};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{ChainError, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain};
+use bellwether_core::store::{
+    ChainError, Fire, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain,
+};
 use bellwether_cron::{self as cron, civil, moment::Direction};
 use bellwether_http::Response;
 use bellwether_job::callback::is_callback;
@@ -30,7 +32,7 @@ use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::expiry;
 use crate::jobs::control::suspension::{
-    Terms, about_full_nodes, about_offsets, about_queued, about_retries,
+    Terms, about_full_nodes, about_offsets, about_queued, about_retries, waiting_retries,
 };
 use crate::jobs::control::trigger::claim_manually;
 use crate::jobs::definition::{
@@ -194,11 +196,27 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
             }
         }
         Some(_) if run_once == RunOnce::Wanted => {}
+        // A correction of a call that is still retried. The warning about the retry says it all.
+        Some(Overdue::Repeated) if is_retried_correction(view, stored, job.spec(), kind) => {
+            job.warnings.retain(|warning| warning != NEVER_FIRES);
+        }
         Some(Overdue::Repeated) => job.warnings.push(overdue::REPEATED.into()),
         Some(Overdue::TooLate) => job.warnings.push(overdue::TOO_LATE.into()),
         None => {}
     }
     store(call, job, times, then, kind)
+}
+
+fn is_retried_correction(
+    view: &ApiView<'_>,
+    stored: Option<&Job>,
+    new: &Spec,
+    kind: PutKind,
+) -> bool {
+    let Some(stored) = stored.filter(|job| job.timing.schedule == new.schedule) else {
+        return false;
+    };
+    kind == PutKind::Plain && waiting_retries(view, stored).is_some()
 }
 
 /// Whether `draft` says both when and what to run, as a new job must.
@@ -339,13 +357,15 @@ fn about_effects(
             ));
         }
     } else if new.disabled || is_edited {
-        let is_cancelled = |run| new.disabled && view.state.queue_of(run) == Some(Queue::Offset);
-        let queued = view.queued_runs(stored).filter(|&run| !is_cancelled(run)).count();
+        let mut queued = view.count_awaiting_turn(stored);
+        if !new.disabled {
+            queued += stored.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset)).count();
+        }
         warnings.extend(about_queued(queued, Some(&stored.name)));
-        warnings.extend(about_retries(view, stored));
+        warnings.extend(about_retries(view, stored, !new.disabled));
         warnings.extend(about_full_nodes(view, stored));
-        let is_away = |run: RunId| view.state.queue_of(run).is_none() && view.has_failed(run.node);
-        if new.disabled && stored.open_runs().any(is_away) {
+        let mut admitted = stored.open_fires().flat_map(Fire::admitted_runs);
+        if new.disabled && admitted.any(|run| view.has_failed(run.node)) {
             warnings.push(format!(
                 "an open run may still start when its node responds again; to end it: bellwether \
                  kill {}",

@@ -5,7 +5,7 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::run::blocked::advice;
+use bellwether_core::run::blocked::{advice, is_stuck};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{AwaitedCatchup, NO_END, awaited_catchup, is_node_of};
 use bellwether_core::store::{
@@ -310,10 +310,10 @@ impl<'a> WhyQuestion<'a> {
         let view = self.view;
         let Some(run) = OpenRun::of(view, execution) else { return self.forgotten() };
         let id = execution.id();
-        let is_stuck =
-            view.has_failed(id.node) && view.can_judge_nodes() || view.state.is_unable(id.node);
+        let has_failed = |node| view.has_failed(node) && view.can_judge_nodes();
+        let is_stuck = is_stuck(view.state, id.node, &has_failed);
         let mut remedy = None;
-        if execution.run.state == RunState::Open && is_stuck && !view.is_absence_expected(id.node) {
+        if execution.run.state.is_admitted() && is_stuck && !view.is_absence_expected(id.node) {
             remedy = Some(Remedy::AboutNode(advice(view.state, id.node, Some(id))));
         }
         let node = node_name(view.state, id).into_owned();
@@ -375,11 +375,11 @@ impl<'a> WhyQuestion<'a> {
     fn former_holder(&self, at: Wall) -> Option<Holder> {
         let lock = Lock::of(&self.job.spec)?;
         let held = |execution: &Execution| match execution.run.state {
-            RunState::Open => execution.run.not_before.unwrap_or(execution.claimed) <= at,
+            state if state.is_admitted() => execution.recorded_start() <= at,
             RunState::Ended(ending) => {
                 ending.was_tried() && (ending.started..=ending.finished).contains(&at)
             }
-            RunState::Queued(_) => false,
+            RunState::Open | RunState::Queued(_) => false,
         };
         for job in self.view.state.jobs_with_lock(&lock.name).take(SEARCHED_MAX) {
             if let Some(run) = job.newest_executions().take(SEARCHED_MAX).find(held) {

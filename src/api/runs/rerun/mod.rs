@@ -30,7 +30,7 @@ use crate::response::etag::check_version;
 use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
 use crate::types::{Backfill, PastDueTime, RerunPreview, UndoneWork};
 use crate::{ApiAction, ApiView, Call, Handled, conflict};
-use planner::{Work, add_left_out, candidates, listed, shown};
+use planner::{Work, add_left_out, at_rerun, candidates, listed, shown};
 
 /// The end of a message that refuses what `all` allows.
 const USE_ALL: &str = "rerun --all runs it anyway";
@@ -57,7 +57,7 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
 /// Repeats the due time in the query where it has not succeeded, or with `all` on all its nodes.
 pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     let job = existing_job(call, call.segment(0))?;
-    let due = named_due_time(call, job)?;
+    let due = at_rerun(call.view, job, named_due_time(call, job)?);
     if call.has(&ALL_DUE) {
         return start(call, job, &due, &Work::whole(&due));
     }
@@ -90,7 +90,7 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
 fn plan_one(call: &Call<'_>, job: &Job, preview: &mut RerunPreview) -> Result<(), ApiError> {
     let view = call.view;
     let due = match named_due_time(call, job) {
-        Ok(due) => due,
+        Ok(due) => at_rerun(view, job, due),
         Err(error) if error.code == ErrorCode::BadQuery => return Err(error),
         Err(_) => return Ok(()),
     };

@@ -9,7 +9,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open};
-use bellwether_core::store::{Claim, DueTime, Execution, Feature, FireTrigger, Job};
+use bellwether_core::store::{Claim, DueTime, Execution, Feature, FireTrigger, Gate, Job};
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Executor;
 use bellwether_job::fields::http::DEFAULT_TIMEOUT;
@@ -68,7 +68,7 @@ impl Work {
                 named.or_else(|| view.past().due_times(job, &(at..=at), 1).remove(&at))
             }
         };
-        let due = due.unwrap_or_else(|| DueTime::new(at, None));
+        let due = at_rerun(view, job, due.unwrap_or_else(|| DueTime::new(at, None)));
         let mut repeated = Unsuccessful::of(job, &due).lacking;
         if job.facts.per_node || repeated.is_empty() {
             match original {
@@ -126,6 +126,14 @@ impl Work {
         }
         Ok(claim)
     }
+}
+
+/// `due` as a rerun that names it finds it: the rerun takes the place of its waiting retries.
+pub(super) fn at_rerun<'a>(view: &ApiView<'_>, job: &Job, due: DueTime<'a>) -> DueTime<'a> {
+    if !view.state.supports(Gate::WAITING_RUNS) {
+        return due;
+    }
+    job.without_waiting_retries(&due, view.now.wall).unwrap_or(due)
 }
 
 /// Whether the `lost` run is an HTTP request that has timed out, however late it has started.

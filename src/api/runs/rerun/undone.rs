@@ -1,6 +1,6 @@
 //! Decides what a rerun repeats that names only its job: the last failure of each open incident,
-//! and the missed due times. The earlier failures are only offered, because a frequent job may have
-//! hundreds.
+//! the missed due times, and those whose retry waits. The earlier failures are only offered, because
+//! a frequent job may have hundreds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use bellwether_core::store::{
 };
 use bellwether_report::execution::other_values;
 
-use super::planner::{Work, add_left_out, candidates, listed};
+use super::planner::{Work, add_left_out, at_rerun, candidates, listed};
 use crate::ApiView;
 use crate::jobs::control::trigger::lacks_node;
 use crate::jobs::dry_run::effect::why_twice;
@@ -38,7 +38,7 @@ pub(super) fn of(view: &ApiView<'_>, job: &Job) -> UndoneWork {
             IncidentKind::Lost => {}
         }
     }
-    let wanted = with_last_runs(job, misses);
+    let wanted = with_last_runs(view, job, misses);
     let known: BTreeSet<_> = wanted.iter().map(|due| identity(job, due)).collect();
     let room = RERUNS_MAX.saturating_sub(job.open_reruns().count());
     undone.repetition = Some(repetition(view, job, &wanted).unwrap_or_default().into());
@@ -61,7 +61,7 @@ pub(super) fn of(view: &ApiView<'_>, job: &Job) -> UndoneWork {
 
 /// The due times that a rerun of `job` repeats, unless they are open or have no node; oldest first.
 pub(super) fn wanted<'a>(view: &ApiView<'a>, job: &'a Job) -> Vec<DueTime<'a>> {
-    with_last_runs(job, lacking(view, job, IncidentKind::Missed))
+    with_last_runs(view, job, lacking(view, job, IncidentKind::Missed))
 }
 
 /// Why the newest miss that a rerun takes of `wanted` may be done already. That refuses the rerun.
@@ -76,9 +76,15 @@ pub(super) fn repetition(view: &ApiView<'_>, job: &Job, wanted: &[DueTime<'_>]) 
     None
 }
 
-fn with_last_runs<'a>(job: &'a Job, misses: Vec<DueTime<'a>>) -> Vec<DueTime<'a>> {
-    let mut wanted = of_last_runs(job);
-    wanted.extend(misses);
+fn with_last_runs<'a>(
+    view: &ApiView<'_>,
+    job: &'a Job,
+    misses: Vec<DueTime<'a>>,
+) -> Vec<DueTime<'a>> {
+    let mut wanted = Vec::new();
+    for due in of_last_runs(job).into_iter().chain(misses).chain(of_waiting_retries(job)) {
+        wanted.push(at_rerun(view, job, due));
+    }
     let mut known = BTreeSet::new();
     wanted.retain(|due| known.insert(identity(job, due)));
     wanted.stable_sort_by_key(|due| identity(job, due));
@@ -106,6 +112,13 @@ fn of_last_runs(job: &Job) -> Vec<DueTime<'_>> {
         }
     }
     runs.values().take(EXAMINED_MAX + 1).rev().map(|run| due_time_of(job, run)).collect()
+}
+
+/// The due times that are open only because retries wait.
+fn of_waiting_retries(job: &Job) -> Vec<DueTime<'_>> {
+    let fires = job.open_fires().filter(|fire| fire.has_only_waiting_retries());
+    let runs = fires.filter_map(|fire| fire.executions().find(|it| it.run.is_waiting_retry()));
+    runs.take(EXAMINED_MAX + 1).map(|run| due_time_of(job, &run)).collect()
 }
 
 /// The failure of the newest due time of `incident`, if the rerun of an older one has failed since.

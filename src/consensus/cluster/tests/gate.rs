@@ -106,6 +106,11 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::RetriedLossIsSent
         | InjectedFault::RemovedWorkIsLate
         | InjectedFault::AnyCatchupHoldsMiss
+        | InjectedFault::OrderBeforeRelease
+        | InjectedFault::MoveReleases
+        | InjectedFault::WaitOutlivesRelease
+        | InjectedFault::RerunOutlivesRelease
+        | InjectedFault::DeletedCallIsOrdered
         | InjectedFault::RemedyIsUnchecked
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }

@@ -1,19 +1,20 @@
-//! Orders a callback only when its receiver has a free slot.
+//! Lets a callback start only when its receiver has a free slot.
 //!
-//! The queue is not in the journal. A call that waits is an open run that is
-//! [`Unsent`](RunContact::Unsent), so it can move, and be killed. A new leader learns from the
-//! nodes which calls have not started, and queues them again.
+//! The journal says that a call waits, but not for what: the slots and the order of the queue are
+//! in the leader's memory. Beside servers before 0.7.0, a waiting call is even an open run. A new
+//! leader then learns from the nodes which calls have not started, and queues them again.
 
 use std::time::Duration;
 
-use bellwether_base::ident::{JobId, NodeId, RunId};
+use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_job::{Gate, SpecReader, callback};
+use bellwether_job::callback::Endpoint;
+use bellwether_job::{Gate, SpecReader};
 
 use super::receivers::Slot;
-use super::{Dispatch, RunContact, SESSIONS_WITHIN};
+use super::{Dispatch, RunContact, SESSIONS_WITHIN, find};
 use crate::run::launch;
-use crate::store::{FinalState, Fire, Job, Reason, Run, State};
+use crate::store::{FinalState, Reason, State};
 
 /// Most slots that are granted in one turn.
 const GRANTS_PER_TURN: usize = 256;
@@ -38,17 +39,20 @@ impl Dispatch {
             return;
         }
         let Some((fire, stored)) = find(state, run) else { return };
-        let Some(receiver) = callback::receiver(&fire.spec) else { return };
+        let Some(endpoint) = Endpoint::of(&fire.spec) else { return };
         let start_deadline = SpecReader::new(&fire.spec).start_deadline().get();
         let since = stored.not_before.unwrap_or(fire.claimed);
-        self.receivers.add(run, &receiver, since, start_deadline);
+        self.receivers.add(run, &endpoint, since, start_deadline);
     }
 
-    /// Counts a call of an earlier leader as open, until its node says that it has been waiting.
+    /// Lets a call of an earlier leader wait for a slot as long as before. If it is open, it holds
+    /// one until its node says that it has been waiting.
     pub(super) fn inherit_call(&mut self, state: &State, run: RunId, now: Now) {
         if self.needs_slot(run) {
-            self.receivers.set_slot(run, Slot::Held);
             self.extend_deadline(state, run, now);
+            if !state.is_queued(run) {
+                self.receivers.set_slot(run, Slot::Held);
+            }
         }
     }
 
@@ -65,9 +69,9 @@ impl Dispatch {
         self.queued.set(run, Some(until.max(self.began + SESSIONS_WITHIN)));
     }
 
-    /// Keeps the start deadline of `run` from passing while it may wait for a slot. Returns the end
-    /// of that wait.
-    fn extend_deadline(&mut self, state: &State, run: RunId, now: Now) -> Mono {
+    /// Keeps the start deadline of `run` from passing while it may wait for a slot or a node.
+    /// Returns the end of that wait.
+    pub(super) fn extend_deadline(&mut self, state: &State, run: RunId, now: Now) -> Mono {
         let left =
             find(state, run).and_then(|(fire, it)| launch::lock_time_left(fire, it, now.wall));
         let until = now.mono + left.unwrap_or_default();
@@ -78,41 +82,53 @@ impl Dispatch {
         until
     }
 
-    /// Orders the calls whose turn has come. Their start deadline begins now.
+    /// Orders or releases the calls whose turn has come. Their start deadline begins now.
     pub(super) fn grant_slots(&mut self, state: &State, now: Now) {
+        self.receivers.end_pauses(now.mono);
+        if self.has_uncounted_calls() {
+            return;
+        }
         for _ in 0..GRANTS_PER_TURN {
             let is_working = |node| {
                 self.sessions.contains(&node)
                     && self.conditions.get(&node).is_none_or(|it| !it.cause.stops_runs())
             };
             let Some(run) = self.receivers.grant(is_working) else { return };
-            let deadline = now.mono + self.receivers.start_deadline(run);
-            if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
-                tracked.deadline = deadline;
+            let is_node_working = is_working(run.node);
+            let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { continue };
+            if !tracked.outlasts_nodes {
+                tracked.deadline = now.mono + self.receivers.start_deadline(run);
             }
+            let deadline = tracked.deadline;
             // Orders would pile up at an impaired node, and start together when it works again.
-            if is_working(run.node) {
+            if is_node_working {
                 self.order_when_possible(state, run, now);
             } else if let Some(job) = state.open_run(run)
                 && !self.try_move(state, job, run, now)
             {
                 self.checks.arm(deadline, run);
             }
-            if self.contact(run) == RunContact::Unsent {
-                self.receivers.set_slot(run, Slot::Unneeded);
-            }
+            self.free_unused_slot(run);
         }
     }
 
-    /// Handles a new condition of `node`: its slots may no longer count, or the calls that have
-    /// left the queue to wait for it may return there.
+    /// Frees the slot that `run` has got, if it has led neither to an order nor to a release.
+    pub(super) fn free_unused_slot(&mut self, run: RunId) {
+        let is_unsent = self.contact(run) == RunContact::Unsent && !self.is_releasing(run);
+        if is_unsent && self.receivers.slot(run) == Some(Slot::Held) {
+            self.receivers.set_slot(run, Slot::Unneeded);
+        }
+    }
+
+    /// Handles a new condition of `node`: its slots may no longer count, or the runs that have
+    /// waited for it may start.
     pub(super) fn review_calls(&mut self, node: NodeId) {
         self.receivers.node_changed(node);
-        if self.receivers.call_count() == 0 || !self.can_start(node) {
+        if !self.can_start(node) {
             return;
         }
         for run in self.runs_of(node) {
-            if self.receivers.slot(run) == Some(Slot::Unneeded) {
+            if self.contact(run) == RunContact::Unsent && !self.awaits_slot(run) {
                 self.checks.arm(self.began, run);
             }
         }
@@ -123,15 +139,6 @@ impl Dispatch {
         let is_readable = state.supports(Gate::CALLBACKS);
         let why = if is_readable { Reason::FullReceiver } else { Reason::DeadlinePassed };
         self.decide(run, FinalState::Missed, why, now);
-    }
-
-    /// Skips the waiting calls of a job that a user has deleted, like runs that wait for a lock.
-    pub(super) fn cancel_waiting_calls(&mut self, state: &State, job: JobId, now: Now) {
-        for run in state.job_or_deleted(job).into_iter().flat_map(Job::open_runs) {
-            if self.awaits_slot(run) {
-                self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
-            }
-        }
     }
 
     /// Whether `run` waits for a slot or has just got it, and calls to its receiver succeed.
@@ -145,10 +152,4 @@ impl Dispatch {
         };
         now.mono < expected + SUCCESS_WITHIN
     }
-}
-
-/// The open `run` with its fire.
-fn find(state: &State, run: RunId) -> Option<(&Fire, &Run)> {
-    let fire = state.fire(state.open_run(run)?, run.group)?;
-    Some((fire, fire.run(run)?))
 }

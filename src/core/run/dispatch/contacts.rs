@@ -3,7 +3,7 @@
 //! metrics read it.
 //!
 //! The journal has a `Claim` record before a run and a `Finished` record after it, but no record
-//! for the steps between. So the leader keeps the current step of each open run in memory, as its
+//! for the steps between, except the release of a retry or a callback. So the leader keeps the current step of each open run in memory, as its
 //! *contact*: a [`RunContact`]. Suppose `backup` is claimed for web1, and web1 has a *session*, a
 //! connection to the leader:
 //!
@@ -309,9 +309,10 @@ impl Dispatch {
     }
 
     /// Begins to track `run`.
-    pub(super) fn track(&mut self, state: &State, run: RunId, tracked: Tracked) {
+    pub(super) fn track(&mut self, state: &State, run: RunId, tracked: Tracked, now: Now) {
         self.runs.insert((run.node, run), tracked);
         self.add_call(state, run);
+        self.limit_call(state, run, now);
     }
 
     /// Sets the contact of `run`, and updates what depends on it: the number of waiting runs, the

@@ -1,7 +1,7 @@
 //! Takes over the runs that earlier leaders have left open.
 //!
-//! Callbacks are taken over in steps. 100,000 may wait, and a leader that read all their
-//! definitions in one turn would miss its beats. So would each of its successors.
+//! Callbacks and waiting retries are taken over in steps. 100,000 may wait, and a leader that read
+//! all their definitions in one turn would miss its beats. So would each of its successors.
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
@@ -21,7 +21,9 @@ impl Dispatch {
     pub(super) fn inherit_runs(&mut self, state: &State, scheduler: &Scheduler, now: Now) {
         for (run, job) in state.open_runs() {
             let Some(fire) = state.fire(job, run.group) else { continue };
-            if fire.run(run).is_some_and(Run::is_queued) {
+            if fire.run(run).is_some_and(Run::awaits_release) {
+                self.untracked_waiting.insert(run);
+            } else if fire.run(run).is_some_and(Run::is_queued) {
                 self.limit_wait(state, job, run, now);
             } else if is_callback(&fire.spec) {
                 self.untracked.entry(run.node).or_default().insert(run);
@@ -34,7 +36,7 @@ impl Dispatch {
         }
     }
 
-    /// Takes over further callbacks, oldest first. Call this once in each turn.
+    /// Takes over further runs: the open ones first, and then the oldest. Call this once in each turn.
     #[doc(hidden)]
     pub fn adopt_callbacks(&mut self, state: &State, scheduler: &Scheduler, now: Now) {
         let mut nodes = Vec::from_iter(self.untracked.keys().copied());
@@ -50,14 +52,29 @@ impl Dispatch {
                 self.untracked.insert(*node, runs);
             }
         }
+        if nodes.is_empty() {
+            for _ in 0..ADOPTED_PER_TURN {
+                let Some(run) = self.untracked_waiting.pop_first() else { return };
+                self.adopt(state, scheduler, run, now);
+            }
+        }
     }
 
     pub(super) fn next_adoption(&self) -> Option<Mono> {
+        if !self.untracked_waiting.is_empty() {
+            return Some(self.began);
+        }
         self.untracked.keys().map(|node| self.adoption_time(*node)).min()
+    }
+
+    /// Whether a node with a session has open calls whose slots are not counted yet.
+    pub(super) fn has_uncounted_calls(&self) -> bool {
+        self.untracked.keys().any(|node| self.sessions.contains(node))
     }
 
     pub(super) fn is_untracked(&self, run: RunId) -> bool {
         self.untracked.get(&run.node).is_some_and(|runs| runs.contains(&run))
+            || self.untracked_waiting.contains(&run)
     }
 
     /// Waiting for the session of `node` spreads the questions to it over the steps, too.
@@ -74,8 +91,13 @@ impl Dispatch {
         let deadline = now.mono + launch::late_time_left(state, scheduler, job, run, now.wall);
         let not_before = not_before(state, job, run, now);
         let manual = is_manual(state, job, run);
-        self.track(state, run, Tracked::new(RunContact::Nothing, manual, not_before, deadline));
+        let is_waiting = state.is_queued(run);
+        let contact = if is_waiting { RunContact::Unsent } else { RunContact::Nothing };
+        self.track(state, run, Tracked::new(contact, manual, not_before, deadline), now);
         self.inherit_call(state, run, now);
+        if is_waiting {
+            return self.order_when_possible(state, run, now);
+        }
         if state.lost_run(run).is_some() {
             self.lost.insert(run);
         }

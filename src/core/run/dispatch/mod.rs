@@ -13,6 +13,7 @@ mod load;
 mod moves;
 mod queued;
 mod receivers;
+mod releases;
 mod results;
 mod retries;
 mod start;
@@ -41,7 +42,8 @@ use super::session::{Order, RunReport, SessionBody};
 use super::{launch, running_max};
 use crate::schedule::Scheduler;
 use crate::store::{
-    Condition, Ending, Feature, FinalState, Finished, Reason, Record, Restored, State, StateChange,
+    Condition, Ending, Feature, FinalState, Finished, Fire, Reason, Record, Restored, Run, State,
+    StateChange,
 };
 
 /// If this many tasks are queued, no further runs are ordered in this turn. So thousands of runs
@@ -75,7 +77,7 @@ pub enum RunContact {
     Nothing,
     /// The run was claimed by this leader, or has certainly not started before. It can't be ordered
     /// yet, because its node has no session, or must not be ordered yet, because it is a retry, its
-    /// file may have changed, or its receiver has no free slot.
+    /// file may have changed, its receiver has no free slot, or its release is not committed.
     Unsent,
     /// The order was sent in the current session of the node, which has not accepted it yet.
     Ordered,
@@ -105,6 +107,12 @@ struct Tracked {
     has_started: bool,
     /// Whether its node has yet to respond to a withdrawal. Until then, it gets no order.
     is_withdrawing: bool,
+    /// Whether its release is appended, and not applied yet.
+    is_releasing: bool,
+    /// Whether it is a callback that waits for any node, until its `lock_timeout`.
+    outlasts_nodes: bool,
+    /// For the retry of a callback: the `expires_at` of its job.
+    expires: Option<Wall>,
 }
 
 impl Tracked {
@@ -118,7 +126,15 @@ impl Tracked {
             is_ordered: false,
             has_started: false,
             is_withdrawing: false,
+            is_releasing: false,
+            outlasts_nodes: false,
+            expires: None,
         }
+    }
+
+    /// When the wall clock will show `expires`.
+    fn expiry(&self, now: Now) -> Option<Mono> {
+        Some(now.mono + launch::time_until(self.expires?, now.wall))
     }
 
     /// Whether its node may have an order for it, and has reported no process.
@@ -129,9 +145,9 @@ impl Tracked {
         }
     }
 
-    /// Until when the run waits for a session of its `node`, if it was never ordered.
-    fn waits_until(&self, state: &State, node: NodeId, now: Now) -> Mono {
-        if state.is_replaced(node) {
+    /// Until when `run` waits for a session of its node, if it was never ordered.
+    fn waits_until(&self, state: &State, run: RunId, now: Now) -> Mono {
+        if state.is_replaced(run.node) && !state.awaits_any_node(run) {
             return now.mono;
         }
         self.session_deadline.unwrap_or(self.deadline)
@@ -146,8 +162,10 @@ pub struct Dispatch {
     runs: BTreeMap<(NodeId, RunId), Tracked>,
     /// How many of them are [`RunContact::Ordered`].
     waiting: WaitingRuns,
-    /// The callbacks of earlier leaders that are not in `runs` yet. No set is empty.
+    /// The open callbacks of earlier leaders that are not in `runs` yet. No set is empty.
     untracked: BTreeMap<NodeId, BTreeSet<RunId>>,
+    /// The same for the runs that wait for their release.
+    untracked_waiting: BTreeSet<RunId>,
     /// How long queued runs may wait.
     queued: QueueDeadlines,
     retries: PendingRetries,
@@ -187,14 +205,15 @@ impl Dispatch {
     /// What a new leader of `epoch` knows. It asks about every run that may be alive.
     pub fn new(epoch: Epoch, state: &State, scheduler: &Scheduler, now: Now) -> Self {
         let mut new = Self::with_callback_limit(epoch, state, scheduler, 0, now);
-        for run in std::mem::take(&mut new.untracked).into_values().flatten() {
+        let open = std::mem::take(&mut new.untracked).into_values().flatten();
+        for run in open.chain(std::mem::take(&mut new.untracked_waiting)) {
             new.adopt(state, scheduler, run, now);
         }
         new
     }
 
-    /// Like [`Dispatch::new`], with `max-callbacks`. It leaves the open callbacks to
-    /// [`Dispatch::adopt_callbacks`].
+    /// Like [`Dispatch::new`], with `max-callbacks`. It leaves the callbacks and the waiting retries
+    /// to [`Dispatch::adopt_callbacks`].
     #[doc(hidden)]
     pub fn with_callback_limit(
         epoch: Epoch,
@@ -218,10 +237,8 @@ impl Dispatch {
     pub fn update(&mut self, state: &State, scheduler: &Scheduler, change: &StateChange, now: Now) {
         match change {
             StateChange::Claimed(job, _) => self.claimed(state, scheduler, *job, now),
-            StateChange::Ended(_, run) => self.ended(state, *run, now),
-            StateChange::Completed(job, run, _) => {
+            StateChange::Ended(_, run) | StateChange::Completed(_, run, _) => {
                 self.ended(state, *run, now);
-                self.job_deleted(state, *job, now);
             }
             StateChange::Retried(job, run) => self.retried(state, scheduler, *job, *run, now),
             StateChange::Moved(job, from, to) => self.moved(state, *job, *from, *to, now),
@@ -229,21 +246,11 @@ impl Dispatch {
             StateChange::Members => self.forget_removed_nodes(state),
             StateChange::Killed(_, run) => {
                 self.retries.forget(*run);
-                self.killed(*run, now);
+                self.killed(state, *run, now);
             }
-            StateChange::JobDeleted(job) => {
-                self.job_deleted(state, *job, now);
-                self.cancel_waiting_calls(state, *job, now);
-            }
-            StateChange::Restored(jobs) => {
-                for (_, job, how) in jobs.iter() {
-                    if *how == Restored::Removed {
-                        self.job_deleted(state, *job, now);
-                        self.cancel_waiting_calls(state, *job, now);
-                    }
-                }
-            }
-            StateChange::Paused
+            StateChange::JobDeleted(_)
+            | StateChange::Restored(_)
+            | StateChange::Paused
             | StateChange::EpochStarted(_)
             | StateChange::JobPut(_)
             | StateChange::Cleared(_)
@@ -258,9 +265,20 @@ impl Dispatch {
         }
         self.update_waits(state, now);
         self.start_queued(state, scheduler, now);
-        // Last, because the same record may have taken one of the runs from a queue.
-        if let StateChange::JobPut(job) = change {
-            self.withdraw_calls(state, *job, now);
+        // Last, because the same record may have ended some of the runs, or taken them from a queue.
+        match change {
+            StateChange::Released(_, run) => self.order_released(state, *run, now),
+            StateChange::JobPut(job)
+            | StateChange::JobDeleted(job)
+            | StateChange::Completed(job, ..) => self.end_unwanted(state, *job, now),
+            StateChange::Restored(jobs) => {
+                for (_, job, how) in jobs.iter() {
+                    if *how == Restored::Removed {
+                        self.end_unwanted(state, *job, now);
+                    }
+                }
+            }
+            _ => {}
         }
     }
 
@@ -335,6 +353,7 @@ impl Dispatch {
         let next = [
             self.checks.next_deadline(),
             self.queued.next_deadline(),
+            self.receivers.next_pause_end(),
             self.moves.next_relief(),
             self.next_adoption(),
         ];
@@ -355,7 +374,8 @@ impl Dispatch {
         // A check may read a definition without adding a task.
         for _ in self.tasks.len()..ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
-            if self.awaits_slot(run) {
+            let is_unsent = self.contact(run) == RunContact::Unsent;
+            if (is_unsent && self.end_if_expired(state, run, now)) || self.awaits_slot(run) {
                 continue;
             }
             let tracked = match self.runs.get(&(run.node, run)) {
@@ -366,15 +386,13 @@ impl Dispatch {
                 }
             };
             if self.sessions.contains(&run.node) {
-                if tracked.contact == RunContact::Unsent {
+                if is_unsent {
                     self.order_when_possible(state, run, now);
                 }
                 continue;
             }
             let (end, at) = match tracked.contact {
-                RunContact::Unsent => {
-                    (FinalState::Missed, tracked.waits_until(state, run.node, now))
-                }
+                RunContact::Unsent => (FinalState::Missed, tracked.waits_until(state, run, now)),
                 RunContact::Running(_) if !rules::started_run_is_lost() => {
                     (FinalState::Missed, tracked.deadline)
                 }
@@ -384,7 +402,9 @@ impl Dispatch {
                 | RunContact::Running(_) => (FinalState::Lost, self.lost_at(state, run)),
                 RunContact::Concluding => continue,
             };
-            if now.mono < at {
+            if now.mono < at && tracked.outlasts_nodes {
+                self.order_when_possible(state, run, now);
+            } else if now.mono < at {
                 self.checks.arm(at, run);
             } else {
                 let is_replaced = state.is_replaced(run.node);
@@ -457,7 +477,9 @@ impl Dispatch {
                 self.note(run, RunContact::Running(since));
                 self.repeat_order(state, job, run);
             }
-            RunReport::Ended(ending, tail) => self.process_ended(state, job, run, ending, tail),
+            RunReport::Ended(ending, tail) => {
+                self.process_ended(state, job, Finished { run, ending, tail }, now);
+            }
             RunReport::Kept => tracked.is_withdrawing = false,
             RunReport::Withdrawn if tracked.is_withdrawing => {
                 tracked.is_withdrawing = false;
@@ -480,10 +502,14 @@ impl Dispatch {
         if state.open_run(run).is_none() {
             // The run was given up as lost, so its state no longer matters.
             self.decide(run, FinalState::Missed, Reason::Unreachable, now);
-        } else if state.is_to_end(run) || (state.is_withdrawn(run) && !is_ordered) {
-            self.decide(run, FinalState::Skipped, Reason::Killed, now);
-        } else if run.attempt > 1 && state.job(job).is_none() {
-            self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
+        } else if let Some(why) = state.why_unwanted(run) {
+            // The report may be older than the last order.
+            if is_ordered && !state.is_to_end(run) && self.may_be_taken_back(state, run) {
+                self.take_back(run);
+            } else {
+                self.decide(run, FinalState::Skipped, why, now);
+            }
+        } else if self.end_if_expired(state, run, now) {
         } else if now.mono < deadline && !is_ordered {
             self.note(run, RunContact::Unsent);
             self.order_when_possible(state, run, now);
@@ -568,21 +594,33 @@ impl Dispatch {
         self.tasks.push_back(DispatchTask::Send(run.node, message(run)));
     }
 
-    fn order(&mut self, state: &State, job: JobId, run: RunId, spec: Option<&Spec>, now: Now) {
+    /// Whether `run` may be ordered or released now. If not, it is ended, or checked again later.
+    fn may_order(&mut self, state: &State, job: JobId, run: RunId, now: Now) -> bool {
+        let Some(tracked) = self.runs.get(&(run.node, run)) else { return false };
+        let Tracked { deadline, is_ordered, .. } = *tracked;
         if self.removed.contains(&run.node) {
-            return;
-        }
-        let awaits_file = self.awaits_file_of(state, job, run.node);
-        let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
-        let deadline = tracked.deadline;
-        if self.files.is_outdated(run) && !tracked.is_ordered {
-            return self.decide(run, FinalState::Missed, Reason::Unreachable, now);
-        }
-        if self.retired.contains(&run.node) || (awaits_file && !tracked.is_ordered) {
+            self.checks.arm(deadline.max(now.mono + LOST_GRACE), run);
+        } else if let Some(why) = state.why_unwanted(run).filter(|_| !is_ordered) {
+            self.decide(run, FinalState::Skipped, why, now);
+        } else if self.files.is_outdated(run) && !is_ordered {
+            self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+        } else if self.retired.contains(&run.node)
+            || (self.awaits_file_of(state, job, run.node) && !is_ordered)
+        {
             self.note(run, RunContact::Unsent);
             self.checks.arm(deadline, run);
+        } else {
+            return true;
+        }
+        false
+    }
+
+    fn order(&mut self, state: &State, job: JobId, run: RunId, spec: Option<&Spec>, now: Now) {
+        if !self.may_order(state, job, run, now) {
             return;
         }
+        let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
+        let deadline = tracked.expiry(now).map_or(tracked.deadline, |at| at.min(tracked.deadline));
         tracked.is_ordered = true;
         self.note(run, RunContact::Ordered);
         match spec.and_then(|spec| launch::spawn_order(state, job, run, spec)) {
@@ -600,7 +638,8 @@ impl Dispatch {
                 if let Some(spec) = spec
                     && let Some(fire) = state.fire(job, run.group)
                 {
-                    launch::mark_call(&mut spawn, fire, spec, self.receivers.has_waited(run));
+                    let may_share = self.receivers.may_share_connection(run);
+                    launch::mark_call(&mut spawn, fire, spec, may_share);
                 }
                 let order = Order { epoch: self.epoch, deadline, spawn };
                 let message = SessionBody::Order(Box::new(order));
@@ -611,21 +650,32 @@ impl Dispatch {
         }
     }
 
-    /// Orders `run` if it may start and its node has a session; otherwise looks at it again later.
+    /// Orders or releases `run` if it may start and its node has a session; otherwise looks at it
+    /// again later.
     fn order_when_possible(&mut self, state: &State, run: RunId, now: Now) {
         let Some(job) = state.open_run(run) else { return };
-        if self.try_move(state, job, run, now) {
+        if self.is_releasing(run)
+            || self.end_if_expired(state, run, now)
+            || self.try_move(state, job, run, now)
+        {
             return;
         }
         let Some(tracked) = self.runs.get(&(run.node, run)) else { return };
         if now.mono < tracked.not_before {
             self.checks.arm(tracked.not_before, run);
         } else if !self.sessions.contains(&run.node) {
-            self.checks.arm(tracked.waits_until(state, run.node, now), run);
+            let expected = self.node_expected_until(run);
+            if tracked.outlasts_nodes && now.mono < expected {
+                self.checks.arm(expected, run);
+            } else {
+                self.checks.arm(tracked.waits_until(state, run, now), run);
+            }
         } else if now.mono >= tracked.deadline {
             self.miss(state, run, Reason::Unreachable, now);
         } else if self.needs_slot(run) {
             self.queue_call(state, run, now);
+        } else if state.is_queued(run) {
+            self.release(state, job, run, now);
         } else {
             let spec = state.fire(job, run.group).and_then(launch::claimed_spec);
             self.order(state, job, run, spec.as_ref(), now);
@@ -658,6 +708,12 @@ impl Dispatch {
     fn append(&mut self, record: Record) {
         self.tasks.push_back(DispatchTask::Append(Box::new(record)));
     }
+}
+
+/// The open `run` with its fire.
+fn find(state: &State, run: RunId) -> Option<(&Fire, &Run)> {
+    let fire = state.fire(state.open_run(run)?, run.group)?;
+    Some((fire, fire.run(run)?))
 }
 
 /// When `run` may start at the earliest.

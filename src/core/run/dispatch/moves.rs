@@ -10,11 +10,11 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::SpecReader;
 
-use super::{Dispatch, ORDERS_PER_TURN, RunContact, SESSIONS_WITHIN, Tracked};
+use super::{Dispatch, ORDERS_PER_TURN, RunContact, Tracked, find};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
 use crate::schedule::{choose_other, wanted_nodes};
-use crate::store::{Feature, Fire, Job, Overlap, Record, State};
+use crate::store::{Feature, FinalState, Fire, Job, Overlap, Record, State};
 
 /// The shortest time between two searches of all open runs. A thousand nodes may come at once.
 const SEARCH_EVERY: Duration = Duration::from_millis(250);
@@ -206,15 +206,13 @@ impl Dispatch {
             self.limit_wait(state, job, from, now);
             self.limit_wait(state, job, to, now);
             // A run that has just left a queue gets a new deadline.
-            let keeps_times = !state.is_queued(to) && !state.dequeued().contains(&(job, to));
+            let is_admitted = find(state, to).is_some_and(|(_, it)| it.state.is_admitted());
+            let keeps_times = is_admitted && !state.dequeued().contains(&(job, to));
             if let Some(Tracked { manual, not_before, deadline, .. }) = before
                 && keeps_times
             {
-                self.track(
-                    state,
-                    to,
-                    Tracked::new(RunContact::Unsent, manual, not_before, deadline),
-                );
+                let tracked = Tracked::new(RunContact::Unsent, manual, not_before, deadline);
+                self.track(state, to, tracked, now);
             }
         } else if is_awaited {
             self.note(to, RunContact::Unsent);
@@ -222,20 +220,16 @@ impl Dispatch {
         if self.contact(to) != RunContact::Unsent {
             return;
         }
-        if state.is_to_end(to) || state.is_withdrawn(to) {
-            self.killed(to, now);
-        } else if state.job(job).is_none() {
-            self.job_deleted(state, job, now);
-        }
-        if self.contact(to) == RunContact::Unsent {
-            self.order_when_possible(state, to, now);
+        match state.why_unwanted(to) {
+            Some(why) => self.decide(to, FinalState::Skipped, why, now),
+            None => self.order_when_possible(state, to, now),
         }
     }
 
     /// Whether `run` may have no process yet, and its node should not start one.
     fn must_leave(&self, state: &State, run: RunId, now: Now) -> bool {
         let node = run.node;
-        let is_expected = now.mono < self.began + SESSIONS_WITHIN
+        let is_expected = now.mono < self.node_expected_until(run)
             && !self.sessions.contains(&node)
             && !self.away.contains_key(&node)
             && self.condition(node).is_none();
@@ -247,12 +241,9 @@ impl Dispatch {
 
     /// Whether `run` may have no process yet, and is not bound to its node.
     fn may_leave(&self, state: &State, run: RunId, now: Now) -> bool {
-        let node = run.node;
-        let may_wait = match self.runs.get(&(node, run)) {
-            Some(tracked) => {
-                self.may_be_taken_back(state, node, tracked) && now.mono < tracked.deadline
-            }
-            None => state.is_queued(run),
+        let may_wait = match self.runs.get(&(run.node, run)) {
+            Some(tracked) => self.may_be_taken_back(state, run) && now.mono < tracked.deadline,
+            None => state.is_queued(run) && !self.is_untracked(run),
         };
         may_wait
             && !self.waits_for_disk
@@ -261,8 +252,10 @@ impl Dispatch {
             && state.supports(Feature::Conditions)
     }
 
-    /// Whether a run has no order, or its node can be asked to give the order back.
-    pub(super) fn may_be_taken_back(&self, state: &State, node: NodeId, tracked: &Tracked) -> bool {
+    /// Whether `run` has no order, or its node can be asked to give the order back.
+    pub(super) fn may_be_taken_back(&self, state: &State, run: RunId) -> bool {
+        let node = run.node;
+        let Some(tracked) = self.runs.get(&(node, run)) else { return false };
         let may_be_asked = self.sessions.contains(&node)
             && Feature::Conditions.is_in(launch::schema_of(state, node))
             && !tracked.is_withdrawing;

@@ -7,7 +7,7 @@ use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
 
 use super::{Dispatch, ORDERS_PER_TURN};
-use crate::run::launch;
+use crate::run::{launch, rules};
 use crate::store::{Ending, FinalState, Finished, LockMiss, Queue, Reason, Record, State};
 
 /// The times at which queued runs are released or given up. A wait may last days, so the deadline
@@ -52,6 +52,10 @@ impl QueueDeadlines {
 impl Dispatch {
     /// Sets the deadline of `run` for the queue that it is in, or removes it.
     pub(super) fn limit_wait(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
+        // The wait of a call has a limit of its own, which ends with its slot.
+        if self.receivers.slot(run).is_some() {
+            return;
+        }
         let fire = state.fire(job, run.group);
         let left = fire.and_then(|fire| launch::queue_time_left(fire, fire.run(run)?, now.wall));
         self.queued.set(run, left.map(|left| now.mono + left));
@@ -59,13 +63,18 @@ impl Dispatch {
 
     /// Follows the runs that the last applied record has moved into a queue or out of one.
     pub(super) fn update_waits(&mut self, state: &State, now: Now) {
-        for run in state.ended() {
-            if run.ending.end == FinalState::Succeeded {
-                self.receivers.note_success(run.execution.id(), now.mono);
+        for ended in state.ended() {
+            let run = ended.execution.id();
+            if ended.ending.end == FinalState::Succeeded {
+                self.receivers.note_success(run, now.mono);
             }
-            self.receivers.remove(run.execution.id());
-            self.forget_move(run.execution.id());
-            self.files.forget(run.execution.id());
+            // Many kinds of records end a run that waits for its release.
+            if self.runs.contains_key(&(run.node, run)) && state.lost_run(run).is_none() {
+                self.forget(run);
+            }
+            self.receivers.remove(run);
+            self.forget_move(run);
+            self.files.forget(run);
         }
         let ended = state.ended().iter().map(|run| (run.job, run.execution.id()));
         for (job, run) in state.enqueued().iter().chain(state.dequeued()).copied().chain(ended) {
@@ -81,7 +90,7 @@ impl Dispatch {
     pub(super) fn end_late_waits(&mut self, state: &State, now: Now) {
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some(run) = self.queued.pop_due(now.mono) else { return };
-            if self.awaits_slot(run) {
+            if self.awaits_slot(run) || !rules::slot_ends_wait() {
                 self.miss_slot(state, run, now);
                 continue;
             }
@@ -94,7 +103,7 @@ impl Dispatch {
                 Some(Queue::Lock) => {
                     Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), now.wall)
                 }
-                None => continue,
+                Some(Queue::Start) | None => continue,
             };
             // The run may leave the queue before this record, which then has no effect.
             self.append(Record::Finished(Finished { run, ending, tail: Vec::new() }));

@@ -1,11 +1,20 @@
-//! Counts the open calls to each receiver, and queues the callbacks beyond `max-callbacks`.
+//! Counts the open calls to each receiver, and decides which waiting callback gets a free slot.
+//!
+//! A slot goes to the URL path that holds the fewest, and there to the oldest call. Suppose 1,000
+//! calls of `/export` wait, and hold all 32 slots. A call of `/login` then gets the next free one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bellwether_base::ident::{NodeId, RunId};
+use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::rng::stable_hash;
 use bellwether_base::time::{Mono, Wall};
+use bellwether_job::callback::Endpoint;
+
+/// For how long a failed call keeps its slot. A receiver that refuses calls at once would otherwise
+/// get them faster than a healthy one.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// The open runs of callbacks, by their receivers. `Dispatch` was released as `Send` and `Sync`.
 #[derive(Debug, Default)]
@@ -16,17 +25,31 @@ pub(super) struct Receivers {
     by_name: BTreeMap<Arc<str>, Receiver>,
     /// The receivers that may have both a free slot and a call that waits.
     changed: BTreeSet<Arc<str>>,
+    /// The slots that failed calls still keep, in the order of their ends.
+    pauses: VecDeque<Pause>,
 }
+
+/// The hash of a URL path. Each call may have a path of its own.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Path(u64);
 
 #[derive(Debug)]
 struct Call {
     receiver: Arc<str>,
+    path: Path,
     /// Its earliest start, by which it is queued. So a retry goes to the end of the queue.
     since: Wall,
-    start_deadline: Duration,
     slot: Slot,
     /// Whether it has found all slots held or awaited.
     has_waited: bool,
+    start_deadline: Duration,
+}
+
+#[derive(Debug)]
+struct Pause {
+    until: Mono,
+    receiver: Arc<str>,
+    path: Path,
 }
 
 /// Whether a call needs a slot, and has one.
@@ -41,28 +64,93 @@ pub(super) enum Slot {
 #[derive(Debug, Default)]
 struct Receiver {
     calls: usize,
-    queue: BTreeSet<(Wall, RunId)>,
+    queue: CallQueue,
     /// How many slots the runs of each node hold.
     held: BTreeMap<NodeId, usize>,
+    /// How many slots failed calls keep.
+    paused: usize,
     last_success: Option<Mono>,
+    /// Whether a call has failed without a response, which a used connection can cause.
+    has_dropped_call: bool,
+}
+
+/// The calls that wait for one receiver.
+#[derive(Debug, Default)]
+struct CallQueue {
+    by_path: BTreeSet<(Path, Wall, RunId)>,
+    /// How many slots each path holds; none has 0.
+    held: BTreeMap<Path, usize>,
+    /// The oldest call of each path, after the number of slots that the path holds.
+    turns: BTreeSet<(usize, Wall, RunId)>,
+}
+
+impl CallQueue {
+    fn next(&self) -> Option<RunId> {
+        self.turns.first().map(|&(_, _, run)| run)
+    }
+
+    fn push(&mut self, run: RunId, call: &Call) {
+        self.remove_turn(call.path);
+        self.by_path.insert((call.path, call.since, run));
+        self.add_turn(call.path);
+    }
+
+    fn remove(&mut self, run: RunId, call: &Call) {
+        self.remove_turn(call.path);
+        self.by_path.remove(&(call.path, call.since, run));
+        self.add_turn(call.path);
+    }
+
+    fn take_slot(&mut self, path: Path) {
+        self.remove_turn(path);
+        *self.held.entry(path).or_default() += 1;
+        self.add_turn(path);
+    }
+
+    fn free_slot(&mut self, path: Path) {
+        self.remove_turn(path);
+        count_down(&mut self.held, path);
+        self.add_turn(path);
+    }
+
+    fn add_turn(&mut self, path: Path) {
+        self.turns.extend(self.turn_of(path));
+    }
+
+    fn remove_turn(&mut self, path: Path) {
+        if let Some(turn) = self.turn_of(path) {
+            self.turns.remove(&turn);
+        }
+    }
+
+    fn turn_of(&self, path: Path) -> Option<(usize, Wall, RunId)> {
+        let first = RunId { group: Index(0), node: NodeId::MIN, attempt: 0 };
+        let &(found, since, run) = self.by_path.range((path, Wall(i64::MIN), first)..).next()?;
+        let held = self.held.get(&path).copied().unwrap_or(0);
+        if found == path { Some((held, since, run)) } else { None }
+    }
 }
 
 impl Receivers {
     pub(super) fn add(
         &mut self,
         run: RunId,
-        receiver: &str,
+        endpoint: &Endpoint,
         since: Wall,
         start_deadline: Duration,
     ) {
         self.remove(run);
-        let entry = self.by_name.entry(receiver.into());
-        let receiver = Arc::clone(entry.key());
+        let entry = self.by_name.entry(endpoint.receiver.as_str().into());
+        let call = Call {
+            receiver: Arc::clone(entry.key()),
+            path: Path(stable_hash(endpoint.path.as_bytes())),
+            since,
+            slot: Slot::Unneeded,
+            has_waited: false,
+            start_deadline,
+        };
         entry.or_default().calls += 1;
-        self.calls.insert(
-            run,
-            Call { receiver, since, start_deadline, slot: Slot::Unneeded, has_waited: false },
-        );
+        self.calls.insert(run, call);
     }
 
     pub(super) fn remove(&mut self, run: RunId) {
@@ -70,9 +158,13 @@ impl Receivers {
         let Some(call) = self.calls.remove(&run) else { return };
         let Some(receiver) = self.by_name.get_mut(&call.receiver) else { return };
         receiver.calls -= 1;
-        if receiver.calls == 0 {
-            self.by_name.remove(&call.receiver);
-            self.changed.remove(&call.receiver);
+        self.forget_if_idle(&call.receiver);
+    }
+
+    fn forget_if_idle(&mut self, name: &str) {
+        if self.by_name.get(name).is_some_and(|it| it.calls == 0 && it.paused == 0) {
+            self.by_name.remove(name);
+            self.changed.remove(name);
         }
     }
 
@@ -85,8 +177,10 @@ impl Receivers {
         Some(self.calls.get(&run)?.slot)
     }
 
-    pub(super) fn has_waited(&self, run: RunId) -> bool {
-        self.calls.get(&run).is_some_and(|call| call.has_waited)
+    /// Whether `run` is part of a burst, and its receiver has responded to all calls.
+    pub(super) fn may_share_connection(&self, run: RunId) -> bool {
+        let Some(call) = self.calls.get(&run) else { return false };
+        call.has_waited && self.by_name.get(&call.receiver).is_some_and(|it| !it.has_dropped_call)
     }
 
     pub(super) fn set_slot(&mut self, run: RunId, slot: Slot) {
@@ -94,23 +188,26 @@ impl Receivers {
         let Some(receiver) = self.by_name.get_mut(&call.receiver) else { return };
         match call.slot {
             Slot::Unneeded => {}
-            Slot::Awaited => drop(receiver.queue.remove(&(call.since, run))),
+            Slot::Awaited => receiver.queue.remove(run, call),
             Slot::Held => {
-                receiver.held.entry(run.node).and_modify(|count| *count -= 1);
-                receiver.held.retain(|_, count| *count > 0);
+                count_down(&mut receiver.held, run.node);
+                receiver.queue.free_slot(call.path);
             }
         }
         match slot {
             Slot::Unneeded => {}
             Slot::Awaited => {
                 let held: usize = receiver.held.values().sum();
-                call.has_waited = held + receiver.queue.len() >= self.limit;
-                receiver.queue.insert((call.since, run));
+                call.has_waited = held + receiver.queue.by_path.len() >= self.limit;
+                receiver.queue.push(run, call);
             }
-            Slot::Held => *receiver.held.entry(run.node).or_default() += 1,
+            Slot::Held => {
+                *receiver.held.entry(run.node).or_default() += 1;
+                receiver.queue.take_slot(call.path);
+            }
         }
         call.slot = slot;
-        if !receiver.queue.is_empty() {
+        if receiver.queue.next().is_some() {
             self.changed.insert(Arc::clone(&call.receiver));
         }
     }
@@ -129,15 +226,15 @@ impl Receivers {
         !self.changed.is_empty()
     }
 
-    /// Gives a free slot to the first call that waits for it. A slot is also free if its holder is
-    /// on a node for which `is_working` returns false.
+    /// Gives a free slot to the call whose turn it is. A slot is also free if its holder is on a
+    /// node for which `is_working` returns false.
     pub(super) fn grant(&mut self, is_working: impl Fn(NodeId) -> bool) -> Option<RunId> {
         while let Some(name) = self.changed.pop_first() {
             let Some(receiver) = self.by_name.get(&name) else { continue };
             let counted = receiver.held.iter().filter(|(node, _)| is_working(**node));
             let held: usize = counted.map(|(_, count)| count).sum();
-            if held < self.limit
-                && let Some(&(_, run)) = receiver.queue.first()
+            if held + receiver.paused < self.limit
+                && let Some(run) = receiver.queue.next()
             {
                 self.set_slot(run, Slot::Held);
                 return Some(run);
@@ -163,8 +260,44 @@ impl Receivers {
         }
     }
 
+    /// Keeps the slot of `run`, which has failed, for the [`PAUSE`].
+    pub(super) fn note_failure(&mut self, run: RunId, has_response: bool, now: Mono) {
+        let Some(call) = self.calls.get(&run) else { return };
+        let Some(receiver) = self.by_name.get_mut(&call.receiver) else { return };
+        receiver.has_dropped_call |= !has_response;
+        receiver.paused += 1;
+        receiver.queue.take_slot(call.path);
+        let receiver = Arc::clone(&call.receiver);
+        self.pauses.push_back(Pause { until: now + PAUSE, receiver, path: call.path });
+    }
+
+    /// When [`Receivers::end_pauses`] must be called.
+    pub(super) fn next_pause_end(&self) -> Option<Mono> {
+        self.pauses.front().map(|pause| pause.until)
+    }
+
+    pub(super) fn end_pauses(&mut self, now: Mono) {
+        while self.next_pause_end().is_some_and(|until| until <= now) {
+            let Some(pause) = self.pauses.pop_front() else { return };
+            let Some(receiver) = self.by_name.get_mut(&pause.receiver) else { continue };
+            receiver.paused -= 1;
+            receiver.queue.free_slot(pause.path);
+            self.changed.insert(Arc::clone(&pause.receiver));
+            self.forget_if_idle(&pause.receiver);
+        }
+    }
+
     /// When a call to the receiver of `run` has last succeeded.
     pub(super) fn last_success(&self, run: RunId) -> Option<Mono> {
         self.by_name.get(self.name(run)?)?.last_success
+    }
+}
+
+/// Lowers the count of `key`, and removes it at 0.
+fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
+    let Some(count) = counts.get_mut(&key) else { return };
+    *count -= 1;
+    if *count == 0 {
+        counts.remove(&key);
     }
 }

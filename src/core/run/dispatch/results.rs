@@ -2,6 +2,7 @@
 
 use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{JobId, RunId};
+use bellwether_base::time::Now;
 use bellwether_job::fields::http;
 use bellwether_job::{Executor, Feature, Processors, Spec};
 
@@ -9,19 +10,18 @@ use super::{Dispatch, DispatchTask};
 use crate::run::judge::judge;
 use crate::run::launch::{execution_id, schema_of};
 use crate::run::session::SessionBody;
-use crate::store::{Ending, Finished, State};
+use crate::store::{FinalState, Finished, State};
 
 impl Dispatch {
-    /// Records the end of `run`, whose node has reported it.
+    /// Records the end of a run, which its node has reported.
     pub(super) fn process_ended(
         &mut self,
         state: &State,
         job: JobId,
-        run: RunId,
-        ending: Ending,
-        tail: Vec<u8>,
+        mut report: Finished,
+        now: Now,
     ) {
-        let mut report = Finished { run, ending, tail };
+        let run = report.run;
         let spec = judge(state, state.fire(job, run.group), &mut report);
         if let Some(spec) = spec
             && !report.tail.is_empty()
@@ -33,6 +33,10 @@ impl Dispatch {
             {
                 self.retries.retry_after.insert(run, wait);
             }
+        }
+        if matches!(report.ending.end, FinalState::Failed | FinalState::TimedOut) {
+            let has_response = report.ending.exit_code == Some(http::UNEXPECTED);
+            self.receivers.note_failure(run, has_response, now.mono);
         }
         self.finish(run, report.ending, report.tail);
     }

@@ -10,7 +10,7 @@ use super::contacts::is_manual;
 use super::{Dispatch, RunContact, SESSIONS_WITHIN, Tracked, not_before};
 use crate::run::{backoff, launch};
 use crate::schedule::Scheduler;
-use crate::store::{Record, Retry, State};
+use crate::store::{Queue, Record, Retry, State};
 
 /// The retries that are not applied yet. Thousands of runs may fail together.
 #[derive(Debug, Default)]
@@ -144,7 +144,7 @@ impl Dispatch {
         if let Some(failed) = failed {
             self.retries.forget(failed);
         }
-        if state.is_queued(run) {
+        if state.queue_of(run) == Some(Queue::Lock) {
             return;
         }
         let left = if state.applied() <= self.held_up {
@@ -156,7 +156,7 @@ impl Dispatch {
         let not_before = not_before(state, job, run, now);
         let manual = is_manual(state, job, run);
         let deadline = now.mono + left;
-        self.track(state, run, Tracked::new(contact, manual, not_before, deadline));
+        self.track(state, run, Tracked::new(contact, manual, not_before, deadline), now);
         self.order_when_possible(state, run, now);
     }
 }

@@ -11,7 +11,7 @@ use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked, UNABLE
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::{Scheduler, gives_way};
-use crate::store::{FinalState, Fire, FireTrigger, Overlap, Queue, Reason, RunState, State};
+use crate::store::{FinalState, Fire, FireTrigger, Overlap, Queue, Reason, State};
 
 /// Runs of one fire that are to be ordered.
 struct Batch<'a> {
@@ -29,7 +29,7 @@ impl Dispatch {
         for run in fire.open_runs() {
             self.note_if_unchecked(state, job, run);
         }
-        let runs = fire.started_runs().take(rules::targets_ordered()).collect();
+        let runs = fire.admitted_runs().take(rules::targets_ordered()).collect();
         self.start(state, scheduler, Batch { job, fire, runs, was_queued: false }, now);
         for run in fire.runs_in(Queue::Offset) {
             self.limit_wait(state, job, run, now);
@@ -46,8 +46,12 @@ impl Dispatch {
         run: RunId,
         now: Now,
     ) {
+        if self.runs.contains_key(&(run.node, run)) {
+            // It has waited for nothing but this release.
+            return;
+        }
         if let Some(fire) = state.fire(job, run.group)
-            && is_open(fire, run)
+            && is_admitted(fire, run)
         {
             let batch = Batch { job, fire, runs: vec![run], was_queued: false };
             self.start(state, scheduler, batch, now);
@@ -72,7 +76,7 @@ impl Dispatch {
             self.limit_wait(state, job.id, run, now);
         }
         for run in job.open_runs().filter(|&run| state.is_to_end(run)) {
-            self.killed(run, now);
+            self.killed(state, run, now);
         }
     }
 
@@ -100,7 +104,9 @@ impl Dispatch {
 
     /// Orders these runs of a fire, which are new or were queued until now.
     fn start(&mut self, state: &State, scheduler: &Scheduler, batch: Batch<'_>, now: Now) {
-        let Batch { job, fire, runs, was_queued } = batch;
+        let Batch { job, fire, mut runs, was_queued } = batch;
+        // A record can both create a run and take it from a queue, or release a tracked one.
+        runs.retain(|&run| !self.runs.contains_key(&(run.node, run)));
         if runs.is_empty() {
             return;
         }
@@ -114,10 +120,6 @@ impl Dispatch {
         let is_inherited = has_spread && fire.group <= self.inherited.max(self.held_up);
         let may_be_late = is_inherited || state.applied() <= self.held_up;
         for run in runs {
-            // One record can both create a run and take it from a queue.
-            if self.runs.contains_key(&(run.node, run)) {
-                continue;
-            }
             let Some(stored) = fire.run(run) else { continue };
             let time_left = if may_be_late {
                 launch::late_time_left(state, scheduler, job, run, now.wall)
@@ -139,13 +141,15 @@ impl Dispatch {
                 }
                 tracked.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
             }
-            let waits_until = tracked.waits_until(state, run.node, now);
-            self.track(state, run, tracked);
+            let waits_until = tracked.waits_until(state, run, now);
+            self.track(state, run, tracked, now);
             if self.try_move(state, job, run, now) {
                 // Its move may have been decided while it was queued.
                 self.note(run, RunContact::Concluding);
             } else if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
                 self.checks.arm(not_before, run);
+            } else if stored.awaits_release() {
+                self.order_when_possible(state, run, now);
             } else if self.sessions.contains(&run.node) && self.needs_slot(run) {
                 self.queue_call(state, run, now);
             } else if self.sessions.contains(&run.node) {
@@ -184,12 +188,12 @@ impl Dispatch {
             let Some(fire) = state.fire(job, group) else { continue };
             // The same record may have ended some of them.
             let runs =
-                of_fire.iter().map(|&(_, run)| run).filter(|&run| is_open(fire, run)).collect();
+                of_fire.iter().map(|&(_, run)| run).filter(|&run| is_admitted(fire, run)).collect();
             self.start(state, scheduler, Batch { job, fire, runs, was_queued: true }, now);
         }
     }
 }
 
-fn is_open(fire: &Fire, run: RunId) -> bool {
-    fire.run(run).is_some_and(|run| run.state == RunState::Open)
+fn is_admitted(fire: &Fire, run: RunId) -> bool {
+    fire.run(run).is_some_and(|run| run.state.is_admitted())
 }

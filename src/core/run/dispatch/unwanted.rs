@@ -10,31 +10,21 @@ use crate::run::{launch, rules};
 use crate::store::{Ending, FinalState, Finished, Job, Reason, Record, State};
 
 impl Dispatch {
-    /// Handles the deletion of a job. Its retries that have not started are skipped, and its runs
-    /// end if the state says so.
-    pub(super) fn job_deleted(&mut self, state: &State, job: JobId, now: Now) {
+    /// Ends the runs of `job` that are no longer wanted. A run without an order is skipped. An
+    /// order is taken back, and a process is killed if the state says so.
+    pub(super) fn end_unwanted(&mut self, state: &State, job: JobId, now: Now) {
         self.retries.forget_cancelled(state, job);
-        let open: Vec<RunId> =
-            state.job_or_deleted(job).into_iter().flat_map(Job::open_runs).collect();
-        for run in open {
-            if state.is_to_end(run) {
-                self.killed(run, now);
-            } else if run.attempt > 1 && self.contact(run) == RunContact::Unsent {
-                self.decide(run, FinalState::Skipped, Reason::JobDeleted, now);
-            }
-        }
-    }
-
-    /// Skips the withdrawn runs of `job` that have no order, and takes back the orders of those
-    /// that may have no process.
-    pub(super) fn withdraw_calls(&mut self, state: &State, job: JobId, now: Now) {
-        self.retries.forget_cancelled(state, job);
-        let open = state.job(job).into_iter().flat_map(Job::open_runs);
-        for run in open.filter(|run| state.is_withdrawn(*run)) {
-            let Some(tracked) = self.runs.get(&(run.node, run)) else { continue };
-            if tracked.contact == RunContact::Unsent {
-                self.killed(run, now);
-            } else if self.may_be_taken_back(state, run.node, tracked) {
+        let is_deleted = state.job(job).is_none();
+        for run in state.job_or_deleted(job).into_iter().flat_map(Job::open_runs) {
+            let Some(why) = state.why_unwanted(run) else { continue };
+            if self.contact(run) == RunContact::Unsent {
+                self.decide(run, FinalState::Skipped, why, now);
+            } else if state.is_to_end(run) {
+                // Each other way to end a run has its own record.
+                if is_deleted {
+                    self.killed(state, run, now);
+                }
+            } else if self.may_be_taken_back(state, run) {
                 self.take_back(run);
             }
         }
@@ -42,8 +32,10 @@ impl Dispatch {
 
     /// Ends `run`. Its node gets a message, now or in its next session. If the run was not ordered
     /// yet, it is skipped.
-    pub(super) fn killed(&mut self, run: RunId, now: Now) {
+    pub(super) fn killed(&mut self, state: &State, run: RunId, now: Now) {
         match self.runs.get(&(run.node, run)).map(|tracked| tracked.contact) {
+            // The state has ended a queued run already.
+            Some(RunContact::Unsent) if state.open_run(run).is_none() => {}
             Some(RunContact::Unsent) => self.decide(run, FinalState::Skipped, Reason::Killed, now),
             Some(
                 RunContact::Nothing
@@ -61,6 +53,9 @@ impl Dispatch {
         let lost = Ending::decided(FinalState::Lost, why, now);
         match self.contact(run) {
             RunContact::Unsent => Ending { end: FinalState::Missed, ..lost },
+            RunContact::Nothing if self.untracked_waiting.contains(&run) => {
+                Ending { end: FinalState::Missed, ..lost }
+            }
             RunContact::Running(since) => Ending { started: since.min(now), ..lost },
             RunContact::Nothing
             | RunContact::Ordered
@@ -75,7 +70,10 @@ impl Dispatch {
         // The end of another run would take these from their queue, and the removal then lose them.
         let mut records = Vec::new();
         for (run, _) in state.open_runs() {
-            if run.node == node && state.is_queued(run) {
+            if run.node != node || self.runs.contains_key(&(node, run)) {
+                continue;
+            }
+            if state.is_queued(run) && !state.awaits_any_node(run) {
                 let ending = Ending::decided(FinalState::Missed, Reason::NodeRemoved, now);
                 records.push(Record::Finished(Finished { run, ending, tail: Vec::new() }));
             }
@@ -86,6 +84,7 @@ impl Dispatch {
     }
 
     /// The records that end those runs of `node` of which this leader knows more than the state.
+    /// The runs that wait for any node stay.
     pub fn give_up_node(
         &mut self,
         state: &State,
@@ -96,7 +95,8 @@ impl Dispatch {
         let mut records = Vec::new();
         for run in self.runs_of(node) {
             let is_known = matches!(self.contact(run), RunContact::Unsent | RunContact::Running(_));
-            if is_known && state.open_run(run).is_some() {
+            let stays = state.awaits_any_node(run) && !self.is_releasing(run);
+            if is_known && !stays && state.open_run(run).is_some() {
                 let ending = self.given_up(run, why, now);
                 self.end_decided(run);
                 records.push(Record::Finished(Finished { run, ending, tail: Vec::new() }));

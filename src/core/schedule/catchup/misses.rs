@@ -192,7 +192,7 @@ fn has_other_schedule(job: &Job, due: &DueTime<'_>) -> bool {
 }
 
 fn is_unstarted(execution: &Execution, has_started: &dyn Fn(RunId) -> bool) -> bool {
-    execution.run.state == RunState::Open && !has_started(execution.id())
+    execution.run.state.is_admitted() && !has_started(execution.id())
 }
 
 fn is_done(execution: &Execution) -> bool {
@@ -382,7 +382,7 @@ fn holder_at(job: &Job, at: Second, place: Place) -> Holder {
                     return Holder::MayHaveWorked;
                 }
             }
-            RunState::Open if execution.recorded_start().second() <= at => {
+            state if state.is_admitted() && execution.recorded_start().second() <= at => {
                 holder = Holder::StillOpen;
             }
             RunState::Open | RunState::Queued(_) => {}

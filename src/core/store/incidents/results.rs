@@ -213,6 +213,10 @@ pub(in crate::store) fn undone_run(job: &Job, last_attempt: &Execution) -> Optio
     if !last_attempt.run.is_unstarted_retry() {
         return IncidentKind::of(&ending).map(|_| *last_attempt);
     }
+    // The rerun does this work, and raises the incident if it fails.
+    if ending.reason == Some(Reason::Rerun) {
+        return None;
+    }
     // The retry of a deleted job was called off on purpose if the job was ephemeral, or if the
     // retry was killed before its start.
     if job.deletion().is_some()

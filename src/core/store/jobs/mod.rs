@@ -585,7 +585,7 @@ impl State {
         if !self.delete_applies(id) {
             return StateChange::Void(Some(id));
         }
-        let change = self.remove_job(id, wall);
+        let change = self.remove_job(id, kill, wall);
         if kill && let Some(job) = self.deleted.get_mut(&id) {
             let past = job.past_mut();
             past.history.kill_open();
@@ -633,8 +633,9 @@ impl State {
         self.jobs.get_mut(&id).or(self.deleted.get_mut(&id)).map(|job| &mut **job)
     }
 
-    /// Deletes a job, even if it is the parent of other jobs.
-    pub(super) fn remove_job(&mut self, id: JobId, wall: Wall) -> StateChange {
+    /// Deletes a job, even if it is the parent of other jobs. With `kill`, its waiting retries are
+    /// called off on purpose, and raise no incident.
+    pub(super) fn remove_job(&mut self, id: JobId, kill: bool, wall: Wall) -> StateChange {
         self.save_before(id);
         let Some(mut job) = self.jobs.remove(&id) else { return StateChange::Void(Some(id)) };
         self.names.remove(&job.name);
@@ -655,8 +656,11 @@ impl State {
         let mut last_attempts = Vec::new();
         if !job.facts.ends.is_ephemeral() {
             last_attempts.extend(job.owed_retries().filter_map(|run| job.execution(run)));
-            let queued_retries = job.queued_runs().filter(|run| run.attempt > 1);
-            last_attempts.extend(queued_retries.filter_map(|run| job.attempt_before(run)));
+            for retry in job.queued_runs().filter(|run| run.attempt > 1) {
+                if !kill || job.execution(retry).is_some_and(|it| !it.run.awaits_release()) {
+                    last_attempts.extend(job.attempt_before(retry));
+                }
+            }
         }
         let begun = job.open_fires().filter(|fire| fire.runs.iter().any(|run| !run.is_open()));
         let cut_fires: Vec<Index> = begun.map(|fire| fire.group).collect();

@@ -318,7 +318,7 @@ impl State {
                         let is_extra = |job: &Job| job.version != index.0 && job.source().is_none();
                         if self.job(id).is_some_and(is_extra) {
                             let audited = self.audited_removal(last);
-                            self.remove_job(id, *wall);
+                            self.remove_job(id, false, *wall);
                             self.add_audit(audited, *index, *wall);
                             restored.push((Rc::clone(last), id, Restored::Removed));
                         }

@@ -14,8 +14,8 @@
 //! receiver may move the callback while it handles the call.
 //!
 //! The state does not know which runs have a process, so it marks all unfinished runs of the former
-//! definitions. It ends only those that certainly have no process, such as a run that waits for a
-//! lock. The leader skips the others if they have not started, like the retry of `remind`.
+//! definitions. It ends only the queued ones, like the retry of `remind`. The leader skips the
+//! others if they have not started.
 
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -52,11 +52,6 @@ impl Job {
 }
 
 impl State {
-    /// Whether `run` was withdrawn, so that it must not start any more.
-    pub(crate) fn is_withdrawn(&self, run: RunId) -> bool {
-        self.open_or_lost(run).is_some_and(|run| run.killed == Killed::Withdrawn)
-    }
-
     pub(in crate::store) fn put_and_withdraw(
         &mut self,
         put: JobPut,

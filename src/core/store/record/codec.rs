@@ -47,8 +47,8 @@ use crate::store::runs::lost::Lost;
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
 /// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Gate::NODE_INCIDENTS`] and
-/// [`Gate::CALLBACKS`].
-pub const SCHEMA: u16 = 12;
+/// [`Gate::CALLBACKS`]. Schema 13 is [`Gate::WAITING_RUNS`].
+pub const SCHEMA: u16 = 13;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 
@@ -189,6 +189,7 @@ impl Ending {
     /// The oldest schema in which it can be written.
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
+            Some(Reason::Expired | Reason::Rerun) => Gate::WAITING_RUNS.schema(),
             Some(Reason::FinalStatus | Reason::FullReceiver) => Gate::CALLBACKS.schema(),
             Some(Reason::FullNode(_)) => Feature::FullNodes.schema(),
             Some(Reason::Transient) => Feature::Absences.schema(),
@@ -407,6 +408,8 @@ variants!(Reason "reason" {
     Transient = 25 "transient",
     FinalStatus = 26 "final_status",
     FullReceiver = 27 "full_receiver",
+    Expired = 28 "expired",
+    Rerun = 29 "rerun",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
@@ -579,6 +582,7 @@ impl Codec for RunState {
             Self::Queued(Queue::Job) => out.u8(2),
             Self::Queued(Queue::Lock) => out.u8(3),
             Self::Queued(Queue::Offset) => out.u8(4),
+            Self::Queued(Queue::Start) => out.u8(5),
         };
     }
 
@@ -589,6 +593,7 @@ impl Codec for RunState {
             2 => Ok(Self::Queued(Queue::Job)),
             3 => Ok(Self::Queued(Queue::Lock)),
             4 => Ok(Self::Queued(Queue::Offset)),
+            5 => Ok(Self::Queued(Queue::Start)),
             _ => Err(DecodeError::Invalid("state of a run")),
         }
     }

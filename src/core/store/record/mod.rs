@@ -120,7 +120,8 @@ pub enum Record {
         /// The node that takes it.
         node: NodeId,
     },
-    /// The offset of this run has passed, so it is admitted like the run of a new claim.
+    /// The offset of this run has passed, so it is admitted like the run of a new claim. Or the run
+    /// is in [`Queue::Start`](super::Queue::Start), and may now be ordered.
     Release(RunId),
     /// A standing problem has begun, changed or ended.
     Problem(Box<StandingProblem>),
@@ -560,6 +561,10 @@ pub enum Reason {
     FinalStatus,
     /// The callback has waited for its `lock_timeout` while its receiver was at `max-callbacks`.
     FullReceiver,
+    /// The `expires_at` of the callback passed before this retry could start.
+    Expired,
+    /// A rerun has taken the place of this retry. Only the state has this reason.
+    Rerun,
 }
 
 /// Why a run did not get its lock.

@@ -9,9 +9,10 @@
 //!
 //! A run that has its place then needs a slot of its lock, and keeps the place while it waits for
 //! that. A retry has the place of the failed attempt, and needs a slot again. The journal record
-//! that ends a run also starts the queued run behind it, so no crash can come between the two.
+//! that ends a run also admits the queued run behind it, so no crash can come between the two.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
@@ -32,7 +33,7 @@ pub const OWED_WAITING_MAX: usize = 1_000;
 /// The runs that a new fire replaces.
 #[derive(Debug, Default)]
 pub struct ReplacedRuns {
-    /// Those that wait for their place or their lock.
+    /// Those that wait for their place, their lock or their release.
     pub queued: Vec<RunId>,
     /// Those that may have a process, or need a retry.
     pub active: Vec<RunId>,
@@ -186,7 +187,8 @@ impl Job {
             |run: &RunId| Some(run.group) != own && places.contains(&self.facts.place(run.node));
         // The runs that wait for a place must end first. A run that waits for its lock holds a
         // place, and its end would pass that place on to a run that is about to be replaced.
-        let queued = self.preemptible_runs(Queue::Job).chain(self.preemptible_runs(Queue::Lock));
+        let queues = [Queue::Job, Queue::Lock, Queue::Start];
+        let queued = queues.into_iter().flat_map(|queue| self.preemptible_runs(queue));
         let active = self.preemptible_fires().flat_map(Fire::active_runs);
         ReplacedRuns {
             queued: queued.filter(is_replaced).collect(),
@@ -277,7 +279,7 @@ impl Job {
         self.open_fires().flat_map(|fire| fire.runs_in(Queue::Lock)).next()
     }
 
-    /// The runs that wait for their offset, their place or their lock, in order of claim.
+    /// The runs in all queues, in order of claim.
     pub fn queued_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.open_fires().flat_map(Fire::queued_runs)
     }
@@ -450,19 +452,18 @@ impl State {
     /// Requests the lock that the open fire of `run` was claimed with: see [`State::request_lock`].
     pub(super) fn request_lock_of_fire(&mut self, id: JobId, run: RunId) -> RunState {
         let (fire, _) = self.fire_of(id, run);
-        let lock = Lock::of(&fire.spec);
-        self.request_lock(id, run, lock.as_ref())
+        let spec = Rc::clone(&fire.spec);
+        self.request_lock(id, run, &spec)
     }
 
-    /// Requests `lock` for `run`, which has just got its place. Returns the state that the run is
-    /// to get.
-    pub(super) fn request_lock(&mut self, id: JobId, run: RunId, lock: Option<&Lock>) -> RunState {
-        let Some(lock) = lock else { return RunState::Open };
-        if !rules::needs_lock(run) {
-            return RunState::Open;
-        }
-        match self.locks.request(run, lock) {
-            RequestState::Holding => RunState::Open,
+    /// Requests the lock of the definition `spec` for `run`, which has just got its place. Returns
+    /// the state that the run is to get.
+    pub(super) fn request_lock(&mut self, id: JobId, run: RunId, spec: &[u8]) -> RunState {
+        let Some(lock) = Lock::of(spec).filter(|_| rules::needs_lock(run)) else {
+            return self.admitted_state(run, spec);
+        };
+        match self.locks.request(run, &lock) {
+            RequestState::Holding => self.admitted_state(run, spec),
             RequestState::Waiting => {
                 self.events.enqueued.push((id, run));
                 RunState::Queued(Queue::Lock)
@@ -493,7 +494,7 @@ impl State {
         let (fire, at) = self.fire_of(id, run);
         let queued = &mut fire.runs[at];
         debug_assert!(queued.is_queued(), "invariant: only a queued run leaves a queue");
-        queued.not_before = if queued.awaits_offset() && state == RunState::Open {
+        queued.not_before = if queued.awaits_offset() && state.is_admitted() {
             // The start deadline counts from the offset, however late this record is. A run that
             // awaits its offset always has a `not_before`.
             queued.not_before.min(Some(wall))
@@ -504,7 +505,7 @@ impl State {
             Some(wall)
         };
         queued.state = state;
-        if state == RunState::Open {
+        if state.is_admitted() {
             self.events.dequeued.push((id, run));
         }
     }

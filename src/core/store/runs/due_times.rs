@@ -238,7 +238,7 @@ impl<'a> DueTime<'a> {
     }
 
     /// The runs of each of its fires, in order of claim. No slice is empty.
-    fn fires(&self) -> impl Iterator<Item = &[DueRun]> {
+    pub(super) fn fires(&self) -> impl Iterator<Item = &[DueRun]> {
         self.runs.chunk_by(|run, next| run.execution.group == next.execution.group)
     }
 
@@ -409,9 +409,13 @@ fn severity(ending: &Ending) -> Severity {
 pub(in crate::store) type FireRuns = Vec<DueRun>;
 
 /// Gives each run of one fire of `job` its role in that fire.
-pub(super) fn with_roles(job: &Job, mut runs: FireRuns) -> FireRuns {
+pub(super) fn with_roles(job: &Job, runs: FireRuns) -> FireRuns {
     let is_open = runs.first().is_some_and(|run| job.fire(run.execution.group).is_some());
-    let role_of_last_attempts = if is_open { Role::Pending } else { Role::Result };
+    roles(runs, if is_open { Role::Pending } else { Role::Result })
+}
+
+/// The same if the last attempts have this role.
+pub(super) fn roles(mut runs: FireRuns, role_of_last_attempts: Role) -> FireRuns {
     for run in &mut runs {
         run.role = if run.execution.run.retried { Role::Superseded } else { role_of_last_attempts };
     }

@@ -140,7 +140,7 @@ pub struct Execution {
 pub enum RunState {
     /// The run is claimed and its end is not known.
     Open,
-    /// The run waits for other runs, or for its offset. No node knows of it yet.
+    /// The run waits for other runs, for its offset or for its release. No node can start it yet.
     Queued(Queue),
     /// The run has ended. Only one that was given up may get another final state.
     Ended(Ending),
@@ -155,6 +155,16 @@ pub enum Queue {
     Job,
     /// The runs that hold its lock.
     Lock,
+    /// Its release by the leader. It is a retry or a callback, and has its place and its lock.
+    Start,
+}
+
+impl RunState {
+    /// Whether the run has its place and its lock, and has not ended.
+    #[doc(hidden)]
+    pub fn is_admitted(self) -> bool {
+        matches!(self, Self::Open | Self::Queued(Queue::Start))
+    }
 }
 
 impl Run {
@@ -176,7 +186,7 @@ impl Run {
         !matches!(self.state, RunState::Ended(_))
     }
 
-    /// Whether the run waits for other runs, or for its offset.
+    /// Whether the run waits for other runs, for its offset or for its release.
     pub fn is_queued(&self) -> bool {
         matches!(self.state, RunState::Queued(_))
     }
@@ -184,6 +194,18 @@ impl Run {
     /// Whether the run waits for the offset of its node.
     pub fn awaits_offset(&self) -> bool {
         self.state == RunState::Queued(Queue::Offset)
+    }
+
+    /// Whether the run waits only for its release.
+    #[doc(hidden)]
+    pub fn awaits_release(&self) -> bool {
+        self.state == RunState::Queued(Queue::Start)
+    }
+
+    /// Whether the run is a retry that a rerun can replace.
+    #[doc(hidden)]
+    pub fn is_waiting_retry(&self) -> bool {
+        self.is_retry() && self.awaits_release()
     }
 
     /// Whether the run waits neither for its offset nor for other runs of its job.
@@ -265,6 +287,12 @@ impl Fire {
     /// The open runs that may start or may have started.
     pub fn started_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.runs.iter().filter(|run| run.state == RunState::Open).map(|run| self.run_id(run))
+    }
+
+    /// The open runs that have their place and their lock.
+    #[doc(hidden)]
+    pub fn admitted_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+        self.runs.iter().filter(|run| run.state.is_admitted()).map(|run| self.run_id(run))
     }
 
     /// The queued runs.

@@ -177,7 +177,7 @@ impl Locks {
             let Some(lock) = Lock::of(&fire.spec) else { continue };
             for run in &fire.runs {
                 let state = match run.state {
-                    RunState::Open => RequestState::Holding,
+                    RunState::Open | RunState::Queued(Queue::Start) => RequestState::Holding,
                     RunState::Queued(Queue::Lock) => RequestState::Waiting,
                     RunState::Queued(Queue::Offset | Queue::Job) | RunState::Ended(_) => continue,
                 };
@@ -359,7 +359,9 @@ impl State {
                 "invariant: the table of locks agrees with the runs"
             );
             self.save_before(id);
-            self.dequeue(id, run, RunState::Open, wall);
+            let (fire, _) = self.fire_of(id, run);
+            let spec = Rc::clone(&fire.spec);
+            self.dequeue(id, run, self.admitted_state(run, &spec), wall);
         }
     }
 

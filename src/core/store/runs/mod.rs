@@ -8,8 +8,8 @@
 //! 3. `skips` and `history` keep what is over, with a `summary` of 64 bytes for each run.
 //! 4. `reader` joins these into `due_times` with outcomes; `verdicts` finds the last result.
 //!
-//! The rest are special cases: `offsets` delays runs, `moves` gives a run another node, and
-//! `lost` keeps the runs whose node could not be reached.
+//! The rest are special cases: `waiting` holds retries and callbacks back, `offsets` delays runs,
+//! `moves` gives a run another node, and `lost` keeps the runs whose node could not be reached.
 
 pub(super) mod admission;
 pub(super) mod due_times;
@@ -23,6 +23,7 @@ mod reader;
 mod skips;
 pub(super) mod summary;
 pub(super) mod verdicts;
+mod waiting;
 
 use std::rc::Rc;
 
@@ -34,7 +35,7 @@ use super::record::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Re
 use super::{State, StateChange, rules};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_job::{Feature, Lock, Status};
+use bellwether_job::{Feature, Status};
 use fires::{Execution, Fire, FireKind, Run, RunState};
 
 impl State {
@@ -44,6 +45,7 @@ impl State {
         if !self.claim_applies(&claim) {
             return StateChange::Void(Some(id));
         }
+        self.replace_retries(&claim, group, wall);
         let kind = self.kind_of(&claim);
         let mut has_partial_parent = false;
         if let Some(end) = claim.parent {
@@ -160,12 +162,12 @@ impl State {
         }
         let Some(job) = self.job(claim.job) else { unreachable!("the claim applies") };
         let states = self.admission(job, kind, &claim.targets, wall);
-        let lock = Lock::of(&job.spec);
+        let spec = Rc::clone(&job.spec);
         let mut runs = Vec::with_capacity(claim.targets.len());
         for (&node, mut state) in claim.targets.iter().zip(states) {
             if state == RunState::Open {
                 let run = RunId { group, node, attempt: 1 };
-                state = self.request_lock(claim.job, run, lock.as_ref());
+                state = self.request_lock(claim.job, run, &spec);
             }
             runs.push(Run::new(node, 1, state));
         }
@@ -241,7 +243,7 @@ impl State {
             }
         } else if is_last_fire && follow_up.as_ref().is_some_and(|it| it.is_success) {
             self.audit_completion(&name);
-            self.remove_job(id, wall);
+            self.remove_job(id, false, wall);
             return;
         } else {
             self.start_queued(id, kind, run.node, wall);
@@ -294,8 +296,10 @@ impl State {
 
     /// Marks each run that `node` may have started as lost, because the node is gone. Also cancels
     /// the retries that only this node could make, and its queued runs if the node was removed.
+    /// Those that wait for any node stay.
     pub(super) fn lose_runs(&mut self, node: NodeId, why: Reason, index: Index, wall: Wall) {
         let open = self.open.keys().copied().filter(|run| run.node == node);
+        let open = open.filter(|&run| !self.awaits_any_node(run));
         let (queued, started): (Vec<_>, Vec<_>) = open.partition(|&run| self.is_queued(run));
         if why == Reason::NodeRemoved {
             self.end_queued(queued, Ending::decided(FinalState::Missed, why, wall), index, wall);
@@ -326,8 +330,8 @@ impl State {
         self.save_before(id);
         let next = RunId { node, attempt: run.attempt + 1, ..run };
         let (fire, _) = self.fire_of(id, run);
-        let lock = Lock::of(&fire.spec);
-        let state = self.request_lock(id, next, lock.as_ref());
+        let spec = Rc::clone(&fire.spec);
+        let state = self.request_lock(id, next, &spec);
         let (fire, at) = self.fire_of(id, run);
         let Err(position) = fire.position(next) else { unreachable!("the retry applies") };
         fire.runs[at].retried = true;

@@ -1,13 +1,14 @@
 //! Moves a run that has no process to another node.
 //!
 //! The leader decides a move only when the first node can no longer start the run. The run keeps
-//! its attempt, its times and its place in its job, and requests its lock again.
+//! its attempt, its times and its place in its job, and requests its lock again. A retry or a
+//! callback needs a release for its new node.
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::fires::{Execution, Killed, RunState};
-use crate::store::{Job, State, StateChange};
+use crate::store::{Job, State, StateChange, rules};
 
 impl Job {
     /// The run with this claim and attempt, on whichever node it is now. This resolves a run id
@@ -69,9 +70,12 @@ impl State {
     }
 
     fn request_lock_again(&mut self, id: JobId, run: RunId, wall: Wall) {
-        let state = self.request_lock_of_fire(id, run);
+        let mut state = self.request_lock_of_fire(id, run);
+        if state.is_admitted() && !rules::moved_run_keeps_waiting() {
+            state = RunState::Open;
+        }
         let (fire, at) = self.fire_of(id, run);
-        if state == RunState::Open && fire.runs[at].is_queued() {
+        if state.is_admitted() && !fire.runs[at].state.is_admitted() {
             self.dequeue(id, run, state, wall);
         } else {
             fire.runs[at].state = state;

@@ -39,8 +39,10 @@ impl State {
         wall: Wall,
     ) -> StateChange {
         let Some(id) = self.open_run(run) else { return StateChange::Void(None) };
-        if self.queue_of(run) != Some(Queue::Offset) {
-            return StateChange::Void(None);
+        match self.queue_of(run) {
+            Some(Queue::Offset) => {}
+            Some(Queue::Start) => return self.release_waiting(id, run),
+            Some(Queue::Job | Queue::Lock) | None => return StateChange::Void(None),
         }
         self.save_before(id);
         match self.admit_released(id, run, index, wall) {

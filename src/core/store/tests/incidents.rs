@@ -204,7 +204,8 @@ fn a_failure_counts_as_soon_as_its_retry_cannot_start() {
         ("ephemeral", "delete 3, end 4.1.2 missed, end 4.2 succeeded", ""),
     ] {
         let options = format!("each retries=1 {options}");
-        let world = after(SCHEMA, &options, &format!("1:F?, retry 4.1 on=1, {steps}"));
+        let world =
+            after(SCHEMA, &options, &format!("1:F?, retry 4.1 on=1, release 4.1.2, {steps}"));
         assert_eq!(shown(&world.state), wanted, "{options}: {steps}");
         for incident in world.state.job_or_deleted(JOB).unwrap().incidents().all() {
             assert_eq!(incident.last.run().unwrap().attempt, 1, "{options}: {steps}");

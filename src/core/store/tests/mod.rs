@@ -26,6 +26,7 @@ mod script;
 mod skips;
 mod snapshots;
 mod versions;
+mod waiting;
 
 use std::fmt::Write as _;
 use std::time::Duration;

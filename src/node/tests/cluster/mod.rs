@@ -30,6 +30,7 @@ mod problems;
 mod quiet;
 mod readiness;
 mod recoveries;
+mod releases;
 mod restores;
 mod returns;
 mod scenarios;

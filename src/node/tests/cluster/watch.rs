@@ -19,6 +19,7 @@ use bellwether_job::Spec;
 use super::super::disk;
 use super::super::oracle::Oracle;
 use super::machine::Machine;
+use super::releases::Releases;
 
 /// How long a run stays open if its node is silent.
 const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);
@@ -47,6 +48,7 @@ struct Claimed {
 
 pub(super) struct Watch {
     pub(super) oracle: Oracle,
+    pub(super) releases: Releases,
     pub(super) committed: Vec<RawRecord>,
     /// The voters of that configuration.
     voters: Vec<NodeId>,
@@ -76,6 +78,7 @@ impl Watch {
     pub(super) fn new(steps: bool) -> Self {
         Self {
             oracle: Oracle::new(),
+            releases: Releases::default(),
             committed: Vec::new(),
             voters: Vec::new(),
             claims: BTreeMap::new(),
@@ -97,6 +100,7 @@ impl Watch {
     pub(super) fn adopt(&mut self, committed: Vec<RawRecord>, state: State) {
         self.voters.clone_from(&state.servers().voters);
         (self.committed, self.oracle.state) = (committed, state);
+        self.releases = Releases::default();
     }
 
     /// Checks the records that machine `at` has applied.
@@ -148,9 +152,11 @@ impl Watch {
         }
         self.committed.push(raw);
         if self.is_passive {
-            return self.oracle.take_unchecked(entry);
+            let change = self.oracle.take_unchecked(entry.clone());
+            return self.releases.take(&entry.record, &change, &self.oracle.state, t);
         }
         let change = self.oracle.take(entry.clone(), machines);
+        self.releases.take(&entry.record, &change, &self.oracle.state, t);
         // A restore may be refused after some of its parts were staged. These have no visible
         // effect.
         let is_void = matches!(change, StateChange::Void(_) | StateChange::Staged);
@@ -354,6 +360,7 @@ impl Watch {
     /// Checks that a process is requested only when the claim and the acceptance are durable, the
     /// order was valid, and the run has not ended.
     pub(super) fn check_spawn(&self, machine: &Machine, order: &SpawnOrder) {
+        self.releases.check_spawn(order.run);
         if self.is_passive {
             return;
         }

@@ -638,7 +638,13 @@ impl World {
             Effect::Reply(id, response) => return self.answered(at, id, response),
             Effect::Send(to, message) => {
                 let to = to.get() as usize - 1;
-                let message = wired(self.machines[at].node.as_ref().expect("it speaks"), message);
+                let node = self.machines[at].node.as_ref().expect("it speaks");
+                if let PeerMessage::Session(message) = &message
+                    && let SessionBody::Order(order) = &message.body
+                {
+                    self.watch.releases.check_order(order, node.state(), self.t);
+                }
+                let message = wired(node, message);
                 self.tell_word((at, to), &message);
                 return self.net.send((at, to), message, self.t);
             }

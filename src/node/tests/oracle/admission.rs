@@ -12,10 +12,11 @@ use crate::tests::launcher::Launchers;
 use crate::tests::turns::{Admission, Turn};
 
 impl Oracle {
-    /// Whether `run` waited for its offset, its place or its lock before this record.
+    /// Whether `run` waited for its offset, its place, its lock or its release before this record.
     pub(super) fn was_queued(&self, run: RunId) -> bool {
         self.turns.is_queued(run)
             || self.slots.was_waiting(run)
+            || self.were_waiting.contains(&run)
             || self.starts.waiting.contains_key(&run)
     }
 
@@ -27,6 +28,24 @@ impl Oracle {
             && !self.starts.waiting.contains_key(&run)
             && !self.turns.is_queued(run)
             && !self.slots.is_waiting(run)
+    }
+
+    /// Checks that only the rerun of a user ends a retry that waits, and only one of its due time.
+    pub(super) fn replace_retries(&mut self, claim: &Claim, wall: Wall) {
+        if claim.trigger != FireTrigger::Rerun {
+            return;
+        }
+        let mut has_replaced = false;
+        for ended in self.state.ended().iter().filter(|it| it.execution.run.is_retry()) {
+            let run = ended.execution.id();
+            assert!(self.were_waiting.contains(&run) && !claim.is_node_catchup(), "{run} is ended");
+            assert_eq!(Some(ended.execution.due_second()), claim.due, "{run} is ended");
+            self.ended.insert(run, ended.ending);
+            has_replaced = true;
+        }
+        if has_replaced {
+            self.settle_turns(claim.job, wall);
+        }
     }
 
     /// When a run that was queued could start.
@@ -89,7 +108,7 @@ impl Oracle {
             self.ended.insert(run, Ending::decided(FinalState::Missed, Reason::Drained, wall));
         }
         let owes = |run| self.owed.contains_key(&run);
-        let waits = |run| self.slots.was_waiting(run);
+        let waits = |run| self.slots.was_waiting(run) || self.were_waiting.contains(&run);
         let mut predecessor_runs = Vec::new();
         if spec.concurrency != Concurrency::Allow && self.state.supports(Feature::Outcomes) {
             for (run, _) in self.state.open_runs().filter(|(_, job)| *job != claim.job) {
@@ -171,19 +190,7 @@ impl Oracle {
             _ => return,
         };
         for id in jobs {
-            let spec = self.state.job(id).map(|job| Spec::from_bytes(&job.spec).unwrap());
-            let newest = |mut run: RunId| {
-                while let Some(&next) = self.retried.get(&run) {
-                    run = next;
-                }
-                let is_over = self.ended.contains_key(&run) && !self.owed.contains_key(&run);
-                (!is_over).then_some(run)
-            };
-            let waits = |run| self.slots.was_waiting(run);
-            for run in self.turns.settle(id, spec.as_ref(), &newest, &waits, wall) {
-                let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
-                self.ended.insert(run, ending);
-            }
+            self.settle_turns(id, wall);
             let job = self.state.job_or_deleted(id);
             let open = job.into_iter().flat_map(Job::open_runs);
             let is_queued = |&run: &RunId| self.state.queue_of(run) == Some(Queue::Job);
@@ -195,6 +202,22 @@ impl Oracle {
                 }
                 _ => 0,
             };
+        }
+    }
+
+    fn settle_turns(&mut self, id: JobId, wall: Wall) {
+        let spec = self.state.job(id).map(|job| Spec::from_bytes(&job.spec).unwrap());
+        let newest = |mut run: RunId| {
+            while let Some(&next) = self.retried.get(&run) {
+                run = next;
+            }
+            let is_over = self.ended.contains_key(&run) && !self.owed.contains_key(&run);
+            (!is_over).then_some(run)
+        };
+        let waits = |run| self.slots.was_waiting(run) || self.were_waiting.contains(&run);
+        for run in self.turns.settle(id, spec.as_ref(), &newest, &waits, wall) {
+            let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
+            self.ended.insert(run, ending);
         }
     }
 }

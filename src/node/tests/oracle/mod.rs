@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::store::{
-    Claim, Ending, Entry, FinalState, FireTrigger, Job, Member, Operation, Original, Reason,
+    Claim, Ending, Entry, FinalState, FireTrigger, Job, Member, Operation, Original, Queue, Reason,
     Record, State, StateChange,
 };
 use bellwether_cron::Schedule;
@@ -77,6 +77,8 @@ pub(super) struct Oracle {
     schedules: BTreeMap<String, Schedule>,
     /// Runs that a user wants to end.
     killed: BTreeSet<RunId>,
+    /// The runs that waited for their release before this record.
+    were_waiting: BTreeSet<RunId>,
     turns: Turns,
     starts: Starts,
     pub(super) slots: Slots,
@@ -111,6 +113,7 @@ impl Oracle {
             decided_before_step: Second(0),
             schedules: BTreeMap::new(),
             killed: BTreeSet::new(),
+            were_waiting: BTreeSet::new(),
             turns: Turns::default(),
             starts: Starts::default(),
             slots: Slots::default(),
@@ -147,6 +150,9 @@ impl Oracle {
             Record::RestoreCommit(_) => self.state.jobs_by_name().cloned().collect(),
             _ => Vec::new(),
         };
+        let open = self.state.open_runs().map(|(run, _)| run);
+        self.were_waiting =
+            open.filter(|&it| self.state.queue_of(it) == Some(Queue::Start)).collect();
         let meant = self.meant(&record);
         if let Record::Operation(Operation::Unpause) = &record {
             let all: Vec<Job> =
@@ -224,6 +230,7 @@ impl Oracle {
                 let mut spec = Spec::from_bytes(&job.spec).unwrap();
                 spec.retries = spec.retries.saturating_sub(self.attempts_before(claim, &spec));
                 self.claimed.insert(index, spec);
+                self.replace_retries(claim, wall);
                 self.fires.insert(index, (job.id, claim.targets.clone()));
                 if claim.trigger == FireTrigger::Rerun && actor == "scheduler" {
                     self.catch_ups.insert(index);
@@ -234,6 +241,7 @@ impl Oracle {
                 self.check_origin(claim, (index, wall));
                 self.begin_fire(claim, (index, wall));
             }
+            (Record::Release(run), _) if self.were_waiting.contains(run) => {}
             (Record::Release(run), _) => self.release(*run, wall),
             (Record::Retry(retry), _) => self.retry(*retry, wall),
             (Record::Skip(skip), Some(job)) => self.skip(skip, &job, wall),
@@ -312,12 +320,14 @@ impl Oracle {
     }
 
     /// Applies a record without any check.
-    pub(super) fn take_unchecked(&mut self, entry: Entry) {
+    pub(super) fn take_unchecked(&mut self, entry: Entry) -> StateChange {
         let index = entry.index;
         let actor = entry.actor.clone();
-        if !matches!(self.state.apply(entry), StateChange::Void(_)) {
+        let change = self.state.apply(entry);
+        if !matches!(change, StateChange::Void(_)) {
             self.effects.entry(actor).or_default().push(index);
         }
+        change
     }
 
     /// The open runs that end, or must end, because of `record`.
@@ -371,6 +381,12 @@ impl Oracle {
                 self.has_removed_node = true;
                 self.failures.node_removed(*node);
                 for &(run, job) in meant {
+                    let is_bound = self.claimed[&run.group].runs_on_each()
+                        || self.state.job(job).is_some_and(|job| job.facts.per_node);
+                    if self.were_waiting.contains(&run) && !is_bound {
+                        assert!(self.state.is_queued(run), "{run} waits for another node");
+                        continue;
+                    }
                     let is_queued = self.was_queued(run);
                     let end = if is_queued { FinalState::Missed } else { FinalState::Lost };
                     self.counts.lost += u64::from(!is_queued);

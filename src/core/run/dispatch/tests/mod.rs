@@ -123,6 +123,7 @@ fn polled(dispatch: &mut Dispatch) -> String {
             DispatchTask::Append(record) => match *record {
                 Record::Finished(finished) => format!("finish {}", finished.ending.end.name()),
                 Record::Retry(retry) => format!("retry on {}", retry.node),
+                Record::Release(_) => "release".into(),
                 other => panic!("{other:?}"),
             },
         });
@@ -423,7 +424,7 @@ fn a_kill_is_repeated_in_each_session_until_the_run_has_ended() {
             .for_each(|last_report| dispatch.report(&state, run, last_report.clone(), at(11)));
         polled(&mut dispatch);
         apply(&mut state, Record::Operation(Operation::Kill(run)), at(12));
-        dispatch.killed(run, at(12));
+        dispatch.killed(&state, run, at(12));
         assert_eq!(polled(&mut dispatch), "kill", "{last_report:?}");
         dispatch.session_ended(run.node, at(13));
         dispatch.session_began(&state, run.node, at(14));
@@ -437,7 +438,7 @@ fn a_kill_is_repeated_in_each_session_until_the_run_has_ended() {
         };
         dispatch.report(&state, run, report, at(17));
         assert_eq!(polled(&mut dispatch), says, "{last_report:?}");
-        dispatch.killed(run, at(18));
+        dispatch.killed(&state, run, at(18));
         assert_eq!(polled(&mut dispatch), "", "its end is on its way");
     }
 }
@@ -450,10 +451,10 @@ fn a_killed_run_that_was_not_ordered_ends_at_once() {
         dispatch.claimed(&state, &Scheduler::default(), job, at(10));
         if delete {
             apply(&mut state, Record::JobDelete { job, kill: true }, at(12));
-            dispatch.job_deleted(&state, job, at(12));
+            dispatch.end_unwanted(&state, job, at(12));
         } else {
             apply(&mut state, Record::Operation(Operation::Kill(run)), at(12));
-            dispatch.killed(run, at(12));
+            dispatch.killed(&state, run, at(12));
         }
         assert_eq!(polled(&mut dispatch), "finish skipped", "deleted: {delete}");
         dispatch.session_began(&state, run.node, at(13));
@@ -524,7 +525,12 @@ fn a_node_gets_no_order_that_its_version_cannot_read() {
         let manual = false;
         let not_before = at(10).mono;
         let deadline = at(70).mono;
-        dispatch.track(&State::new(), run, Tracked::new(contact, manual, not_before, deadline));
+        dispatch.track(
+            &State::new(),
+            run,
+            Tracked::new(contact, manual, not_before, deadline),
+            at(0),
+        );
         dispatch.order(&state, job, run, launch::claimed_spec(fire).as_ref(), at(10));
         assert_eq!(polled(&mut dispatch), wanted, "{schema}");
     }
@@ -573,7 +579,7 @@ fn a_request_whose_response_nobody_has_read_is_lost() {
         let own = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
         let decided = Ending::decided(own, Reason::Overlap, at(12).wall);
         let ending = Ending { reason: None, exit_code: Some(code), ..decided };
-        dispatch.process_ended(&state, job, run, ending, output.into());
+        dispatch.process_ended(&state, job, Finished { run, ending, tail: output.into() }, at(12));
         assert_eq!(polled(&mut dispatch), format!("finish {}", end.name()), "{code} {output}");
     }
 }

@@ -1,7 +1,11 @@
 //! When a leader orders runs that were queued, and what it does for those that replace others.
 
+use bellwether_base::ident::ClusterId;
+use bellwether_job::callback::Endpoint;
+
 use super::*;
 use crate::store::Inputs;
+use crate::store::Servers;
 
 impl Leader {
     /// Applies a record at this second, and returns the tasks of the leader.
@@ -224,13 +228,20 @@ fn the_lock_timeout_of_a_retry_begins_after_its_delay() {
     assert_eq!(leader.dispatch.queued.next_deadline(), Some(at(550).mono));
 }
 
+fn callback() -> Spec {
+    let schedule = "@at 2026-06-01T00:00:10Z".into();
+    let executor_config = [("url".to_owned(), "http://shop/".to_owned())].into();
+    Spec { executor: Executor::Http, executor_config, schedule, ..spec() }
+}
+
 #[test]
 fn too_many_callbacks_leave_no_room_for_manual_runs_until_one_ends() {
     let mut dispatch = Dispatch::default();
     let run = |group| RunId { group: Index(group as u64), node: NodeId::MIN, attempt: 1 };
+    let endpoint = Endpoint::of(&callback().to_bytes()).unwrap();
     for group in 0..CALLS_MAX {
         assert!(dispatch.has_room_for_manual());
-        dispatch.receivers.add(run(group), "http://shop", Wall(0), Duration::ZERO);
+        dispatch.receivers.add(run(group), &endpoint, Wall(0), Duration::ZERO);
     }
     assert!(!dispatch.has_room_for_manual());
     dispatch.receivers.remove(run(0));
@@ -239,10 +250,7 @@ fn too_many_callbacks_leave_no_room_for_manual_runs_until_one_ends() {
 
 #[test]
 fn a_new_leader_asks_about_many_callbacks_in_steps_and_about_each_once() {
-    let schedule = "@at 2026-06-01T00:00:10Z".into();
-    let executor_config = [("url".to_owned(), "http://shop/".to_owned())].into();
-    let spec = Spec { executor: Executor::Http, executor_config, schedule, ..spec() };
-    let Leader { mut state, job, run, .. } = leader(&spec);
+    let Leader { mut state, job, run, .. } = leader(&callback());
     for _ in 0..inherited::ADOPTED_PER_TURN {
         let claim = Claim {
             job,
@@ -272,4 +280,31 @@ fn a_new_leader_asks_about_many_callbacks_in_steps_and_about_each_once() {
         asked.push(polled(&mut dispatch).matches("ask").count());
     }
     assert_eq!(asked, [0, inherited::ADOPTED_PER_TURN, 1]);
+}
+
+#[test]
+fn a_new_leader_releases_many_waiting_callbacks_in_steps_and_asks_about_none() {
+    let Leader { mut state, job, run, .. } = leader(&callback());
+    apply(&mut state, Record::Config(Servers::of(ClusterId(1), vec![run.node])), at(10));
+    apply(&mut state, end(run, FinalState::Succeeded, 10), at(10));
+    for _ in 0..=inherited::ADOPTED_PER_TURN {
+        let claim = Claim {
+            job,
+            version: job.0,
+            due: None,
+            clock_era: 0,
+            trigger: FireTrigger::Manual,
+            targets: vec![run.node],
+            parent: None,
+            inputs: Inputs::default(),
+        };
+        apply(&mut state, Record::Claim(claim), at(10));
+    }
+    let scheduler = Scheduler::default();
+    let mut dispatch = Dispatch::with_callback_limit(Epoch(2), &state, &scheduler, 0, at(20));
+    dispatch.session_began(&state, run.node, at(20));
+    for count in [inherited::ADOPTED_PER_TURN, 1, 0] {
+        dispatch.adopt_callbacks(&state, &scheduler, at(20));
+        assert_eq!(polled(&mut dispatch), vec!["release"; count].join(" "));
+    }
 }

@@ -6,20 +6,13 @@ use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
 use bellwether_http::Method;
 
-use super::super::fleet::{Fleet, items};
+use super::super::fleet::items;
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
-use super::{DUE, add, calls, cluster, events, messages, schedule};
+use super::{DUE, add, add_many, calls, cluster, events, messages, schedule};
 use crate::tests::receiver::Call;
 
 const LIMIT: usize = 3;
-
-/// Stores `count` callbacks with the names `HOST-000` and so on.
-fn add_many(fleet: &mut Fleet, count: usize, host: &str, query: &str, keys: &Value) {
-    for number in 0..count {
-        add(fleet, &format!("{host}-{number:03}"), host, query, keys);
-    }
-}
 
 fn most_open(calls: &[Call]) -> usize {
     let open_at = |new: &Call| calls.iter().filter(|call| call.is_open_at(new.at_ms)).count();
@@ -73,6 +66,59 @@ fn retries_that_wait_for_their_time_take_no_slot() {
     add(&mut fleet, "good", "shop", "ms=10", &json!({"schedule": schedule(DUE + 5)}));
     fleet.pass_until(1_000 * (DUE + 6));
     assert_eq!(calls(&fleet, "shop/good").len(), 1);
+}
+
+#[test]
+fn a_failed_call_keeps_its_slot_for_a_second() {
+    for (status, least, most) in [(429, 27, 33), (500, 27, 33), (0, 27, 33), (200, 100, 100)] {
+        let mut fleet = cluster(1, 0, LIMIT, 1);
+        let query = format!("ms=10&until=999&status={status}");
+        add_many(&mut fleet, 100, "shop", &query, &json!({"retry_backoff": "5m"}));
+        fleet.pass_until(1_000 * (DUE + 10));
+        let count = calls(&fleet, "shop").len();
+        assert!((least..=most).contains(&count), "{status}: {count} calls in ten seconds");
+    }
+}
+
+#[test]
+fn a_free_slot_goes_to_the_path_that_holds_the_fewest() {
+    let url = |target: &str| json!({"url": format!("http://shop/{target}")});
+    let mut fleet = cluster(1, 0, LIMIT, 1);
+    for number in 0..30 {
+        // The query is no part of the path.
+        let keys = json!({"executor_config": url(&format!("export?ms=5000&id={number}"))});
+        add(&mut fleet, &format!("export-{number}"), "", "", &keys);
+    }
+    for number in 0..2 {
+        let keys = json!({"executor_config": url("login?ms=10"), "schedule": schedule(DUE + 2)});
+        add(&mut fleet, &format!("login-{number}"), "", "", &keys);
+    }
+    fleet.pass_seconds(120);
+    let logins = calls(&fleet, "shop/login");
+    assert_eq!(Vec::from_iter(logins.iter().map(|call| call.at_ms / 1_000)), [DUE + 5; 2]);
+    let exports = calls(&fleet, "shop/export");
+    assert_eq!(exports.len(), 30);
+    // Calls that start together may arrive in any order.
+    let rounds = Vec::from_iter(exports.chunks(LIMIT).map(|round| round.iter().map(|it| it.run)));
+    for pair in rounds.windows(2) {
+        assert!(pair[0].clone().max() < pair[1].clone().min(), "{exports:?}");
+    }
+}
+
+#[test]
+fn only_a_first_attempt_shares_a_connection_and_none_after_a_call_without_a_response() {
+    for (status, keys, later_calls_share) in
+        [(500, json!({}), true), (0, json!({}), false), (500, json!({"retries": 0}), false)]
+    {
+        let mut fleet = cluster(1, 0, 1, 1);
+        let query = format!("ms=500&until={}&status={status}", DUE + 1);
+        add_many(&mut fleet, 10, "shop", &query, &keys);
+        fleet.pass_seconds(120);
+        for call in &calls(&fleet, "shop")[1..] {
+            let wanted = later_calls_share && call.run.attempt == 1;
+            assert_eq!(call.is_shared, wanted, "{status} {keys}: {call:?}");
+        }
+    }
 }
 
 #[test]

@@ -2,7 +2,11 @@
 //! arrive, and by the messages that the operator gets.
 
 mod endings;
+mod histories;
 mod limit;
+mod waiting;
+
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -10,14 +14,28 @@ use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 
 use super::fleet::{Fleet, Message};
+use super::machine::{Machine, NEVER, SECOND};
+use super::plan::Fault;
 use crate::tests::receiver::Call;
 use crate::tests::world::BEGIN;
 
 /// The second at which the callbacks are due.
 const DUE: u64 = 60;
+const FOR_GOOD: u64 = 1_000_000 * SECOND;
 
 /// A cluster with this `max-callbacks`.
 fn cluster(voters: usize, workers: usize, limit: usize, seed: u64) -> Fleet {
+    prepared(voters, workers, limit, seed, &|_| {})
+}
+
+/// The same with other machines.
+fn prepared(
+    voters: usize,
+    workers: usize,
+    limit: usize,
+    seed: u64,
+    prepare: &dyn Fn(&mut [Machine]),
+) -> Fleet {
     let mut fleet = Fleet::new(voters, workers, seed);
     // That oracle takes the exit code of a process for the result of its run.
     fleet.world.watch.is_passive = true;
@@ -26,8 +44,29 @@ fn cluster(voters: usize, workers: usize, limit: usize, seed: u64) -> Fleet {
         // The times of calls from different nodes are compared.
         machine.clock.drift = 0;
     }
+    prepare(&mut fleet.world.machines);
     fleet.pass_seconds(10);
     fleet
+}
+
+/// Makes the machines a server that runs no jobs, two transient workers, and further such workers
+/// that have not started yet.
+fn as_containers(machines: &mut [Machine]) {
+    machines[0].work = false;
+    for machine in &mut machines[1..] {
+        machine.remove_after = Some(Duration::from_secs(120));
+    }
+    for machine in &mut machines[3..] {
+        machine.agent_at = NEVER;
+    }
+}
+
+/// Stops the agent of the machine `at` as a container does: it first waits for its runs.
+fn shut_down(fleet: &mut Fleet, at: usize, span: u64) {
+    if let Some(node) = &mut fleet.world.machines[at].node {
+        node.local.settings.stops_jobs = Some(Duration::from_secs(10));
+    }
+    fleet.world.fault(Fault::Stop(at, span));
 }
 
 fn schedule(second: u64) -> String {
@@ -43,6 +82,13 @@ fn add(fleet: &mut Fleet, name: &str, host: &str, query: &str, keys: &Value) {
     });
     job.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
     fleet.post("/v1/jobs", &job);
+}
+
+/// Stores `count` callbacks with the names `HOST-000` and so on.
+fn add_many(fleet: &mut Fleet, count: usize, host: &str, query: &str, keys: &Value) {
+    for number in 0..count {
+        add(fleet, &format!("{host}-{number:03}"), host, query, keys);
+    }
 }
 
 /// The calls whose target begins with `start`, in the order of their arrival.

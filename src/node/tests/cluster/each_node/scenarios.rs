@@ -438,6 +438,7 @@ fn a_rerun_leaves_out_the_acknowledged_node() {
 #[test]
 fn a_lost_run_is_sent_only_if_no_retry_makes_up_for_it() {
     let lose = "next SSS 5, post /v1/jobs/a/run, cut 2 5";
+    let lose_long = "next SSS 100, post /v1/jobs/a/run, cut 2 5";
     let keys = json!({
         "idempotent": true, "retries": 1, "retry_backoff": "30s", "start_deadline": "10s",
     });
@@ -445,7 +446,9 @@ fn a_lost_run_is_sent_only_if_no_retry_makes_up_for_it() {
         (&*format!("{lose}, wait 90"), ""),
         (&format!("{lose}, wait 5, stop 1 1, wait 90"), ""),
         (&format!("{lose}, wait 10, stop 2, wait 90"), "failure; lost on n2"),
-        (&format!("{lose}, wait 10, cut 2, wait 60, remove 2"), "failure; lost on n2"),
+        // The retry is missed, or else lost with its node.
+        (&format!("{lose}, wait 10, cut 2, wait 60, remove 2"), "failure resolved"),
+        (&format!("{lose_long}, wait 50, cut 2, wait 60, remove 2"), "failure; lost on n2"),
         ("next SFS 5, post /v1/jobs/a/run, cut 2 5, wait 90", "failure; failed on n2"),
     ];
     check(&keys, Some(RetriedLossIsSent), &rows);

@@ -1,0 +1,131 @@
+//! Retries and callbacks wait in [`Queue::Start`] until a `Release` record opens them.
+//!
+//! Suppose the callback `remind` is claimed for web1 while its receiver has no free slot, and web1
+//! dies. The journal has no release of that run, so every later leader knows that web1 has got no
+//! order. It moves the run to web2, and releases it when a slot is free. Had the run been open, it
+//! would have had to wait for web1, and would then have been `lost`.
+//!
+//! The node of a waiting run is thus only a proposal. A kill, a deletion or a rerun ends the run at
+//! once, without asking that node.
+
+use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_base::time::Wall;
+use bellwether_job::Gate;
+use bellwether_job::callback::is_callback;
+
+use super::due_times::{DueTime, Role, roles};
+use super::fires::{Fire, Killed, Queue, Run, RunState};
+use crate::store::record::inputs::Original;
+use crate::store::record::{Claim, Ending, FinalState, Reason};
+use crate::store::{Job, State, StateChange, rules};
+
+impl State {
+    /// The state of `run`, with the definition `spec`, once it has its place and its lock. Only a
+    /// release opens a run in another way.
+    pub(super) fn admitted_state(&self, run: RunId, spec: &[u8]) -> RunState {
+        if is_retry_or_callback(run, spec) && self.supports(Gate::WAITING_RUNS) {
+            RunState::Queued(Queue::Start)
+        } else {
+            RunState::Open
+        }
+    }
+
+    /// Opens `run`, which is in [`Queue::Start`]. This asks no gate, because a joining server closes
+    /// all gates for a moment.
+    pub(super) fn release_waiting(&mut self, id: JobId, run: RunId) -> StateChange {
+        self.save_before(id);
+        let (fire, at) = self.fire_of(id, run);
+        fire.runs[at].state = RunState::Open;
+        self.events.dequeued.push((id, run));
+        StateChange::Released(id, run)
+    }
+
+    /// Whether `run` waits for its release, and may move. It then outlasts its node.
+    pub(crate) fn awaits_any_node(&self, run: RunId) -> bool {
+        self.queue_of(run) == Some(Queue::Start) && self.is_movable(run)
+    }
+
+    /// Why the open `run` must not start any more; `None` if it is still wanted. The first attempt
+    /// of a command outlasts the deletion of its job.
+    #[doc(hidden)]
+    pub fn why_unwanted(&self, run: RunId) -> Option<Reason> {
+        let id = self.open_run(run)?;
+        let fire = self.fire(id, run.group)?;
+        if fire.run(run)?.killed != Killed::No {
+            Some(Reason::Killed)
+        } else if self.job(id).is_none() && is_retry_or_callback(run, &fire.spec) {
+            rules::deletion_cancels_calls().then_some(Reason::JobDeleted)
+        } else {
+            None
+        }
+    }
+
+    /// Skips the waiting retries whose place the rerun `claim` takes.
+    pub(super) fn replace_retries(&mut self, claim: &Claim, index: Index, wall: Wall) {
+        let Some(job) = self.job(claim.job) else { return };
+        let mut retries = Vec::new();
+        for fire in job.fires_repeated_by(claim) {
+            let waiting = fire.runs.iter().filter(|run| run.is_waiting_retry());
+            retries.extend(waiting.map(|run| fire.run_id(run)));
+        }
+        self.end_queued(retries, replaced_retry(wall), index, wall);
+    }
+}
+
+impl Job {
+    /// The open fires of the due time that a user repeats with `claim`.
+    pub(in crate::store) fn fires_repeated_by(&self, claim: &Claim) -> Vec<&Fire> {
+        let mut fires = Vec::new();
+        let Some(repeat) = claim.inputs.repeats().filter(|it| !it.is_node_catchup) else {
+            return fires;
+        };
+        for fire in self.open_fires().filter(|fire| Some(fire.due_second()) == claim.due) {
+            let original = match self.repeat_of(fire.group) {
+                Some(own) => own.original,
+                None => Original::Fire(fire.group),
+            };
+            if original == repeat.original {
+                fires.push(fire);
+            }
+        }
+        fires
+    }
+
+    /// `due` as a rerun at `now` finds it, after it has skipped the waiting retries. `None` if `due`
+    /// has no such retry, or has another run that is not over.
+    #[doc(hidden)]
+    pub fn without_waiting_retries<'a>(&self, due: &DueTime<'a>, now: Wall) -> Option<DueTime<'a>> {
+        if !due.is_open() {
+            return None;
+        }
+        let mut closed = DueTime::new(due.at, due.skip);
+        for runs in due.fires() {
+            let group = runs[0].execution.group;
+            if self.fire(group).is_some_and(|fire| !fire.has_only_waiting_retries()) {
+                return None;
+            }
+            let mut runs = runs.to_vec();
+            for run in runs.iter_mut().filter(|run| run.execution.run.is_open()) {
+                run.execution.run.state = RunState::Ended(replaced_retry(now));
+            }
+            closed.add_fire(roles(runs, Role::Result));
+        }
+        Some(closed)
+    }
+}
+
+impl Fire {
+    /// Whether all that is left of the fire are retries that wait for their release.
+    #[doc(hidden)]
+    pub fn has_only_waiting_retries(&self) -> bool {
+        !self.is_over() && self.unfinished().all(Run::is_waiting_retry)
+    }
+}
+
+fn is_retry_or_callback(run: RunId, spec: &[u8]) -> bool {
+    run.attempt > 1 || is_callback(spec)
+}
+
+fn replaced_retry(at: Wall) -> Ending {
+    Ending::decided(FinalState::Skipped, Reason::Rerun, at)
+}

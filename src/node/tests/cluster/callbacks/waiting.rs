@@ -1,0 +1,300 @@
+//! A callback or a retry that waits belongs to no node.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use bellwether_base::time::Wall;
+use bellwether_core::store::SCHEMA;
+use bellwether_cron::civil::format_utc;
+use bellwether_http::Method;
+
+use super::super::fleet::{Fleet, items, text};
+use super::super::machine::SECOND;
+use super::super::plan::Fault;
+use super::{
+    DUE, FOR_GOOD, add, add_many, as_containers, calls, cluster, events, messages, prepared,
+    schedule, shut_down,
+};
+use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS};
+use crate::tests::world::BEGIN;
+
+fn time(second: u64) -> String {
+    format_utc(Wall(BEGIN + 1_000 * second as i64))
+}
+
+fn runs_in(fleet: &mut Fleet, state: &str) -> usize {
+    items(&fleet.get(&format!("/v1/executions?state={state}"))).len()
+}
+
+#[test]
+fn the_waiting_calls_of_a_leader_that_goes_arrive_within_ten_seconds_of_their_turn() {
+    for (count, is_clean) in [(30, true), (30, false), (5, true), (5, false)] {
+        for seed in 0..3 {
+            let what = format!("{count} calls, clean: {is_clean}, seed {seed}");
+            let mut fleet = cluster(3, 0, 2, seed);
+            add_many(&mut fleet, count, "shop", "ms=2000", &json!({"idempotent": false}));
+            fleet.pass_until(1_000 * (DUE + 1));
+            let leader = fleet.world.leader().unwrap();
+            let open = fleet.world.machines[leader].launcher.calls.len();
+            if is_clean {
+                shut_down(&mut fleet, leader, FOR_GOOD);
+            } else {
+                fleet.world.fault(Fault::Machine(leader, FOR_GOOD));
+            }
+            fleet.pass_seconds(300);
+            let calls = calls(&fleet, "shop");
+            let targets = BTreeSet::from_iter(calls.iter().map(|call| &call.target));
+            assert_eq!((calls.len(), targets.len()), (count, count), "{what}");
+            let longest = calls.windows(2).map(|pair| pair[1].at_ms - pair[0].at_ms).max();
+            assert!(longest < Some(2_000 + 10_000), "{what}: a gap of {longest:?} ms");
+            assert_eq!(runs_in(&mut fleet, "lost"), if is_clean { 0 } else { open }, "{what}");
+        }
+    }
+}
+
+#[test]
+fn new_workers_take_what_waited_for_the_former_ones() {
+    for departure in [Fault::Stop, Fault::Leave, Fault::Machine] {
+        let mut fleet = prepared(1, 4, 2, 1, &as_containers);
+        let keys = json!({"idempotent": false, "catchup": "skip", "retry_backoff": "30s"});
+        add_many(&mut fleet, 5, "down", &format!("ms=10&until={}", DUE + 10), &keys);
+        // Its receiver is busy until the workers are gone.
+        for name in ["slow-1", "slow-2"] {
+            add(&mut fleet, name, "shop", "ms=8000", &keys);
+        }
+        add_many(&mut fleet, 20, "shop", "ms=100", &keys);
+        fleet.pass_until(1_000 * (DUE + 5));
+        for at in [1, 2] {
+            fleet.world.fault(departure(at, FOR_GOOD));
+        }
+        fleet.pass_seconds(2);
+        fleet.world.fault(Fault::Stop(0, 5 * SECOND));
+        // The former workers are removed meanwhile.
+        fleet.pass_seconds(600);
+        let what = format!("{:?}", departure(1, 0));
+        let why = fleet.get("/v1/jobs/down-000/why").to_string();
+        assert!(why.contains("its node was removed, and no other one"), "{what}: {why}");
+        assert_eq!(events(&mut fleet, "down-000"), "late", "{what}");
+        for at in [3, 4] {
+            fleet.world.machines[at].agent_at = fleet.world.t;
+        }
+        fleet.pass_seconds(20);
+        let statuses = Vec::from_iter(calls(&fleet, "down").iter().map(|call| call.status));
+        assert_eq!(statuses, [[500; 5], [200; 5]].concat(), "{what}");
+        assert_eq!(calls(&fleet, "shop/shop").len(), 20, "{what}");
+        assert_eq!(events(&mut fleet, "down-000"), "late recovery", "{what}");
+    }
+}
+
+#[test]
+fn without_a_node_a_call_is_missed_and_never_lost() {
+    for (keys, least, most) in [
+        (json!({"lock_timeout": "10m"}), 600, 630),
+        // Other jobs need the lock, or this node.
+        (json!({"lock_timeout": "10m", "lock": "one"}), 30, 70),
+        (json!({"lock_timeout": "10m", "run_on": "all"}), 30, 70),
+    ] {
+        let mut fleet = prepared(1, 1, 1, 1, &|machines| machines[0].work = false);
+        let mut keys = keys;
+        keys["retry_backoff"] = "20s".into();
+        keys["catchup"] = "skip".into();
+        add(&mut fleet, "a", "shop", "ms=10&until=999", &keys);
+        fleet.pass_until(1_000 * (DUE + 5));
+        fleet.world.fault(Fault::Machine(1, FOR_GOOD));
+        fleet.pass_until(1_000 * (DUE + least));
+        assert_eq!(runs_in(&mut fleet, "claimed"), 1, "{keys}");
+        fleet.pass_until(1_000 * (DUE + most));
+        assert_eq!([runs_in(&mut fleet, "missed"), runs_in(&mut fleet, "lost")], [1, 0], "{keys}");
+    }
+}
+
+#[test]
+fn a_broken_host_gets_no_second_attempt() {
+    for retries in [1, 0] {
+        let mut fleet = cluster(3, 0, 3, 1);
+        add_many(&mut fleet, 15, "shop", "ms=10&broken=2", &json!({"retries": retries}));
+        fleet.pass_seconds(120);
+        let failed = calls(&fleet, "shop").iter().filter(|call| call.status == 500).count();
+        assert!(failed > 0, "the broken host gets calls");
+        let left = items(&fleet.get("/v1/jobs")).to_vec();
+        assert_eq!(left.len(), if retries == 0 { failed } else { 0 });
+        for job in left {
+            fleet.post(&format!("/v1/jobs/{}/rerun", text(&job["name"])), &Value::Null);
+        }
+        fleet.pass_seconds(20);
+        assert_eq!(calls(&fleet, "shop").len(), 15 + failed, "{retries} retries");
+        assert_eq!(fleet.get("/v1/jobs"), json!([]), "{retries} retries");
+    }
+}
+
+#[test]
+fn only_an_idempotent_command_for_any_node_is_retried_and_rerun_elsewhere() {
+    for (keys, moves) in [
+        (json!({"idempotent": true, "run_on": "any"}), true),
+        (json!({"idempotent": false, "run_on": "any"}), false),
+        (json!({"idempotent": true, "run_on": "all", "tags": {"node": "n2"}}), false),
+    ] {
+        let mut fleet = cluster(3, 0, 0, 1);
+        let env = json!({EDITION: "1", FAILS_PERCENT: "100", LASTS_MIN_MS: "9", LASTS_MAX_MS: "9"});
+        let mut job = json!({
+            "name": "a", "schedule": schedule(DUE), "command": "work", "retries": 2, "env": env,
+        });
+        job.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
+        fleet.post("/v1/jobs", &job);
+        fleet.pass_seconds(DUE + 30);
+        fleet.post(&format!("/v1/jobs/a/rerun?at={}", time(DUE)), &Value::Null);
+        fleet.pass_seconds(30);
+        let runs = fleet.get("/v1/jobs/a/executions?_sort=started_at&_order=ASC");
+        let nodes = Vec::from_iter(items(&runs).iter().map(|run| text(&run["node_name"])));
+        assert_eq!(nodes.len(), 6, "{keys}");
+        assert!(nodes.windows(2).all(|pair| (pair[0] != pair[1]) == moves), "{keys}: {nodes:?}");
+        let tried = BTreeSet::from_iter(&nodes[..3]).len();
+        assert_eq!(tried, if moves { 3 } else { 1 }, "{keys}: {nodes:?}");
+    }
+}
+
+#[test]
+fn a_call_that_is_deleted_while_its_worker_is_stopped_is_never_sent() {
+    for schema in [SCHEMA, 12] {
+        let mut fleet = prepared(1, 1, 1, 1, &|machines| {
+            machines[0].work = false;
+            machines[0].schema = schema;
+        });
+        add_many(&mut fleet, 3, "shop", "ms=3000", &json!({}));
+        fleet.pass_until(1_000 * (DUE + 1));
+        fleet.world.fault(Fault::Stop(1, 10 * SECOND));
+        fleet.pass_seconds(5);
+        assert_eq!(fleet.request(Method::Delete, "/v1/jobs/shop-001", &Value::Null).0, 200);
+        fleet.pass_seconds(60);
+        let targets = Vec::from_iter(calls(&fleet, "shop").into_iter().map(|call| call.target));
+        assert_eq!(targets, ["shop/shop-000", "shop/shop-002"], "schema {schema}");
+        assert!(messages(&mut fleet).is_empty(), "schema {schema}");
+    }
+}
+
+#[test]
+fn only_a_deletion_without_kill_reports_the_failure_before_a_waiting_retry() {
+    for (is_ephemeral, query, wanted) in
+        [(false, "", "failure"), (false, "?kill", ""), (true, "", ""), (true, "?kill", "")]
+    {
+        let mut fleet = with_waiting_retry(&json!({"ephemeral": is_ephemeral}));
+        fleet.request(Method::Delete, &format!("/v1/jobs/a{query}"), &Value::Null);
+        fleet.pass_seconds(400);
+        assert_eq!(calls(&fleet, "shop").len(), 1);
+        let events = events(&mut fleet, "a");
+        assert_eq!(events.split(' ').next(), Some(wanted), "{is_ephemeral} {query}: {events}");
+    }
+}
+
+/// A node on which the first attempt of `a` has failed, and the second waits for five minutes.
+fn with_waiting_retry(keys: &Value) -> Fleet {
+    let mut fleet = cluster(1, 0, 1, 1);
+    let mut keys = keys.clone();
+    keys["retry_backoff"] = "5m".into();
+    add(&mut fleet, "a", "shop", "ms=10&until=9999", &keys);
+    fleet.pass_until(1_000 * (DUE + 5));
+    fleet
+}
+
+#[test]
+fn a_rerun_sends_a_waiting_retry_now_with_its_id_and_the_correction() {
+    let rows = [json!({}), json!({"run_on": "all"}), json!({"concurrency": "forbid", "lock": "l"})];
+    for keys in rows {
+        for way in ["job", "at", "retry", "failed run", "callback"] {
+            let what = format!("{keys} by {way}");
+            let mut fleet = with_waiting_retry(&keys);
+            let url = json!({"executor_config": {"url": "http://shop/right?ms=10"}});
+            let (_, job) = fleet.request(Method::Patch, "/v1/jobs/a", &url);
+            let mut warnings = items(&job["warnings"]).to_vec();
+            warnings.retain(|warning| !text(warning).starts_with("lock: "));
+            let [warning] = &warnings[..] else { panic!("{what}: {warnings:?}") };
+            assert!(text(warning).ends_with("with this change: bellwether rerun a"), "{warning}");
+            let since = fleet.get(&format!("/v1/jobs/a/rerun?since={}", time(0)));
+            assert_eq!(since["due_times"], json!([]), "{what}");
+            let id_of = |fleet: &mut Fleet, state: &str| {
+                fleet.get(&format!("/v1/jobs/a/executions?state={state}"))[0]["id"].clone()
+            };
+            let run = match way {
+                "job" => {
+                    fleet.get("/v1/jobs/a/rerun")["undone"]["due_times"][0]["execution_id"].clone()
+                }
+                "retry" => id_of(&mut fleet, "claimed"),
+                _ => id_of(&mut fleet, "failed"),
+            };
+            let path = match way {
+                "at" => format!("/v1/jobs/a/rerun?at={}", time(DUE)),
+                "callback" => "/v1/jobs/a/rerun".to_owned(),
+                _ => format!("/v1/jobs/a/executions/{}/rerun", text(&run)),
+            };
+            fleet.post(&path, &Value::Null);
+            fleet.pass_seconds(600);
+            let [first, second] = &calls(&fleet, "shop")[..] else { panic!("{what}") };
+            assert_eq!((&*second.target, &second.id), ("shop/right", &first.id), "{what}");
+            assert!(second.at_ms < 1_000 * (DUE + 7), "{what}");
+            assert_eq!(fleet.get("/v1/jobs"), json!([]), "{what}");
+            assert_eq!(events(&mut fleet, "a"), "", "{what}");
+        }
+    }
+}
+
+#[test]
+fn a_rerun_in_the_place_of_a_retry_has_fresh_retries_and_reports_their_failure() {
+    let mut fleet = with_waiting_retry(&json!({"retries": 1}));
+    for _ in 0..2 {
+        fleet.post("/v1/jobs/a/rerun", &Value::Null);
+        fleet.pass_seconds(5);
+    }
+    assert_eq!(events(&mut fleet, "a"), "");
+    let replaced = &fleet.get("/v1/jobs/a/executions?state=skipped")[0];
+    assert!(text(&replaced["reason"]).ends_with("a rerun has taken its place"), "{replaced}");
+    fleet.pass_seconds(400);
+    let calls = calls(&fleet, "shop");
+    assert_eq!(Vec::from_iter(calls.iter().map(|call| call.run.attempt)), [1, 1, 1, 2]);
+    assert!(calls.iter().all(|call| call.id == calls[0].id), "{calls:?}");
+    assert_eq!(events(&mut fleet, "a"), "late failure");
+}
+
+#[test]
+fn no_retry_of_a_callback_starts_after_its_expiry() {
+    let expires = DUE + 20;
+    for (what, backoff, blocker_ms, restarts) in
+        [("backoff", "40s", 10, false), ("slot", "5s", 40_000, false), ("restart", "40s", 10, true)]
+    {
+        let mut fleet = cluster(1, 0, 1, 1);
+        let keys = json!({"expires_at": time(expires), "retry_backoff": backoff});
+        add(&mut fleet, "a", "shop", &format!("ms=10&until={}", DUE + 1), &keys);
+        let keys = json!({"schedule": schedule(DUE + 2), "timeout": "1m"});
+        add(&mut fleet, "blocker", "shop", &format!("ms={blocker_ms}"), &keys);
+        // A first attempt waits for its slot, however long that takes.
+        let keys = json!({"schedule": schedule(DUE + 3), "expires_at": time(DUE + 3)});
+        add(&mut fleet, "first", "shop", "ms=10", &keys);
+        fleet.pass_until(1_000 * (DUE + 10));
+        if restarts {
+            fleet.world.fault(Fault::Agent(0, SECOND));
+        }
+        fleet.pass_until(1_000 * (expires + 1));
+        let missed = &fleet.get("/v1/jobs/a/executions?state=missed")[0];
+        assert!(text(&missed["reason"]).ends_with("its expires_at had passed"), "{what}: {missed}");
+        fleet.pass_seconds(60);
+        assert_eq!([calls(&fleet, "shop/a").len(), calls(&fleet, "shop/first").len()], [1, 1]);
+        assert_eq!(events(&mut fleet, "a"), "failure", "{what}");
+    }
+}
+
+#[test]
+fn reruns_and_recurring_jobs_are_retried_after_the_expiry() {
+    let query = format!("ms=10&until={}", DUE + 60);
+    let mut fleet = cluster(1, 0, 1, 1);
+    let mut keys = json!({"expires_at": time(DUE + 1), "retry_backoff": "40s"});
+    add(&mut fleet, "a", "shop", &query, &keys);
+    keys["schedule"] = "0 1 0 * * *".into();
+    add(&mut fleet, "recurring", "shop", &query, &keys);
+    fleet.pass_until(1_000 * (DUE + 30));
+    fleet.post("/v1/jobs/a/rerun", &Value::Null);
+    fleet.pass_seconds(200);
+    for target in ["shop/a", "shop/recurring"] {
+        let statuses = Vec::from_iter(calls(&fleet, target).iter().map(|call| call.status));
+        assert_eq!(statuses, [500, 500, 200], "{target}");
+    }
+}
