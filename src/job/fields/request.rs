@@ -338,12 +338,13 @@ pub fn can_share_process(spec: &Spec) -> bool {
         && http::get(spec, "tlsCertificateFile").is_empty()
 }
 
-/// Whether the job accepts a used connection, and would retry each failure that this can cause.
+/// Whether the job accepts a used connection, and would retry each response that this can cause.
 #[doc(hidden)]
 pub fn can_share_connection(spec: &Spec) -> bool {
-    let final_statuses = http::statuses(spec, FINAL_CODE).unwrap_or_default();
+    let mut unretried = http::statuses(spec, FINAL_CODE).unwrap_or_default();
+    unretried.extend(http::expected_status(spec).unwrap_or_default());
     !has_header(spec, "connection")
-        && !final_statuses.iter().any(|status| STALE_STATUSES.contains(status))
+        && !unretried.iter().any(|status| STALE_STATUSES.contains(status))
 }
 
 /// Whether the job sets the header `name`, which is in lower case.
@@ -392,6 +393,21 @@ fn unescaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_call_shares_no_connection_if_a_status_that_this_causes_would_end_it() {
+        for (key, value, can_share) in [
+            ("finalCode", "410", true),
+            ("finalCode", "410,400", false),
+            ("expectCode", "200,404", true),
+            ("expectCode", "200,400", false),
+            ("headers", r#"["Connection: close"]"#, false),
+        ] {
+            let executor_config = [(key.to_owned(), value.to_owned())].into();
+            let spec = Spec { executor_config, ..Spec::default() };
+            assert_eq!(can_share_connection(&spec), can_share, "{key} {value}");
+        }
+    }
 
     fn put() -> HttpRequest {
         let options = [
