@@ -75,3 +75,31 @@ fn a_call_waits_for_retry_after_and_ends_at_a_final_status() {
     let times = Vec::from_iter(arrivals.try_iter());
     assert!(times.len() == 2 && times[1] - times[0] >= Duration::from_secs(2), "{times:?}");
 }
+
+#[test]
+fn no_waiting_call_is_sent_while_a_command_deletes_and_kills_them_all() {
+    let receiver = Receiver::start(|_, _| Response::Hold(Vec::new()));
+    let agent = Agent::builder().flag("--max-callbacks", "2").start();
+    for number in 10..30 {
+        let mut job = callback(&receiver.url(), Timestamp::now());
+        job["name"] = format!("a{number}").into();
+        job["metadata"] = json!({"campaign": "x"});
+        job["timeout"] = "5m".into();
+        agent.post("/v1/jobs", job).expect(201);
+    }
+    let mut requests = Vec::new();
+    wait_until(DEADLINE, "two calls are open, and the others wait", || {
+        requests.extend(receiver.take());
+        let count = |state| {
+            let runs = agent.get(&format!("/v1/executions?state={state}")).json();
+            runs.as_array().map_or(0, Vec::len)
+        };
+        (requests.len() == 2 && count("running") == 2 && count("queued") == 18).then_some(())
+    });
+    let (code, said) = command(&agent, "job delete campaign=x --kill");
+    assert!(code == Some(0) && said.ends_with("a10 was deleted\na11 was deleted\n"), "{said}");
+    wait_until(DEADLINE, "no run is open", || {
+        (agent.get("/v1/busy").json() == json!([])).then_some(())
+    });
+    assert_eq!(receiver.take(), [""; 0]);
+}

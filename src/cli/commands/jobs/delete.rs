@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
+use bellwether_api::types::Job;
+use bellwether_base::sort::StableSort;
 
 use crate::client::failure::Failure;
 use crate::client::{Request, job_path};
 use crate::commands::common::selection::{self, JobsOfUser, Selected};
 use crate::context::{Context, named_jobs};
+use crate::format::table::each;
 
 pub(crate) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let Some(JobsOfUser { existing, deleted, query }) = selection::all_of_user(cx)? else {
@@ -37,7 +40,7 @@ pub(crate) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// `what` is for the question at a terminal, if it is more than the jobs.
 fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Result<(), Failure> {
     let request = |name: &str| Request::change("DELETE", &cx.with_options(&job_path(name)));
-    let names = deletion_order(jobs).map_err(|(parent, why)| {
+    let mut names = deletion_order(jobs, &BTreeSet::new()).map_err(|(parent, why)| {
         // Deleting its child jobs would not help if a file defines the job.
         match cx.client.preview(request(parent)) {
             Err(failure) if failure.is(ErrorCode::Conflict) => failure.about(parent),
@@ -48,6 +51,10 @@ fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Resul
     let is_named = names.len() == 1 && cx.line.args.contains(&names[0]);
     if !is_named && cx.must_confirm() {
         cx.confirm_deletion(what.unwrap_or(&named_jobs(&names)))?;
+    }
+    if cx.line.has("kill") && names.len() > 1 {
+        // A kill frees a slot or a lock, which would start a run that is about to be deleted.
+        names = deletion_order(jobs, &running_jobs(cx)?).unwrap_or(names);
     }
     for name in &names {
         match cx.client.send(request(name).with_effect()) {
@@ -61,11 +68,24 @@ fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Resul
     Ok(())
 }
 
-/// The names of `jobs`, each after those of its child jobs.
+fn running_jobs(cx: &Context<'_>) -> Result<BTreeSet<String>, Failure> {
+    let mut names = BTreeSet::new();
+    each(cx.client.open("/v1/jobs?state=running&fields=name")?, &mut |job: Job| {
+        names.insert(job.name.to_string());
+        Ok(())
+    })?;
+    Ok(names)
+}
+
+/// The names of `jobs`, each after those of its child jobs. The `last` ones come as late as that
+/// allows.
 ///
 /// # Errors
 /// A job with a child job that is not among them, and the message.
-fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, (&str, String)> {
+fn deletion_order<'a>(
+    jobs: &'a [Selected],
+    last: &BTreeSet<String>,
+) -> Result<Vec<String>, (&'a str, String)> {
     let mut unvisited: BTreeMap<_, _> = jobs.iter().map(|job| (&job.name, job)).collect();
     for Selected { name, children } in jobs {
         let kept = children.iter().filter(|child| !unvisited.contains_key(child));
@@ -78,6 +98,7 @@ fn deletion_order(jobs: &[Selected]) -> Result<Vec<String>, (&str, String)> {
     }
     // Depth first without recursion, because a chain may be long.
     let mut stack: Vec<_> = jobs.iter().rev().map(|job| (&job.name, false)).collect();
+    stack.stable_sort_by_key(|(name, _)| !last.contains(*name));
     let mut order = Vec::new();
     while let Some((name, is_expanded)) = stack.pop() {
         if is_expanded {
@@ -96,19 +117,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn child_jobs_are_deleted_before_their_parents() {
+    fn child_jobs_are_deleted_before_their_parents_and_running_jobs_last() {
         for (jobs, wanted) in [
             ("b a", Some("b a")),
             ("a>b b", Some("b a")),
             ("b>c x a>b>d c d", Some("c b x d a")),
             ("a>b>c b", None),
+            ("a running-1 b running-2 c", Some("a b c running-1 running-2")),
+            ("running>b a b", Some("a b running")),
+            ("a>running running b", Some("running a b")),
         ] {
             let job = |text: &str| {
                 let mut names = text.split('>').map(str::to_owned);
                 Selected { name: names.next().unwrap(), children: names.collect() }
             };
             let selected: Vec<Selected> = jobs.split(' ').map(job).collect();
-            let order = deletion_order(&selected);
+            let names = selected.iter().map(|job| job.name.clone());
+            let running = names.filter(|name| name.starts_with("running")).collect();
+            let order = deletion_order(&selected, &running);
             assert_eq!(order.ok().map(|names| names.join(" ")).as_deref(), wanted, "{jobs}");
         }
     }
