@@ -1,6 +1,6 @@
 // The actions on jobs and on runs. A button is absent if the caller lacks the right.
 
-import { get, getOptional, path } from "../base/api.js";
+import { get, getOptional, now, path } from "../base/api.js";
 import { checkbox, h, input, select } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
 import { isOpen, mark } from "../base/states.js";
@@ -224,6 +224,21 @@ export const rerunOfRun = (job, id) => ({
     then: (response) => openStartedRun(job.name, response),
   }],
 });
+
+/**
+ * Starts a retry that waits for its backoff now.
+ * @param {object} run
+ * @param {object} [job]
+ * @returns {Element | false}
+ */
+export function retryButton(run, job = { name: run.job_name }) {
+  const waits = run.state === "claimed" && run.attempt > 1 && moment(run.started_at) > now();
+  return waits && may("run", job) && button({
+    ...rerunOfRun(job, run.id),
+    verb: "Retry now",
+    text: `A rerun takes the place of the retry ${run.id}, with the job's present definition.`,
+  });
+}
 
 /**
  * Kills a run that is open.

@@ -1,6 +1,6 @@
 // A table of runs, and the words for one run.
 
-import { forgetButton, killButton } from "../actions/jobs.js";
+import { forgetButton, killButton, retryButton } from "../actions/jobs.js";
 import { now, path, query } from "../base/api.js";
 import { h, srOnly, table } from "../base/dom.js";
 import { FAILED_STATES, isOpen, mark } from "../base/states.js";
@@ -45,9 +45,11 @@ export const runTable = (runs, job) => table(
     run.node_name && splitName(h("span.whole", run.node_name)),
     h("span.whole", run.trigger, run.attempt > 1 && [" ", h("small", `attempt ${run.attempt}`)]),
     reasonOf(run) && h("div.reason", clipped(briefCause(reasonOf(run), run))),
-    run.node_name ? isOpen(run) && h("div.tools", killButton(run, job), forgetButton(run, job))
-      : explainLink(run),
+    run.node_name ? isOpen(run) && openRunTools(run, job) : explainLink(run),
   ]));
+
+const openRunTools = (run, job) =>
+  h("div.tools", retryButton(run, job), killButton(run, job), forgetButton(run, job));
 
 const dueTime = ({ scheduled_for: at }) => (moment(at) % MINUTE ? exactTime(at) : short(at));
 

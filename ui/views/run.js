@@ -1,7 +1,7 @@
 // One run: how it ended, what it executed, its other attempts and nodes, and its output. Alerts
 // link to it, so it also has the present state of the job if the run has not succeeded.
 
-import { forgetButton, killButton, rerunButton } from "../actions/jobs.js";
+import { forgetButton, killButton, rerunButton, retryButton } from "../actions/jobs.js";
 import { get, getOptional, getRuns, path } from "../base/api.js";
 import { card, facts, h, lasting } from "../base/dom.js";
 import { banner, isOpen, isProblem, mark } from "../base/states.js";
@@ -56,6 +56,7 @@ export function runView(name, id) {
     },
     tools: ({ run, history, job }) => run && [
       job && canRerun(run) && ownRerunButton(job, run),
+      job && retryButton(run, job),
       killButton(run, job ?? undefined),
       forgetButton(run, job ?? undefined),
       job && !run.node_name && explainLink(run),

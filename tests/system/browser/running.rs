@@ -48,6 +48,22 @@ fn a_job_is_running_before_it_has_any_result() {
 }
 
 #[test]
+fn a_retry_that_waits_can_be_started_now() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let mended = agent.home().join("mended");
+    let command = format!("test -e {}", mended.display());
+    add_job(&agent, "again", json!({"command": command, "retries": 1, "retry_backoff": "5m"}));
+    agent.post("/v1/jobs/again/run", "").expect(200);
+    let tab = open(&browser, &agent, "#/jobs/again");
+    tab.sees("Retry now");
+    std::fs::write(mended, "").expect("room");
+    tab.click("main", "Retry now");
+    tab.sees("Succeeded.");
+    assert_eq!(agent.get("/v1/busy").json(), json!([]));
+}
+
+#[test]
 fn the_timeline_has_a_lane_for_each_job_and_folds_when_there_are_many() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
