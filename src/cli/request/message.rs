@@ -1,7 +1,7 @@
 //! Writes the request that curl would send for the same options.
 
 use bellwether_base::text::to_base64;
-use bellwether_job::fields::http::header_name;
+use bellwether_job::fields::http::is_header;
 use bellwether_job::fields::request::HttpRequest;
 
 use super::failure::{Code, Failure};
@@ -40,8 +40,7 @@ pub(super) fn write(request: &HttpRequest, target: &Target) -> Result<String, Fa
     if let Some(name) = request.names().find(|it| !it.starts_with('#') && !OPTIONS.contains(it)) {
         return Err(Failure::new(Code::NotBuiltIn, format!("the option {name} needs curl")));
     }
-    let own =
-        |name: &str| request.headers().find(|line| header_name(line).eq_ignore_ascii_case(name));
+    let own = |name: &str| request.headers().find(|line| is_header(line, name));
     if own("Transfer-Encoding").is_some() {
         return Err(Failure::new(Code::NotBuiltIn, "the header Transfer-Encoding needs curl"));
     }
@@ -69,7 +68,7 @@ pub(super) fn write(request: &HttpRequest, target: &Target) -> Result<String, Fa
             lines.push(format!("{name}: {value}"));
         }
     }
-    lines.extend(request.headers().filter(|line| header_name(line) != "host").filter_map(field));
+    lines.extend(request.headers().filter(|line| !is_header(line, "Host")).filter_map(field));
     if let Some(body) = body {
         lines.push(format!("Content-Length: {}", body.len()));
     }

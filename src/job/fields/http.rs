@@ -169,7 +169,7 @@ pub(crate) fn request(spec: &Spec) -> Result<Vec<CurlOption>, DefinitionError> {
         options.extend([("location", None), ("max-redirs", Some(REDIRECTIONS_MAX.to_string()))]);
     }
     let headers = headers(get(spec, HEADERS))?;
-    let has = |name: &str| headers.iter().any(|line| header_name(line) == name);
+    let has = |name: &str| headers.iter().any(|line| is_header(line, name));
     // Like Go, leave the encoding alone if the job cares about it.
     if method != "HEAD" && !has("accept-encoding") && !has("range") {
         options.extend([("compressed", None), ("header", Some("Accept-Encoding: gzip".into()))]);
@@ -231,7 +231,17 @@ pub fn header(line: &str) -> Option<String> {
 /// The name of a header in lower case. The `line` may be `Name;`, as curl wants an empty one.
 #[doc(hidden)]
 pub fn header_name(line: &str) -> String {
-    line.split([':', ';']).next().unwrap_or_default().to_ascii_lowercase()
+    written_name(line).to_ascii_lowercase()
+}
+
+/// Whether `line` is the header `name`, in any case.
+#[doc(hidden)]
+pub fn is_header(line: &str, name: &str) -> bool {
+    written_name(line).eq_ignore_ascii_case(name)
+}
+
+fn written_name(line: &str) -> &str {
+    line.split([':', ';']).next().unwrap_or_default()
 }
 
 /// The options that say what to do with the response.

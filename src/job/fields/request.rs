@@ -11,6 +11,7 @@ use bellwether_base::exec::STRICT_REQUEST;
 use super::config::{FINAL_CODE, HEADERS};
 use super::http::{
     self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header, header_name,
+    is_header,
 };
 use super::limits::Limits;
 use super::secrets::Secrets;
@@ -118,7 +119,7 @@ impl HttpRequest {
     /// Replaces the header `name`, in lower case, by one that no other server gets.
     #[doc(hidden)]
     pub fn set_secret_header(&mut self, name: &str, value: &str) {
-        self.remove_headers(|line| header_name(line) == name);
+        self.remove_headers(|line| is_header(line, name));
         self.secret_headers.push(format!("{name}: {value}"));
     }
 
@@ -131,7 +132,7 @@ impl HttpRequest {
             "connection: close" | "connection: keep-alive" => true,
             // Some servers demand this, and the clients compute only the length of a body.
             "content-length: 0" => has_body,
-            _ => header_name(line) == "content-length",
+            _ => is_header(line, "content-length"),
         });
         if !is_kept {
             self.options.push(("header".into(), Some("Connection: close".into())));
@@ -351,7 +352,7 @@ pub fn can_share_connection(spec: &Spec) -> bool {
 pub(crate) fn has_header(spec: &Spec, name: &str) -> bool {
     let plain = http::headers(http::get(spec, HEADERS)).unwrap_or_default();
     let secret = spec.secrets.headers().map(|(.., start)| start);
-    plain.into_iter().chain(secret).any(|line| header_name(&line) == name)
+    plain.into_iter().chain(secret).any(|line| is_header(&line, name))
 }
 
 /// The options that [`HttpRequest::add_secrets`] replaces by headers; empty if there are none.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::text::{escape_control, shortened};
-use bellwether_job::fields::http::header_name;
+use bellwether_job::fields::http::is_header;
 
 use super::escaping::{BodyType, SLOT, TemplateFlaw, TemplateValue};
 
@@ -113,7 +113,7 @@ impl Template {
 
 /// The value of the header `Content-Type` among `headers`, which are as curl wants them.
 pub(crate) fn content_type(headers: &[String]) -> Option<&str> {
-    let line = headers.iter().find(|line| header_name(line) == "content-type")?;
+    let line = headers.iter().find(|line| is_header(line, "content-type"))?;
     Some(line.split_once(':').map_or("", |(_, value)| value.trim()))
 }
 
