@@ -44,7 +44,9 @@
 //! - A request needs its rights until its change is in the journal.
 //! - The state depends only on the journal: `apply` sees the record and the state, but not the
 //!   clock, a time zone or a setting. Of a schedule, it reads only the time of `@at` or `@after`.
-//! - An effect that depends on a write leaves the node only after that write is on disk.
+//! - An effect that depends on a write leaves the node only after that write is on disk. The report
+//!   of a run's end depends on none, but the launcher keeps that end until it is in the runs log.
+//! - The first reported end that is committed stays, whatever its node reports after a crash.
 //! - A single node is a cluster with one voter. No code asks how many voters there are.
 //! - Tests can break each rule that the safety of a cluster depends on ([`fault`]). A simulated
 //!   cluster must then fail.

@@ -172,6 +172,8 @@ pub enum InjectedFault {
     RerunOutlivesRelease,
     /// A callback is ordered without asking whether its job still exists.
     DeletedCallIsOrdered,
+    /// The launcher forgets the end of a run before that is on the disk of its node.
+    EndAckedBeforeFsync,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

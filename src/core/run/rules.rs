@@ -112,6 +112,11 @@ pub(super) fn acceptance_is_durable_first() -> bool {
     !is_injected(InjectedFault::AcceptedNotFsynced)
 }
 
+/// Whether the launcher keeps the end of a run until the worker has it on disk.
+pub(super) fn launcher_keeps_end() -> bool {
+    !is_injected(InjectedFault::EndAckedBeforeFsync)
+}
+
 /// Whether a run that may have had a process is never started again.
 pub(super) fn lost_run_stays_lost() -> bool {
     !is_injected(InjectedFault::LostIsRetried)

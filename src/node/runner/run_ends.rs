@@ -4,6 +4,9 @@
 //! runs log does not keep them. After a restart, a server looks them up in its state, and other
 //! nodes leave them out. These then cannot tell which exit code is a success. Nor can they ever
 //! judge the response to an HTTP job.
+//!
+//! A power failure can lose an end that the leader already has. So a node does not call a run from
+//! before its restart lost, unless it knows the whole journal. The leader logs a real loss.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +30,8 @@ use crate::replication::Replica;
 
 /// Most characters of the last line of output in a log line.
 pub(crate) const LAST_LINE_MAX_CHARS: usize = 200;
+const UNKNOWN_RESULT: &str =
+    "this node has restarted and does not know the result; see the history of the job";
 
 /// What the log needs to know about the runs that the worker holds, which limits their number.
 #[derive(Debug, Default)]
@@ -86,6 +91,13 @@ pub(super) struct Background<'a> {
 impl Background<'_> {
     fn awaits_state(self) -> bool {
         self.local.settings.server && !self.replica.has_commit()
+    }
+
+    /// Whether the journal certainly has no reported end of `run`. Only the leader can know that.
+    fn lacks_end(self, run: RunId) -> bool {
+        let state = self.replica.state();
+        self.replica.elected() == Some(state.epoch())
+            && state.open_run(run).or(state.lost_run(run)).is_some()
     }
 
     /// The labels of a run that started before this node did. The default user of that time is not
@@ -169,7 +181,16 @@ impl RunEndLog {
         effects: &mut Effects,
     ) {
         let labels = self.runs.remove(&run);
+        let is_from_before = labels.is_none();
         let mut labels = labels.unwrap_or_else(|| background.stored_labels(run, tail));
+        let node = &background.local.settings.name;
+        if is_from_before && ending.end == FinalState::Lost && !background.lacks_end(run) {
+            let mut line = end_line(&labels, node, ending, None);
+            line.level = Level::Warn;
+            line.fields.push(("reason", UNKNOWN_RESULT.to_owned()));
+            effects.push(Effect::LogRunEnd(line));
+            return;
+        }
         let state = background.replica.state();
         let job = state.open_run(run).and_then(|job| state.job_or_deleted(job));
         let fire = job.and_then(|job| state.fire(job.id, run.group));
@@ -184,7 +205,7 @@ impl RunEndLog {
         });
         // Without the job, the line of the leader still has something to add.
         labels.logged = job.and(judged).map(|(ending, _)| ending.end);
-        let line = end_line(&labels, &background.local.settings.name, ending, outcome);
+        let line = end_line(&labels, node, ending, outcome);
         effects.push(Effect::LogRunEnd(line));
         self.runs.insert(run, labels);
     }

@@ -112,6 +112,7 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::RerunOutlivesRelease
         | InjectedFault::DeletedCallIsOrdered
         | InjectedFault::RemedyIsUnchecked
+        | InjectedFault::EndAckedBeforeFsync
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

@@ -1,10 +1,14 @@
 //! The state machine of a run on the node that was ordered to start it. It defines a transition for
 //! each phase and event.
 //!
-//! All transitions follow three rules. A process is requested only after `Accepted` is on disk. An
-//! end is reported only after `Exited` is on disk, unless the disk is full. If the result of a run
-//! can't be known, the run is `lost`; the result is never guessed. There are no catch-all patterns,
-//! so each new phase or event must be handled explicitly.
+//! All transitions follow three rules. A process is requested only after `Accepted` is on disk. The
+//! launcher may forget an end only after `Exited` is on disk. If the result of a run can't be
+//! known, the run is `lost`; the result is never guessed. There are no catch-all patterns, so each
+//! new phase or event must be handled explicitly.
+//!
+//! The leader gets an end at once, while `Exited` is being written. If a crash loses that record,
+//! `Accepted` still prevents a second start, and the launcher repeats the end. If the launcher is
+//! gone too, the node reports the run as `lost`. A leader that has the real end ignores that.
 
 use bellwether_base::exec::order::{
     AbnormalEnd, EndCause, Exit, ExitStatus, LauncherCommand, ListedRun, OrphanEnd, Process,
@@ -33,7 +37,7 @@ pub enum RunPhase {
     Running(Instance, Process, Wall),
     /// The launcher of the process is gone. The last value says whether this node ends the process.
     Orphaned(Process, Wall, EndCause),
-    /// `Exited` is being written.
+    /// `Exited` is being written. The end is already reported.
     Ending(Ending, Vec<u8>),
     /// `Exited` is on disk. The run is kept until the leader has settled it.
     Ended(Ending, Vec<u8>),
@@ -97,11 +101,9 @@ impl RunPhase {
             Self::Running(_, _, started) | Self::Orphaned(_, started, _) => {
                 RunReport::Running(*started)
             }
-            // The leader may forget an end that was reported, so it must be on disk by then. One
-            // that has taken no time may have had no process.
-            Self::Ending(ending, _) if ending.started == ending.finished => RunReport::Starting,
-            Self::Ending(ending, _) => RunReport::Running(ending.started),
-            Self::Ended(ending, tail) => RunReport::Ended(*ending, tail.clone()),
+            Self::Ending(ending, tail) | Self::Ended(ending, tail) => {
+                RunReport::Ended(*ending, tail.clone())
+            }
         }
     }
 }
@@ -119,11 +121,10 @@ pub fn step(run: RunId, phase: RunPhase, event: RunEvent, now: Wall) -> Transiti
             orphaned(run, process, started, cause, event, now)
         }
         RunPhase::Ending(ending, tail) => match event {
-            RunEvent::Durable(_) => {
-                let report = RunReport::Ended(ending, tail.clone());
-                let tasks = vec![ack(run), WorkerTask::Report(run, report)];
-                (Some(RunPhase::Ended(ending, tail)), tasks)
-            }
+            // After an earlier acknowledgement, a restarted agent could find the run neither ended
+            // in its log nor in the launcher, and would take it for one that never started.
+            RunEvent::Durable(_) => (Some(RunPhase::Ended(ending, tail)), vec![ack(run)]),
+            // The worker repeats `Settled` when the record is on disk.
             RunEvent::Unlisted(_)
             | RunEvent::Listed(_)
             | RunEvent::Refused
@@ -310,7 +311,12 @@ fn request_process(run: RunId, mut order: Box<SpawnOrder>, launcher: Launcher) -
 
 fn end(run: RunId, ending: Ending, tail: Vec<u8>) -> Transition {
     let record = RunsRecord::Exited { run, ending, tail: tail.clone() };
-    (Some(RunPhase::Ending(ending, tail)), vec![WorkerTask::Append(record)])
+    let report = RunReport::Ended(ending, tail.clone());
+    let mut tasks = vec![WorkerTask::Append(record), WorkerTask::Report(run, report)];
+    if !rules::launcher_keeps_end() {
+        tasks.push(ack(run));
+    }
+    (Some(RunPhase::Ending(ending, tail)), tasks)
 }
 
 /// The transition of a run that did not end as it should.

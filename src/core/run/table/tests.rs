@@ -180,37 +180,37 @@ const CELLS: [(&str, &str, &str); 49] = [
     // Only the launcher that was asked knows whether it has started the process.
     ("asked", "lacking", "forgotten +Forgotten tell-never"),
     ("asked", "lacking late", "forgotten +Forgotten tell-never"),
-    ("asked", "lacking B", "ending lost +Exited"),
+    ("asked", "lacking B", "ending lost +Exited tell"),
     ("asked", "running", "running +Spawned tell"),
-    ("asked", "exit 0", "ending succeeded +Exited"),
-    ("asked", "exit 3", "ending failed +Exited"),
-    ("asked", "failed", "ending failed +Exited"),
+    ("asked", "exit 0", "ending succeeded +Exited tell"),
+    ("asked", "exit 3", "ending failed +Exited tell"),
+    ("asked", "failed", "ending failed +Exited tell"),
     ("asked", "refused", "forgotten +Forgotten tell-never"),
-    ("running", "lacking", "ending lost +Exited"),
-    ("running", "lacking late", "ending lost +Exited"),
+    ("running", "lacking", "ending lost +Exited tell"),
+    ("running", "lacking late", "ending lost +Exited tell"),
     ("running", "lacking B", "orphaned watch"),
-    ("running", "exit 0", "ending succeeded +Exited"),
-    ("running", "exit 3", "ending failed +Exited"),
-    ("running", "failed", "ending lost +Exited"),
-    ("orphaned", "gone", "ending lost +Exited"),
-    ("orphaned", "gone 0", "ending succeeded +Exited"),
-    ("orphaned", "gone 3", "ending failed +Exited"),
-    ("orphaned", "gone 15", "ending failed +Exited"),
+    ("running", "exit 0", "ending succeeded +Exited tell"),
+    ("running", "exit 3", "ending failed +Exited tell"),
+    ("running", "failed", "ending lost +Exited tell"),
+    ("orphaned", "gone", "ending lost +Exited tell"),
+    ("orphaned", "gone 0", "ending succeeded +Exited tell"),
+    ("orphaned", "gone 3", "ending failed +Exited tell"),
+    ("orphaned", "gone 15", "ending failed +Exited tell"),
     ("orphaned", "killed", "orphaned end"),
     ("orphaned", "late", "orphaned end"),
     // The first reason to end it counts.
-    ("ended late", "gone", "ending lost +Exited"),
-    ("ended late", "gone 0", "ending timed_out +Exited"),
-    ("ended late", "gone 3", "ending timed_out +Exited"),
-    ("ended late", "gone 15", "ending timed_out +Exited"),
+    ("ended late", "gone", "ending lost +Exited tell"),
+    ("ended late", "gone 0", "ending timed_out +Exited tell"),
+    ("ended late", "gone 3", "ending timed_out +Exited tell"),
+    ("ended late", "gone 15", "ending timed_out +Exited tell"),
     ("ended late", "killed", "- end"),
     ("ended late", "late", "- end"),
     // The launcher may forget a run when its end is on disk; this node may do so when the end is
     // committed.
-    ("ending", "durable", "ended ack tell"),
-    ("ending", "durable B", "ended ack tell"),
-    ("ending", "durable none", "ended ack tell"),
-    ("ending", "durable late", "ended ack tell"),
+    ("ending", "durable", "ended ack"),
+    ("ending", "durable B", "ended ack"),
+    ("ending", "durable none", "ended ack"),
+    ("ending", "durable late", "ended ack"),
     ("ended", "running", "- ack"),
     ("ended", "exit 0", "- ack"),
     ("ended", "exit 3", "- ack"),
@@ -262,13 +262,14 @@ fn each_end_is_recorded_with_the_right_state_and_reason() {
 }
 
 #[test]
-fn a_run_whose_end_is_being_written_is_running_only_if_it_has_had_a_process() {
+fn a_run_whose_end_is_being_written_is_reported_as_ended() {
     let other = Launcher { instance: Some(B), late: false };
     for (name, event, wanted) in [
-        ("asked", RunEvent::Unlisted(other), RunReport::Starting),
-        ("orphaned", RunEvent::ProcessGone(None), RunReport::Running(Wall(1))),
+        ("asked", RunEvent::Unlisted(other), lost()),
+        ("orphaned", RunEvent::ProcessGone(None), Ending { started: Wall(1), ..lost() }),
     ] {
         let (next, _) = step(run(), phase(name), event, NOW);
+        let wanted = RunReport::Ended(wanted, Vec::new());
         assert_eq!(next.map(|phase| phase.report()), Some(wanted), "{name}");
     }
 }

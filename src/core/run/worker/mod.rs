@@ -40,7 +40,7 @@ pub struct Worker {
     running_max: usize,
     /// Whether it starts no further run, because this node is to stop.
     is_retired: bool,
-    /// Whether the disk is full. No order is accepted then, and no end waits for its record.
+    /// Whether the disk is full. No order is accepted then.
     is_disk_full: bool,
     runs: HeldRuns,
     waiting: WaitingOrders,
@@ -57,6 +57,8 @@ struct HeldRun {
     killed: bool,
     /// Whether the leader was told that it never started. It is kept until its record is on disk.
     is_withdrawn: bool,
+    /// Whether the leader has settled its end. It is kept until its record is on disk.
+    is_settled: bool,
     /// How long its process may run, if the order has said so since the last restart.
     timeout: Option<Duration>,
     /// What is known about its processes since its launcher is gone.
@@ -65,8 +67,15 @@ struct HeldRun {
 
 impl HeldRun {
     fn new(phase: RunPhase, deadline: Mono) -> Self {
-        let orphan = Orphan::default();
-        Self { phase, deadline, killed: false, is_withdrawn: false, timeout: None, orphan }
+        Self {
+            phase,
+            deadline,
+            killed: false,
+            is_withdrawn: false,
+            is_settled: false,
+            timeout: None,
+            orphan: Orphan::default(),
+        }
     }
 
     /// Whether no launcher was asked for its process.
@@ -74,12 +83,10 @@ impl HeldRun {
         matches!(self.phase, RunPhase::Accepting(_) | RunPhase::Accepted(_))
     }
 
-    /// Its end and last output, if the leader may know them. A run that has ended must not keep its
-    /// lock until a full disk has space. If the node crashes meanwhile, the run is at worst `lost`.
-    fn reported_end(&self, is_disk_full: bool) -> Option<(&Ending, &Vec<u8>)> {
+    /// Its end and last output, if it has ended.
+    fn end(&self) -> Option<(&Ending, &Vec<u8>)> {
         match &self.phase {
-            RunPhase::Ended(ending, tail) => Some((ending, tail)),
-            RunPhase::Ending(ending, tail) if is_disk_full => Some((ending, tail)),
+            RunPhase::Ending(ending, tail) | RunPhase::Ended(ending, tail) => Some((ending, tail)),
             _ => None,
         }
     }
@@ -172,7 +179,7 @@ impl Worker {
             SessionBody::Kill(run) => self.kill(run, now),
             SessionBody::Withdraw(run) => self.respond_to_withdrawal(run, now),
             SessionBody::Publish(run, logged) => self.publish(run, logged),
-            SessionBody::Settle(run) => self.step(run, RunEvent::Settled, now),
+            SessionBody::Settle(run) => self.settle(run, now),
             SessionBody::Welcome(..) => self.report_ends(),
             SessionBody::Greeting(_)
             | SessionBody::Report(..)
@@ -242,9 +249,17 @@ impl Worker {
     /// Writes the last output of `run` to the logs of this node.
     fn publish(&mut self, run: RunId, logged: Box<LoggedRun>) {
         let Some(held) = self.runs.get(run) else { return };
-        let Some((ending, tail)) = held.reported_end(self.is_disk_full) else { return };
+        let Some((ending, tail)) = held.end() else { return };
         let lines = logged_lines(tail, ending.output_bytes);
         self.tasks.push_back(WorkerTask::Publish(logged, lines));
+    }
+
+    /// Forgets `run`, whose end is committed, as soon as that end is on this disk too.
+    fn settle(&mut self, run: RunId, now: Now) {
+        if let Some(held) = self.runs.get_mut(run) {
+            held.is_settled = held.end().is_some();
+        }
+        self.step(run, RunEvent::Settled, now);
     }
 
     /// Handles the report that `record`, which [`Worker::poll`] has returned, is on disk.
@@ -253,6 +268,9 @@ impl Worker {
             RunsRecord::Accepted { run, .. } | RunsRecord::Exited { run, .. } => {
                 let launcher = self.launcher_for(*run, now);
                 self.step(*run, RunEvent::Durable(launcher), now);
+                if self.runs.get(*run).is_some_and(|held| held.is_settled) {
+                    self.step(*run, RunEvent::Settled, now);
+                }
             }
             RunsRecord::Epoch(_) | RunsRecord::Spawned { .. } | RunsRecord::Forgotten { .. } => {}
         }
@@ -302,11 +320,7 @@ impl Worker {
 
     /// Notes whether the disk is full.
     pub fn set_disk_full(&mut self, is_full: bool, now: Now) {
-        let has_filled = is_full && !self.is_disk_full;
         self.is_disk_full = is_full;
-        if has_filled {
-            self.report_ends();
-        }
         self.accept_orders(now);
     }
 
@@ -340,7 +354,7 @@ impl Worker {
         self.runs.iter().filter(|(_, held)| has_process(held)).count()
     }
 
-    /// Whether the leader has settled the ends of all runs.
+    /// Whether the ends of all runs are on disk, and the leader has settled them.
     pub fn is_settled(&self) -> bool {
         self.runs.iter().all(|(_, held)| matches!(held.phase, RunPhase::Orphaned(..)))
     }
@@ -403,20 +417,15 @@ impl Worker {
 
     fn step(&mut self, run: RunId, event: RunEvent, now: Now) {
         let Some(held) = self.runs.remove(run) else { return };
-        let was_ending = matches!(held.phase, RunPhase::Ending(..));
         let (next, mut tasks) = table::step(run, held.phase, event, now.wall);
         if held.is_withdrawn {
             // A second report could be taken for the response to the next order.
             tasks.retain(|task| !matches!(task, WorkerTask::Report(..)));
         }
-        let has_ended = !was_ending && matches!(next, Some(RunPhase::Ending(..)));
         if let Some(phase) = next {
             self.runs.insert(run, HeldRun { phase, ..held });
         }
         self.tasks.extend(tasks);
-        if has_ended && self.is_disk_full {
-            self.report(run);
-        }
         self.accept_orders(now);
     }
 
@@ -456,7 +465,7 @@ impl Worker {
     /// committed already.
     fn report_ends(&mut self) {
         let held = self.runs.iter();
-        let ended = held.filter(|(_, held)| held.reported_end(self.is_disk_full).is_some());
+        let ended = held.filter(|(_, held)| held.end().is_some() && !held.is_settled);
         for run in ended.map(|(run, _)| run).collect::<Vec<_>>() {
             self.report(run);
         }
@@ -464,13 +473,7 @@ impl Worker {
 
     fn report(&mut self, run: RunId) {
         let Some(held) = self.runs.get(run) else { return };
-        let report = if held.is_withdrawn {
-            RunReport::NeverStarted
-        } else if let Some((ending, tail)) = held.reported_end(self.is_disk_full) {
-            RunReport::Ended(*ending, tail.clone())
-        } else {
-            held.phase.report()
-        };
+        let report = if held.is_withdrawn { RunReport::NeverStarted } else { held.phase.report() };
         self.tasks.push_back(WorkerTask::Report(run, report));
     }
 }

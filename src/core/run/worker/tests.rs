@@ -168,11 +168,38 @@ fn a_process_is_requested_once_and_only_after_the_acceptance_is_durable() {
     let running = ListedRun::Running(process(5), Wall(1));
     assert_eq!(node.launcher(LauncherEvent::Run(run(7), running.clone())), "+spawned 7, 7 running");
     assert_eq!(node.launcher(LauncherEvent::Run(run(7), running)), "");
-    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7");
-    assert_eq!(node.order(order(7, 1, 99)), "7 running", "an end is reported when it is durable");
-    assert_eq!(node.write(), "ack 7, 7 ended");
+    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7, 7 ended");
+    assert_eq!(node.order(order(7, 1, 99)), "7 ended");
+    assert_eq!(node.write(), "ack 7", "the launcher keeps the end until it is durable");
     node.worker.receive(SessionBody::Settle(run(7)), node.now);
     assert_eq!(node.said(), "+forgotten 7");
+}
+
+#[test]
+fn a_run_is_forgotten_when_its_end_is_both_settled_and_durable() {
+    let end = ("end", "+exited 7, 7 ended");
+    for steps in [
+        &[end, ("write", "ack 7"), ("settle", "+forgotten 7")][..],
+        &[end, ("settle", ""), ("order", "7 ended"), ("write", "ack 7, +forgotten 7")],
+        &[end, ("settle", ""), ("epoch", "+epoch 2"), ("write", "ack 7, +forgotten 7")],
+        // The leader has forgotten a run that it had given up, and has not seen this end.
+        &[("settle", ""), end, ("write", "ack 7"), ("settle", "+forgotten 7")],
+    ] {
+        let mut node = running(0);
+        for (step, wanted) in steps {
+            assert!(!node.worker.is_settled(), "{step} in {steps:?}");
+            match *step {
+                "end" => node.worker.launcher(LauncherEvent::Run(run(7), failed()), node.now),
+                "settle" => node.worker.receive(SessionBody::Settle(run(7)), node.now),
+                "order" => node.worker.order(order(7, 1, 99), node.now),
+                "epoch" => node.worker.leader_began(Epoch(2)),
+                _ => {}
+            }
+            let said = if *step == "write" { node.write() } else { node.said() };
+            assert_eq!(said, *wanted, "{step} in {steps:?}");
+        }
+        assert!(node.worker.is_settled(), "{steps:?}");
+    }
 }
 
 #[test]
@@ -190,8 +217,9 @@ fn the_output_of_an_ended_run_is_published_until_its_end_is_settled() {
     node.write();
     let failure = StartFailure { stage: StartStage::Exec, errno: 2, at: Wall(0) };
     let explained = ListedRun::Explained(failure, b"a\nb\n".into());
-    node.launcher(LauncherEvent::Run(run(7), explained));
     assert_eq!(publish(&mut node), "");
+    node.launcher(LauncherEvent::Run(run(7), explained));
+    assert_eq!(publish(&mut node), "7-a-1 [\"a\", \"b\"]");
     node.write();
     assert_eq!(publish(&mut node), "7-a-1 [\"a\", \"b\"]");
     node.worker.receive(SessionBody::Settle(run(7)), node.now);
@@ -210,9 +238,12 @@ fn orders_wait_for_a_free_place_a_launcher_and_disk_space_until_their_deadline()
     node.now = now(50);
     node.worker.tick(node.now);
     assert_eq!(node.said(), "8 never");
-    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7, +accepted 9 1");
+    assert_eq!(
+        node.launcher(LauncherEvent::Run(run(7), failed())),
+        "+exited 7, 7 ended, +accepted 9 1"
+    );
     node.launcher(LauncherEvent::Gone);
-    assert_eq!(node.write(), "ack 7, 7 ended", "9 waits for a launcher");
+    assert_eq!(node.write(), "ack 7", "9 waits for a launcher");
     assert_eq!(
         node.welcome(B),
         "+accepted 9 2",
@@ -294,8 +325,8 @@ fn orders_of_a_lower_epoch_are_not_obeyed() {
     node.write();
     node.worker.question(run(8));
     assert_eq!(node.said(), "8 never", "it was ordered by a leader that is none any more");
-    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7");
-    assert_eq!(node.write(), "ack 7, 7 ended", "and nothing else has waited");
+    assert_eq!(node.launcher(LauncherEvent::Run(run(7), failed())), "+exited 7, 7 ended");
+    assert_eq!(node.write(), "ack 7", "and nothing else has waited");
     assert_eq!(node.restart(node.log.len()).order(order(9, 2, 99)), "");
 }
 
@@ -317,10 +348,10 @@ fn each_run_continues_correctly_after_a_restart() {
         (1, A, vec![], "", "7 never"),
         (2, A, vec![], "+forgotten 7", "7 never"),
         (2, A, knows(&running), "+spawned 7", "7 running"),
-        (2, A, knows(&failed()), "+exited 7", "7 starting"),
-        (2, B, vec![], "+exited 7", "7 starting"),
+        (2, A, knows(&failed()), "+exited 7", "7 ended"),
+        (2, B, vec![], "+exited 7", "7 ended"),
         (3, A, knows(&running), "", "7 running"),
-        (3, A, knows(&failed()), "+exited 7", "7 running"),
+        (3, A, knows(&failed()), "+exited 7", "7 ended"),
         (3, B, vec![], "watch 7 5", "7 running"),
         (4, A, knows(&failed()), "ack 7", "7 ended"),
         (4, A, vec![], "", "7 ended"),
@@ -348,7 +379,7 @@ fn an_orphaned_run_is_lost_when_nobody_knows_its_end_and_stays_orphaned_after_a_
     node.worker.process_gone(run(8), None, node.now);
     assert_eq!(node.said(), "", "another run");
     node.worker.process_gone(run(7), None, node.now);
-    assert_eq!(node.said(), "+exited 7");
+    assert_eq!(node.said(), "+exited 7, 7 ended");
     assert_eq!(node.ending(), (FinalState::Lost, None));
 
     let mut again = Told::new(100);
@@ -364,14 +395,14 @@ fn an_end_without_a_launcher_counts_as_soon_as_another_launcher_is_connected() {
     node.launcher(LauncherEvent::Gone);
     node.worker.process_gone(run(7), end(), node.now);
     assert_eq!(node.said(), "", "its launcher may know more");
-    assert_eq!(node.welcome(B), "watch 7 5, +exited 7");
+    assert_eq!(node.welcome(B), "watch 7 5, +exited 7, 7 ended");
     assert_eq!(node.ending(), (FinalState::Failed, Some(3)));
 
     let mut node = running(0);
     node.launcher(LauncherEvent::Gone);
     node.worker.process_gone(run(7), end(), node.now);
     let table = vec![(run(7), failed())];
-    assert_eq!(node.launcher(LauncherEvent::Welcome { instance: A, table }), "+exited 7");
+    assert_eq!(node.launcher(LauncherEvent::Welcome { instance: A, table }), "+exited 7, 7 ended");
     assert_eq!(node.ending(), (FinalState::Lost, None), "the launcher contradicts itself");
 }
 
@@ -396,7 +427,7 @@ fn an_orphaned_process_is_ended_after_its_timeout_by_each_launcher_that_comes() 
     let end = OrphanEnd { status: ExitStatus::Signal(15), output_bytes: 0, tail: Vec::new() };
     node.worker.process_gone(run(7), Some(end), node.now);
     assert_eq!(node.said(), "", "other processes may be left");
-    assert_eq!(node.launcher(LauncherEvent::OrphanEnded(run(7))), "+exited 7");
+    assert_eq!(node.launcher(LauncherEvent::OrphanEnded(run(7))), "+exited 7, 7 ended");
     assert_eq!(node.ending(), (FinalState::TimedOut, None));
 
     let mut node = running(timeout_ms);
@@ -513,17 +544,18 @@ mod ends {
     const LAUNCHER: Instance = Instance(5);
 
     #[test]
-    fn an_end_waits_for_its_record_unless_the_disk_is_full() {
+    fn an_end_is_reported_once_to_each_leader_without_waiting_for_its_record() {
         for is_full in [false, true] {
             let mut worker = after([RunsRecord::Accepted { run: run(), instance: LAUNCHER }]);
             worker.set_disk_full(is_full, NOW);
             let table = vec![(run(), ListedRun::Ended(exit()))];
             worker.launcher(LauncherEvent::Welcome { instance: LAUNCHER, table }, NOW);
-            assert_eq!(reports(&mut worker).len(), usize::from(is_full));
+            let first = reports(&mut worker);
+            assert!(matches!(first[..], [RunReport::Ended(..)]), "{first:?}");
             worker.leader_began(Epoch(2));
-            assert_eq!(reports(&mut worker).len(), usize::from(is_full));
+            assert_eq!(reports(&mut worker), first);
             worker.set_disk_full(true, NOW);
-            assert_eq!(reports(&mut worker).len(), usize::from(!is_full));
+            assert_eq!(reports(&mut worker), []);
         }
     }
 

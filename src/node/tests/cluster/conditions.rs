@@ -190,8 +190,9 @@ fn a_run_that_waits_for_its_lock_leaves_a_node_that_cannot_start_it() {
         let mut world = with_two_workers(1);
         add(&mut world, "holder", json!({ "lock": "db", "tags": { "node": "n5" } }));
         add(&mut world, "waiter", json!({ "lock": "db", "run_on": "any" }));
-        world.fault(Fault::StuckDisk(OTHER_WORKER, 18 * SECOND));
+        world.machines[OTHER_WORKER].launcher.lasts = Some(Duration::from_secs(18));
         start(&mut world, "holder");
+        world.machines[OTHER_WORKER].launcher.lasts = None;
         let first = start_on_worker(&mut world, "waiter", |_| {});
         assert!(world.watch.oracle.state.is_queued(first));
         begin(&mut world, WORKER, trouble);

@@ -44,7 +44,7 @@ const OF_DUE_TIMES: [(InjectedFault, u64, &str); 6] = [
     (InjectedFault::OwedWorkIsSkipped, 2, ledger::OWED_WORK_WAITS),
     (InjectedFault::OtherWorkDisplaces, 38, ledger::ONLY_WAIVERS_SKIP),
     (InjectedFault::CorrectedClockRepeats, 20, ledger::NOTHING_RUNS_TWICE),
-    (InjectedFault::RerunIsGuessed, 222, ledger::SUCCESS_STAYS),
+    (InjectedFault::RerunIsGuessed, 297, ledger::SUCCESS_STAYS),
 ];
 /// Likewise, the faults of incidents and of `late`.
 const OF_ATTENTION: [(InjectedFault, u64, &str); 13] = [
@@ -52,7 +52,7 @@ const OF_ATTENTION: [(InjectedFault, u64, &str); 13] = [
     (InjectedFault::OtherValuesEndIncident, 17, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::OtherNodeEndsIncident, 5, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::DrainedNodeRecovers, 23, ledger::UNDONE_IS_SHOWN),
-    (InjectedFault::MovedWorkStaysFailed, 14, ledger::SHOWN_IS_UNDONE),
+    (InjectedFault::MovedWorkStaysFailed, 26, ledger::SHOWN_IS_UNDONE),
     (InjectedFault::NewDefaultIsOtherWork, 18, ledger::SHOWN_IS_UNDONE),
     (InjectedFault::SuccessEndsOwedMisses, 0, ledger::UNDONE_IS_SHOWN),
     (InjectedFault::SkipCodeEndsFailure, 26, ledger::UNDONE_IS_SHOWN),
@@ -84,6 +84,7 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::MoveWithoutWithdrawal,
         InjectedFault::OrderOutlivesLease,
         InjectedFault::ImpairmentIsHidden,
+        InjectedFault::EndAckedBeforeFsync,
     ];
     let all = FAULTS.iter().chain(&OF_ONE).chain(&OF_DUE_TIMES).chain(&OF_ATTENTION);
     let all = all.map(|&(fault, ..)| fault).chain(steered);

@@ -35,6 +35,7 @@ mod restores;
 mod returns;
 mod scenarios;
 mod tell;
+mod unsynced_ends;
 mod views;
 mod watch;
 mod world;

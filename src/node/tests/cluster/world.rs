@@ -208,7 +208,7 @@ impl World {
     }
 
     /// Handles the next event up to `until`; returns false if there is none.
-    fn step(&mut self, until: u64) -> bool {
+    pub(super) fn step(&mut self, until: u64) -> bool {
         let Some((at, event)) = self.next_event().filter(|(at, _)| *at <= until) else {
             return false;
         };
