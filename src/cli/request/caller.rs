@@ -9,7 +9,6 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixDatagram;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use bellwether_base::codec::Codec;
@@ -27,10 +26,11 @@ use super::failure::{Code, Failure, text_of};
 use super::hop::Context;
 use super::pool::{Pool, REUSE_WITHIN};
 use super::roots::RootFiles;
+use super::threads::Threads;
 use crate::http::lock;
 
-/// The stack of a call, of which it uses a small part.
-const STACK_BYTES: usize = 512 << 10;
+/// How long a thread waits for another call before it ends.
+const THREAD_IDLE_MAX: Duration = Duration::from_secs(1);
 /// How long after its `timeout` a call gives up by itself. A cancellation cannot wake a thread
 /// that is still connecting.
 const DEADLINE_MARGIN: Duration = Duration::from_secs(5);
@@ -45,6 +45,7 @@ struct Caller {
     calls: Mutex<BTreeMap<RunId, Arc<Canceller>>>,
     pool: Pool,
     roots: RootFiles,
+    threads: Threads,
 }
 
 /// Serves the launcher for as long as it listens. The exit code makes the open calls `lost`.
@@ -71,6 +72,7 @@ impl Caller {
             calls: Mutex::default(),
             pool: Pool::default(),
             roots: RootFiles::default(),
+            threads: Threads::new(THREAD_IDLE_MAX),
         }))
     }
 
@@ -100,10 +102,9 @@ impl Caller {
         let canceller = Arc::new(Canceller::default());
         lock(&self.calls).insert(run, Arc::clone(&canceller));
         let caller = Arc::clone(self);
-        let thread = thread::Builder::new().stack_size(STACK_BYTES);
-        let Err(error) = thread.spawn(move || caller.call(&call, &canceller, started)) else {
-            return Ok(());
-        };
+        // A call fails only if the launcher is gone, which `serve` notices too.
+        let task = move || drop(caller.call(&call, &canceller, started));
+        let Err(error) = self.threads.run(Box::new(task)) else { return Ok(()) };
         let why = format!("cannot start a thread: {}", text_of(&error));
         let failure = Failure::new(Code::NoResources, why);
         self.reply(&CallerReply::Output(run, failure.to_string().into()))?;
@@ -111,6 +112,7 @@ impl Caller {
     }
 
     fn call(&self, call: &Call, canceller: &Canceller, started: Instant) -> io::Result<()> {
+        let earlier_calls = clock::thread_time();
         let world = self.world_of(call);
         let may_reuse = world.variable(CALL_MARK).is_some_and(|value| value == KEEP_ALIVE);
         let timeout = Duration::from_millis(call.timeout_ms);
@@ -124,7 +126,8 @@ impl Caller {
         };
         let mut output = CallOutput { caller: self, run: call.run, canceller };
         let code = super::send(&call.input, context, &mut output);
-        self.end(call.run, Some(code.unwrap_or(WRITE_FAILED) as u8), clock::thread_time())
+        let processor_time = clock::thread_time().saturating_sub(earlier_calls);
+        self.end(call.run, Some(code.unwrap_or(WRITE_FAILED) as u8), processor_time)
     }
 
     /// What the own process of `call` would see.

@@ -18,6 +18,7 @@ mod pool;
 mod retry_after;
 mod roots;
 mod signature;
+mod threads;
 mod url;
 
 use std::io::{self, Read, Write};

@@ -8,6 +8,7 @@ mod delivery;
 pub(crate) mod process;
 pub(crate) mod receiver;
 mod reuse;
+mod threads;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -9,7 +9,7 @@ use bellwether::codec::Codec;
 use bellwether::ident::{Index, NodeId, RunId};
 use bellwether::job::Spec;
 use bellwether::job::fields::http;
-use bellwether::launcher::protocol::caller::{Call, CallerReply, CallerRequest};
+use bellwether::launcher::protocol::caller::{Call, CallEnd, CallerReply, CallerRequest};
 use bellwether::sys::unix_socket::packet_pair;
 use regex_lite::Regex;
 
@@ -144,8 +144,8 @@ impl Caller {
     /// The exit code and the output. `connection` is `close` or `keep-alive`.
     pub(crate) fn send(&mut self, input: &str, connection: &str) -> (i32, String) {
         self.begin(input, connection);
-        let (code, output) = self.wait();
-        (code.expect("it was not cancelled").into(), output)
+        let (end, output) = self.wait();
+        (end.code.expect("it was not cancelled").into(), output)
     }
 
     pub(crate) fn begin(&mut self, input: &str, connection: &str) {
@@ -158,16 +158,17 @@ impl Caller {
     /// Returns when the caller has confirmed the cancellation.
     pub(crate) fn cancel(&self) {
         self.socket.send(&CallerRequest::Cancel(self.run).to_bytes()).expect("it reads");
-        assert_eq!(self.wait().0, None);
+        assert_eq!(self.wait().0.code, None);
     }
 
-    fn wait(&self) -> (Option<u8>, String) {
+    /// The end of the last call, and its output.
+    pub(crate) fn wait(&self) -> (CallEnd, String) {
         let mut output = Vec::new();
         loop {
             match self.receive() {
                 CallerReply::Output(run, bytes) if run == self.run => output.extend(bytes),
                 CallerReply::Ended(run, end) if run == self.run => {
-                    return (end.code, String::from_utf8_lossy(&output).into());
+                    return (end, String::from_utf8_lossy(&output).into());
                 }
                 other => panic!("{other:?}"),
             }
