@@ -58,7 +58,7 @@ fn main() {
         ("thousand", &|| lateness::measure(&tools, lateness::THOUSAND, runs)),
         ("burst", &|| lateness::measure_rate(&tools)),
         ("callbacks", &|| callbacks::measure(runs)),
-        ("backlog", &|| callbacks::measure_backlog(runs)),
+        ("backlog", &|| callbacks::measure_backlog(Path::new(env!("CARGO_TARGET_TMPDIR")), runs)),
         ("posts", &|| posts::measure_all(Path::new(env!("CARGO_TARGET_TMPDIR")), runs)),
         ("large", &|| large::measure(runs)),
         ("snapshot", &|| large::snapshot(&tools, runs)),

@@ -3,22 +3,29 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::cluster::{SERVERS, number_in};
 use super::idle::proportional_kib;
 use super::lateness::unix_time;
 use super::load::pass;
 use super::numbers::Spread;
-use super::probe;
-use crate::common::{Agent, Certificate, DEADLINE, Keeper, LOCAL, raise_descriptors, wait_until};
+use super::{posts, probe};
+use crate::common::{
+    Agent, Certificate, DEADLINE, Keeper, LOCAL, Net, leader_of, program, raise_descriptors,
+    wait_until,
+};
 
 const CALLS: usize = 1_000;
 const MANY_CALLS: usize = 10_000;
-const BACKLOG_CALLS: usize = 100_000;
+/// How many times as many calls the long backlog has.
+const BACKLOG_FACTOR: usize = 10;
+const SLOW_SYNC_US: &str = "10000";
 const OPEN_CALLS: usize = 300;
 /// With more, curl does not finish its handshakes in time.
 const CURL_RUNNING_MAX: &str = "--max-running=300";
@@ -52,20 +59,56 @@ pub(crate) fn measure(runs: usize) {
     println!("ratio           {}", Spread::of(pairs.iter().map(|[few, many]| many / few)));
 }
 
-/// Whether a long queue for one receiver slows the calls or the API down.
-pub(crate) fn measure_backlog(runs: usize) {
+/// Whether a long queue for one receiver slows the calls or the API down, and how many calls a
+/// cluster with slow disks makes. Each figure stands beside that of `BENCH_BASE`, if that is set.
+pub(crate) fn measure_backlog(dir: &Path, runs: usize) {
     if !has_nginx() {
         return println!("\nbacklog: needs nginx");
     }
-    let pairs = Vec::from_iter((0..runs).map(|_| [MANY_CALLS, BACKLOG_CALLS].map(clear_backlog)));
+    let few = number_in("BENCH_CALLS", MANY_CALLS);
+    let many = few * BACKLOG_FACTOR;
+    let mut programs = vec![program()];
+    programs.extend(std::env::var_os("BENCH_BASE").map(PathBuf::from));
+
     println!("\ncalls over http in one second, with {LIMIT}");
-    for (at, count) in [MANY_CALLS, BACKLOG_CALLS].into_iter().enumerate() {
-        let call = Spread::of(pairs.iter().map(|pair| pair[at].call_ms));
-        let health = Spread::of(pairs.iter().map(|pair| pair[at].health_ms));
-        println!("{count:6}: {call} ms for each; longest wait for /health {health} ms");
+    let trials = in_turns(&programs, runs, |it| [few, many].map(|count| clear_backlog(it, count)));
+    for (at, count) in [few, many].into_iter().enumerate() {
+        println!("{count} calls");
+        print_figure("ms for each", &trials, |pair| pair[at].call_ms);
+        print_figure("longest wait for /health, ms", &trials, |pair| pair[at].health_ms);
     }
-    let ratio = Spread::of(pairs.iter().map(|[few, many]| many.call_ms / few.call_ms));
-    println!("time for each, {BACKLOG_CALLS} / {MANY_CALLS}: {ratio}");
+    println!("{many} / {few} calls");
+    print_figure("time for each", &trials, |[few, many]| many.call_ms / few.call_ms);
+    println!("{few} calls without requests for /health");
+    let trials = in_turns(&programs, runs, |it| processor_ms_per_call(it, few));
+    print_figure("processor ms for each", &trials, |ms| *ms);
+
+    println!("\n{few} such calls, {SERVERS} servers, syncs of {SLOW_SYNC_US} µs");
+    let shim = posts::compile(dir);
+    let trials = in_turns(&programs, runs, |it| rate_with_slow_syncs(it, &shim, few));
+    print_figure("calls a second", &trials, |rate| *rate);
+}
+
+/// The results of each program. They take turns, so that other load on the machine hits all alike.
+fn in_turns<T>(programs: &[PathBuf], runs: usize, trial: impl Fn(&Path) -> T) -> Vec<Vec<T>> {
+    let mut results = Vec::from_iter(programs.iter().map(|_| Vec::new()));
+    for run in 0..runs {
+        for turn in 0..programs.len() {
+            let at = (run + turn) % programs.len();
+            results[at].push(trial(&programs[at]));
+        }
+    }
+    results
+}
+
+fn print_figure<T>(name: &str, results: &[Vec<T>], figure: impl Fn(&T) -> f64) {
+    let own = &results[0];
+    print!("  {name:29} {}", Spread::of(own.iter().map(&figure)));
+    if let Some(base) = results.get(1) {
+        let ratios = own.iter().zip(base).map(|(own, base)| figure(own) / figure(base));
+        print!("; base {}; / base {}", Spread::of(base.iter().map(&figure)), Spread::of(ratios));
+    }
+    println!();
 }
 
 struct Backlog {
@@ -73,10 +116,10 @@ struct Backlog {
     health_ms: f64,
 }
 
-fn clear_backlog(count: usize) -> Backlog {
+fn clear_backlog(program: &Path, count: usize) -> Backlog {
     let receiver = Receiver::start("http", "return 200 ok");
     let hook = Receiver::start("http", "return 200 ok");
-    let agent = Agent::builder().args([LIMIT]);
+    let agent = Agent::builder().program(program).args([LIMIT]);
     let agent = agent.flag("--notify-webhook", &hook.url).start();
     let due = receiver.schedule(&agent, count, "");
     let stall = probe::watch(&agent, || wait_for_successes(&agent));
@@ -84,6 +127,49 @@ fn clear_backlog(count: usize) -> Backlog {
     assert_eq!((arrivals.len(), hook.arrivals().len()), (count, 0));
     let call_ms = (arrivals[count - 1] - due as f64) * 1_000.0 / count as f64;
     Backlog { call_ms, health_ms: stall.wait_ms }
+}
+
+/// What the agent, the launcher and the caller use together.
+fn processor_ms_per_call(program: &Path, count: usize) -> f64 {
+    let receiver = Receiver::start("http", "return 200 ok");
+    let agent = Agent::builder().program(program).args([LIMIT]).start();
+    receiver.schedule(&agent, count, "");
+    let before_ms = processor_ms(&agent);
+    wait_for_successes(&agent);
+    assert_eq!(receiver.arrivals().len(), count);
+    (processor_ms(&agent) - before_ms) / count as f64
+}
+
+/// The fields utime and stime of proc_pid_stat(5), which include the threads that have ended.
+fn processor_ms(agent: &Agent) -> f64 {
+    let mut ticks = 0.0;
+    for pid in agent.others().into_iter().chain([agent.pid(), agent.launcher_pid()]) {
+        let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { continue };
+        let fields = stat.rsplit_once(") ").expect("a name in parentheses").1.split(' ');
+        for field in fields.skip(11).take(2) {
+            ticks += field.parse::<f64>().expect("a number");
+        }
+    }
+    ticks * 10.0
+}
+
+/// Calls a second, from the due time to the last call.
+fn rate_with_slow_syncs(program: &Path, shim: &Path, count: usize) -> f64 {
+    let receiver = Receiver::start("http", "return 200 ok");
+    // On tmpfs, a sync takes only the time that the shim adds.
+    let home = tempfile::tempdir_in("/dev/shm").expect("a directory on tmpfs");
+    let agents = Net::draw().found(SERVERS, home.path(), |agent| {
+        let data_dir = tempfile::tempdir_in(home.path()).expect("a directory").keep();
+        let agent = agent.program(program).data_dir(data_dir).args([LIMIT]);
+        let agent = agent.env("LD_PRELOAD", shim.to_str().expect("a plain path"));
+        agent.env("SLOW_SYNC_US", SLOW_SYNC_US)
+    });
+    let leader = &agents[leader_of(&agents)];
+    let due = receiver.schedule(leader, count, "");
+    wait_for_successes(leader);
+    let arrivals = receiver.arrivals();
+    assert_eq!(arrivals.len(), count);
+    count as f64 / (arrivals[count - 1] - due as f64)
 }
 
 fn wait_for_successes(agent: &Agent) {
@@ -199,7 +285,7 @@ impl Receiver {
             jobs.push(json!({
                 "name": format!("job-{number}"), "schedule": format!("@at {at}"),
                 "ephemeral": true, "start_deadline": "10m", "timeout": timeout, "executor": "http",
-                "retries": 3, "executor_config": self.request(number),
+                "retries": 3, "run_on": "any", "executor_config": self.request(number),
             }));
         }
         agent.post("/v1/restore", json!(jobs)).expect(200);

@@ -169,6 +169,6 @@ pub(crate) fn fleet(home: &Path, adapt: impl Fn(Builder) -> Builder) -> Vec<Agen
     agents
 }
 
-fn number_in(variable: &str, default: usize) -> usize {
+pub(crate) fn number_in(variable: &str, default: usize) -> usize {
     std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
 }

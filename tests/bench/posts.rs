@@ -58,7 +58,8 @@ struct Slower {
     longer: Duration,
 }
 
-fn compile(dir: &Path) -> PathBuf {
+/// Builds the library that makes each sync slower.
+pub(crate) fn compile(dir: &Path) -> PathBuf {
     let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/bench/slow.c");
     let to = dir.join("bench-slow.so");
     let cc = std::env::var("CC").unwrap_or_else(|_| "cc".into());
