@@ -195,7 +195,7 @@ impl Cause {
         Some(shortened(&failure, QUOTE_MAX_BYTES).to_owned())
     }
 
-    /// The keys that help if a request has timed out. Its receiver may have handled it all the same.
+    /// The keys that help if a request has timed out.
     fn timeout_advice(&self) -> Option<&'static str> {
         let has_timed_out = self.ending.end == FinalState::TimedOut
             || (self.has_failed() && self.ending.exit_code == Some(http::TIMED_OUT));

@@ -280,8 +280,8 @@ pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
     state.member(node).map_or(1, |member| member.schema)
 }
 
-/// Whether a retry or a rerun of `spec` should avoid the node on which it has failed. Other commands
-/// may resume from the files of their failed attempt.
+/// Whether a retry or a rerun of `spec` should avoid the node on which it has failed. Other
+/// commands may resume from the files of their failed attempt.
 #[doc(hidden)]
 pub fn prefers_other_node(spec: &Spec) -> bool {
     (spec.executor == Executor::Http || spec.idempotent) && !spec.runs_on_each()
@@ -297,8 +297,8 @@ pub fn reads_orders(state: &State, node: NodeId, spec: &Spec) -> bool {
 
 /// The node for the next attempt after `run`. It is the same node if the job runs on each node. It
 /// also is if that can start runs, as `may_stay` says, and is not drained, unless the job
-/// [`prefers_other_node`]. Otherwise it is a node that may run the job, has no run of another target
-/// of the fire, and for which `is_free` returns true.
+/// [`prefers_other_node`]. Otherwise it is a node that may run the job, has no run of another
+/// target of the fire, and for which `is_free` returns true.
 pub(super) fn retry_node(
     state: &State,
     job: JobId,
@@ -314,7 +314,7 @@ pub(super) fn retry_node(
     }
     let salt = i64::from(run.attempt);
     let is_able = |node| is_free(node) && reads_orders(state, node, spec);
-    // Several hosts may be broken in the same way, so each gets an attempt before any gets a second.
+    // Several hosts may be broken alike, so each gets an attempt before any gets a second.
     let is_new = |node| !fire.has_run_on(node) && is_able(node);
     let mut other = choose_other(state, spec, job, salt, &is_new);
     if other.is_none() && fire.targets() == 1 {

@@ -6,11 +6,11 @@ use bellwether_base::fault;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_job::{Feature, Gate};
+use bellwether_job::Feature;
 
+use super::State;
 use super::record::{Claim, Entry, Finished, FireTrigger, Reason, Retry, Skip};
 use super::runs::fires::Queue;
-use super::{Job, State};
 
 impl State {
     /// Whether `claim` has an effect. The leader decided it from an earlier state, and the records
@@ -34,14 +34,9 @@ impl State {
             || claim.parent.is_some() && self.supports(Feature::OwedWork) && job.runs_on_parent();
         let is_drained = drained > 0 && !is_partial && !is_bound_child();
         let is_stale = !is_current || !is_due || !is_owed || is_paused || is_drained;
-        !is_stale && !self.repeats_released_retry(job, claim)
-    }
-
-    /// Whether the retry that the rerun `claim` was to replace has been released meanwhile.
-    fn repeats_released_retry(&self, job: &Job, claim: &Claim) -> bool {
-        job.fires_repeated_by(claim).into_iter().any(|fire| !fire.has_only_waiting_retries())
-            && self.supports(Gate::WAITING_RUNS)
-            && !is_injected(InjectedFault::RerunOutlivesRelease)
+        let is_overtaken =
+            self.repeats_released_retry(claim) && !is_injected(InjectedFault::RerunOutlivesRelease);
+        !is_stale && !is_overtaken
     }
 
     /// Whether `skip`, which is about due times of the schedule, has an effect.

@@ -42,7 +42,9 @@ impl Leader {
     pub(super) fn confirm_stops(&mut self, cx: &mut Context<'_>) {
         let state = cx.replica.state();
         let is_recorded = |node: &NodeId| state.has_stopped(*node) || state.member(*node).is_none();
-        let recorded: Vec<NodeId> = self.stopping.iter().copied().filter(is_recorded).collect();
+        let mut recorded: Vec<NodeId> = self.stopping.iter().copied().filter(is_recorded).collect();
+        // Closing the connection could discard the response.
+        recorded.retain(|node| !self.dispatch.awaits_withdrawal(*node));
         for node in recorded {
             self.stopping.remove(&node);
             self.confirm_stop(cx, node);
@@ -53,10 +55,12 @@ impl Leader {
         cx.effects.send_session(node, self.sessions.brief_again(node));
     }
 
-    /// Records the stop of this node, and hands over. If nobody can take over, the other nodes hear
-    /// that they will have no leader for a while.
+    /// Takes back this node's own orders, records its stop, and hands over. If nobody can take
+    /// over, the other nodes hear that they will have no leader for a while.
     pub(crate) fn retire(&mut self, cx: &mut Context<'_>) {
         let node = cx.local.me();
+        self.dispatch.node_retired(cx.replica.state(), node);
+        self.carry_out_tasks(cx);
         if !cx.lifecycle.is_handing_over() && may_record_stop(cx.view(), node) {
             cx.append(Record::Stop { node }, BY_NODE);
         }

@@ -124,6 +124,7 @@ impl Leader {
             Some(SessionBody::Greeting(member)) => self.receive_greeting(cx, *member),
             Some(SessionBody::Report(run, report)) => {
                 self.dispatch.report(cx.replica.state(), run, report, now);
+                self.confirm_stops(cx);
             }
             Some(SessionBody::Files(files)) => self.receive_files(cx.view(), from, files),
             Some(SessionBody::Host(report)) => self.receive_host(cx.view(), from, *report),

@@ -12,7 +12,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 use bellwether_core::schedule::RecentRuns;
 use bellwether_core::store::{
-    EndedRun, Execution, FinalState, Fire, Job, Notification, RunPosition, RunState, State,
+    EndedRun, Execution, FinalState, Fire, Job, Notification, Reason, RunPosition, RunState, State,
     StateChange, Subject,
 };
 use bellwether_job::fields::recipient::{own_rules, recipients, rules};
@@ -298,7 +298,9 @@ impl RunEvent {
     }
 
     fn end(job: JobId, execution: Execution, is_last: bool, at: Wall) -> Self {
-        let end = execution.run.outcome().map(|ending| ending.end);
+        // The rerun that has replaced a retry makes the last attempt.
+        let ending = execution.run.outcome().filter(|it| it.reason != Some(Reason::Rerun));
+        let end = ending.map(|ending| ending.end);
         let kind = end.filter(|end| is_last && end.may_have_started()).map(|end| match end {
             FinalState::Succeeded => NotificationKind::Success,
             _ => NotificationKind::Failure,

@@ -372,8 +372,8 @@ fn choose(
     TargetChoice { targets, missing: 0 }
 }
 
-/// The nodes of `rerun` without those on which it has failed, if the job prefers that and has enough
-/// others.
+/// The nodes of `rerun` without those on which it has failed, if the job prefers that and has
+/// enough others.
 fn choose_elsewhere(
     state: &State,
     job: &Job,

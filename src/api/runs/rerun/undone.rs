@@ -1,6 +1,6 @@
 //! Decides what a rerun repeats that names only its job: the last failure of each open incident,
-//! the missed due times, and those whose retry waits. The earlier failures are only offered, because
-//! a frequent job may have hundreds.
+//! the missed due times, and those whose retry waits. The earlier failures are only offered,
+//! because a frequent job may have hundreds.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,9 +3,9 @@
 //! metrics read it.
 //!
 //! The journal has a `Claim` record before a run and a `Finished` record after it, but no record
-//! for the steps between, except the release of a retry or a callback. So the leader keeps the current step of each open run in memory, as its
-//! *contact*: a [`RunContact`]. Suppose `backup` is claimed for web1, and web1 has a *session*, a
-//! connection to the leader:
+//! for the steps between, except the release of a retry or a callback. So the leader keeps the
+//! current step of each open run in memory, as its *contact*: a [`RunContact`]. Suppose `backup` is
+//! claimed for web1, and web1 has a *session*, a connection to the leader:
 //!
 //! | event | contact |
 //! |---|---|

@@ -36,7 +36,7 @@ impl Dispatch {
         }
     }
 
-    /// Takes over further runs: the open ones first, and then the oldest. Call this once in each turn.
+    /// Takes over further runs: the open ones, and then the oldest. Call this once in each turn.
     #[doc(hidden)]
     pub fn adopt_callbacks(&mut self, state: &State, scheduler: &Scheduler, now: Now) {
         let mut nodes = Vec::from_iter(self.untracked.keys().copied());

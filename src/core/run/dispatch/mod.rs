@@ -212,8 +212,8 @@ impl Dispatch {
         new
     }
 
-    /// Like [`Dispatch::new`], with `max-callbacks`. It leaves the callbacks and the waiting retries
-    /// to [`Dispatch::adopt_callbacks`].
+    /// Like [`Dispatch::new`], with `max-callbacks`. It leaves callbacks and waiting retries to
+    /// [`Dispatch::adopt_callbacks`].
     #[doc(hidden)]
     pub fn with_callback_limit(
         epoch: Epoch,
@@ -265,7 +265,7 @@ impl Dispatch {
         }
         self.update_waits(state, now);
         self.start_queued(state, scheduler, now);
-        // Last, because the same record may have ended some of the runs, or taken them from a queue.
+        // Last, because the same record may have ended runs, or taken them from a queue.
         match change {
             StateChange::Released(_, run) => self.order_released(state, *run, now),
             StateChange::JobPut(job)
@@ -375,7 +375,11 @@ impl Dispatch {
         for _ in self.tasks.len()..ORDERS_PER_TURN {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
             let is_unsent = self.contact(run) == RunContact::Unsent;
-            if (is_unsent && self.end_if_expired(state, run, now)) || self.awaits_slot(run) {
+            if is_unsent && self.is_expired(run, now) {
+                self.end_expired(state, run, now);
+                continue;
+            }
+            if self.awaits_slot(run) {
                 continue;
             }
             let tracked = match self.runs.get(&(run.node, run)) {
@@ -509,7 +513,8 @@ impl Dispatch {
             } else {
                 self.decide(run, FinalState::Skipped, why, now);
             }
-        } else if self.end_if_expired(state, run, now) {
+        } else if self.is_expired(run, now) {
+            self.end_expired(state, run, now);
         } else if now.mono < deadline && !is_ordered {
             self.note(run, RunContact::Unsent);
             self.order_when_possible(state, run, now);
@@ -579,8 +584,13 @@ impl Dispatch {
     }
 
     pub(crate) fn runs_of(&self, node: NodeId) -> Vec<RunId> {
+        self.tracked_on(node).map(|(run, _)| run).collect()
+    }
+
+    fn tracked_on(&self, node: NodeId) -> impl Iterator<Item = (RunId, &Tracked)> {
         let first = (node, RunId { group: Index(0), node, attempt: 0 });
-        self.runs.range(first..).map(|(key, _)| key.1).take_while(|run| run.node == node).collect()
+        let from_first = self.runs.range(first..).map(|(key, tracked)| (key.1, tracked));
+        from_first.take_while(move |(run, _)| run.node == node)
     }
 
     /// Asks the node of `run` about it. Do this only once in a session.
@@ -654,10 +664,10 @@ impl Dispatch {
     /// again later.
     fn order_when_possible(&mut self, state: &State, run: RunId, now: Now) {
         let Some(job) = state.open_run(run) else { return };
-        if self.is_releasing(run)
-            || self.end_if_expired(state, run, now)
-            || self.try_move(state, job, run, now)
-        {
+        if self.is_expired(run, now) {
+            return self.end_expired(state, run, now);
+        }
+        if self.is_releasing(run) || self.try_move(state, job, run, now) {
             return;
         }
         let Some(tracked) = self.runs.get(&(run.node, run)) else { return };

@@ -151,8 +151,8 @@ impl Dispatch {
         }
     }
 
-    /// Takes back all orders of `node`, which is stopping. Afterwards, nobody could tell that they
-    /// have started nothing.
+    /// Takes back all orders and releases of `node`, which is stopping. Afterwards, nobody could
+    /// tell that they have started nothing.
     pub fn node_retired(&mut self, state: &State, node: NodeId) {
         if !self.sessions.contains(&node) {
             return;
@@ -160,14 +160,19 @@ impl Dispatch {
         self.retired.insert(node);
         self.moves.want_search();
         for run in self.runs_of(node).into_iter().filter(|run| state.open_run(*run).is_some()) {
-            if let Some(tracked) = self.runs.get_mut(&(node, run))
-                && tracked.may_start_later()
-                && !tracked.is_withdrawing
-            {
-                tracked.is_withdrawing = true;
-                self.send(run, SessionBody::Withdraw);
+            let Some(tracked) = self.runs.get(&(node, run)) else { continue };
+            if tracked.may_start_later() && !tracked.is_withdrawing {
+                self.take_back(run);
+            } else if tracked.is_releasing && tracked.contact == RunContact::Unsent {
+                self.leave(state, run, node);
             }
         }
+    }
+
+    /// Whether `node` has yet to say if it gives an order back.
+    #[doc(hidden)]
+    pub fn awaits_withdrawal(&self, node: NodeId) -> bool {
+        self.tracked_on(node).any(|(_, tracked)| tracked.is_withdrawing)
     }
 
     /// Moves `run`, which has no order, if it should and can. Returns whether it is moving.
@@ -178,10 +183,22 @@ impl Dispatch {
         } else if self.would_wait_for_room(run, now) && self.may_leave(state, run, now) {
             other = self.other_node(state, job, run, &|node| self.loads.of(node).room() > 0);
         }
+        if other.is_none() && self.must_wait_again(state, run) {
+            other = Some(run.node);
+        }
         if let Some(node) = other {
             self.leave(state, run, node);
         }
         self.moves.contains(run)
+    }
+
+    /// Whether `run` is released, but its node has gone without starting it. The next leader could
+    /// not tell that.
+    fn must_wait_again(&self, state: &State, run: RunId) -> bool {
+        (!self.sessions.contains(&run.node) || self.retired.contains(&run.node))
+            && self.contact(run) == RunContact::Unsent
+            && !self.waits_for_disk
+            && state.may_wait_again(run)
     }
 
     /// Whether `run` is to start now, and its node is full.
@@ -197,7 +214,7 @@ impl Dispatch {
         true
     }
 
-    /// Handles the record that has moved `from` to `to`. They are the same if it had no effect.
+    /// Handles the record that has moved `from` to `to`. They are the same if the run has stayed.
     pub(super) fn moved(&mut self, state: &State, job: JobId, from: RunId, to: RunId, now: Now) {
         let is_awaited = self.forget_move(from);
         if from != to {
@@ -216,6 +233,7 @@ impl Dispatch {
             }
         } else if is_awaited {
             self.note(to, RunContact::Unsent);
+            self.limit_call(state, to, now);
         }
         if self.contact(to) != RunContact::Unsent {
             return;

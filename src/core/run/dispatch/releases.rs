@@ -59,17 +59,17 @@ impl Dispatch {
         self.runs.get(&(run.node, run)).is_some_and(|tracked| tracked.is_releasing)
     }
 
-    /// Ends `run`, which has no process, if it is a retry whose job has expired. Returns whether it
-    /// is.
-    pub(super) fn end_if_expired(&mut self, state: &State, run: RunId, now: Now) -> bool {
+    /// Whether `run` is the retry of a callback whose `expires_at` has passed.
+    pub(super) fn is_expired(&self, run: RunId, now: Now) -> bool {
         let expiry = self.runs.get(&(run.node, run)).and_then(|tracked| tracked.expiry(now));
-        if expiry.is_none_or(|at| at > now.mono) {
-            return false;
-        }
+        expiry.is_some_and(|at| at <= now.mono)
+    }
+
+    /// Ends such a run, which has no process.
+    pub(super) fn end_expired(&mut self, state: &State, run: RunId, now: Now) {
         let is_readable = state.supports(Gate::WAITING_RUNS);
         let why = if is_readable { Reason::Expired } else { Reason::DeadlinePassed };
         self.decide(run, FinalState::Missed, why, now);
-        true
     }
 
     /// Appends the release of `run`, whose turn has come, unless its node can't start it.

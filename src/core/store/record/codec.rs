@@ -161,6 +161,7 @@ impl Record {
                 Feature::Absences.schema()
             }
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
+            Self::Move { run, node } if run.node == *node => Gate::WAITING_RUNS.schema(),
             Self::Move { .. } | Self::Condition { .. } => Feature::Conditions.schema(),
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,

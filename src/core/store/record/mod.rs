@@ -113,7 +113,8 @@ pub enum Record {
     Interruption(Interruption),
     /// Notifications were decided, delivered or given up.
     Notifications(Box<NotificationChanges>),
-    /// A run without a process gets another node. The first one can no longer start it.
+    /// A run without a process gets another node. The first one can no longer start it. A retry or
+    /// a callback may also get the same node again, and then needs another release.
     Move {
         /// The run, with its first node.
         run: RunId,

@@ -2,12 +2,13 @@
 //!
 //! The leader decides a move only when the first node can no longer start the run. The run keeps
 //! its attempt, its times and its place in its job, and requests its lock again. A retry or a
-//! callback needs a release for its new node.
+//! callback needs a release for its new node. If it has none, a move to its own node takes its
+//! release back.
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
-use super::fires::{Execution, Killed, RunState};
+use super::fires::{Execution, Killed, Queue, RunState};
 use crate::store::{Job, State, StateChange, rules};
 
 impl Job {
@@ -50,6 +51,12 @@ impl State {
         wall: Wall,
     ) -> StateChange {
         let Some(id) = self.open_run(run) else { return StateChange::Void(None) };
+        if node == run.node && self.may_wait_again(run) {
+            self.save_before(id);
+            let (fire, at) = self.fire_of(id, run);
+            fire.runs[at].state = RunState::Queued(Queue::Start);
+            return StateChange::Moved(id, run, run);
+        }
         if !self.is_movable(run) || !self.may_move_to(run, node) {
             return StateChange::Moved(id, run, run);
         }

@@ -30,14 +30,22 @@ impl State {
         }
     }
 
-    /// Opens `run`, which is in [`Queue::Start`]. This asks no gate, because a joining server closes
-    /// all gates for a moment.
+    /// Opens `run`, which is in [`Queue::Start`]. This asks no gate, because a joining server
+    /// closes all gates for a moment.
     pub(super) fn release_waiting(&mut self, id: JobId, run: RunId) -> StateChange {
         self.save_before(id);
         let (fire, at) = self.fire_of(id, run);
         fire.runs[at].state = RunState::Open;
         self.events.dequeued.push((id, run));
         StateChange::Released(id, run)
+    }
+
+    /// Whether a move to its own node would return the open `run` to [`Queue::Start`].
+    pub(crate) fn may_wait_again(&self, run: RunId) -> bool {
+        let fire = self.job_of_open_run(run).and_then(|job| job.fire(run.group));
+        let Some(fire) = fire else { return false };
+        fire.run(run).is_some_and(|it| it.state == RunState::Open && it.killed == Killed::No)
+            && self.admitted_state(run, &fire.spec) != RunState::Open
     }
 
     /// Whether `run` waits for its release, and may move. It then outlasts its node.
@@ -60,6 +68,13 @@ impl State {
         }
     }
 
+    /// Whether the retry that the rerun `claim` was to replace has been released meanwhile.
+    pub(in crate::store) fn repeats_released_retry(&self, claim: &Claim) -> bool {
+        let Some(job) = self.job(claim.job) else { return false };
+        job.fires_repeated_by(claim).into_iter().any(|fire| !fire.has_only_waiting_retries())
+            && self.supports(Gate::WAITING_RUNS)
+    }
+
     /// Skips the waiting retries whose place the rerun `claim` takes.
     pub(super) fn replace_retries(&mut self, claim: &Claim, index: Index, wall: Wall) {
         let Some(job) = self.job(claim.job) else { return };
@@ -74,7 +89,7 @@ impl State {
 
 impl Job {
     /// The open fires of the due time that a user repeats with `claim`.
-    pub(in crate::store) fn fires_repeated_by(&self, claim: &Claim) -> Vec<&Fire> {
+    fn fires_repeated_by(&self, claim: &Claim) -> Vec<&Fire> {
         let mut fires = Vec::new();
         let Some(repeat) = claim.inputs.repeats().filter(|it| !it.is_node_catchup) else {
             return fires;
@@ -91,8 +106,8 @@ impl Job {
         fires
     }
 
-    /// `due` as a rerun at `now` finds it, after it has skipped the waiting retries. `None` if `due`
-    /// has no such retry, or has another run that is not over.
+    /// `due` as a rerun at `now` finds it, after it has skipped the waiting retries. `None` if
+    /// `due` has no such retry, or has another run that is not over.
     #[doc(hidden)]
     pub fn without_waiting_retries<'a>(&self, due: &DueTime<'a>, now: Wall) -> Option<DueTime<'a>> {
         if !due.is_open() {

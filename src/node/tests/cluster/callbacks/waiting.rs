@@ -8,6 +8,7 @@ use bellwether_base::time::Wall;
 use bellwether_core::store::SCHEMA;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
+use bellwether_job::NotificationKind;
 
 use super::super::fleet::{Fleet, items, text};
 use super::super::machine::SECOND;
@@ -50,6 +51,20 @@ fn the_waiting_calls_of_a_leader_that_goes_arrive_within_ten_seconds_of_their_tu
             assert!(longest < Some(2_000 + 10_000), "{what}: a gap of {longest:?} ms");
             assert_eq!(runs_in(&mut fleet, "lost"), if is_clean { 0 } else { open }, "{what}");
         }
+    }
+}
+
+#[test]
+fn a_clean_shutdown_in_a_fast_burst_strands_no_call() {
+    for seed in 0..12 {
+        let mut fleet = cluster(3, 0, 8, seed);
+        add_many(&mut fleet, 120, "shop", "ms=1", &json!({"idempotent": false}));
+        fleet.pass_until(1_000 * DUE + 60 + 7 * seed);
+        assert!((1..100).contains(&calls(&fleet, "shop").len()), "seed {seed}: it is a burst");
+        let leader = fleet.world.leader().unwrap();
+        shut_down(&mut fleet, (leader + seed as usize % 2) % 3, FOR_GOOD);
+        fleet.pass_seconds(10);
+        assert_eq!(calls(&fleet, "shop").len(), 120, "seed {seed}");
     }
 }
 
@@ -207,7 +222,7 @@ fn a_rerun_sends_a_waiting_retry_now_with_its_id_and_the_correction() {
             let url = json!({"executor_config": {"url": "http://shop/right?ms=10"}});
             let (_, job) = fleet.request(Method::Patch, "/v1/jobs/a", &url);
             let mut warnings = items(&job["warnings"]).to_vec();
-            warnings.retain(|warning| !text(warning).starts_with("lock: "));
+            warnings.retain(|warning| !text(warning).starts_with("retries: "));
             let [warning] = &warnings[..] else { panic!("{what}: {warnings:?}") };
             assert!(text(warning).ends_with("with this change: bellwether rerun a"), "{warning}");
             let since = fleet.get(&format!("/v1/jobs/a/rerun?since={}", time(0)));
@@ -256,6 +271,21 @@ fn a_rerun_in_the_place_of_a_retry_has_fresh_retries_and_reports_their_failure()
 }
 
 #[test]
+fn a_recipient_of_each_run_gets_no_failure_for_a_replaced_retry() {
+    let mut fleet = cluster(1, 0, 1, 1);
+    let on = [NotificationKind::Start, NotificationKind::Success, NotificationKind::Failure];
+    let rule = &mut fleet.world.notifications.rules[0];
+    rule.on = on.into();
+    rule.each_run = true;
+    fleet.world.fault(Fault::Agent(0, SECOND));
+    let query = format!("ms=10&until={}", DUE + 1);
+    add(&mut fleet, "a", "shop", &query, &json!({"retry_backoff": "5m", "ephemeral": false}));
+    fleet.pass_until(1_000 * (DUE + 30));
+    fleet.post("/v1/jobs/a/rerun", &Value::Null);
+    assert_eq!(events(&mut fleet, "a"), "start start success");
+}
+
+#[test]
 fn no_retry_of_a_callback_starts_after_its_expiry() {
     let expires = DUE + 20;
     for (what, backoff, blocker_ms, restarts) in
@@ -279,6 +309,19 @@ fn no_retry_of_a_callback_starts_after_its_expiry() {
         fleet.pass_seconds(60);
         assert_eq!([calls(&fleet, "shop/a").len(), calls(&fleet, "shop/first").len()], [1, 1]);
         assert_eq!(events(&mut fleet, "a"), "failure", "{what}");
+    }
+}
+
+#[test]
+fn a_retry_that_its_node_has_missed_is_caught_up_only_before_the_expiry() {
+    for (expires, wanted) in [(DUE + 100, 1), (DUE + 1_000, 2)] {
+        let mut fleet = prepared(1, 1, 1, 1, &|machines| machines[0].work = false);
+        let keys = json!({"run_on": "all", "retry_backoff": "20s", "expires_at": time(expires)});
+        add(&mut fleet, "a", "shop", &format!("ms=10&until={}", DUE + 1), &keys);
+        fleet.pass_until(1_000 * (DUE + 5));
+        fleet.world.fault(Fault::Stop(1, 150 * SECOND));
+        fleet.pass_seconds(300);
+        assert_eq!(calls(&fleet, "shop").len(), wanted, "{expires}");
     }
 }
 
