@@ -96,7 +96,8 @@ impl Node {
         }
         if let Stage::Records(until) = *self.lifecycle.stage() {
             // The ends of the runs are recorded, or they stay on this disk for the next start.
-            if self.runner.has_reported_all() || !knows_leader || until <= now {
+            let expects_leader = knows_leader || self.lifecycle.is_handing_over();
+            if self.runner.has_reported_all() || !expects_leader || until <= now {
                 self.lifecycle.stop();
             }
         }

@@ -30,7 +30,7 @@ impl Dispatch {
     }
 
     pub(super) fn awaits_slot(&self, run: RunId) -> bool {
-        self.receivers.slot(run) == Some(Slot::Awaited)
+        matches!(self.receivers.slot(run), Some(Slot::Awaited | Slot::Ahead))
     }
 
     /// Applies the limit to `run` if it is a callback.
@@ -63,7 +63,9 @@ impl Dispatch {
 
     /// Lets `run`, which could otherwise be ordered, wait for a slot.
     pub(super) fn queue_call(&mut self, state: &State, run: RunId, now: Now) {
-        self.receivers.set_slot(run, Slot::Awaited);
+        if !self.awaits_slot(run) {
+            self.receivers.set_slot(run, Slot::Awaited);
+        }
         let until = self.extend_deadline(state, run, now);
         // At first, a new leader counts the slots of calls that may not be open.
         self.queued.set(run, Some(until.max(self.began + SESSIONS_WITHIN)));
@@ -95,6 +97,12 @@ impl Dispatch {
             };
             let Some(run) = self.receivers.grant(is_working) else { return };
             let is_node_working = is_working(run.node);
+            if self.awaits_slot(run) {
+                if let Some(job) = state.open_run(run).filter(|_| state.is_queued(run)) {
+                    self.release(state, job, run, now);
+                }
+                continue;
+            }
             let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { continue };
             if !tracked.outlasts_nodes {
                 tracked.deadline = now.mono + self.receivers.start_deadline(run);

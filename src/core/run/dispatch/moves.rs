@@ -163,7 +163,9 @@ impl Dispatch {
             let Some(tracked) = self.runs.get(&(node, run)) else { continue };
             if tracked.may_start_later() && !tracked.is_withdrawing {
                 self.take_back(run);
-            } else if tracked.is_releasing && tracked.contact == RunContact::Unsent {
+            } else if tracked.contact == RunContact::Unsent
+                && (tracked.is_releasing || state.may_wait_again(run))
+            {
                 self.leave(state, run, node);
             }
         }

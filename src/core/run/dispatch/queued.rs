@@ -2,6 +2,7 @@
 //! replaces, for its lock, or for a slot at its receiver.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
@@ -66,7 +67,8 @@ impl Dispatch {
         for ended in state.ended() {
             let run = ended.execution.id();
             if ended.ending.end == FinalState::Succeeded {
-                self.receivers.note_success(run, now.mono);
+                let took = Duration::from_millis(ended.ending.duration_ms);
+                self.receivers.note_success(run, took, now.mono);
             }
             // Many kinds of records end a run that waits for its release.
             if self.runs.contains_key(&(run.node, run)) && state.lost_run(run).is_none() {

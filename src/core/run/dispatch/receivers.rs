@@ -2,6 +2,10 @@
 //!
 //! A slot goes to the URL path that holds the fewest, and there to the oldest call. Suppose 1,000
 //! calls of `/export` wait, and hold all 32 slots. A call of `/login` then gets the next free one.
+//!
+//! The release of a call takes a commit, for which a fast receiver would wait longer than it works.
+//! So its next calls are chosen and released *ahead*, while all slots are still held. The price is
+//! that a crash of the leader's host can lose these calls too, although they were not sent.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,6 +19,8 @@ use bellwether_job::callback::Endpoint;
 /// For how long a failed call keeps its slot. A receiver that refuses calls at once would otherwise
 /// get them faster than a healthy one.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Calls are released ahead while their receiver usually responds within this time.
+const FAST: Duration = Duration::from_millis(100);
 
 /// The open runs of callbacks, by their receivers. `Dispatch` was released as `Send` and `Sync`.
 #[derive(Debug, Default)]
@@ -58,6 +64,8 @@ pub(super) enum Slot {
     /// The call waits for its backoff or its node, or is over.
     Unneeded,
     Awaited,
+    /// It still waits, but is among the next calls, and may be released.
+    Ahead,
     Held,
 }
 
@@ -65,13 +73,27 @@ pub(super) enum Slot {
 struct Receiver {
     calls: usize,
     queue: CallQueue,
+    /// The calls that get the next slots. They count as slots of their paths.
+    ahead: BTreeSet<(Wall, RunId)>,
     /// How many slots the runs of each node hold.
     held: BTreeMap<NodeId, usize>,
     /// How many slots failed calls keep.
     paused: usize,
     last_success: Option<Mono>,
+    /// A moving average of the time for which calls keep their slots.
+    usual_time: Option<Duration>,
     /// Whether a call has failed without a response, which a used connection can cause.
     has_dropped_call: bool,
+}
+
+impl Receiver {
+    fn note_time(&mut self, time: Duration) {
+        self.usual_time = Some(self.usual_time.map_or(time, |usual| (usual * 7 + time) / 8));
+    }
+
+    fn next(&self) -> Option<RunId> {
+        self.ahead.first().map(|&(_, run)| run).or(self.queue.next())
+    }
 }
 
 /// The calls that wait for one receiver.
@@ -189,6 +211,10 @@ impl Receivers {
         match call.slot {
             Slot::Unneeded => {}
             Slot::Awaited => receiver.queue.remove(run, call),
+            Slot::Ahead => {
+                receiver.ahead.remove(&(call.since, run));
+                receiver.queue.free_slot(call.path);
+            }
             Slot::Held => {
                 count_down(&mut receiver.held, run.node);
                 receiver.queue.free_slot(call.path);
@@ -198,8 +224,13 @@ impl Receivers {
             Slot::Unneeded => {}
             Slot::Awaited => {
                 let held: usize = receiver.held.values().sum();
-                call.has_waited = held + receiver.queue.by_path.len() >= self.limit;
+                let waiting = receiver.ahead.len() + receiver.queue.by_path.len();
+                call.has_waited = held + waiting >= self.limit;
                 receiver.queue.push(run, call);
+            }
+            Slot::Ahead => {
+                receiver.ahead.insert((call.since, run));
+                receiver.queue.take_slot(call.path);
             }
             Slot::Held => {
                 *receiver.held.entry(run.node).or_default() += 1;
@@ -207,7 +238,7 @@ impl Receivers {
             }
         }
         call.slot = slot;
-        if receiver.queue.next().is_some() {
+        if receiver.next().is_some() {
             self.changed.insert(Arc::clone(&call.receiver));
         }
     }
@@ -226,17 +257,24 @@ impl Receivers {
         !self.changed.is_empty()
     }
 
-    /// Gives a free slot to the call whose turn it is. A slot is also free if its holder is on a
-    /// node for which `is_working` returns false.
+    /// Gives a free slot to the call whose turn it is, or else makes a call [`Slot::Ahead`]. A slot
+    /// is also free if its holder is on a node for which `is_working` returns false.
     pub(super) fn grant(&mut self, is_working: impl Fn(NodeId) -> bool) -> Option<RunId> {
         while let Some(name) = self.changed.pop_first() {
             let Some(receiver) = self.by_name.get(&name) else { continue };
             let counted = receiver.held.iter().filter(|(node, _)| is_working(**node));
             let held: usize = counted.map(|(_, count)| count).sum();
             if held + receiver.paused < self.limit
-                && let Some(run) = receiver.queue.next()
+                && let Some(run) = receiver.next()
             {
                 self.set_slot(run, Slot::Held);
+                return Some(run);
+            }
+            if receiver.ahead.len() < self.limit
+                && receiver.usual_time.is_some_and(|time| time <= FAST)
+                && let Some(run) = receiver.queue.next()
+            {
+                self.set_slot(run, Slot::Ahead);
                 return Some(run);
             }
         }
@@ -252,11 +290,12 @@ impl Receivers {
         self.calls.get(&run).map_or(Duration::ZERO, |call| call.start_deadline)
     }
 
-    pub(super) fn note_success(&mut self, run: RunId, now: Mono) {
+    pub(super) fn note_success(&mut self, run: RunId, took: Duration, now: Mono) {
         if let Some(call) = self.calls.get(&run)
             && let Some(receiver) = self.by_name.get_mut(&call.receiver)
         {
             receiver.last_success = Some(now);
+            receiver.note_time(took);
         }
     }
 
@@ -265,6 +304,7 @@ impl Receivers {
         let Some(call) = self.calls.get(&run) else { return };
         let Some(receiver) = self.by_name.get_mut(&call.receiver) else { return };
         receiver.has_dropped_call |= !has_response;
+        receiver.note_time(PAUSE);
         receiver.paused += 1;
         receiver.queue.take_slot(call.path);
         let receiver = Arc::clone(&call.receiver);

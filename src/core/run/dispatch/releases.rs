@@ -74,7 +74,7 @@ impl Dispatch {
 
     /// Appends the release of `run`, whose turn has come, unless its node can't start it.
     pub(super) fn release(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
-        if !self.may_order(state, job, run, now) {
+        if self.is_releasing(run) || !self.may_order(state, job, run, now) {
             return;
         }
         let can_start = self.can_start(run.node);

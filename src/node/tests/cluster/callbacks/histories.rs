@@ -34,6 +34,8 @@ struct History {
     fleet: Fleet,
     rng: Rng,
     has_containers: bool,
+    /// Whether the receiver responds so quickly that calls are released ahead.
+    is_fast: bool,
     /// The first of the two workers that run, if they are containers.
     first_worker: usize,
     /// The callbacks that may be missed, because they wait only briefly.
@@ -71,7 +73,7 @@ fn check(seed: u64) {
     history.add_callbacks();
     history.fleet.pass_until(1_000 * DUE);
     for _ in 0..EVENTS {
-        let pause = history.rng.below(8_000);
+        let pause = history.rng.below(if history.is_fast { 400 } else { 8_000 });
         history.fleet.pass_until(history.fleet.now_ms() + pause);
         history.act();
     }
@@ -110,13 +112,15 @@ impl History {
         let story = vec![format!("{voters} voters, limit {limit}, mixed: {is_mixed}")];
         let impatient = BTreeSet::new();
         let deleted = BTreeSet::new();
-        Self { fleet, rng, has_containers, first_worker: 1, impatient, deleted, story }
+        let is_fast = seed % 4 == 1;
+        Self { fleet, rng, has_containers, is_fast, first_worker: 1, impatient, deleted, story }
     }
 
     fn add_callbacks(&mut self) {
         for name in (0..CALLBACKS).map(name_of) {
-            let mut query = format!("ms={}", [10, 2_000, 6_000][self.rng.below(3) as usize]);
-            if self.rng.chance(1, 2) {
+            let times_ms = if self.is_fast { [60, 80, 90] } else { [10, 2_000, 6_000] };
+            let mut query = format!("ms={}", times_ms[self.rng.below(3) as usize]);
+            if self.rng.chance(1, if self.is_fast { 16 } else { 2 }) {
                 query += &format!("&until={}", DUE + 1 + self.rng.below(25));
             }
             let mut keys = json!({"idempotent": self.rng.chance(1, 2), "retry_backoff": "6s"});

@@ -17,6 +17,7 @@ use super::{
     DUE, FOR_GOOD, add, add_many, as_containers, calls, cluster, events, messages, prepared,
     schedule, shut_down,
 };
+use crate::Input;
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS};
 use crate::tests::world::BEGIN;
 
@@ -65,6 +66,41 @@ fn a_clean_shutdown_in_a_fast_burst_strands_no_call() {
         shut_down(&mut fleet, (leader + seed as usize % 2) % 3, FOR_GOOD);
         fleet.pass_seconds(10);
         assert_eq!(calls(&fleet, "shop").len(), 120, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_leader_whose_host_shuts_down_reports_its_open_calls_to_the_next_one() {
+    for seed in 0..12 {
+        let mut fleet = cluster(3, 0, 9, seed);
+        add_many(&mut fleet, 9, "shop", "ms=2000", &json!({}));
+        fleet.pass_until(1_000 * (DUE + 1));
+        // Its calls end at different steps of the handover.
+        let last = calls(&fleet, "shop")[8].at_ms + 2_000;
+        fleet.pass_until(last - 2 * seed);
+        let leader = fleet.world.leader().unwrap();
+        fleet.world.machines[leader].agent_at = FOR_GOOD;
+        fleet.world.input(leader, Input::Shutdown);
+        fleet.pass_seconds(40);
+        assert_eq!(fleet.get("/v1/busy"), json!([]), "seed {seed}");
+    }
+}
+
+#[test]
+fn only_a_fast_receiver_has_one_round_of_calls_released_ahead() {
+    for (ms, wanted) in [(50, 8), (200, 4)] {
+        let mut fleet = cluster(3, 0, 4, 1);
+        add_many(&mut fleet, 60, "shop", &format!("ms={ms}"), &json!({}));
+        fleet.pass_until(1_000 * DUE);
+        let mut most = 0;
+        for _ in 0..1_000 {
+            fleet.pass_until(fleet.now_ms() + 5);
+            let state = &fleet.world.watch.oracle.state;
+            most = most.max(state.open_runs().filter(|(run, _)| !state.is_queued(*run)).count());
+            let open = calls(&fleet, "shop").into_iter().filter(|it| it.is_open_at(fleet.now_ms()));
+            assert!(open.count() <= 4, "{ms} ms");
+        }
+        assert_eq!((most, calls(&fleet, "shop").len()), (wanted, 60), "{ms} ms");
     }
 }
 
