@@ -137,8 +137,10 @@ impl Cause {
     /// the output: `None` if that was dropped, and empty if it was not read.
     pub fn describe(&self, output: Option<&[u8]>) -> String {
         let ending = &self.ending;
-        if let Some(before) = &self.before {
-            return format!("{}; its retry did not start: {}", clause(before), clause(ending));
+        if let Some(before) = self.before {
+            let failed = Self { ending: before, before: None, ..self.clone() };
+            let failure = failed.request_failure(&[]).map_or_else(|| clause(&before), Cow::from);
+            return format!("{failure}; its retry did not start: {}", clause(ending));
         }
         let tail = output.unwrap_or_default();
         let known = self.intervention.as_ref().map(|it| it.clause(ending));

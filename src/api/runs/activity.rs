@@ -54,6 +54,8 @@ pub(crate) struct OpenRun {
     pub(crate) activity: Activity,
     /// What keeps its node from working, unless the run does not need the node yet.
     pub(crate) obstacle: Option<Impairment>,
+    /// Whether any matching node may start it.
+    pub(crate) awaits_any_node: bool,
     /// The key `state` of its object, which says how far it was last known to have come.
     pub(crate) state: ExecutionState,
     /// When its process started, or else when it will or may have.
@@ -67,6 +69,7 @@ impl OpenRun {
             execution: *execution,
             activity: Activity::Unknown(None),
             obstacle: None,
+            awaits_any_node: view.state.awaits_any_node(execution.id()),
             state: ExecutionState::Claimed,
             started: execution.recorded_start(),
         };
@@ -174,8 +177,10 @@ impl OpenRun {
             return format!("the kill waits for {node}, which does not respond");
         }
         match (self.obstacle, self.activity) {
-            (Some(_), _) if view.state.member(self.execution.run.node).is_none() => {
-                "its node was removed, and no other one can start it".into()
+            (Some(cause), _) if self.awaits_any_node => {
+                let is_removed = view.state.member(self.execution.run.node).is_none();
+                let what = if is_removed { "was removed".into() } else { cause.predicate() };
+                format!("its node {what}, so it waits for any node that can start it")
             }
             (Some(cause), _) => format!("its node {}", cause.predicate()),
             (None, Activity::Queued(wait)) => self.awaited(view, wait),

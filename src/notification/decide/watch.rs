@@ -70,7 +70,9 @@ impl Watch {
     pub fn applied(&mut self, state: &State, change: &StateChange) {
         let at = state.newest_wall();
         self.runs.applied(state, change);
-        if let StateChange::Restored(_) = change {
+        // No job is late in a pause, so one that was examined then has no deadline.
+        let ends_pause = *change == StateChange::Paused && state.paused().is_none();
+        if ends_pause || matches!(change, StateChange::Restored(_)) {
             self.cursor = JobCursor::START;
         } else if let Some(job) = change.job() {
             self.note(state, job);

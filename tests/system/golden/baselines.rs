@@ -301,8 +301,17 @@ pub(crate) const SIXTH: Baseline = Baseline {
 /// Its callbacks are signed with a key that was not recorded, so no test sends one.
 pub(crate) const SEVENTH: Baseline = Baseline {
     commit: "b76bd521",
-    rewrite_body: |body| body,
-    rewrite_reason: |reason| reason,
+    // The failure before a retry that did not start was named by the exit code of curl.
+    rewrite_body: |body| body.replace(UNEXPECTED_RESPONSE, EXIT_CODE_OF_CURL),
+    rewrite_reason: |reason| {
+        let released =
+            "it exited with status 22; its retry did not start: the start deadline passed";
+        if reason.replace(UNEXPECTED_RESPONSE, EXIT_CODE_OF_CURL) == released {
+            released
+        } else {
+            reason
+        }
+    },
     rewrite_dkron: &[],
     stopped: &["single", "waiting"],
     flags: THIRD.flags,
@@ -348,3 +357,6 @@ impl Baseline {
         all.join(self.commit).join(name)
     }
 }
+
+const UNEXPECTED_RESPONSE: &str = "the response was not as expected; its retry did not start";
+const EXIT_CODE_OF_CURL: &str = "it exited with status 22; its retry did not start";

@@ -48,7 +48,11 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
         (Record::Operation(Operation::Kill(run)), _) => found.kill(view, *run),
         (Record::Operation(Operation::Remove(node)), _) => {
             let open = view.state.open_runs().map(|(run, _)| run);
-            found.give_up(view, &Vec::from_iter(open.filter(|run| run.node == *node)));
+            let own = open.filter(|run| run.node == *node);
+            let (staying, ending): (Vec<_>, Vec<_>) =
+                own.partition(|run| view.state.awaits_any_node(*run));
+            found.give_up(view, &ending);
+            found.count_runs(staying.len(), "queued run", "will wait for another node");
             found.delete_files(view, *node);
             found.settle_parents(view, *node);
             found.abandon_jobs(view, *node);

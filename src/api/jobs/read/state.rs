@@ -290,7 +290,8 @@ fn due_time_count(incidents: &[Incident]) -> u64 {
 fn failed_nodes(job: &Job, first: Index) -> usize {
     let mut nodes = BTreeSet::new();
     for execution in job.newest_executions().take_while(|it| it.group >= first) {
-        if execution.run.outcome().is_some_and(|it| it.is_error()) {
+        let run = execution.run;
+        if run.outcome().is_some_and(|it| it.is_error()) && !run.is_unstarted_retry() {
             nodes.insert(execution.run.node);
         }
     }

@@ -313,7 +313,9 @@ impl<'a> WhyQuestion<'a> {
         let has_failed = |node| view.has_failed(node) && view.can_judge_nodes();
         let is_stuck = is_stuck(view.state, id.node, &has_failed);
         let mut remedy = None;
-        if execution.run.state.is_admitted() && is_stuck && !view.is_absence_expected(id.node) {
+        // Giving up such a run would only keep the next node from starting it.
+        let is_bound = execution.run.state.is_admitted() && !view.state.awaits_any_node(id);
+        if is_bound && is_stuck && !view.is_absence_expected(id.node) {
             remedy = Some(Remedy::AboutNode(advice(view.state, id.node, Some(id))));
         }
         let node = node_name(view.state, id).into_owned();

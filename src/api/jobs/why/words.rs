@@ -263,6 +263,9 @@ impl Wording {
         let since = self.time(run.started.second());
         let obstacle = run.obstacle.map(|cause| format!("{node} {}", cause.predicate()));
         match (run.activity, obstacle) {
+            (Activity::Queued(_), Some(_)) if run.awaits_any_node => {
+                format!("It is queued: {awaited}.")
+            }
             (Activity::Queued(_), Some(obstacle)) => format!("It is queued: {obstacle}."),
             (Activity::Queued(_), None) if awaited.is_empty() => {
                 format!("It is queued: {node} is about to start it.")

@@ -1,6 +1,6 @@
 //! Decides what a rerun repeats that names only its job: the last failure of each open incident,
-//! the missed due times, and those whose retry waits. The earlier failures are only offered,
-//! because a frequent job may have hundreds.
+//! the missed due times, and the newest due time whose retry waits. The earlier failures are only
+//! offered, because a frequent job may have hundreds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,10 +81,13 @@ fn with_last_runs<'a>(
     job: &'a Job,
     misses: Vec<DueTime<'a>>,
 ) -> Vec<DueTime<'a>> {
+    // Reruns wait for each other, also during a backoff. So older retries go on by themselves.
+    let mut retried = of_waiting_retries(job);
     let mut wanted = Vec::new();
-    for due in of_last_runs(job).into_iter().chain(misses).chain(of_waiting_retries(job)) {
+    for due in of_last_runs(job).into_iter().chain(misses).chain(retried.pop()) {
         wanted.push(at_rerun(view, job, due));
     }
+    wanted.extend(retried);
     let mut known = BTreeSet::new();
     wanted.retain(|due| known.insert(identity(job, due)));
     wanted.stable_sort_by_key(|due| identity(job, due));
@@ -114,11 +117,13 @@ fn of_last_runs(job: &Job) -> Vec<DueTime<'_>> {
     runs.values().take(EXAMINED_MAX + 1).rev().map(|run| due_time_of(job, run)).collect()
 }
 
-/// The due times that are open only because retries wait.
+/// The due times that are open only because retries wait, in order of claim.
 fn of_waiting_retries(job: &Job) -> Vec<DueTime<'_>> {
     let fires = job.open_fires().filter(|fire| fire.has_only_waiting_retries());
     let runs = fires.filter_map(|fire| fire.executions().find(|it| it.run.is_waiting_retry()));
-    runs.take(EXAMINED_MAX + 1).map(|run| due_time_of(job, &run)).collect()
+    let runs = Vec::from_iter(runs);
+    let newest = &runs[runs.len().saturating_sub(RERUNS_MAX)..];
+    newest.iter().map(|run| due_time_of(job, run)).collect()
 }
 
 /// The failure of the newest due time of `incident`, if the rerun of an older one has failed since.

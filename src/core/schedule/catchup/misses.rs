@@ -12,7 +12,6 @@ use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::one_off_time;
-use bellwether_job::callback::is_callback;
 use bellwether_job::{Catchup, Feature};
 
 use super::policy::CatchupPolicy;
@@ -103,7 +102,6 @@ pub(super) fn owed<'a>(
     }
     let only_latest = policy.spec.catchup == Catchup::Latest;
     let mut places = BTreeMap::<Place, Newer>::new();
-    let takes_retries = past.state.supports(Feature::Absences) && !has_expired_call(job, now);
     let mut found = Vec::new();
     for due in newest_first(past, job, max, now.second()) {
         let mut misses = Vec::new();
@@ -113,7 +111,7 @@ pub(super) fn owed<'a>(
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();
             let is_open = runs.iter().any(|run| run.role == Role::Pending);
-            if was_missed(past.state, &due, &runs, takes_retries) {
+            if was_missed(past.state, &due, &runs) {
                 let until = *ends
                     .entry(newer.misses)
                     .or_insert_with(|| wanted_until(past.state, policy, &due, newer.misses));
@@ -286,14 +284,8 @@ fn is_for_new_nodes(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
         && !job.runs_on_parent()
 }
 
-/// Whether `job` is a callback whose `expires_at` has passed, so that it is no longer retried.
-fn has_expired_call(job: &Job, now: Wall) -> bool {
-    job.timing.expires.is_some_and(|expires| expires <= now.second()) && is_callback(&job.spec)
-}
-
-/// Whether the place with these `runs` has missed `due` because of its nodes. A missed retry counts
-/// only with `takes_retries`.
-fn was_missed(state: &State, due: &DueTime<'_>, runs: &[DueRun], takes_retries: bool) -> bool {
+/// Whether the place with these `runs` has missed `due` because of its nodes.
+fn was_missed(state: &State, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     if let Some(entry) = due.skip {
         return is_node_skip(entry.skip.reason) && state.may_catch_up(entry.index);
     }
@@ -304,7 +296,7 @@ fn was_missed(state: &State, due: &DueTime<'_>, runs: &[DueRun], takes_retries: 
     runs.iter().any(|DueRun { execution, .. }| {
         execution.group == first.group
             && is_node_miss(execution)
-            && (!execution.run.is_retry() || takes_retries)
+            && (!execution.run.is_retry() || state.supports(Feature::Absences))
     })
 }
 

@@ -49,7 +49,8 @@ impl State {
     }
 
     /// Whether `run` waits for its release, and may move. It then outlasts its node.
-    pub(crate) fn awaits_any_node(&self, run: RunId) -> bool {
+    #[doc(hidden)]
+    pub fn awaits_any_node(&self, run: RunId) -> bool {
         self.queue_of(run) == Some(Queue::Start) && self.is_movable(run)
     }
 

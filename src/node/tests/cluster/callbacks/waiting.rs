@@ -125,7 +125,7 @@ fn new_workers_take_what_waited_for_the_former_ones() {
         fleet.pass_seconds(600);
         let what = format!("{:?}", departure(1, 0));
         let why = fleet.get("/v1/jobs/down-000/why").to_string();
-        assert!(why.contains("its node was removed, and no other one"), "{what}: {why}");
+        assert!(why.contains("its node was removed, so it waits for any node"), "{what}: {why}");
         assert_eq!(events(&mut fleet, "down-000"), "late", "{what}");
         for at in [3, 4] {
             fleet.world.machines[at].agent_at = fleet.world.t;
@@ -158,6 +158,50 @@ fn without_a_node_a_call_is_missed_and_never_lost() {
         fleet.pass_until(1_000 * (DUE + most));
         assert_eq!([runs_in(&mut fleet, "missed"), runs_in(&mut fleet, "lost")], [1, 0], "{keys}");
     }
+}
+
+#[test]
+fn nothing_advises_to_give_up_a_call_that_waits_for_any_node() {
+    let mut fleet = prepared(1, 1, 1, 1, &|machines| machines[0].work = false);
+    add(&mut fleet, "a", "shop", "ms=10&until=999", &json!({"retry_backoff": "20s"}));
+    fleet.pass_until(1_000 * (DUE + 5));
+    fleet.world.fault(Fault::Machine(1, FOR_GOOD));
+    fleet.pass_seconds(60);
+    let why = fleet.get("/v1/jobs/a/why").to_string();
+    assert!(why.contains("its node does not respond, so it waits for any node"), "{why}");
+    assert!(!why.contains("--forget"), "{why}");
+    let (_, removal) = fleet.request(Method::Delete, "/v1/members/n2?dry-run=effect", &Value::Null);
+    assert!(removal.to_string().contains("1 queued run will wait for another node"), "{removal}");
+}
+
+#[test]
+fn a_retry_that_is_killed_counts_as_no_failure_of_its_node() {
+    let mut fleet = cluster(3, 0, 1, 1);
+    add(&mut fleet, "a", "shop", "ms=10&until=999", &json!({"retry_backoff": "5m"}));
+    fleet.pass_until(1_000 * (DUE + 5));
+    let retry = fleet.get("/v1/jobs/a/executions?state=claimed")[0]["id"].clone();
+    fleet.post(&format!("/v1/jobs/a/executions/{}/kill", text(&retry)), &Value::Null);
+    let state = &fleet.get("/v1/jobs/a?fields=states")["states"][0];
+    assert_eq!((text(&state["state"]), &state["nodes_in_all"]), ("failing", &Value::Null));
+}
+
+#[test]
+fn a_rerun_of_a_job_replaces_only_its_newest_waiting_retry() {
+    let mut fleet = with_waiting_retry(&json!({"schedule": "0,2,4 1 0 * * *"}));
+    let undone = &fleet.get("/v1/jobs/a/rerun")["undone"];
+    let [due] = items(&undone["due_times"]) else { panic!("{undone}") };
+    assert_eq!((text(&due["scheduled_for"]), &undone["open"]), (&*time(DUE + 4), &json!(2)));
+}
+
+#[test]
+fn a_call_that_is_rerun_in_a_pause_becomes_late_in_time() {
+    let mut fleet = with_waiting_retry(&json!({}));
+    for path in ["/v1/pause", "/v1/jobs/a/rerun?force", "/v1/unpause"] {
+        fleet.post(path, &Value::Null);
+        fleet.pass_seconds(2);
+    }
+    fleet.pass_until(1_000 * (DUE + 100));
+    assert_eq!(events(&mut fleet, "a"), "late");
 }
 
 #[test]
@@ -298,7 +342,9 @@ fn a_rerun_in_the_place_of_a_retry_has_fresh_retries_and_reports_their_failure()
     }
     assert_eq!(events(&mut fleet, "a"), "");
     let replaced = &fleet.get("/v1/jobs/a/executions?state=skipped")[0];
-    assert!(text(&replaced["reason"]).ends_with("a rerun has taken its place"), "{replaced}");
+    let reason = "the response was not as expected; its retry did not start: a rerun has taken \
+                  its place";
+    assert_eq!(replaced["reason"], reason);
     fleet.pass_seconds(400);
     let calls = calls(&fleet, "shop");
     assert_eq!(Vec::from_iter(calls.iter().map(|call| call.run.attempt)), [1, 1, 1, 2]);
