@@ -35,6 +35,8 @@
 //!
 //! # Rules that always hold
 //! - No process without a claim: a start is decided once and is on disk before anything starts.
+//! - A retry or a callback gets no order before its release is committed. Until then, it can't be
+//!   lost.
 //! - A node records that it accepts an order before it asks for a process. A repeated order starts
 //!   nothing.
 //! - An order expires soon after the last message of its node. A run moves to another node only if

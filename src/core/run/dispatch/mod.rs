@@ -406,7 +406,7 @@ impl Dispatch {
                 | RunContact::Running(_) => (FinalState::Lost, self.lost_at(state, run)),
                 RunContact::Concluding => continue,
             };
-            if now.mono < at && tracked.outlasts_nodes {
+            if now.mono < at && is_unsent && tracked.outlasts_nodes {
                 self.order_when_possible(state, run, now);
             } else if now.mono < at {
                 self.checks.arm(at, run);

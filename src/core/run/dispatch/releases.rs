@@ -21,7 +21,7 @@ use crate::store::{FinalState, Reason, Record, State};
 const CALLS_STAY_FOR: Duration = Duration::from_secs(2);
 
 impl Dispatch {
-    /// Sets how long `run`, which has just begun to be tracked, may wait.
+    /// Sets how long `run` may wait for a node, and when it expires, if it is a callback.
     pub(super) fn limit_call(&mut self, state: &State, run: RunId, now: Now) {
         let Some((fire, stored)) = find(state, run) else { return };
         if !(stored.awaits_release() || stored.is_retry()) || !is_callback(&fire.spec) {

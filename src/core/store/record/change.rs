@@ -34,9 +34,9 @@ pub enum StateChange {
     /// A retry was created because the previous attempt failed.
     Retried(JobId, RunId),
     /// An open run has moved to another node: its old id and its new one. They are equal if the run
-    /// could not move.
+    /// has stayed.
     Moved(JobId, RunId, RunId),
-    /// A run no longer waits for its offset. It may be open, queued or skipped.
+    /// A run no longer waits for its offset or its release. It may be open, queued or skipped.
     Released(JobId, RunId),
     /// An operator asked to end a run, or to stop retrying it.
     Killed(JobId, RunId),
