@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Second;
-use bellwether_core::store::{EndedRun, Entry, FinalState, FireTrigger, Job, Skip, State};
+use bellwether_core::store::{EndedRun, Entry, FinalState, FireTrigger, Job, Reason, Skip, State};
 use serde_json::Value;
 
 use super::story::{End, Outcome, Place, RunOn, Stamp};
@@ -55,7 +55,13 @@ impl Diary<'_> {
         let is_over = |group| job.open_fires().all(|fire| fire.group.0 != group);
         for (position, ended) in state.ended().iter().enumerate().filter(|it| it.1.job == job.id) {
             let group = ended.execution.group;
-            self.add(self.of_run(state, ended, at), ended.execution.run.attempt);
+            let outcome = self.of_run(state, ended, at);
+            if ended.ending.reason == Some(Reason::Rerun) {
+                // The rerun carries the work on, so the failure before this retry is not final.
+                self.open.entry(group.0).or_default().remove(&outcome.node);
+            } else {
+                self.add(outcome, ended.execution.run.attempt);
+            }
             self.take_last_failures(job, at);
             let mut later = state.ended()[position + 1..].iter();
             if is_over(group.0) && later.all(|it| it.execution.group != group) {
