@@ -27,7 +27,11 @@ pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
     }
     let comparable = |text: &str| {
         let text = without_digest(text);
-        if name.ends_with(".outcomes") { without_prose(&text) } else { text }
+        match name.rsplit_once('.') {
+            Some((_, "outcomes")) => without_prose(&text),
+            Some((_, "ends")) => without_numbers_of_misses(&text),
+            _ => text,
+        }
     };
     let got = &*comparable(got);
     let wanted = &*comparable(&wanted);
@@ -48,6 +52,22 @@ pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
             file.display()
         );
     }
+}
+
+/// The ID of a miss is the number of its record. After a restart, the leader may write that before
+/// or after the launcher has told which runs are lost.
+fn without_numbers_of_misses(ends: &str) -> String {
+    let mut text = String::new();
+    for line in ends.split_inclusive('\n') {
+        match line.split_once("-skip") {
+            Some((start, rest)) if rest.contains("the start deadline passed") => {
+                text += start.trim_end_matches(|it: char| it.is_ascii_digit());
+                text += rest;
+            }
+            _ => text += line,
+        }
+    }
+    text
 }
 
 /// Like [`check`], for responses. A body may have keys that the recorded body has nowhere.
