@@ -12,8 +12,8 @@ use rustls::{CertificateError, Error, RootCertStore};
 
 use bellwether_base::time::Wall;
 
-use super::algorithms::{KeyKind, unsupported_signature};
-use super::extensions::{DIGITAL_SIGNATURE, KEY_ENCIPHERMENT};
+use super::algorithms::unsupported_signature;
+use super::extensions::{DIGITAL_SIGNATURE, KEY_AGREEMENT, KEY_CERT_SIGN, KEY_ENCIPHERMENT};
 use super::listed::{Listed, Purpose, explained, unix_time};
 use super::x509::{Certificate, PATH_MAX};
 
@@ -39,7 +39,7 @@ pub(super) fn check(
     own: &[u8],
     between: &[CertificateDer<'_>],
     now: Wall,
-    verify: impl FnOnce(RootCertStore, &[CertificateDer<'_>]) -> Result<(), Error>,
+    verify: impl Fn(RootCertStore, &[CertificateDer<'_>]) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let own = parse_valid(own, now)?;
     let sent: Vec<_> =
@@ -54,12 +54,19 @@ pub(super) fn check(
             Purpose::Servers => chain.check_issuers(|ca| chain.issuing_error(ca)),
         };
     }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(chain.usable(&chain.listed_cas));
-    if roots.is_empty() || listed.purpose == Purpose::Servers && own.seems_self_signed() {
-        return Err(chain.explain(CertificateError::UnknownIssuer.into()));
+    let verify_with = |chain: &Chain<'_>| {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(chain.usable(&chain.listed_cas));
+        if roots.is_empty() || listed.purpose == Purpose::Servers && own.seems_self_signed() {
+            return Err(CertificateError::UnknownIssuer.into());
+        }
+        verify(roots, &chain.usable(&chain.sent_cas))
+    };
+    let Err(error) = verify_with(&chain) else { return Ok(()) };
+    if chain.without_detours().is_some_and(|short| verify_with(&short).is_ok()) {
+        return Ok(());
     }
-    verify(roots, &chain.usable(&chain.sent_cas)).map_err(|error| chain.explain(error))
+    Err(chain.explain(error))
 }
 
 /// Reads the certificate of a peer, and checks its version and its dates.
@@ -93,6 +100,24 @@ impl<'a> Chain<'a> {
         Self { listed, own, sent_cas, listed_cas, depths, now }
     }
 
+    /// The chain with only the CAs on the shortest paths; `None` if it has no others. A `pathlen`
+    /// is compared with the longest path, because rustls does not say which one it has verified.
+    fn without_detours(&self) -> Option<Self> {
+        let mut sent_cas: Vec<&Certificate> = Vec::new();
+        let mut names = BTreeSet::from([&*self.own.issuer]);
+        for _ in 0..PATH_MAX {
+            let mut next = self.sent_cas.clone();
+            next.retain(|ca| names.contains(&*ca.subject) && !names.contains(&*ca.issuer));
+            names.extend(next.iter().map(|ca| &*ca.issuer));
+            sent_cas.append(&mut next);
+        }
+        if sent_cas.len() == self.sent_cas.len() {
+            return None;
+        }
+        let depths = depths(self.own, &sent_cas);
+        Some(Self { sent_cas, depths, listed_cas: self.listed_cas.clone(), ..*self })
+    }
+
     fn usable(&self, cas: &[&'a Certificate]) -> Vec<CertificateDer<'a>> {
         let usable = cas.iter().filter(|ca| self.issuing_error(ca).is_none());
         usable.map(|ca| CertificateDer::from(&*ca.der)).collect()
@@ -104,10 +129,10 @@ impl<'a> Chain<'a> {
             return self.listed.distrusts(self.own).then(|| IS_DISTRUSTED.into());
         }
         let extensions = &self.own.extensions;
-        // The self-signed certificates of IIS allow no more than this.
-        let encrypts = matches!(self.own.key_kind(), KeyKind::Rsa { .. })
-            && extensions.allows_usage(KEY_ENCIPHERMENT);
-        if !extensions.allows_usage(DIGITAL_SIGNATURE) && !encrypts {
+        // Like OpenSSL, take any of these for any kind of key. The self-signed certificates of IIS
+        // allow only the second.
+        let usages = [DIGITAL_SIGNATURE, KEY_ENCIPHERMENT, KEY_AGREEMENT];
+        if !usages.into_iter().any(|usage| extensions.allows_usage(usage)) {
             Some("lacks digitalSignature in its keyUsage".into())
         } else if extensions.is_no_server {
             Some("lacks server in its nsCertType".into())
@@ -118,7 +143,7 @@ impl<'a> Chain<'a> {
 
     /// Why `ca` cannot vouch for the peer, as the predicate of a sentence.
     fn issuing_error(&self, ca: &Certificate) -> Option<String> {
-        if !ca.is_ca {
+        if !ca.is_ca && !self.is_root_by_usage(ca) {
             let why = "is not a CA: that needs CA:TRUE, and keyCertSign if it has a keyUsage";
             return Some(why.into());
         }
@@ -128,6 +153,16 @@ impl<'a> Chain<'a> {
             return Some(format!("has more CAs below it than its pathlen:{most} allows"));
         }
         self.use_error(ca).or_else(|| ca.validity.error(self.now))
+    }
+
+    /// Whether `ca` is a trusted root with `keyCertSign` and no basic constraints, which OpenSSL
+    /// takes for a CA. A client that is listed with such a certificate must not vouch for others.
+    fn is_root_by_usage(&self, ca: &Certificate) -> bool {
+        self.listed.purpose == Purpose::Servers
+            && self.listed.has(ca)
+            && ca.is_self_issued()
+            && ca.extensions.is_ca.is_none()
+            && ca.extensions.names_usage(KEY_CERT_SIGN)
     }
 
     fn use_error(&self, certificate: &Certificate) -> Option<String> {
@@ -165,7 +200,7 @@ impl<'a> Chain<'a> {
         if self.own.is_self_issued() {
             return CertificateError::UnknownIssuer.into();
         }
-        if let Some(why) = signature_error(self.own) {
+        if let Some(why) = signature_error(self.own).or_else(|| policy_error(self.own)) {
             return explained(why);
         }
         let found = self.check_issuers(|ca| {
@@ -173,7 +208,7 @@ impl<'a> Chain<'a> {
             if fault.is_some() || self.listed.has(ca) || ca.is_self_issued() {
                 return fault;
             }
-            ca.version_error().or_else(|| signature_error(ca))
+            ca.version_error().or_else(|| signature_error(ca)).or_else(|| policy_error(ca))
         });
         found.err().unwrap_or(error)
     }
@@ -196,4 +231,15 @@ fn signature_error(certificate: &Certificate) -> Option<String> {
     Some(format!(
         "is signed with {name}; that is not supported, so sign it with SHA-256 or SHA-384"
     ))
+}
+
+fn policy_error(certificate: &Certificate) -> Option<String> {
+    if !certificate.extensions.has_critical_policy {
+        return None;
+    }
+    Some(
+        "marks its certificatePolicies, or a constraint on them, as critical; that is not \
+         supported, so issue it without \"critical\" there"
+            .into(),
+    )
 }

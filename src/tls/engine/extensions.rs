@@ -12,6 +12,8 @@ const NETSCAPE_TYPE: &[u8] = b"\x60\x86\x48\x01\x86\xf8\x42\x01\x01";
 /// The numbers below 2.5.29 of the extensions that OpenSSL accepts as critical: those for usages,
 /// names, constraints, revocation lists and policies.
 const MAY_BE_CRITICAL: [u8; 10] = [15, 17, 19, 30, 31, 32, 33, 36, 37, 54];
+/// Those of them that are about policies. rustls refuses them as critical, except in a root.
+const POLICIES: [u8; 4] = [32, 33, 36, 54];
 
 /// The tags in an authority key identifier.
 const KEY_ID: u8 = 0x80;
@@ -19,6 +21,7 @@ const SERIAL_NUMBER: u8 = 0x82;
 
 pub(super) const DIGITAL_SIGNATURE: u8 = 0x80;
 pub(super) const KEY_ENCIPHERMENT: u8 = 0x20;
+pub(super) const KEY_AGREEMENT: u8 = 0x08;
 pub(super) const KEY_CERT_SIGN: u8 = 0x04;
 const NETSCAPE_SERVER: u8 = 0x40;
 
@@ -34,6 +37,7 @@ pub(super) struct Extensions {
     /// Whether `nsCertType` excludes servers.
     pub(super) is_no_server: bool,
     pub(super) has_unknown_critical: bool,
+    pub(super) has_critical_policy: bool,
     /// See RFC 3820.
     pub(super) is_proxy: bool,
     pub(super) key_id: Option<Vec<u8>>,
@@ -51,6 +55,8 @@ impl Extensions {
             let is_critical = is_true(der::take(&mut extension, BOOLEAN));
             let is_known = matches!(id, [0x55, 0x1d, last] if MAY_BE_CRITICAL.contains(last));
             extensions.has_unknown_critical |= is_critical && !is_known && id != NETSCAPE_TYPE;
+            extensions.has_critical_policy |=
+                is_critical && matches!(id, [0x55, 0x1d, last] if POLICIES.contains(last));
             extensions.add(id, der::take(&mut extension, OCTET_STRING)?);
         }
         Some(extensions)
@@ -91,6 +97,11 @@ impl Extensions {
 
     pub(super) fn allows_usage(&self, usage: u8) -> bool {
         self.denied_usages & usage == 0
+    }
+
+    /// Whether it has a key usage, and that includes `usage`.
+    pub(super) fn names_usage(&self, usage: u8) -> bool {
+        self.denied_usages != 0 && self.allows_usage(usage)
     }
 
     pub(super) fn allows_purpose(&self, purpose: &[u8]) -> bool {

@@ -35,8 +35,8 @@ enum Verdict {
     Refused(&'static str),
     /// The same, but OpenSSL ends the handshake before curl sees a certificate.
     Malformed(&'static str),
-    /// The built-in client refuses, and curl accepts.
-    NeedsCurl,
+    /// The built-in client refuses with this reason, and curl accepts.
+    NeedsCurl(&'static str),
 }
 
 use Verdict::{Accepted, Malformed, NeedsCurl, Refused};
@@ -48,6 +48,7 @@ const DISTRUSTED: Verdict = Refused("is distrusted");
 const TOO_DEEP: Verdict = Refused("pathlen");
 const NOT_FOR_SERVERS: Verdict = Refused("extendedKeyUsage");
 const CRITICAL: Verdict = Refused("critical extension");
+const POLICY: Verdict = NeedsCurl("marks its certificatePolicies");
 
 fn check(rows: &[(&str, Verdict)]) {
     let Some(site) = site() else { return };
@@ -64,7 +65,7 @@ fn check(rows: &[(&str, Verdict)]) {
             Accepted => (0, 0, ""),
             Refused(reason) => (60, 60, reason),
             Malformed(reason) => (60, 35, reason),
-            NeedsCurl => (60, 0, ""),
+            NeedsCurl(reason) => (60, 0, reason),
         };
         let (code, output) = caller.send(&input, "close");
         let mut found = vec![(code, receiver.take().len())];
@@ -91,10 +92,21 @@ fn both_clients_judge_a_trusted_ca_alike() {
         ("AT=-90d root; trust root; own root; root; trust root", Accepted),
         ("make root root basicConstraints=CA:FALSE; own root", NO_CA),
         ("root keyUsage=digitalSignature; own root", NO_CA),
+        ("make root root keyUsage=keyCertSign; own root", Accepted),
+        ("make root root keyUsage=keyCertSign basicConstraints=CA:FALSE; own root", NO_CA),
+        ("make root root subjectKeyIdentifier=hash; own root", NO_CA),
         ("DEPTH=0 root; own root; send root", Accepted),
         ("DEPTH=0 root; mid", TOO_DEEP),
         ("DEPTH=1 root; mid; ca other root; send mid other root", Accepted),
         ("DEPTH=1 root; ca a root; ca b a; own b; send b a", TOO_DEEP),
+        // The same CA is certified directly and through another one.
+        ("DEPTH=1 root; mid; ca a root; ca mid a; send mid a", Accepted),
+        // The direct certificate is forged.
+        (
+            "DEPTH=1 root; NAME=/CN=root ca x x; ca mid x; own mid; send mid; ca a root; \
+          ca mid a; send mid a",
+            Refused(""),
+        ),
         ("root extendedKeyUsage=serverAuth,clientAuth; own root", Accepted),
         ("root extendedKeyUsage=clientAuth,emailProtection; own root", NOT_FOR_SERVERS),
         ("root extendedKeyUsage=anyExtendedKeyUsage; own root", NOT_FOR_SERVERS),
@@ -111,7 +123,7 @@ fn both_clients_judge_a_trusted_ca_alike() {
         ("root; own root authorityKeyIdentifier=keyid,issuer:always", Accepted),
         ("root; own root authorityKeyIdentifier=keyid,issuer:always; root", UNKNOWN),
         ("KEY='RSA -pkeyopt rsa_keygen_bits:1024' root; own root", Refused("not supported")),
-        ("KEY='EC -pkeyopt ec_paramgen_curve:P-521' root; own root", NeedsCurl),
+        ("KEY='EC -pkeyopt ec_paramgen_curve:P-521' root; own root", NeedsCurl("supported")),
     ]);
 }
 
@@ -121,7 +133,10 @@ fn both_clients_judge_an_intermediate_ca_alike() {
         ("root; mid", Accepted),
         ("root; ca mid root; own mid", UNKNOWN),
         ("root; ca mid root; own mid; send $(yes root | head -n 63) mid", Accepted),
-        ("root; ca mid root; own mid; send $(yes root | head -n 64) mid", NeedsCurl),
+        (
+            "root; ca mid root; own mid; send $(yes root | head -n 64) mid",
+            NeedsCurl("is not issued"),
+        ),
         ("root; ca a root; ca b a; own b; send root a b", Accepted),
         ("root; DEPTH=0 mid; send root; trust mid", Accepted),
         ("root; DEPTH=0 ca a root; ca b a; own b; send b a", TOO_DEEP),
@@ -134,7 +149,8 @@ fn both_clients_judge_an_intermediate_ca_alike() {
         ("root; mid keyUsage=digitalSignature", NO_CA),
         ("root; mid extendedKeyUsage=clientAuth", NOT_FOR_SERVERS),
         ("root; mid 1.2.3.4=critical,DER:0500", CRITICAL),
-        ("root; mid certificatePolicies=critical,1.2.3.4", NeedsCurl),
+        ("root; mid certificatePolicies=critical,1.2.3.4", POLICY),
+        ("root; make mid root keyUsage=keyCertSign; own mid; send mid", NO_CA),
         ("root; mid; trust root; mark mid reject serverAuth", DISTRUSTED),
         ("root; mid; trust root; mark mid reject serverAuth; mid", DISTRUSTED),
         ("root; OPTIONS=-sha1 ca mid root; own mid; send mid", Refused("SHA-1")),
@@ -147,10 +163,16 @@ fn both_clients_judge_the_certificate_of_a_server_alike() {
         ("root; AT=-90d own root", EXPIRED),
         ("root; AT=+9d own root", Refused("is not valid before")),
         ("root; HOST=IP:127.0.0.2 own root", Refused("127.0.0.2")),
-        ("root; NAME=/CN=127.0.0.1 make own root basicConstraints=CA:FALSE", NeedsCurl),
+        (
+            "root; NAME=/CN=127.0.0.1 make own root basicConstraints=CA:FALSE",
+            NeedsCurl("127.0.0.1"),
+        ),
         ("root; own root extendedKeyUsage=serverAuth keyUsage=digitalSignature", Accepted),
         ("root; own root extendedKeyUsage=clientAuth", NOT_FOR_SERVERS),
         ("root; own root keyUsage=nonRepudiation", Refused("keyUsage")),
+        ("root; own root keyUsage=keyEncipherment,dataEncipherment", Accepted),
+        ("root; own root keyUsage=keyAgreement", Accepted),
+        ("root; own root certificatePolicies=critical,1.2.3.4", POLICY),
         ("root; KEY=RSA own root keyUsage=keyEncipherment,dataEncipherment", Accepted),
         ("root; KEY=RSA own root keyUsage=dataEncipherment", Refused("keyUsage")),
         ("root; own root nsCertType=server", Accepted),
