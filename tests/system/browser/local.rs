@@ -1,7 +1,7 @@
 //! `bellwether ui`, which brings the dashboard of an agent to a browser on the same host.
 
 use super::driver::Browser;
-use crate::common::{Agent, Client, Keeper, Reply};
+use crate::common::{Agent, Client, DEADLINE, Keeper, Reply, wait_until};
 use serde_json::json;
 use std::io::{self, BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -102,6 +102,11 @@ fn an_answer_keeps_what_a_browser_needs_of_it() {
     let part = local.ask(&format!("GET {output}"), &format!("{token}Range: bytes=-5\r\n"));
     assert_eq!((part.status, &*part.text()), (206, "1000\n"));
     assert_eq!(part.header("content-range"), Some("bytes 3888-3892/3893"));
+    agent.delete("/v1/jobs/a", "").expect(200);
+    wait_until(DEADLINE, "the log has a further page", || {
+        let page = local.ask("GET /v1/audit/changes?count=1", &token);
+        page.header("x-audit-next").and(page.header("x-audit-last")).map(drop)
+    });
     agent.stop();
     let refused = local.ask("GET /v1/jobs", &token).expect(503);
     assert_eq!(refused.json()["code"], "no_answer");

@@ -38,8 +38,15 @@ const PIECE_BYTES: usize = 16 * 1024;
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
 /// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`RESPONSE_FIELDS`].
 const MORE_REQUEST_FIELD: &str = "Range";
-const MORE_RESPONSE_FIELDS: [&str; 4] =
-    ["Accept-Ranges", "Cache-Control", "Content-Range", bellwether_api::STALE_FIELD];
+const MORE_RESPONSE_FIELDS: [&str; 7] = [
+    "Accept-Ranges",
+    "Cache-Control",
+    "Content-Range",
+    bellwether_api::STALE_FIELD,
+    bellwether_api::NEXT_FIELD,
+    bellwether_api::LAST_FIELD,
+    bellwether_api::PENDING_FIELD,
+];
 
 /// What all connections share.
 struct Gate<'a> {
