@@ -9,19 +9,28 @@ use bellwether_job::fields::request::{HttpRequest, ID_HEADER};
 const KEY_PREFIX: &str = "whsec_";
 /// A shorter key could be guessed from one signed request.
 const KEY_MIN_BYTES: usize = 16;
+/// Most keys in one secret. A rotation needs two.
+const KEYS_MAX: usize = 8;
 
-/// Adds the time and the signature, if the job has a secret for that. `key` is its value.
+/// Adds the time and a signature for each key, if the job has a secret for that. `secret` is its
+/// value.
 ///
 /// # Errors
 /// A message that names the secret, and has no part of its value.
-pub(super) fn sign(request: &mut HttpRequest, key: &str, now: Second) -> Result<(), String> {
+pub(super) fn sign(request: &mut HttpRequest, secret: &str, now: Second) -> Result<(), String> {
     let Some(name) = request.signing_secret() else { return Ok(()) };
-    let Some(key) = decode_key(key) else {
+    let Some(keys) = decode_keys(secret) else {
         return Err(format!(
             "secrets.{name}: a signing key must be \"{KEY_PREFIX}\" and at least {KEY_MIN_BYTES} \
              bytes in base64"
         ));
     };
+    if keys.len() > KEYS_MAX {
+        let count = keys.len();
+        return Err(format!(
+            "secrets.{name}: has {count} signing keys, at most {KEYS_MAX} are allowed"
+        ));
+    }
     let fields = Vec::from_iter(request.headers().filter_map(|line| line.split_once(": ")));
     let Some(&(_, id)) = fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(ID_HEADER))
     else {
@@ -29,14 +38,23 @@ pub(super) fn sign(request: &mut HttpRequest, key: &str, now: Second) -> Result<
     };
     let timestamp = now.0.to_string();
     let signed = [id, &timestamp, request.get("data-raw").unwrap_or_default()].join(".");
-    let signature = to_base64(hmac::sign(&key, signed.as_bytes()).as_ref());
+    let mut signatures = Vec::new();
+    for key in &keys {
+        signatures.push(format!("v1,{}", to_base64(hmac::sign(key, signed.as_bytes()).as_ref())));
+    }
     request.set_secret_header("webhook-timestamp", &timestamp);
-    request.set_secret_header("webhook-signature", &format!("v1,{signature}"));
+    request.set_secret_header("webhook-signature", &signatures.join(" "));
     Ok(())
 }
 
+/// Each key begins with the prefix, which base64 cannot have. Line ends mean nothing, because
+/// base64(1) wraps a long key.
+fn decode_keys(secret: &str) -> Option<Vec<hmac::Key>> {
+    secret.trim_start().strip_prefix(KEY_PREFIX)?.split(KEY_PREFIX).map(decode_key).collect()
+}
+
 fn decode_key(text: &str) -> Option<hmac::Key> {
-    let symbols = text.trim().strip_prefix(KEY_PREFIX)?;
+    let symbols: String = text.split_whitespace().collect();
     let padding = "=".repeat(symbols.len().next_multiple_of(4) - symbols.len());
     let bytes = from_base64(&format!("{symbols}{padding}")).ok()?;
     (bytes.len() >= KEY_MIN_BYTES).then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
