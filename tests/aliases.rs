@@ -208,6 +208,7 @@ fn add_run(state: &mut State, job: JobId, node: NodeId, end: FinalState) {
         reason: None,
         exit_code: Some(i32::from(end == FinalState::Failed)),
         signal: None,
+        http_status: None,
         started: Wall(0),
         finished: Wall(0),
         duration_ms: 0,

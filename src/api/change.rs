@@ -9,8 +9,8 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 use bellwether_core::schedule::{NODE_TAG, timing};
 use bellwether_core::store::{
-    Claim, EndRules, Facts, Feature, Finished, Job, JobPut, Member, MemberState, Operation,
-    Overlap, Record, Rollback, Servers,
+    Claim, EndRules, Facts, Feature, Finished, Job, JobPut, LatePut, Member, MemberState,
+    Operation, Overlap, Record, Rollback, Servers,
 };
 use bellwether_cron::would_repeat;
 use bellwether_job::fields::recipient::{Recipient, recipients};
@@ -34,6 +34,8 @@ pub(super) enum Change {
     Put(Authorized<JobPut>),
     /// Replaces a callback, and withdraws what it has yet to send.
     Withdrawal(Authorized<JobPut>),
+    /// Stores a job that has missed its one-off time, perhaps as a withdrawal.
+    LatePut { put: Authorized<JobPut>, withdraws: bool },
     /// Stores the earlier version `to` of a job again.
     Rollback { put: Authorized<JobPut>, to: u64 },
     /// Deletes a job, and with `kill` stops its open runs.
@@ -322,6 +324,9 @@ impl From<Change> for Record {
         match change {
             Change::Put(put) => Self::JobPut(put.0),
             Change::Withdrawal(put) => Self::Withdrawal(put.0),
+            Change::LatePut { put, withdraws } => {
+                Self::LatePut(Box::new(LatePut { withdraws, put: put.0 }))
+            }
             Change::Rollback { put, to } => Self::Rollback(Box::new(Rollback { to, put: put.0 })),
             Change::Delete { job, kill } => Self::JobDelete { job: job.0, kill },
             Change::ClearHistory(job) => Self::HistoryCleared(job.0),

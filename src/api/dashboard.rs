@@ -46,6 +46,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "output/output.css",
     "output/reader.js",
     "output/viewer.js",
+    "parts/deletion.js",
     "parts/filter-box.js",
     "parts/health.js",
     "parts/job-facts.js",

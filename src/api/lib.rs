@@ -58,7 +58,7 @@ pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
 pub use index::Overview;
-pub use jobs::control::trigger::{RunWait, runs_of_group};
+pub use jobs::control::trigger::{EPHEMERAL_WARNING, RunWait, runs_of_group};
 pub use jobs::definition::{ROLLBACK_FIELD, RunOnce, StoredJobResponse};
 pub use jobs::edit::node_files::{FileChange, FilePlan, plan_files};
 pub use jobs::notify::recipients::DeliveryTools;
@@ -68,9 +68,11 @@ pub use jobs::read::render::undelivered;
 pub use response::group::group_of;
 pub use response::incremental::IncrementalRead;
 pub use response::stream::{ResponseStream, StreamProgress};
+#[doc(hidden)]
+pub use router::flags::remove_false_flags;
 pub use router::idempotency::{add_key, key_text};
 #[doc(hidden)]
-pub use router::ignored::IgnoredBody;
+pub use router::ignored::IgnoredInput;
 pub use router::params::ACTIONS as AUDIT_ACTIONS;
 pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
@@ -107,7 +109,7 @@ use jobs::read::render as job_object;
 use response::group::with_group;
 use response::pretty;
 use router::call::Call;
-use router::{idempotency, params, source, table, upgrade};
+use router::{flags, idempotency, params, source, table, upgrade};
 
 /// The code in [`ApiView::not_ready`] of a node that has not yet applied its journal after a
 /// restart. Such a node must not show its state, which may be older than in its responses before
@@ -330,6 +332,8 @@ pub enum OnApplied {
         style: JobStyle,
         /// Whether the JSON is indented for people (`?pretty`).
         is_pretty: bool,
+        /// Warnings about the run.
+        warnings: Vec<String>,
     },
     /// A response that was prepared before the change.
     Fixed(Response),
@@ -417,8 +421,8 @@ pub fn applied(view: &ApiView<'_>, lock: &ChangeKey, then: OnApplied, group: Ind
                 RunOnce::No | RunOnce::Wanted => response,
             }
         }
-        (OnApplied::Claimed { style, .. }, Some(job)) => {
-            let body = job_object::job(view, job, Vec::new(), *style);
+        (OnApplied::Claimed { style, warnings, .. }, Some(job)) => {
+            let body = job_object::job(view, job, warnings.clone(), *style);
             with_group(Response::json(200, body), group)
         }
         _ => return overtaken(),
@@ -475,7 +479,12 @@ fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiActi
         host_header::check_host(view, request, peer)?;
         return Ok(ApiAction::Now(page));
     }
-    let request = &*forward::with_original_path(request, peer);
+    let mut request = forward::with_original_path(request, peer);
+    // An older server forwards such flags.
+    if flags::has_false_value(&request) {
+        remove_false_flags(request.to_mut());
+    }
+    let request = &*request;
     let found = &table::find(request)?;
 
     let is_dry = found.route.changes && wants_dry_run(request);

@@ -26,6 +26,9 @@ impl Gate {
     /// Retries and callbacks wait in the journal until the leader releases them. A rerun replaces a
     /// waiting retry, and the retry of a callback expires with its job.
     pub const WAITING_RUNS: Self = Self { schema: 13 };
+    /// What records the end of a one-off job: the HTTP status of a run, the miss of a job that is
+    /// stored too late, the success of a one-off time, and the separate limit for finished jobs.
+    pub const ENDINGS: Self = Self { schema: 13 };
 
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }

@@ -60,6 +60,8 @@ pub use lock::Lock;
 pub use mask::MaskRules;
 pub use mask::command::masked as masked_command;
 #[doc(hidden)]
+pub use mask::masked_url;
+#[doc(hidden)]
 pub use mask::response::response_mask;
 pub use new::script;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};

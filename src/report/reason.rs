@@ -20,7 +20,7 @@ use bellwether_core::store::{
 use bellwether_job::SpecReader;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http;
-use bellwether_job::fields::response::EmptyingRedirect;
+use bellwether_job::fields::response::{EmptyingRedirect, Response};
 use bellwether_job::warnings::lasting;
 
 /// Most bytes of output that a cause quotes.
@@ -152,7 +152,12 @@ impl Cause {
         {
             clauses.push(redirect.to_string());
         }
-        clauses.extend(self.timeout_advice().map(String::from));
+        if let Some(url) = Response::read(tail).location()
+            && self.needs_output()
+        {
+            clauses.push(format!("its redirect to {url} was not followed"));
+        }
+        clauses.extend(self.timeout_advice());
         if ending.reason == Some(Reason::FinalStatus) {
             clauses.push("finalCode rules out a retry".into());
         }
@@ -193,20 +198,28 @@ impl Cause {
             return None;
         }
         let spec = self.is_current.then_some(&*self.spec);
-        let failure = http::failure(spec, self.ending.exit_code?, output)?;
+        let failure = match (self.ending.exit_code?, self.ending.http_status) {
+            (http::UNEXPECTED, Some(status)) => http::unexpected_response(spec, status),
+            (code, _) => http::failure(spec, code, output)?,
+        };
         Some(shortened(&failure, QUOTE_MAX_BYTES).to_owned())
     }
 
     /// The keys that help if a request has timed out.
-    fn timeout_advice(&self) -> Option<&'static str> {
+    fn timeout_advice(&self) -> Option<String> {
         let has_timed_out = self.ending.end == FinalState::TimedOut
             || (self.has_failed() && self.ending.exit_code == Some(http::TIMED_OUT));
         if !has_timed_out || !http::is_request(&self.spec) {
-            None
-        } else if is_callback(&self.spec) {
-            Some("if the receiver is only slow, raise timeout or lower max-callbacks")
+            return None;
+        }
+        let mut key = "timeout".to_owned();
+        if SpecReader::new(&self.spec).timeout().is_default() {
+            key += &format!(" (by default {}s)", http::DEFAULT_TIMEOUT.as_secs());
+        }
+        if is_callback(&self.spec) {
+            Some(format!("if the receiver is only slow, raise {key} or lower max-callbacks"))
         } else {
-            Some("if the server is only slow, raise timeout")
+            Some(format!("if the server is only slow, raise {key}"))
         }
     }
 
@@ -311,6 +324,7 @@ fn of_hindrance(cause: Hindrance) -> &'static str {
         Hindrance::PartialParent => "its parent_job has not succeeded on all its nodes",
         Hindrance::Pause => "its parent_job succeeded while the cluster was paused",
         Hindrance::AbsentFile => "the job was absent from the files of its node",
+        Hindrance::StoredLate => "its time had passed when it was stored",
     }
 }
 
@@ -578,10 +592,14 @@ mod tests {
             (
                 "@daily",
                 failed(Some(28)),
-                "curl: (28) slow; if the server is only slow, raise timeout",
+                "curl: (28) slow; if the server is only slow, raise timeout (by default 30s)",
             ),
-            ("@at 2030-01-01T00:00:00Z", failed(Some(28)), "raise timeout or lower max-callbacks"),
-            ("@at 2030-01-01T00:00:00Z", killed, "raise timeout or lower max-callbacks"),
+            (
+                "@at 2030-01-01T00:00:00Z",
+                failed(Some(28)),
+                "(by default 30s) or lower max-callbacks",
+            ),
+            ("@at 2030-01-01T00:00:00Z", killed, "(by default 30s) or lower max-callbacks"),
         ] {
             let spec = Spec { schedule: schedule.into(), ..request.clone() }.to_bytes().into();
             let cause = Cause { spec, ..Cause::without_job(ending) };
@@ -626,6 +644,7 @@ mod tests {
                 reason,
                 exit_code,
                 signal,
+                http_status: None,
                 started: Wall(0),
                 finished: Wall(0),
                 duration_ms: 0,

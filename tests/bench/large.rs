@@ -443,6 +443,7 @@ pub(crate) fn add_run(state: &mut State, job: JobId, end: FinalState) {
         reason: None,
         exit_code: Some(0),
         signal: None,
+        http_status: None,
         started: at,
         finished: at,
         duration_ms: 1_000,

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 /// Sends the requests in order. A request has a line `METHOD target`, lines with header fields, an
 /// empty line and the body. What the answer must have begins with the status; then, each after
-/// ` | `, follow `Name: value` for a header, `= text` for the whole body, and `~ text` for a part.
+/// ` | `, follow `Name: value` for a header, `- Name` for a missing one, `= text` for the whole
+/// body, `~ text` for a part, and `! text` for a missing part.
 fn talk(client: &Client, rows: &[(&str, &str)]) {
     for (request, wanted) in rows {
         let (head, body) = request.split_once("\n\n").unwrap_or((request, ""));
@@ -26,6 +27,8 @@ fn talk(client: &Client, rows: &[(&str, &str)]) {
             let holds = match part.split_at(2) {
                 ("= ", whole) => text == whole,
                 ("~ ", some) => text.contains(some),
+                ("! ", some) => !text.contains(some),
+                ("- ", name) => reply.header(&name.to_lowercase()).is_none(),
                 _ => {
                     let (name, value) = part.split_once(": ").expect("a header");
                     reply.header(&name.to_lowercase()) == Some(value)
@@ -174,6 +177,34 @@ fn check_unknown_key(client: &Client, method: &str, target: &str, body: Option<&
 }
 
 #[test]
+fn an_ignored_parameter_is_named_and_a_false_flag_is_off() {
+    let agent = agent();
+    let job = r#"{"name":"a","schedule":"@manually","command":"true","metadata":{"team":"x"}}"#;
+    let post = |query: &str| format!("POST /v1/jobs{query}\nIdempotency-Key: k\n\n{job}");
+    talk(
+        &agent.tcp(),
+        &[
+            (&post("?dry-run=false"), "201 | - X-Ignored-Parameters | ! warnings"),
+            (&post(""), "201 | Idempotent-Replayed: true"),
+            ("GET /v1/jobs?team=shop", "200 | X-Ignored-Parameters: team | ~ \"name\":\"a\""),
+            (
+                "GET /v1/jobs?metadata[team]=shop&pretty&consistent&_=1",
+                "200 | - X-Ignored-Parameters",
+            ),
+            ("GET /v1/jobs/a?b=1&a%0D%0Ac&b=2", "200 | X-Ignored-Parameters: a??c, b | ! warnings"),
+            ("GET /v1/backup?x", "200 | X-Ignored-Parameters: x"),
+            ("GET /v1/executions?x", "200 | X-Ignored-Parameters: x"),
+            ("POST /v1/jobs/a/run?wait=10s&x", "200 | X-Ignored-Parameters: x"),
+            ("POST /v1/restore?dry_run\n\n[]", "200 | X-Ignored-Parameters: dry_run"),
+            ("POST /v1/restore?replace=0\n\n[]", "200 | - X-Ignored-Parameters"),
+            ("GET /v1/incidents?x", "400"),
+            ("DELETE /v1/jobs/a?dry-run=off", "200"),
+            ("GET /v1/jobs/a", "404"),
+        ],
+    );
+}
+
+#[test]
 fn only_what_is_ignored_or_kept_gets_a_warning() {
     let agent = agent();
     let job = r#"{"name":"a","schedule":"@manually","command":"true"}"#;
@@ -184,6 +215,7 @@ fn only_what_is_ignored_or_kept_gets_a_warning() {
         ("POST /v1/members/n1/drain", r#"{"for":"1h"}"#, &[]),
         ("POST /v1/members/n1/undrain", "null", &[]),
         ("POST /v1/jobs/a/run", "[]", &[]),
+        ("POST /v1/jobs/a/run?dry_run&_=1&force=no", "", &["dry_run: is ignored; the query takes"]),
         ("POST /v1/pause", r#"{"note":"a"}"#, &[]),
         ("POST /v1/pause", r#"{"note":"b","a\r\nb":1}"#, &["pause", "a??b: is ignored"]),
         ("PATCH /v1/jobs", job, &[]),

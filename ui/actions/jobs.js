@@ -180,7 +180,7 @@ export function runButton(job, attributes) {
   const plain = actionOn("run", [job.name], openStartedRun);
   const declared = Object.entries(job.params ?? {});
   if (declared.length === 0) {
-    return button({ ...plain, text: "This starts a run now, beside the schedule." }, attributes);
+    return button({ ...plain, text: "This starts a run now." }, attributes);
   }
   const field = ([name, { default: value, pattern }]) => input(name, name, value,
     { placeholder: pattern, required: value === undefined, spellcheck: "false" });

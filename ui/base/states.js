@@ -21,6 +21,7 @@ const FAMILIES = [
     shape: `${DIAMOND}M8 5v3.3m0 2.4v.1`,
     states: [
       "missed", "blocked", "unknown", "late", "warning", "disk_low", "undelivered", "misconfigured",
+      "retrying",
     ],
   },
   {
@@ -31,7 +32,7 @@ const FAMILIES = [
   { name: "off", shape: RING, states: ["idle", "repeated"] },
   { name: "off", shape: "M2 6h2.5L8 3v10l-3.5-3H2zM11 6l4 4m0-4l-4 4", states: ["silenced"] },
   { name: "off", shape: DIAMOND, states: ["skipped"] },
-  { name: "off", shape: `${RING}M6 6h4v4h-4z`, states: ["killed"] },
+  { name: "off", shape: `${RING}M6 6h4v4h-4z`, states: ["killed", "cancelled"] },
   {
     name: "off",
     shape: `${RING}M6.5 5.7v4.6m3-4.6v4.6`,
@@ -72,6 +73,14 @@ export const isProblem = ({ state }) => PROBLEMS.includes(state);
  */
 export const shownStates = ({ states }) => states.filter(({ secondary }) => !secondary)
   .map((one) => (one.kind ? { ...one, state: one.kind, reason: one.note ?? "" } : one));
+
+/**
+ * Whether a one-off job has a stage that is not fine, and no problem that says more.
+ * @param {{stage?: string, states?: object[]}} job
+ * @returns {boolean}
+ */
+export const isUndone = ({ stage, states = [] }) =>
+  ["retrying", "failed", "cancelled", "missed"].includes(stage) && !states.some(isProblem);
 
 /**
  * The class that gives a state its colour.

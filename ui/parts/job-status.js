@@ -6,7 +6,7 @@ import { rerunUndoneButton } from "../actions/reruns.js";
 import { getFirst, getOptional, path } from "../base/api.js";
 import { h } from "../base/dom.js";
 import { may } from "../base/roles.js";
-import { banner, isProblem, outcomeOf, shownStates } from "../base/states.js";
+import { banner, isProblem, isUndone, outcomeOf, shownStates } from "../base/states.js";
 import {
   away, count, runPath, sentence, short, stopText, withLinks, zoneOf,
 } from "../base/text.js";
@@ -15,6 +15,7 @@ import {
 } from "./problems.js";
 
 const STATE_KEYS = "states,last_outcome,next_run";
+const NEWER_KEYS = "standing_problems,drain,can_acknowledge,recipients";
 
 /**
  * Reads the keys of a job that change without a change of its definition.
@@ -25,7 +26,7 @@ export async function readStatus(name) {
   const own = `${path("jobs", name)}?fields=${STATE_KEYS}`;
   // Older leaders refuse the keys that they do not know.
   const present = await getOptional([
-    `${own},standing_problems,drain,can_acknowledge,recipients`, `${own},standing_problems`, own,
+    `${own},${NEWER_KEYS},stage_text`, `${own},${NEWER_KEYS}`, `${own},standing_problems`, own,
   ], getFirst);
   const states = present?.states ?? [];
   const failedId = states.find(({ state }) => state === "failing")?.execution_id;
@@ -51,7 +52,9 @@ export function statusBanners(job, shownRun) {
     && ` The next run is ${away(job.next_run)} (${short(job.next_run, zoneOf(job))}).`;
   const banners = states.map((one, at) => stateBanner(job, one, at === 0 && next, shownRun));
   if (drain) banners.push(drainBanner(job));
-  if (!states.length) {
+  if (isUndone(job) || (job.stage === "succeeded" && !states.some(isProblem))) {
+    banners.unshift(stageBanner(job));
+  } else if (!states.length) {
     const text = last ? `Last outcome: ${outcomeOf(last)}` : !job.status && "It has not run yet";
     const state = (!drain && last?.outcome) || "idle";
     banners.push(banner(state, h("b", sentence(text || "idle")), next));
@@ -65,19 +68,30 @@ export function statusBanners(job, shownRun) {
 }
 
 /**
+ * The stage of a one-off job with its cause.
+ * @param {{stage: string, stage_text: string}} job
+ * @returns {Element}
+ */
+export const stageBanner = ({ stage, stage_text: text }) => (stage === "succeeded"
+  ? banner(stage, h("b", sentence(text)))
+  : banner(stage, h("b", sentence(stage).slice(0, -1)), `: ${text}.`));
+
+/**
  * The states of a job for a list, worst first. There is at least one.
  * @param {object} job
  * @returns {Array<{state: string, text?: string, reason?: string}>}
  */
 export function listedStates(job) {
   const states = shownStates(job);
+  if (isUndone(job)) states.unshift({ state: job.stage, reason: job.stage_text });
   if (job.drain) states.push(drainState(job.drain));
   for (const { message, since } of job.standing_problems ?? []) {
     states.push({ state: "misconfigured", reason: message, since });
   }
   if (states.length) return states;
   // A job from a backup has a status, but no history.
-  return [job.last_outcome || job.status ? { state: "fine" } : NOT_RUN];
+  const hasRun = job.last_outcome || job.status || job.stage === "succeeded";
+  return [hasRun ? { state: "fine" } : NOT_RUN];
 }
 
 /**

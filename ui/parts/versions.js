@@ -87,7 +87,7 @@ function contentOf({ deleted, changes }, before) {
 }
 
 function wayBack(job, { version, current, deleted, isLast }, before) {
-  if (deleted) return false;
+  if (deleted || job.isDone) return false;
   if (!job.version || isLast) return rollbackButton(job, version, "Restore this");
   if (!before || before.deleted) return false;
   return rollbackButton(job, before.version, current ? "Undo this change" : "Undo from here on");

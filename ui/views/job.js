@@ -7,12 +7,15 @@ import {
 import { get, getOptional, getRuns, path, query } from "../base/api.js";
 import { card, facts, form, h, input } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
-import { banner, isOpen, isProblem, mark } from "../base/states.js";
+import { banner, isOpen, isProblem, isUndone, mark } from "../base/states.js";
 import {
   count, ownZone, runPath, sentence, short, span, stamp, stopsAt, time, withValues, words, zoneOf,
 } from "../base/text.js";
+import { deletionBanner, readDeletion, withoutEntry } from "../parts/deletion.js";
 import { commandOf, jobFacts } from "../parts/job-facts.js";
-import { acknowledgeButton, offersRerun, readStatus, statusBanners } from "../parts/job-status.js";
+import {
+  acknowledgeButton, offersRerun, readStatus, stageBanner, statusBanners,
+} from "../parts/job-status.js";
 import { historyPlot, readHistory } from "../parts/plot.js";
 import { standingProblems, undelivered } from "../parts/problems.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
@@ -43,6 +46,9 @@ export function jobView(name, why) {
     isMasked = !isMasked;
     refresh();
   };
+  // The search of the audit log is slow, so it is not repeated.
+  let deletion;
+  const searchLog = async () => (deletion ??= await readDeletion(name));
   return {
     title: name,
     parents: [["Jobs", "#/jobs"]],
@@ -57,18 +63,22 @@ export function jobView(name, why) {
           readStatus(name),
         ]);
       } catch (failure) {
-        if (failure.status === 404 && await versions.loadOfDeleted()) return {};
-        throw failure;
+        if (failure.status !== 404) throw failure;
+        return loadDeleted(name, why, { versions, searchLog, unknown: failure });
       }
       const key = JSON.stringify([job, runs.tag, status.states?.filter(isProblem), isMasked]);
-      if (details.key !== key) details = { key, ...await readDetails(name, why, isMasked) };
+      // The explanation has the remedy for a call that was not sent.
+      const asked = why ?? (isUndone({ ...job, ...status }) ? "" : undefined);
+      if (details.key !== key) details = { key, ...await readDetails(name, asked, isMasked) };
+      deletion = undefined;
       lane.poll(1);
       versions.poll(job);
       return { ...details, job: { ...job, ...details.derived, ...status }, runs };
     },
-    tools: ({ job, runs }) => (job ? tools(job, runs) : versions.restoreButton()),
+    tools: ({ job, runs, explanation, forgotten }) => (job ? tools(job, runs)
+      : !forgotten && !hasSucceeded(explanation) && versions.restoreButton()),
     lead: ({ job }) => job && [statusBanners(job), hasProblem(job) && versions.lastEdit(job)],
-    render: ({ job, runs, dueTimes, history, explanation, incidents }) => (job ? [
+    render: ({ job, runs, dueTimes, history, explanation, incidents, forgotten }) => (job ? [
       incidentList(job, incidents),
       standingProblems(job),
       job.warnings?.map((warning) => banner("warning", sentence(warning))),
@@ -85,9 +95,30 @@ export function jobView(name, why) {
       !hasProblem(job) && lastRuns(job, runs),
       h("div.columns.even", { key: "definition" },
         versions.render(job), definition(job, isMasked, toggleMask)),
-    ] : [banner("disabled", h("b", "This job was deleted.")), versions.render({ name })]),
+    ] : forgotten ? deletionBanner(forgotten) : deletedJob(name, explanation, versions)),
   };
 }
+
+// Throws the error `unknown` if nothing is known of the job.
+async function loadDeleted(name, why, { versions, searchLog, unknown }) {
+  if (await versions.loadOfDeleted()) return { explanation: await getOptional(whyPath(name, why)) };
+  const deletion = await searchLog();
+  if (deletion.entry) return { forgotten: deletion };
+  unknown.message = `${sentence(unknown.message)} ${withoutEntry(deletion)}`;
+  throw unknown;
+}
+
+const hasSucceeded = (explanation) => explanation?.stage === "succeeded";
+
+// To restore a job that has done its work would only invite a second run.
+const deletedJob = (name, explanation, versions) => [
+  hasSucceeded(explanation) ? stageBanner(explanation)
+    : banner("disabled", h("b", "This job was deleted.")),
+  explanation?.stage && explain(name, explanation),
+  versions.render({ name, isDone: hasSucceeded(explanation) }),
+];
+
+const whyPath = (name, at) => path("jobs", name, "why") + query({ at, timezone: ownZone });
 
 const hasProblem = ({ states = [] }) => states.some(isProblem);
 
@@ -97,7 +128,7 @@ async function readDetails(name, why, masked) {
     get(own + query({ fields: "schedule_text,file", masked })),
     get(`${own}/next?count=${DUE_TIMES_SHOWN}`),
     readHistory(name),
-    why !== undefined && get(`${own}/why${query({ at: why, timezone: ownZone })}`),
+    why !== undefined && get(whyPath(name, why)),
     getOptional(`/incidents${query({ job: name, _end: INCIDENTS_SHOWN + 1 })}`),
   ]);
   return { derived, dueTimes, history, explanation, incidents };

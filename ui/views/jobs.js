@@ -8,7 +8,7 @@ import { choices, facts, h, srOnly, table } from "../base/dom.js";
 import { carriedText, selectorWords, selectors } from "../base/filter.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
-import { icon, isProblem, mark, outcomeOf, strip } from "../base/states.js";
+import { icon, isProblem, isUndone, mark, outcomeOf, strip } from "../base/states.js";
 import {
   brief, cityOf, count, jobLink, options, ownZone, quote, span, stopText, time, zoneOf,
 } from "../base/text.js";
@@ -122,6 +122,7 @@ export function jobsView(parameters) {
 
 // Older leaders refuse the keys that they do not know.
 const readJobs = (pathWith, grouped) => getFirst([
+  pathWith({ grouped, fields: `${GROUP_FIELDS},drain,stage,stage_text` }),
   pathWith({ grouped, fields: `${GROUP_FIELDS},drain` }),
   pathWith({ grouped, fields: GROUP_FIELDS }),
   pathWith({ fields: FIELDS }),
@@ -193,7 +194,7 @@ function jobRow(job, outputs) {
     clipped(splitName(jobLink(name)), displayname && [" ", h("small", displayname)]),
     clipped(briefSchedule(job)),
     brief(job.next_run),
-    clipped(isProblem(worst) ? briefCause(worst.reason, run)
+    clipped(isProblem(worst) || isUndone(job) ? briefCause(worst.reason, run)
       : hindrance?.reason ?? lastOutcome(job)),
     !["missed", "skipped"].includes(last?.outcome) && brief(last?.finished_at),
     last?.duration_ms > 0 && span(last.duration_ms),
@@ -287,11 +288,13 @@ function scheduleOfGroup(group, job) {
 }
 
 // A job from a backup has a status, but no history.
-const lastOutcome = ({ last_outcome: last, status }) =>
-  h("span.off", last ? outcomeOf(last) : !status && "none yet");
+function lastOutcome({ last_outcome: last, status, stage, stage_text: text }) {
+  if (last) return h("span.off", outcomeOf(last));
+  return h("span.off", stage === "succeeded" ? text : !status && "none yet");
+}
 
 const deletedTable = (jobs) => table(["State", "Name", "Deleted", "By", srOnly("Actions")],
-  jobs.map(({ name, deleted_at: at, author, version }) => [
-    name, mark("disabled", "deleted"), jobLink(name), time(at), author,
-    rollbackButton({ name }, version),
+  jobs.map(({ name, deleted_at: at, author, version, stage }) => [
+    name, stage === "succeeded" ? mark(stage) : mark("disabled", "deleted"), jobLink(name),
+    time(at), author, stage !== "succeeded" && rollbackButton({ name }, version),
   ]));

@@ -29,7 +29,7 @@ use crate::{ApiView, Scope};
 const LISTS_MAX: usize = 64;
 /// Most jobs in all lists together, each of which takes about 120 bytes: the lists of the
 /// summary and that of the lanes, with as many jobs as there may be.
-const ENTRIES_MAX: usize = 5 * JOBS_MAX + DELETED_MAX + ENDED_INCIDENTS_MAX;
+const ENTRIES_MAX: usize = 5 * JOBS_MAX + 2 * DELETED_MAX + ENDED_INCIDENTS_MAX;
 /// How long a list is kept after the last request for it.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
 

@@ -1,9 +1,11 @@
 //! Reads the stored definition of a job.
 
-use bellwether_core::store::Job;
+use bellwether_core::store::{Job, JobTiming};
+use bellwether_cron::Zone;
 use bellwether_job::Spec;
 use bellwether_job::format::canonical::CanonicalError;
 
+use crate::ApiView;
 use crate::error::{ApiError, ErrorCode};
 
 /// The definition of `job`.
@@ -18,4 +20,10 @@ pub(crate) fn stored_spec(job: &Job) -> Result<Spec, ApiError> {
 /// The error message for a stored definition that this version can't read.
 pub(super) fn unreadable(error: &CanonicalError) -> String {
     format!("the stored definition {error}")
+}
+
+/// The zone in which the times of a job are shown.
+pub(crate) fn zone_of(view: &ApiView<'_>, timing: &JobTiming) -> Zone {
+    let own = view.past().schedule(timing).map(|(_, zone)| zone);
+    own.or_else(|| view.zones.zone(view.default_zone)).unwrap_or_else(Zone::utc)
 }

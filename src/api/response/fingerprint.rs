@@ -14,7 +14,7 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::{RankedJob, Snapshot};
 use crate::jobs::read::render::{JobStyle, OPEN_RUNS, has_many_children};
-use crate::jobs::read::state;
+use crate::jobs::read::{stage, state};
 use crate::runs::history::outcomes;
 use crate::runs::render::{HistoryEntry, Style};
 
@@ -65,6 +65,9 @@ pub(crate) fn of_jobs(
         out.u64(counts.success_count).u64(counts.error_count).u64(counts.missed_count);
         out.u64(time(counts.last_success)).u64(time(counts.last_error)).str(&outcomes(job));
         out.u64(time(view.scheduler.next_due(job, view.now).map(|next| next.wall())));
+        if let Some(stage) = stage::of(view, job) {
+            out.u64(stage as u64);
+        }
         out.put(&job.silence_at(view.now.wall).cloned());
         for planned in job.silences().planned_after(view.now.wall) {
             out.put(planned);

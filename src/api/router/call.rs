@@ -14,9 +14,7 @@ use bellwether_cron::{Zone, duration};
 use bellwether_http::{Headers, Request};
 
 use super::idempotency::has_own_key;
-use super::params::{
-    CONSISTENT, FROM, LOCAL_ZONE, MASKED, PRETTY, Param, ParamKind, REACHES, TAGS, TEXT,
-};
+use super::params::{FROM, LOCAL_ZONE, MASKED, Param, ParamKind, REACHES, TAGS, TEXT, is_unknown};
 use crate::auth::caller::Caller;
 use crate::auth::selection::Selection;
 use crate::change::{Change, Editor};
@@ -67,14 +65,13 @@ impl<'a> Call<'a> {
     }
 
     /// Refuses a query with a key that the route does not name, for routes where a filter without
-    /// effect would mislead. Keys that begin with `_` are left to clients that defeat caches.
+    /// effect would mislead.
     ///
     /// # Errors
     /// 400 for the first such key.
     pub(crate) fn refuse_unknown_keys(&self) -> Result<(), ApiError> {
         for (key, _) in &self.request.query {
-            let mut known = self.params.iter().chain(&[PRETTY, CONSISTENT]);
-            if key.starts_with('_') || known.any(|param| param.is_given_by(key)) {
+            if !is_unknown(self.params, key) {
                 continue;
             }
             if let Some(param) = self.params.iter().find(|param| param.key == key) {
@@ -313,8 +310,8 @@ impl<'a> Call<'a> {
     }
 
     /// The change that starts runs of `job`.
-    pub(crate) fn claim(&self, job: &Job, claim: Claim) -> ApiAction {
-        let then = OnApplied::Claimed { style: self.job_style(), is_pretty: false };
+    pub(crate) fn claim(&self, job: &Job, claim: Claim, warnings: Vec<String>) -> ApiAction {
+        let then = OnApplied::Claimed { style: self.job_style(), is_pretty: false, warnings };
         self.change(ChangeKey::Job(job.name.to_string()), Change::Claim(claim), then)
     }
 }

@@ -1,13 +1,14 @@
-//! Warns of what a route has ignored in the body of a request. The table of routes decides that, so
-//! no handler can forget it. The reader of definitions does the same for the keys of a job.
+//! Warns of what a route has ignored in the query or the body of a request. The table of routes
+//! decides that, so no handler can forget it. The reader of definitions does the same for the keys
+//! of a job.
 
 use serde_json::{Map, Value};
 
 use bellwether_http::{Body, Request, Response};
 use bellwether_job::format::request::listed_keys;
 
-use super::params::{Param, REASON};
-use super::route::BodyKind;
+use super::params::{Param, REASON, is_unknown};
+use super::route::{BodyKind, Route};
 use super::table;
 use crate::jobs::definition::IGNORED_FIELD;
 use crate::response::pretty;
@@ -15,72 +16,101 @@ use crate::wants_pretty;
 
 /// What clients send if they have nothing to say.
 const EMPTY_BODIES: [&[u8]; 4] = [b"", b"null", b"[]", b"\"\""];
+/// The header that lists the parameters of a query that were ignored.
+const PARAMETERS_FIELD: &str = "X-Ignored-Parameters";
 
-/// The part of a body that its route does not read.
-#[derive(Debug)]
-pub struct IgnoredBody {
-    /// Empty if the body is no JSON object.
-    keys: Vec<String>,
-    known: &'static [Param],
-    /// Only the response to a change gets `warnings`: in `/ready`, these are codes.
-    is_change: bool,
+/// The parts of a request that its route does not read.
+#[derive(Debug, Default)]
+pub struct IgnoredInput {
+    /// The header fields that name them.
+    fields: Vec<(&'static str, String)>,
+    /// Only the response to a change gets these: in `/ready`, `warnings` has codes.
+    warnings: Vec<String>,
     is_pretty: bool,
 }
 
-impl IgnoredBody {
+impl IgnoredInput {
     /// `None` if nothing is ignored.
     pub fn of(request: &Request) -> Option<Box<Self>> {
-        if EMPTY_BODIES.contains(&request.body.trim_ascii()) {
+        let has_body = !EMPTY_BODIES.contains(&request.body.trim_ascii());
+        if !has_body && request.query.is_empty() {
             return None;
         }
         let route = table::find(request).ok()?.route;
+        let mut ignored = Self { is_pretty: wants_pretty(request), ..Self::default() };
+        ignored.check_query(route, request);
+        if has_body {
+            ignored.check_body(route, &request.body);
+        }
+        if ignored.warnings.is_empty() {
+            return None;
+        }
+        if !route.changes {
+            ignored.warnings.clear();
+        }
+        Some(Box::new(ignored))
+    }
+
+    fn check_query(&mut self, route: &Route, request: &Request) {
+        let mut unknown = Map::new();
+        for (key, _) in request.query.iter().filter(|(key, _)| is_unknown(&route.query, key)) {
+            unknown.insert(key.clone(), Value::Null);
+        }
+        self.add(PARAMETERS_FIELD, &unknown, "query", &route.query);
+    }
+
+    fn check_body(&mut self, route: &Route, body: &[u8]) {
         let known = match route.body {
             BodyKind::None => &[],
             BodyKind::Keys(known) => known,
-            BodyKind::Job | BodyKind::JobKeys | BodyKind::Backup => return None,
+            BodyKind::Job | BodyKind::JobKeys | BodyKind::Backup => return,
         };
-        let mut keys = Vec::new();
-        if let Ok(mut object) = bellwether_json::read_body(&request.body) {
-            object.retain(|key, _| !known.iter().any(|param| names(param, key)));
-            if object.is_empty() {
-                return None;
-            }
-            keys = listed_keys(&object);
-        }
-        let is_pretty = wants_pretty(request);
-        Some(Box::new(Self { keys, known, is_change: route.changes, is_pretty }))
+        let Ok(mut unknown) = bellwether_json::read_body(body) else {
+            return self.warnings.push("the body is ignored, because it is no JSON object".into());
+        };
+        unknown.retain(|key, _| !known.iter().any(|param| names(param, key)));
+        self.add(IGNORED_FIELD, &unknown, "body", known);
     }
 
-    /// Adds the warning to a successful `response`. That may be the JSON of another node.
-    pub fn warn(&self, mut response: Response) -> Response {
+    /// Names the `unknown` keys of this `part` of the request in the header `field`.
+    fn add(
+        &mut self,
+        field: &'static str,
+        unknown: &Map<String, Value>,
+        part: &str,
+        known: &[Param],
+    ) {
+        if unknown.is_empty() {
+            return;
+        }
+        let keys = listed_keys(unknown).join(", ");
+        let verb = if unknown.len() == 1 { "is" } else { "are" };
+        let known: Vec<&str> = known.iter().map(|param| param.key).collect();
+        let known = if known.is_empty() { "no keys".into() } else { known.join(", ") };
+        self.warnings.push(format!("{keys}: {verb} ignored; the {part} takes {known}"));
+        self.fields.push((field, keys));
+    }
+
+    /// Adds the warnings to a successful `response`. That may be the JSON of another node.
+    pub fn warn(self, mut response: Response) -> Response {
         if response.status >= 400 {
             return response;
         }
-        if self.is_change
+        if !self.warnings.is_empty()
             && let Body::Bytes(body) = &mut response.body
             && let Ok(mut object) = serde_json::from_slice::<Map<String, Value>>(body)
             && let Value::Array(warnings) = object.entry("warnings").or_insert(Value::Array(vec![]))
         {
-            warnings.push(self.warning().into());
+            warnings.extend(self.warnings.into_iter().map(Value::from));
             *body = Value::Object(object).to_string().into_bytes();
             if self.is_pretty {
                 pretty::indent(&mut response);
             }
         }
-        if self.keys.is_empty() {
-            return response;
+        for (field, keys) in self.fields {
+            response = response.header(field, keys);
         }
-        response.header(IGNORED_FIELD, self.keys.join(", "))
-    }
-
-    fn warning(&self) -> String {
-        if self.keys.is_empty() {
-            return "the body is ignored, because it is no JSON object".into();
-        }
-        let verb = if self.keys.len() == 1 { "is" } else { "are" };
-        let known: Vec<&str> = self.known.iter().map(|param| param.key).collect();
-        let known = if known.is_empty() { "no keys".into() } else { known.join(", ") };
-        format!("{}: {verb} ignored; the body takes {known}", self.keys.join(", "))
+        response
     }
 }
 

@@ -11,10 +11,21 @@ use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};
 use crate::types::{
     ErrorBody, Execution, GroupKeys, JobStateKeys, JsonStr, Member, Readiness, RecipientKeys,
-    SchedulePreview,
+    SchedulePreview, StageKeys,
 };
 
 const JSON: &str = "application/json";
+
+/// The header fields of a request that changes or runs a job, with their help.
+const CHANGE_FIELDS: [(&str, &str); 3] = [
+    KEY_FIELD,
+    ("If-Match", "Refuse the change unless the job has this ETag or version"),
+    ("If-None-Match", "With *, refuse the change if the job exists"),
+];
+const KEY_FIELD: (&str, &str) = (
+    "Idempotency-Key",
+    "A request that is repeated with this key within an hour takes effect once",
+);
 
 /// The document that describes `routes`.
 pub(crate) fn document(routes: &[Route]) -> Value {
@@ -37,6 +48,7 @@ pub(crate) fn document(routes: &[Route]) -> Value {
                 "Execution": Execution::schema(),
                 "AuditLogEntry": LogEntry::schema(),
                 "Member": Member::schema(),
+                "SchedulePreview": SchedulePreview::schema(),
                 "Error": ErrorBody::schema(),
             },
         },
@@ -45,11 +57,12 @@ pub(crate) fn document(routes: &[Route]) -> Value {
 
 fn job_with_state_schema() -> Value {
     let mut schema = job_schema();
-    for row in
-        JobStateKeys::rows().into_iter().chain(GroupKeys::rows()).chain(RecipientKeys::rows())
-    {
+    let added = [StageKeys::rows(), JobStateKeys::rows(), GroupKeys::rows(), RecipientKeys::rows()];
+    for row in added.into_iter().flatten() {
         schema["properties"][row.key] = row.schema;
     }
+    // A repeated request gets only these if the job is gone, and clients fail without the others.
+    schema["required"] = json!(["id", "name"]);
     schema
 }
 
@@ -73,6 +86,14 @@ fn operation(route: &Route) -> Value {
         query.push(CONSISTENT);
     }
     let in_query = query.into_iter().map(parameter);
+    let fields = match route.reply {
+        ReplyBody::Job | ReplyBody::Run if route.changes => &CHANGE_FIELDS[..],
+        _ if route.is_streamed => &[KEY_FIELD],
+        _ => &[],
+    };
+    let in_header = fields.iter().map(|(name, help)| {
+        json!({ "name": name, "in": "header", "description": help, "schema": { "type": "string" } })
+    });
     let role = route.role.map_or("This needs no role.".to_owned(), |role| {
         let scope = match route.scoping {
             Scoping::Refused => " A caller that is limited to some jobs is refused.",
@@ -85,7 +106,7 @@ fn operation(route: &Route) -> Value {
         "summary": route.summary,
         "description": role,
         "operationId": operation_id(route),
-        "parameters": in_path.chain(in_query).collect::<Vec<_>>(),
+        "parameters": in_path.chain(in_query).chain(in_header).collect::<Vec<_>>(),
         "responses": responses(route),
     });
     if let Some(body) = request_body(route.body) {
@@ -112,7 +133,12 @@ fn parameter(param: Param) -> Value {
         "schema": param.kind.schema(),
     });
     match param.kind {
-        ParamKind::Flag => parameter["allowEmptyValue"] = true.into(),
+        ParamKind::Flag | ParamKind::DkronFlag => {
+            let is_ours = param.kind == ParamKind::Flag;
+            let values = if is_ours { "off with false, 0, no or off" } else { "on with any value" };
+            parameter["description"] = format!("{} ({values})", param.help).into();
+            parameter["allowEmptyValue"] = true.into();
+        }
         ParamKind::Texts => parameter["style"] = "deepObject".into(),
         // The words are separated by commas.
         ParamKind::Words(_) => parameter["explode"] = false.into(),
@@ -128,14 +154,11 @@ fn parameter(param: Param) -> Value {
 fn request_body(body: BodyKind) -> Option<Value> {
     let content = match body {
         BodyKind::None => return None,
+        // With anyOf, a generated client would take a definition only in a wrapper.
         BodyKind::Job => {
-            let help = "The job as in a file of bellwether job export, instead of all other keys.";
-            let file = json!({
-                "type": "object",
-                "required": ["file"],
-                "properties": { "file": described(JsonStr::schema(), help) },
-            });
-            json!({ JSON: { "schema": { "anyOf": [reference("JobDefinition"), file] } } })
+            let help = "The job. In place of all these keys, the key file may have it as in a file \
+                        of bellwether job export.";
+            json!({ JSON: { "schema": described(reference("JobDefinition"), help) } })
         }
         BodyKind::JobKeys => json!({ JSON: { "schema": reference("JobDefinition") } }),
         BodyKind::Keys(keys) => {
@@ -157,12 +180,16 @@ fn request_body(body: BodyKind) -> Option<Value> {
 
 fn responses(route: &Route) -> Value {
     let (description, schema) = success(route.reply);
-    let media = match route.reply {
-        ReplyBody::Output | ReplyBody::Metrics => "text/plain",
-        ReplyBody::Backup | ReplyBody::AuditLog => "application/x-ndjson",
-        _ => JSON,
+    let media = json!({ "schema": schema });
+    let content = match route.reply {
+        ReplyBody::Output | ReplyBody::Metrics => json!({ "text/plain": media }),
+        // Generated clients know no lines of JSON, but can take them as bytes.
+        ReplyBody::Backup | ReplyBody::AuditLog => {
+            json!({ "application/x-ndjson": media, "application/octet-stream": media })
+        }
+        _ => json!({ JSON: media }),
     };
-    let success = json!({ "description": description, "content": { media: { "schema": schema } } });
+    let success = json!({ "description": description, "content": content });
     let mut responses = json!({
         "default": {
             "description": "the request has failed",
@@ -189,17 +216,12 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
         ReplyBody::Job => ("the job", reference("Job")),
         ReplyBody::Jobs => ("the jobs", list(reference("Job"))),
         ReplyBody::Run => {
-            let mut schema = job_schema();
-            schema["type"] = json!(["object", "array"]);
-            schema["items"] = reference("Execution");
-            ("the job, or with wait its executions", schema)
+            let either = json!({ "oneOf": [reference("Job"), list(reference("Execution"))] });
+            ("the job, or with wait its executions", either)
         }
         ReplyBody::Preview => {
-            // With `explain`, the response is an object.
-            let mut schema = SchedulePreview::schema();
-            schema["type"] = json!(["array", "object"]);
-            schema["items"] = Wall::schema();
-            ("the times", schema)
+            let either = json!({ "oneOf": [list(Wall::schema()), reference("SchedulePreview")] });
+            ("the times, or with explain an object that has them", either)
         }
         ReplyBody::Execution => ("the execution", reference("Execution")),
         ReplyBody::Executions => ("the executions", list(reference("Execution"))),
@@ -207,8 +229,8 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
         ReplyBody::Member => ("the node", reference("Member")),
         ReplyBody::Members => ("the nodes", list(reference("Member"))),
         ReplyBody::Leads => ("whether this node is the leader, as a message", JsonStr::schema()),
-        ReplyBody::Backup => ("a first line, each job, and a last line", JsonStr::schema()),
-        ReplyBody::AuditLog => ("an AuditLogEntry on each line", JsonStr::schema()),
+        ReplyBody::Backup => ("a first line, each job, and a last line", bytes()),
+        ReplyBody::AuditLog => ("an AuditLogEntry on each line", bytes()),
         ReplyBody::Readiness => ("whether the node is ready, and why not", Readiness::schema()),
         ReplyBody::Metrics => ("the metrics", JsonStr::schema()),
         ReplyBody::Document => ("this description", json!({ "type": "object" })),
@@ -217,6 +239,10 @@ fn success(reply: ReplyBody) -> (&'static str, Value) {
 
 fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
+}
+
+fn bytes() -> Value {
+    json!({ "type": "string", "format": "binary" })
 }
 
 fn list(item: Value) -> Value {

@@ -22,8 +22,10 @@ pub(crate) struct Param {
 /// The values of a parameter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ParamKind {
-    /// Any value, or none: the key itself has the effect.
+    /// It is on with any value or none, unless that [`is_false`].
     Flag,
+    /// A flag of Dkron, which is on whatever its value is.
+    DkronFlag,
     /// A whole number.
     Number,
     Text,
@@ -41,7 +43,7 @@ pub(crate) enum ParamKind {
 
 impl Param {
     /// Whether `key` in a query gives this parameter.
-    pub(super) fn is_given_by(&self, key: &str) -> bool {
+    fn is_given_by(&self, key: &str) -> bool {
         match self.kind {
             ParamKind::Texts => self.name_in(key).is_some(),
             _ => key == self.key,
@@ -69,7 +71,7 @@ impl ParamKind {
     /// The JSON Schema of the value.
     pub(crate) fn schema(self) -> Value {
         match self {
-            Self::Flag | Self::Text => json!({ "type": "string" }),
+            Self::Flag | Self::DkronFlag | Self::Text => json!({ "type": "string" }),
             Self::Time => {
                 let examples = ["2026-01-02T03:04:05Z", "2026-01-02", "3:00", "yesterday", "90m"];
                 json!({ "type": "string", "examples": examples })
@@ -85,6 +87,27 @@ impl ParamKind {
             Self::Names => json!({ "type": "array", "items": { "type": "string" } }),
         }
     }
+}
+
+/// The one that `key` gives in the query of a route with these `params`. Every route tolerates
+/// [`PRETTY`] and [`CONSISTENT`].
+pub(super) fn given_by<'p>(params: &'p [Param], key: &str) -> Option<&'p Param> {
+    params.iter().chain(&[PRETTY, CONSISTENT]).find(|param| param.is_given_by(key))
+}
+
+/// Whether `key` means nothing to such a route. Keys that begin with `_` are left to clients that
+/// defeat caches.
+pub(super) fn is_unknown(params: &[Param], key: &str) -> bool {
+    !key.starts_with('_') && given_by(params, key).is_none()
+}
+
+/// Whether `value` turns a flag off. HTTP libraries write a false option in these ways.
+pub(crate) fn is_false(value: &str) -> bool {
+    ["false", "0", "no", "off"].iter().any(|word| word.eq_ignore_ascii_case(value))
+}
+
+const fn dkron_flag(key: &'static str, help: &'static str) -> Param {
+    Param { key, kind: ParamKind::DkronFlag, help }
 }
 
 const fn flag(key: &'static str, help: &'static str) -> Param {
@@ -127,7 +150,7 @@ const fn sort(keys: &'static [&'static str]) -> Param {
 }
 
 /// Every request may have this.
-pub(crate) const PRETTY: Param = flag("pretty", "Indent the response");
+pub(crate) const PRETTY: Param = dkron_flag("pretty", "Indent the response");
 /// Every read of the replicated state may have this.
 pub(crate) const CONSISTENT: Param =
     flag(crate::CONSISTENT, "Include every change that was confirmed before the request");
@@ -269,7 +292,7 @@ pub(crate) const EXPLAIN: Param =
     flag("explain", "Also show the schedule in words, warnings, and how many jobs are due then");
 pub(crate) const NAME: Param = text("name", "The name of the job, on which ~ depends");
 
-pub(crate) const RUN_ON_CREATE: Param = flag("runoncreate", "Also run the job once");
+pub(crate) const RUN_ON_CREATE: Param = dkron_flag("runoncreate", "Also run the job once");
 pub(crate) const OWED_SINCE: Param =
     time("since", "Catch up the undecided due times after this time, as after an outage");
 pub(crate) const EXTEND: Param =

@@ -19,9 +19,10 @@ use super::standing;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::RankedJob;
+use crate::jobs::read::stage;
 use crate::jobs::read::state::{name_of, problems_of};
 use crate::response::incremental::next_within;
-use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED};
+use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED, Stage};
 
 /// With this many parts, jobs with a new cause share one part, "other causes", for each state.
 pub(crate) const CAUSES_MAX: usize = 10;
@@ -104,6 +105,8 @@ impl CauseKey {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Condition {
     Problem(JobStateName),
+    /// The work of a one-off job is not done, but needs no attention.
+    Stage(Stage),
     Disabled,
     Paused,
     Misconfigured,
@@ -114,6 +117,7 @@ impl Condition {
     fn word(self) -> &'static str {
         match self {
             Self::Problem(state) => state.as_str(),
+            Self::Stage(stage) => stage.as_str(),
             Self::Disabled => "disabled",
             Self::Paused => "paused",
             Self::Misconfigured => MISCONFIGURED,
@@ -225,7 +229,9 @@ impl GroupTally {
             key.cause = CauseKey::of(view, job, state, worst.reason.raw(), run, node);
         } else {
             first.silenced_until = None;
-            if job.facts.disabled {
+            if let Some(stage) = stage::of(view, job).filter(|stage| !stage.is_fine()) {
+                key.condition = Condition::Stage(stage);
+            } else if job.facts.disabled {
                 key.condition = Condition::Disabled;
             } else if view.state.paused().is_some() {
                 key.condition = Condition::Paused;

@@ -222,8 +222,11 @@ fn a_callback_that_is_posted_again_after_its_success_has_run() {
     world.talk(&[(&callback, "201")]);
     fire(&mut world, 1, &[Succeeded]);
     world.talk(&[
-        (&callback, "201"),
+        (&callback, r#"201 | X-Unchanged: true | ~ "stage":"succeeded""#),
+        ("GET /v1/jobs/a", "404"),
+        ("POST /v1/jobs/a/rollback", r#"200 | ~ "stage":"succeeded""#),
         ("GET /v1/jobs/a/why", r#"200 | ~ "slug":"ran" | ~ stored again | ~ succeeded"#),
+        ("POST /v1/jobs/a/run?dry-run=effect", "200 | ~ has done this work already"),
     ]);
 }
 

@@ -232,7 +232,7 @@ impl World {
                 let query = |(key, _): &(String, String)| key != CONSISTENT;
                 let mut request = request.clone();
                 request.query.retain(query);
-                self.answer(&request)
+                return self.answer(&request);
             }
             ApiAction::Later => panic!("no restore is partly applied"),
             ApiAction::Wait(wait) => {
@@ -466,6 +466,7 @@ impl World {
             reason: None,
             exit_code: Some(i32::from(end != FinalState::Succeeded)),
             signal: None,
+            http_status: None,
             started: wall,
             finished: Wall(wall.0 + 1_500),
             duration_ms: 1_500,

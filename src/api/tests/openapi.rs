@@ -19,6 +19,13 @@ fn check(document: &Value, schema: &Value, value: &Value, at: &str) {
             ("type", _) => is_of_type(rule, value),
             ("enum", _) => rule.as_array().unwrap().contains(value),
             ("minimum", Value::Number(number)) => number.as_u64() >= rule.as_u64(),
+            ("oneOf", _) => {
+                // The alternatives are a list and an object.
+                let is_meant = |it: &&Value| (it["type"] == "array") == value.is_array();
+                check(document, rule.as_array().unwrap().iter().find(is_meant).unwrap(), value, at);
+                true
+            }
+            ("format", _) if rule == "binary" => true,
             ("format", Value::String(text)) => {
                 assert_eq!(rule, "date-time", "{at}");
                 bellwether_cron::civil::parse_rfc3339_strict(text).is_some()
@@ -76,14 +83,14 @@ fn check_response(document: &Value, world: &mut World, text: &str) {
     let responses = &document["paths"][route.path][&method]["responses"];
     let by_status = responses.get(response.status.to_string());
     let content = &by_status.unwrap_or(&responses["default"])["content"];
-    let (kind, media) = content.as_object().expect(text).iter().next().unwrap();
+    let sent = header(&response, "Content-Type").unwrap_or("application/json");
+    let kind = sent.split(';').next().unwrap();
+    let media = content.get(kind).unwrap_or_else(|| panic!("{text}: {sent}"));
     let body = body_text(&response);
-    let value = match kind.as_str() {
+    let value = match kind {
         "application/json" => serde_json::from_str(&body).expect(text),
         _ => Value::from(body),
     };
-    let sent = header(&response, "Content-Type").unwrap_or("application/json");
-    assert!(sent.starts_with(kind), "{text}: {sent}");
     check(document, &media["schema"], &value, text);
 }
 

@@ -126,6 +126,46 @@ fn every_route_responds_and_requires_its_role() {
 }
 
 #[test]
+fn each_flag_of_ours_is_off_with_a_false_value_and_otherwise_on() {
+    // The response, and the state after it.
+    let effect = |text: &str, pairs: &[(&str, &str)]| {
+        let mut request = request(text);
+        request.query.extend(pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())));
+        let mut world = world();
+        let response = world.answer(&request);
+        (response.status, body_text(&response), response.headers, world.state.snapshot())
+    };
+    let mut with_effect = BTreeSet::new();
+    for (text, ..) in ROUTES {
+        let route = table::find(&request(text)).unwrap().route;
+        let absent = effect(text, &[]);
+        for flag in route.query.iter().chain(&[params::CONSISTENT, params::PRETTY]) {
+            let is_dkrons = ["pretty", "runoncreate"].contains(&flag.key);
+            if !is_dkrons && flag.kind != params::ParamKind::Flag {
+                continue;
+            }
+            let on = effect(text, &[(flag.key, "")]);
+            if on != absent {
+                with_effect.insert(flag.key);
+            }
+            for value in ["false", "False", "0", "NO", "off"] {
+                let found = effect(text, &[(flag.key, value)]);
+                let holds = if is_dkrons { found.3 == on.3 } else { found == absent };
+                assert!(holds, "{text} {}={value}: {}", flag.key, found.1);
+            }
+            for value in ["true", "1", "none"] {
+                assert!(effect(text, &[(flag.key, value)]) == on, "{text} {}={value}", flag.key);
+            }
+        }
+    }
+    for key in ["dry-run", "kill", "replace", "runoncreate", "explain"] {
+        assert!(with_effect.contains(key), "{key}: {with_effect:?}");
+    }
+    let warning = "201 | ~ runoncreate: counts with any value";
+    world().talk(&[(&put("b", "").replace("jobs", "jobs?runoncreate=false"), warning)]);
+}
+
+#[test]
 fn pretty_changes_only_the_white_space_of_json() {
     let send = |text: &str, keys: &[&str]| {
         let mut request = request(text);

@@ -28,6 +28,7 @@ const MARKS: [(char, &str, &[&str]); 5] = [
         &[
             Missed.name(),
             Skipped.name(),
+            "retrying",
             "late",
             "blocked",
             "unknown",

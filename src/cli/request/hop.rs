@@ -8,6 +8,7 @@ use bellwether_base::mask::OutputMask;
 use bellwether_config::World;
 use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::EmptyingRedirect;
+use bellwether_job::masked_url;
 
 use super::cancel::Canceller;
 use super::failure::Failure;
@@ -102,6 +103,8 @@ pub(super) struct Output<'a> {
     pub(super) end: LastBytes,
     /// The redirect that must be named after the body.
     pub(super) redirect: Option<EmptyingRedirect>,
+    /// Or else the URL of a redirect that was not followed.
+    pub(super) location: Option<String>,
 }
 
 impl Output<'_> {
@@ -121,6 +124,13 @@ impl Output<'_> {
     pub(super) fn end_body(&mut self) -> io::Result<()> {
         let rest = self.mask.finish();
         self.print(&rest)
+    }
+
+    /// The `location` without credentials. The body must have ended.
+    pub(super) fn masked_location(&mut self) -> Option<String> {
+        let mut masked = self.mask.push(masked_url(self.location.as_ref()?).as_bytes());
+        masked.extend(self.mask.finish());
+        Some(String::from_utf8_lossy(&masked).into_owned())
     }
 }
 

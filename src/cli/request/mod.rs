@@ -36,6 +36,7 @@ use bellwether_job::fields::response::{self, BODY_END_BYTES, EmptyingRedirect};
 use bellwether_job::response_mask;
 use bellwether_sys::clock;
 
+use crate::http::head::Head;
 use cancel::Canceller;
 use failure::{Code, Failure};
 use hop::{Context, Hop, HopEnd, LastBytes, Output};
@@ -66,8 +67,14 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
     let prepared = add_secrets(&mut request, context.world);
     let url = request.get("url").unwrap_or_default();
     let mask = response_mask(url, request.headers(), request.secret_values());
-    let mut output =
-        Output { out, mask, body, end: LastBytes::new(BODY_END_BYTES), redirect: None };
+    let mut output = Output {
+        out,
+        mask,
+        body,
+        end: LastBytes::new(BODY_END_BYTES),
+        redirect: None,
+        location: None,
+    };
     let end = match prepared {
         Ok(()) => send_hops(request, context, &mut output)?,
         Err(why) => Failure::new(Code::BadArgument, why).into(),
@@ -82,7 +89,10 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
     let wait_seconds =
         end.head.and_then(|head| retry_after::wait_seconds(&head, clock::now().wall));
     let printed = output.end.text() + &end.error;
-    let lines = response::lines(&printed, output.redirect.as_ref(), wait_seconds);
+    let lines = match output.masked_location() {
+        Some(url) => response::lines_with_location(&printed, &url, wait_seconds),
+        None => response::lines(&printed, output.redirect.as_ref(), wait_seconds),
+    };
     // In one piece: with the status, the output counts as complete.
     output.print([&end.error, &lines, &end.status_line, match_line].concat().as_bytes())?;
     Ok(end.code)
@@ -110,7 +120,12 @@ fn send_hops(
             Some(why) => send_with_curl(&hop, why, output)?,
             None => send_hop(&hop, output)?,
         };
-        let Some((status, location)) = &end.redirect else { return Ok(end) };
+        let Some((status, location)) = &end.redirect else {
+            if output.redirect.is_none() && !hop.prints_heads() {
+                output.location = end.head.as_ref().and_then(|head| location_in(head, &hop));
+            }
+            return Ok(end);
+        };
         if is_like_curl {
             last_status = *status;
         }
@@ -132,6 +147,15 @@ fn send_hops(
         let why = format!("more than {REDIRECTIONS_MAX} redirects");
         return Ok(Failure::new(Code::TooManyRedirects, why).into());
     }
+}
+
+/// The absolute URL to which the response with this `head` redirects.
+fn location_in(head: &Head, hop: &Hop<'_>) -> Option<String> {
+    if !(300..400).contains(&head.status) {
+        return None;
+    }
+    let location = head.values("Location").find(|value| !value.is_empty())?;
+    Some(url::resolve(hop.url(), location))
 }
 
 fn has_method_or_body(request: &HttpRequest) -> bool {

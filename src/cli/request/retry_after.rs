@@ -2,7 +2,6 @@
 
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
-use bellwether_job::fields::http::may_ask_to_wait;
 
 use crate::http::head::Head;
 
@@ -11,9 +10,6 @@ const MONTHS: [&str; 12] =
 
 /// How many seconds a response asks the client to wait. `now` stands in for a missing `Date`.
 pub(super) fn wait_seconds(head: &Head, now: Wall) -> Option<u32> {
-    if !may_ask_to_wait(head.status) {
-        return None;
-    }
     let field = |name| std::str::from_utf8(head.values(name).next()?).ok();
     let value = field("Retry-After")?;
     let seconds = if value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {

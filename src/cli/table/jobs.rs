@@ -180,12 +180,13 @@ one while its retry waits. Among several nodes or a group, a failed run is prefe
         .guesses(&["explain"])
         .help(
             "Explains what happened at TIME, to the run RUN, or by default at the newest due time
-without a success. JOB may be a group or a recently deleted job:
+without a success. JOB may be a group or a deleted job:
   bellwether why invoices
   bellwether why invoices '2026-12-17 02:00'
   bellwether why 8123-db1-1
 
-All times are in the time zone of the job. See TIMES in bellwether(1).",
+For a job that is no longer kept, it quotes the audit log. All times are in the time
+zone of the job. See TIMES in bellwether(1).",
         )
         .remote(runs::why::why),
     reads("upcoming", "list what is due next")

@@ -9,7 +9,7 @@ use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::ident::RunId;
 use bellwether_job::fields::exit_codes::ExitMeanings;
 use bellwether_job::fields::http;
-use bellwether_job::{Executor, Spec, SpecReader};
+use bellwether_job::{Executor, Gate, Spec, SpecReader};
 
 use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
 
@@ -60,8 +60,11 @@ fn has_keys_about_result(definition: &[u8]) -> bool {
         || !spec.skip_codes().is_default()
 }
 
-/// `ending` without a reason that `schema` lacks.
-pub(super) fn readable_in(ending: Ending, schema: u16) -> Ending {
+/// `ending` without a status or a reason that `schema` lacks.
+pub(super) fn readable_in(mut ending: Ending, schema: u16) -> Ending {
+    if !Gate::ENDINGS.is_in(schema) {
+        ending.http_status = None;
+    }
     if ending.schema() <= schema {
         return ending;
     }
@@ -107,6 +110,12 @@ fn judge_response(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
     let (code, length) = http::judge(spec, code, tail);
     ending.end = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
     ending.exit_code = Some(code);
+    if matches!(code, 0 | http::UNEXPECTED)
+        && let Some((_, status)) = http::status(tail)
+        && http::STATUSES.contains(&status)
+    {
+        ending.http_status = Some(status);
+    }
     if code == http::UNEXPECTED && http::has_final_status(spec, tail) {
         ending.reason = Some(Reason::FinalStatus);
     }

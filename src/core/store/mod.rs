@@ -56,6 +56,7 @@ pub use jobs::cursor::JobCursor;
 pub(crate) use jobs::dependencies::ANCESTORS_MAX;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
+pub use jobs::one_offs::{OneOffResult, is_recent_one_off};
 pub use jobs::origins::{Origin, SettledDueTime};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::returns::FormerJob;
@@ -81,7 +82,7 @@ pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, Stan
 pub use record::report::RunReport;
 pub use record::{
     Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, JobPut,
-    JobReturn, KeyedRecord, LockMiss, Member, MemberState, Operation, Reason, Record,
+    JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState, Operation, Reason, Record,
     RestoreCommit, RestorePart, Retry, Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason,
     TARGETS_MAX,
 };
@@ -111,6 +112,7 @@ use jobs::controls::Expiries;
 use jobs::dependencies::Chains;
 use jobs::one_offs::ClaimedOneOffs;
 use jobs::restore::{Restoring, Staged};
+use jobs::revisions::Deletions;
 use jobs::sets::Sets;
 use jobs::versions::Versions;
 use members::FormerNames;
@@ -165,8 +167,7 @@ pub struct State {
     incident_totals: IncidentTotals,
     /// Deleted jobs that may still have live runs, or are among the newest deletions.
     deleted: BTreeMap<JobId, Box<Job>>,
-    /// The newest deletions: the record of each, and the job.
-    deletions: BTreeSet<(Index, JobId)>,
+    deletions: Deletions,
     audit: AuditTrail,
     interruptions: Interruptions,
     notifications: Notifications,
@@ -280,6 +281,7 @@ impl State {
             Record::Node(member) => self.put_member(member, index, wall),
             Record::JobPut(put) => self.put_job(put, index, wall),
             Record::Withdrawal(put) => self.put_and_withdraw(put, index, wall),
+            Record::LatePut(late) => self.put_late(*late, index, wall),
             Record::Rollback(rollback) => self.put_job(rollback.put, index, wall),
             Record::JobReturn(returned) => self.return_job(*returned, index, wall),
             Record::JobDelete { job, kill } => self.delete_job(job, kill, wall),
@@ -568,10 +570,6 @@ impl State {
             self.drained.iter().chain(self.conditions.keys()).all(|id| self.member(*id).is_some()),
             "invariant: drained and impaired nodes are members"
         );
-        let deletions =
-            self.deleted.values().filter_map(|job| Some((job.deletion()?.index, job.id)));
-        assert_eq!(self.deletions, deletions.collect(), "invariant: the newest deletions are kept");
-        assert!(self.deletions.len() <= DELETED_MAX, "invariant: few deletions are kept");
         assert!(self.audit.len() <= 2 * AUDIT_MAX, "invariant: the audit trail is limited");
         self.check_locks();
         self.check_sets();
@@ -608,7 +606,9 @@ impl State {
     }
 
     fn check_deleted(&self) {
+        let mut deletions = Deletions::default();
         for job in self.deleted.values() {
+            deletions.add(job);
             let is_kept = job.may_have_runs() || job.deletion().is_some();
             assert!(is_kept, "invariant: a deleted job may have runs, or is one of the newest");
             assert_eq!(
@@ -618,6 +618,8 @@ impl State {
             );
             assert_eq!(job.queued_runs().next(), None, "invariant: a deleted job has no queue");
         }
+        assert_eq!(self.deletions, deletions, "invariant: the newest deletions are kept");
+        assert!(deletions.is_within_limits(), "invariant: few deletions are kept");
     }
 }
 

@@ -7,7 +7,6 @@
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_cron::one_off_time;
 use bellwether_job::Feature;
 
 use super::interruptions::Paused;
@@ -31,7 +30,7 @@ impl State {
     #[doc(hidden)]
     pub fn owed_after_pause(&self, job: &Job, now: Second) -> Option<Second> {
         let paused = self.paused()?;
-        let at = callback_time(job)?;
+        let at = job.ephemeral_time()?;
         let is_waiting = paused.since.max(job.decided_until) < at && at <= now;
         let is_owed = is_waiting && job.is_enabled_at(at) && self.supports(Feature::OneOffs);
         if is_owed { Some(at) } else { None }
@@ -178,7 +177,7 @@ impl State {
         self.void_walks();
         let keeps_callbacks = self.supports(Feature::OneOffs);
         for job in self.jobs.values_mut() {
-            if keeps_callbacks && callback_time(job).is_some() {
+            if keeps_callbacks && job.ephemeral_time().is_some() {
                 continue;
             }
             job.decided_until = job.decided_until.max(floor);
@@ -220,11 +219,6 @@ impl State {
         let Ok(at) = fire.position(run) else { unreachable!("a run is in its fire") };
         (fire, at)
     }
-}
-
-/// The only due time of `job`, if it is ephemeral.
-fn callback_time(job: &Job) -> Option<Second> {
-    if job.facts.ends.is_ephemeral() { one_off_time(&job.timing.schedule) } else { None }
 }
 
 impl Fire {

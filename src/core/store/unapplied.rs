@@ -40,6 +40,7 @@ impl Record {
             Self::JobPut(put) | Self::Withdrawal(put) => Affected::JobNamed(&put.name),
             Self::Rollback(rollback) => Affected::JobNamed(&rollback.put.name),
             Self::JobReturn(returned) => Affected::JobNamed(&returned.put.name),
+            Self::LatePut(late) => Affected::JobNamed(&late.put.name),
             Self::JobDelete { job, .. }
             | Self::Operation(
                 Operation::Acknowledge(job, ..) | Operation::AcknowledgeNode(job, ..),

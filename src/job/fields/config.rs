@@ -27,6 +27,23 @@ pub(crate) const REDIRECTS: &str = "redirects";
 /// The keys of a request that servers before [`Gate::CALLBACKS`](crate::Gate) mask as unknown ones.
 pub(crate) const CALLBACK_KEYS: [&str; 2] = [FINAL_CODE, REDIRECTS];
 
+/// What the description of the API says about these keys.
+pub(crate) const REQUEST_HELP: [(&str, &str); REQUEST_KEYS.len() + CALLBACK_KEYS.len()] = [
+    (URL, "The URL of an HTTP job."),
+    ("method", "The method; GET by default."),
+    (HEADERS, "A JSON array of header lines, as a string."),
+    ("body", "The body of the request."),
+    ("expectCode", "The statuses that count as success, such as 200,204; 200 to 299 by default."),
+    (FINAL_CODE, "The statuses that are not retried, such as 400,410."),
+    (REDIRECTS, "If false, a redirect is the response."),
+    ("expectBody", "A regular expression that must occur in the body of the response."),
+    ("debug", "If true, the output has the status, the address and the time."),
+    ("tlsNoVerifyPeer", "If true, any certificate is accepted."),
+    ("tlsCertificateFile", "The path of the client's certificate on the node."),
+    ("tlsCertificateKeyFile", "The path of its key."),
+    ("tlsRootCAsFile", "The path of the CAs that replace those of the system."),
+];
+
 /// The strings that clients without the right to see secrets don't get, whatever the executor is.
 /// An unknown key may be a misspelt one, or hold the password for a plugin of Dkron.
 pub(crate) fn secret_texts(config: &mut Texts) -> Vec<(&str, &mut String)> {

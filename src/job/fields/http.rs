@@ -5,7 +5,7 @@
 //! shell ever has a text of the user. After the body of the response, they print the status. The
 //! leader compares both with what the job expects, see [`judge`].
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use bellwether_json::compact::CompactObject;
@@ -37,6 +37,9 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 pub const REDIRECTIONS_MAX: u32 = 10;
 /// The exit code of a run with an unexpected response. With its option `--fail`, curl has the same.
 pub const UNEXPECTED: i32 = 22;
+/// The statuses that a response can have.
+#[doc(hidden)]
+pub const STATUSES: RangeInclusive<u16> = 100..=999;
 /// The exit code of curl when nobody reads its output.
 pub const WRITE_FAILED: i32 = 23;
 /// The exit code of a request that has timed out.
@@ -60,6 +63,8 @@ pub const SIGNING_KEY: &str = "WEBHOOK_SIGNING_KEY";
 /// How the line before the status begins that has the wait of `Retry-After`, in seconds.
 #[doc(hidden)]
 pub const RETRY_AFTER: &str = "Retry-After: ";
+/// How the line begins that has the target of a redirect which was not followed.
+pub(super) const LOCATION: &str = "Location: ";
 /// No line that the client prints after the body of a job's response is so long.
 pub(super) const LINE_MAX_BYTES: usize = 200;
 
@@ -337,7 +342,7 @@ pub(super) fn expected_status(spec: &Spec) -> Result<Vec<u16>, DefinitionError> 
 pub(super) fn statuses(spec: &Spec, key: &str) -> Result<Vec<u16>, DefinitionError> {
     let text = get(spec, key);
     let codes = text.split(',').map(str::trim).filter(|code| !code.is_empty());
-    let codes = codes.map(|code| code.parse().ok().filter(|code| (100..1_000).contains(code)));
+    let codes = codes.map(|code| code.parse().ok().filter(|code| STATUSES.contains(code)));
     let error = || invalid(key, "must be status codes, such as \"200,204\"");
     codes.collect::<Option<_>>().ok_or_else(error)
 }
@@ -364,27 +369,31 @@ pub(super) fn stops_at_redirect(spec: &Spec) -> bool {
     codes.iter().all(|code| (300..400).contains(code)) && codes.iter().any(|code| *code != 304)
 }
 
-/// How long the server has asked the client to wait, if it has refused the request for now.
+/// How long the server has asked the client to wait before it tries again.
 #[doc(hidden)]
 pub fn retry_after(output: &[u8]) -> Option<Duration> {
-    let (before, status) = status(output)?;
-    split_wait(before, status).1
+    split_wait(status(output)?.0).1
 }
 
-/// Whether `Retry-After` counts in a response with this status.
+/// What is `before` the line with the status, without the line [`RETRY_AFTER`]; and its wait.
 #[doc(hidden)]
-pub fn may_ask_to_wait(status: u16) -> bool {
-    matches!(status, 429 | 503)
-}
-
-/// What is `before` the line with `status`, without the line [`RETRY_AFTER`]; and its wait.
-#[doc(hidden)]
-pub fn split_wait(before: &[u8], status: u16) -> (&[u8], Option<Duration>) {
-    if may_ask_to_wait(status)
-        && let Some((rest, line)) = split_line(before)
+pub fn split_wait(before: &[u8]) -> (&[u8], Option<Duration>) {
+    if let Some((rest, line)) = split_line(before)
         && let Some(Ok(seconds)) = line.strip_prefix(RETRY_AFTER).map(str::parse)
     {
         return (rest, Some(Duration::from_secs(seconds)));
+    }
+    (before, None)
+}
+
+/// What is `before` the lines with the wait and the `status`, without the line [`LOCATION`]; and
+/// its URL.
+pub(super) fn split_location(before: &[u8], status: u16) -> (&[u8], Option<&str>) {
+    if (300..400).contains(&status)
+        && let Some((rest, line)) = split_line(before)
+        && let Some(url) = line.strip_prefix(LOCATION)
+    {
+        return (rest, Some(url));
     }
     (before, None)
 }
@@ -416,7 +425,9 @@ pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
     let needs_body = !get(spec, "expectBody").is_empty();
     let code = if !needs_body && has_unknown_encoding(code, output) { 0 } else { code };
     let verdict = match code {
-        0 if unexpected_status(spec, output).is_some() => Some(UNEXPECTED),
+        0 if status(output).is_none_or(|(_, it)| unexpected_status(spec, it).is_some()) => {
+            Some(UNEXPECTED)
+        }
         0 => match matches.or_else(|| end_matches(spec, output)) {
             Some(true) => None,
             Some(false) => Some(UNEXPECTED),
@@ -426,7 +437,7 @@ pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
     };
     match status(output) {
         Some((before, status)) if verdict.is_none() && !has_debug(spec) => {
-            (code, split_wait(before, status).0.len())
+            (code, split_location(split_wait(before).0, status).0.len())
         }
         Some(_) | None => (verdict.unwrap_or(code), output.len()),
     }
@@ -468,11 +479,17 @@ pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String
     let Some((_, status)) = status(output) else {
         return stored.map(|_| "the response was not as expected".into());
     };
-    Some(match stored.and_then(|stored| Spec::from_bytes(stored).ok()) {
+    Some(unexpected_response(stored, status))
+}
+
+/// Like [`failure`], for a run that has exited with [`UNEXPECTED`] after this `status`.
+#[doc(hidden)]
+pub fn unexpected_response(stored: Option<&[u8]>, status: u16) -> String {
+    match stored.and_then(|stored| Spec::from_bytes(stored).ok()) {
         // The search in the body takes too long for a list of runs.
-        Some(spec) => unexpected_status(&spec, output).unwrap_or_else(|| OTHER_BODY.into()),
+        Some(spec) => unexpected_status(&spec, status).unwrap_or_else(|| OTHER_BODY.into()),
         None => format!("the response, with the status {status}, was not as expected"),
-    })
+    }
 }
 
 /// The position of the message with which curl explains its exit code `code`. The message may begin
@@ -498,10 +515,7 @@ fn end_matches(spec: &Spec, output: &[u8]) -> Option<bool> {
 }
 
 /// Says which other status the job expects, as a clause; `None` if it expects this one.
-fn unexpected_status(spec: &Spec, output: &[u8]) -> Option<String> {
-    let Some((_, status)) = status(output) else {
-        return Some("the status of the response is not known".into());
-    };
+fn unexpected_status(spec: &Spec, status: u16) -> Option<String> {
     let wanted = match &expected_status(spec).unwrap_or_default()[..] {
         [] if (200..300).contains(&status) => return None,
         codes if codes.contains(&status) => return None,
@@ -707,6 +721,9 @@ mod tests {
             (&[], 0, "\nHTTP status 204\n", "", Ok(())),
             (&[("expectCode", "200, 500,")], 0, bad, "no\n", Ok(())),
             (&[("expectCode", "503")], 0, "no\nRetry-After: 1\nHTTP status 503\n", "no", Ok(())),
+            (&[], 0, "ok\nRetry-After: 1\nHTTP status 202\n", "ok", Ok(())),
+            (&[("expectCode", "301")], 0, "a\nLocation: b\nHTTP status 301\n", "a", Ok(())),
+            (&[], 0, "a\nLocation: b\nHTTP status 201\n", "a\nLocation: b", Ok(())),
             (&[("expectCode", "201")], 0, good, good, Err(not(200, "201"))),
             (&[("expectBody", "^[a-o]k$")], 0, good, "ok", Ok(())),
             (&[("expectBody", r"^{?\p{L}{2}$")], 0, good, "ok", Ok(())),

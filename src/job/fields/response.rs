@@ -1,18 +1,24 @@
 //! The lines that the client prints between the body of a response and its status: an
-//! [`EmptyingRedirect`], and then the wait of `Retry-After`.
+//! [`EmptyingRedirect`] or the target of a redirect that it has not followed, and then the wait of
+//! `Retry-After`.
 //!
 //! Each begins with a line end and has none of its own. A body that ends like one of them gets a
 //! line end, so that it cannot pass for it.
 
 use std::fmt;
 
-use super::http::{self, LINE_MAX_BYTES, RETRY_AFTER, split_line, split_wait};
+use bellwether_base::text::shortened;
+
+use super::http::{
+    self, LINE_MAX_BYTES, LOCATION, RETRY_AFTER, split_line, split_location, split_wait,
+};
 use super::url::Url;
 
 /// So many of the last bytes of a body decide whether it ends like the lines of the client.
 pub const BODY_END_BYTES: usize = 3 * LINE_MAX_BYTES + 1;
 /// A busy launcher keeps only 256 bytes of an output.
 const HOST_MAX_BYTES: usize = 64;
+const LOCATION_MAX_BYTES: usize = 160;
 /// The words around the status and the host. The audit log depends on them, so they never change.
 const WORDS: [&str; 3] = ["a ", " redirect to ", " made the request an empty GET"];
 
@@ -64,19 +70,21 @@ pub struct Response<'a> {
     /// `None` if the leader has removed it, because it does not matter.
     pub status: Option<u16>,
     redirect: Option<EmptyingRedirect>,
+    location: Option<&'a str>,
 }
 
 impl<'a> Response<'a> {
     /// Any other `output` is all body.
     pub fn read(output: &'a [u8]) -> Self {
-        let mut response = Self { body: output, status: None, redirect: None };
+        let mut response = Self { body: output, status: None, redirect: None, location: None };
         if let Some((before, _)) = output.strip_suffix(b"\n").and_then(split_line)
             && let Some((_, status)) = http::status(&output[before.len()..])
         {
-            response.body = split_wait(before, status).0;
+            (response.body, response.location) = split_location(split_wait(before).0, status);
             response.status = Some(status);
         }
-        if let Some((body, line)) = split_line(response.body)
+        if response.location.is_none()
+            && let Some((body, line)) = split_line(response.body)
             && let Some(redirect) = EmptyingRedirect::parse(line)
         {
             response.body = body;
@@ -84,6 +92,21 @@ impl<'a> Response<'a> {
         }
         response
     }
+
+    /// The target of a redirect that was not followed.
+    #[doc(hidden)]
+    pub fn location(&self) -> Option<&'a str> {
+        self.location
+    }
+}
+
+/// Like [`lines`], after a redirect to `url` that was not followed.
+#[doc(hidden)]
+pub fn lines_with_location(body_end: &str, url: &str, wait_seconds: Option<u32>) -> String {
+    let shown = shortened(url, LOCATION_MAX_BYTES);
+    let rest = if shown.len() < url.len() { "…" } else { "" };
+    let wait = lines("", None, wait_seconds);
+    format!("{}\n{LOCATION}{shown}{rest}{wait}", lines(body_end, None, None))
 }
 
 /// What the client prints before the status, after a body that ends with `body_end`.
@@ -94,7 +117,8 @@ pub fn lines(
 ) -> String {
     let mut text = String::new();
     let last_line = split_line(body_end.as_bytes()).map_or("", |(_, line)| line);
-    if last_line.starts_with(RETRY_AFTER) || EmptyingRedirect::of(body_end.as_bytes()).is_some() {
+    let has_field = last_line.starts_with(RETRY_AFTER) || last_line.starts_with(LOCATION);
+    if has_field || EmptyingRedirect::of(body_end.as_bytes()).is_some() {
         text.push('\n');
     }
     if let Some(redirect) = redirect {
@@ -118,6 +142,28 @@ pub fn without_body(output: &[u8], code: i32) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_body_can_fake_or_hide_the_target_of_a_redirect() {
+        let long = format!("http://a/{}", "é".repeat(300));
+        let cut = format!("{}…", &long[..LOCATION_MAX_BYTES - 1]);
+        for body in ["", "\nLocation: http://fake/", "\nLocation: http://fake/\nRetry-After: 9"] {
+            for (url, wait, wanted) in [
+                (None, None, None),
+                (None, Some(1), None),
+                (Some("http://a/"), None, Some("http://a/")),
+                (Some(&long), Some(u32::MAX), Some(&cut)),
+            ] {
+                let added = match url {
+                    Some(url) => lines_with_location(body, url, wait),
+                    None => lines(body, None, wait),
+                };
+                let output = format!("{body}{added}\nHTTP status 308\n");
+                assert!(output.len() - body.len() + http::BODY_DIFFERS.len() < 256);
+                assert_eq!(Response::read(output.as_bytes()).location(), wanted, "{output}");
+            }
+        }
+    }
 
     #[test]
     fn no_body_can_fake_or_hide_the_lines_of_the_client() {

@@ -108,20 +108,25 @@ impl<'a> Url<'a> {
         password.map_or(self.credentials, |password| &self.credentials[..password.start])
     }
 
-    /// [`Self::path`], with the bytes before the query percent-encoded that Go allows in no path.
+    /// [`Self::path`], with the bytes percent-encoded that Go allows in no path, and those of the
+    /// query that are not ASCII.
     #[doc(hidden)]
     pub fn escaped_path(&self) -> String {
-        let (path, rest) =
-            self.path.split_at(self.path.find(['?', '#']).unwrap_or(self.path.len()));
+        let path_bytes = self.path.find(['?', '#']).unwrap_or(self.path.len());
         let mut text = String::new();
-        for byte in path.bytes() {
-            if byte.is_ascii_graphic() && !b"\"<>\\^`{|}".contains(&byte) {
+        for (at, byte) in self.path.bytes().enumerate() {
+            let is_allowed = if at < path_bytes {
+                byte.is_ascii_graphic() && !b"\"<>\\^`{|}".contains(&byte)
+            } else {
+                byte.is_ascii()
+            };
+            if is_allowed {
                 text.push(char::from(byte));
             } else {
                 text += &format!("%{byte:02X}");
             }
         }
-        text + rest
+        text
     }
 
     /// The URL in a spelling that every version of curl splits in the same way.

@@ -6,12 +6,14 @@ use bellwether_json::object::{KeyRow, described, object_schema};
 use bellwether_json::string::JsonStr;
 
 use super::render::{NamedKeys, RunTotals};
+use crate::fields::config::REQUEST_HELP;
+use crate::fields::part_names::CONFIG;
 use crate::spec::{ALL_FIELDS, JobField};
 
 /// The keys of a job object that requests can't set. They are ignored, so that a client can send
 /// back a job object that it received.
 pub(super) fn read_only_keys() -> impl Iterator<Item = &'static str> + Clone {
-    ["id"].into_iter().chain(RunTotals::keys())
+    ["id", "stage"].into_iter().chain(RunTotals::keys())
 }
 
 /// The schema of the definition in a request. Values in other forms are accepted, too, such as a
@@ -21,6 +23,11 @@ pub fn definition_schema() -> Value {
         let mut schema = described((field.json_schema)(), &field.manual());
         if let Ok(example) = serde_json::from_str::<Value>(field.example) {
             schema["examples"] = json!([example]);
+        }
+        if field.key == CONFIG {
+            for (key, help) in REQUEST_HELP {
+                schema["properties"][key] = described(schema["additionalProperties"].clone(), help);
+            }
         }
         (field.key.to_owned(), schema)
     };

@@ -60,12 +60,7 @@ impl Spec {
         names::mask(self, &mut shown, rules);
         shown.command = command::masked_by(&self.command, rules).into_owned();
         if let Some(text) = shown.executor_config.get_mut(URL).filter(|text| !text.is_empty()) {
-            match Url::parse(text).map(|url| url.password()) {
-                Ok(Some(password)) => text.replace_range(password, MASK),
-                Ok(None) => {}
-                Err(_) => *text = MASK.into(),
-            }
-            *text = with_masked_query(text, rules);
+            *text = masked_url_by(text, rules);
         }
         shown.sent.values = self.sent.masked().values;
         shown
@@ -103,6 +98,21 @@ impl Spec {
 /// The query of `url`, with its question mark; empty if it has none.
 fn query(url: &str) -> &str {
     url.find('?').map_or("", |start| &url[start..])
+}
+
+/// The URL `text` without its password and the secrets in its query.
+#[doc(hidden)]
+pub fn masked_url(text: &str) -> String {
+    masked_url_by(text, MaskRules::Narrow)
+}
+
+fn masked_url_by(text: &str, rules: MaskRules) -> String {
+    let Ok(url) = Url::parse(text) else { return MASK.into() };
+    let mut shown = text.to_owned();
+    if let Some(password) = url.password() {
+        shown.replace_range(password, MASK);
+    }
+    with_masked_query(&shown, rules)
 }
 
 fn with_masked_query(url: &str, rules: MaskRules) -> String {

@@ -190,12 +190,12 @@ impl Requests {
         &mut self.incremental.overview
     }
 
-    /// Notes what the route ignores in the body of a client of this node.
+    /// Notes what the route ignores in the request of a client of this node.
     pub(crate) fn note_ignored(&mut self, client: &ClientRequest) {
         if let Some(open) = self.table.get_mut(client.id)
             && matches!(open.origin, Origin::Client(_))
         {
-            open.ignored = api::IgnoredBody::of(&client.request);
+            open.ignored = api::IgnoredInput::of(&client.request);
         }
     }
 

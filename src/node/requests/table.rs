@@ -31,7 +31,7 @@ pub(super) struct OpenRequest {
     pub(super) origin: Origin,
     /// Why this node serves the read instead of the leader.
     pub(super) stale: Option<ErrorCode>,
-    pub(super) ignored: Option<Box<bellwether_api::IgnoredBody>>,
+    pub(super) ignored: Option<Box<bellwether_api::IgnoredInput>>,
     /// The client wants the end of the run that it starts, instead of the usual response.
     pub(super) run_wait: Option<Box<RunWait>>,
     /// The caller has lost its rights, and gets this response unless its change is being made.

@@ -43,6 +43,7 @@ impl Node {
             Input::Tick | Input::ClockSet => {}
             Input::Request { id, peer, request } => {
                 let mut client = ClientRequest { id, caller: peer, request };
+                bellwether_api::remove_false_flags(&mut client.request);
                 // Here, so that this node knows the author of the records that the request causes.
                 if self.local.settings.server && !self.state().supports(Feature::Persons) {
                     client.caller.who.downgrade();

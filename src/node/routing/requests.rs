@@ -228,8 +228,10 @@ fn has_space_for(record: &Record, state: &State, space: DiskSpace) -> bool {
 /// cluster may be the way out.
 fn adds_work(action: &ApiAction, state: &State) -> bool {
     let ApiAction::Change(change) = action else { return true };
-    matches!(change.record, Record::Claim(_) | Record::JobPut(_) | Record::Withdrawal(_))
-        && !stops_work(&change.record, state)
+    matches!(
+        change.record,
+        Record::Claim(_) | Record::JobPut(_) | Record::Withdrawal(_) | Record::LatePut(_)
+    ) && !stops_work(&change.record, state)
 }
 
 /// Whether a change starts runs or lets them start again. A job may be what frees the disk.

@@ -43,8 +43,8 @@ impl Story {
         }
         let loaded = loader.finish().unwrap();
         for second in (0..200).map(|second| at(second).wall.second()) {
-            let wanted = story.node.state().has_run_once("x", second);
-            assert_eq!(loaded.has_run_once("x", second), wanted, "{script}");
+            let wanted = story.node.state().one_off_result("x", second);
+            assert_eq!(loaded.one_off_result("x", second), wanted, "{script}");
         }
         story
     }

@@ -41,7 +41,7 @@ impl<'a> Exchange<'a> {
         let status = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
         let target = words.next().filter(|count| *count != "0").and_then(|_| words.next());
         let target = target.and_then(|url| url.split(['?', '#']).next());
-        let body = &body[..split_wait(body.as_bytes(), status).0.len()];
+        let body = &body[..split_wait(body.as_bytes()).0.len()];
         let mut exchange = Self { status, target, body, ..Self::default() };
         while let Some((status, rest)) = head(exchange.body) {
             exchange.body = rest;

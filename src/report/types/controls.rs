@@ -8,7 +8,7 @@ use bellwether_json::object::json_struct;
 use bellwether_json::rfc3339;
 
 use super::keyword::keywords;
-use super::{ExecutionState, JsonStr, Keyword};
+use super::{ExecutionState, JsonStr, Keyword, Stage};
 
 json_struct! {
     /// One version of a job, or its deletion.
@@ -57,6 +57,9 @@ json_struct! {
         pub author: JsonStr<'static>,
         /// Its last version.
         pub version: u64,
+        /// How far it has come, if it had a one-off time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub stage: Option<Keyword<Stage>>,
     }
 
     /// The due times of a job that have failed or were missed, and have not succeeded since.

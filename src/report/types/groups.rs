@@ -44,7 +44,8 @@ json_struct! {
         #[serde(flatten)]
         /// The first of these jobs.
         pub first: JobProblems,
-        /// Their worst problem, or else disabled, paused, misconfigured or fine.
+        /// Their worst problem, or else the stage of a one-off job whose work is not done, or else
+        /// disabled, paused, misconfigured or fine.
         pub state: JsonStr<'static>,
         /// Their nodes, sorted. The name of a job is that of the group, a dot, and its node.
         #[serde(skip_serializing_if = "Vec::is_empty")]

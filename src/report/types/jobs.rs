@@ -10,7 +10,7 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::{
-    ChangeSinceSuccess, DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword,
+    ChangeSinceSuccess, DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword, Stage,
     StandingProblemItem,
 };
 use crate::NAMED_MAX;
@@ -61,6 +61,10 @@ json_struct! {
         /// The states that apply to the job; `None` unless they were requested and the agent knows
         /// them.
         pub states: Option<Vec<JobState>>,
+        /// How far it has come, if it has a one-off time.
+        pub stage: Option<Keyword<Stage>>,
+        /// The same as a clause, if it was requested.
+        pub stage_text: JsonStr<'static>,
         /// The newest due time that has ended.
         pub last_outcome: Option<DueTimeOutcome>,
         /// The next due time that no suspension covers.
@@ -155,6 +159,12 @@ json_struct! {
         /// Why the job is late, if it is and the query names no time.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub late: Option<JsonStr<'a>>,
+        /// How far the job has come, if it has a one-off time.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub stage: Option<Keyword<Stage>>,
+        /// The same with its cause, as a clause.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub stage_text: JsonStr<'a>,
     }
 
     /// How long after a due time the nodes of a job with spread start their runs.

@@ -21,6 +21,7 @@ mod plans;
 mod remedies;
 mod reruns;
 mod runs;
+mod stages;
 mod status;
 mod timeline;
 mod triage;
@@ -59,6 +60,8 @@ pub use runs::{
     ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, Resolution,
     SkippedCount,
 };
+#[doc(hidden)]
+pub use stages::{Stage, StageKeys};
 pub use status::{
     AttentionItem, BlockedJob, MetadataKey, MetadataSummary, MetadataValue, NextJob, Summary,
     UpcomingJob,

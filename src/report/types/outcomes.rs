@@ -184,6 +184,9 @@ json_struct! {
         /// All states that apply to the job, worst first, if fields names it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub states: Option<Vec<JobState>>,
+        /// The stage of a one-off job with its cause, as a clause, if fields names it.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub stage_text: JsonStr<'static>,
         /// The newest due time that has ended, if there is one and fields names it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub last_outcome: Option<DueTimeOutcome>,

@@ -73,6 +73,9 @@ json_struct! {
         pub scheduled_for: Wall,
         /// The exit code of the process.
         pub exit_code: Option<i32>,
+        /// The status of the response, if the job sends an HTTP request and has got one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub http_status: Option<u16>,
         /// The signal that ended the process.
         pub signal: Option<i32>,
         /// How long the run took, in milliseconds.

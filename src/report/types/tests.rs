@@ -14,8 +14,9 @@ fn read<T: DeserializeOwned>(json: &Value) -> T {
 #[test]
 fn a_client_reads_the_job_that_the_server_wrote() {
     let schema = job_schema();
-    let on_request = Vec::from_iter(JobStateKeys::keys().chain(GroupKeys::keys()));
-    for key in Job::keys().filter(|key| !on_request.contains(key)) {
+    let added = JobStateKeys::keys().chain(GroupKeys::keys()).chain(StageKeys::keys());
+    let added = Vec::from_iter(added);
+    for key in Job::keys().filter(|key| !added.contains(key)) {
         assert!(schema["properties"].get(key).is_some(), "{key}");
     }
     let spec = Spec { name: "a".into(), retries: 2, disabled: true, ..Spec::default() };

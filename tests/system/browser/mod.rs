@@ -6,6 +6,7 @@
 mod access;
 mod actions;
 mod alerts;
+mod callbacks;
 mod cost;
 pub(crate) mod driver;
 mod editor;

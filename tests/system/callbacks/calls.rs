@@ -14,6 +14,10 @@ use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, DEADLINE, wait_until};
 
 const EMPTIED: &str = "a 302 redirect to 127.0.0.1 made the request an empty GET";
+const SHORT_KEY: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\n";
+/// Four times that key, as base64(1) prints it.
+const WRAPPED_KEY: &str = "whsec_\
+    MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWYwMTIzNDU2Nzg5YWJjZGVmMDEyMzQ1Njc4\nOWFiY2RlZg==\n";
 
 /// The job `a`, which posts to `receiver`, with these further `keys` in its `executor_config`.
 fn job(receiver: &Receiver, keys: &[(&str, &str)]) -> Value {
@@ -105,18 +109,59 @@ fn a_call_is_signed_for_its_receiver_or_not_sent() {
             assert!(said.contains("secrets.key: a signing key must be \"whsec_\""), "{said}");
             assert_eq!(receiver.take().len(), 0);
         }
-        run_with("whsec_MDEyMzQ1Njc4OWFiY2RlZg==\n");
-        let request = receiver.take().concat();
-        let time = header(&request, "webhook-timestamp");
-        let age = Timestamp::now().as_second() - time.parse::<i64>().expect("seconds");
-        assert!((0..60).contains(&age), "{request}");
-        let body = request.split_once("\n\n").expect("a head").1;
-        let signed = [header(&request, "webhook-id"), time, body].join(".");
-        let script = "printf %s \"$0\" | openssl sha256 -hmac 0123456789abcdef -binary | base64";
-        let hash = Command::new("sh").args(["-c", script, &signed]).output().expect("it runs");
-        let wanted = format!("v1,{}", String::from_utf8_lossy(&hash.stdout).trim());
-        assert_eq!(header(&request, "webhook-signature"), wanted);
-        assert!(matches!(&other.take()[..], [only] if !only.contains("signature")));
+        let said = run_with(&SHORT_KEY.repeat(9));
+        assert!(said.contains("has 9 signing keys, at most 8"), "{said}");
+        let said = run_with(&format!("{SHORT_KEY}whsec_c2hvcnQ=\n"));
+        assert!(said.contains("a signing key must be"), "{said}");
+        assert_eq!(receiver.take().len(), 0);
+        let short = "0123456789abcdef";
+        let long = &short.repeat(4);
+        for (secret, keys) in [
+            (SHORT_KEY.into(), &[short][..]),
+            (WRAPPED_KEY.into(), &[long]),
+            (format!("{WRAPPED_KEY}{SHORT_KEY}").replace('\n', "\r\n"), &[long, short]),
+        ] {
+            run_with(&secret);
+            let request = receiver.take().concat();
+            let time = header(&request, "webhook-timestamp");
+            let age = Timestamp::now().as_second() - time.parse::<i64>().expect("seconds");
+            assert!((0..60).contains(&age), "{request}");
+            let wanted = Vec::from_iter(keys.iter().map(|key| signature(&request, key)));
+            assert_eq!(header(&request, "webhook-signature"), wanted.join(" "));
+            assert!(matches!(&other.take()[..], [only] if !only.contains("signature")));
+        }
+    }
+}
+
+/// The signature that OpenSSL computes for `request`.
+fn signature(request: &str, key: &str) -> String {
+    let body = request.split_once("\n\n").expect("a head").1;
+    let signed = [header(request, "webhook-id"), header(request, "webhook-timestamp"), body];
+    let script = "printf %s \"$0\" | openssl sha256 -hmac \"$1\" -binary | base64";
+    let hash = Command::new("sh").args(["-c", script, &signed.join("."), key]).output();
+    format!("v1,{}", String::from_utf8_lossy(&hash.expect("it runs").stdout).trim())
+}
+
+#[test]
+fn the_target_of_a_redirect_is_named_without_credentials() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
+    for client in ["built-in", "curl"] {
+        let agent = Agent::builder().flag("--http-client", client).start();
+        for (location, wanted) in [
+            ("/remind/", "HERE/remind/ was not followed"),
+            ("https://ann:hunter2@www.shop.example/a", "@www.shop.example/a was not followed"),
+            ("/a?token=hunter2", "HERE/a?token="),
+            ("/again/hunter2-of-the-header", "HERE/again/"),
+        ] {
+            let moved = Receiver::always(&redirect(308, location));
+            let headers = r#"["Authorization: Bearer hunter2-of-the-header"]"#;
+            let output = run(&agent, &job(&moved, &[("redirects", "false"), ("headers", headers)]));
+            let why = command(&agent, "why a").1;
+            assert!(why.contains(&wanted.replace("HERE/", &moved.url())), "{why}");
+            assert!(!why.contains("hunter2") && !output.contains("hunter2"), "{why} {output}");
+        }
     }
 }
 
@@ -127,6 +172,10 @@ fn a_redirect_is_followed_as_the_job_says_and_named_if_it_empties_the_request() 
     }
     let login = Receiver::always(OK);
     let moved = Receiver::always(&redirect(302, &login.url()));
+    let unfollowed = format!(
+        "the response has the status 302, not 200-299; its redirect to {} was not followed",
+        login.url()
+    );
     for client in ["built-in", "curl"] {
         let agent = Agent::builder().flag("--http-client", client).start();
         for (keys, followed, reason) in [
@@ -135,7 +184,7 @@ fn a_redirect_is_followed_as_the_job_says_and_named_if_it_empties_the_request() 
             (&[("method", "GET")], 1, ""),
             (&[("expectCode", "200,302"), ("expectBody", "^ok$")], 1, EMPTIED),
             (&[("expectCode", "301,302")], 0, ""),
-            (&[("redirects", "false")], 0, "the response has the status 302, not 200-299"),
+            (&[("redirects", "false")], 0, &unfollowed),
             (
                 &[("expectCode", "302"), ("redirects", "true")],
                 1,
@@ -168,7 +217,8 @@ fn the_audit_log_names_the_redirect_of_a_deleted_callback() {
         job["ephemeral"] = true.into();
         agent.post("/v1/jobs?runoncreate", job).expect(201);
         let log = wait_for_text(&agent, &format!("api /v1/audit/changes?job={name}"), "succeeded");
-        assert!(log.contains(&format!("has succeeded{end}\"")) && log.contains("\"410\""), "{log}");
+        let note = format!("has succeeded with the status 200, at attempt 1{end}\"");
+        assert!(log.contains(&note) && log.contains("\"410\""), "{log}");
     }
 }
 

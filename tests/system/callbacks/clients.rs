@@ -169,6 +169,7 @@ fn a_request_has_the_same_bytes() {
         ("HERE", &[][..], "GET / HTTP/1.1\n"),
         ("HERE?a=b#c", &[], "GET /?a=b HTTP/1.1\n"),
         ("HERE/a/../b/./c//d e?f=../{\"g\"}|<", &[], "GET /b/c//d%20e?f=../{\"g\"}|< "),
+        ("HERE?name=J\u{fc}rgen%20[1]+%zz", &[], "GET /?name=J%C3%BCrgen%20[1]+%zz "),
         ("ann:p%40s%s@HERE", &[], "Authorization: Basic YW5uOnBAcyVz\n"),
         ("token@HERE", &[], "Authorization: Basic dG9rZW46\n"),
         ("ann:x@HERE", &[("headers", r#"["Authorization: a"]"#)], "Authorization: a\n"),
@@ -248,7 +249,7 @@ fn the_wait_of_a_refusal_precedes_its_status() {
         (429, date, "Sun, 31 Nov 1994 08:50:07 GMT", None),
         (429, "", "-1", None),
         (429, "", "", None),
-        (500, "", "20", None),
+        (403, "", "20", Some(20)),
     ] {
         let response = format!("HTTP/1.1 {status} X\r\n{date}retry-after: {value}\r\n\r\nno");
         let line = seconds.map(|seconds| format!("\nRetry-After: {seconds}")).unwrap_or_default();

@@ -5,6 +5,7 @@ mod cancel;
 mod clients;
 mod credentials;
 mod delivery;
+mod endings;
 pub(crate) mod process;
 pub(crate) mod receiver;
 mod reuse;
@@ -18,11 +19,11 @@ use bellwether_needs::{Need, has};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use crate::common::commands::wait_for_text;
+use crate::common::commands::{screen, wait_for_text};
 use crate::common::{Agent, DEADLINE, program, wait_until};
 use receiver::{OK, Receiver, Response, redirect};
 
-fn callback(url: &str, at: Timestamp) -> Value {
+pub(crate) fn callback(url: &str, at: Timestamp) -> Value {
     json!({
         "name": "a", "schedule": format!("@at {at}"), "ephemeral": true, "executor": "http",
         "executor_config": {"method": "POST", "url": url},
@@ -150,7 +151,7 @@ fn the_recipes_of_the_manual_work() {
         .replace("-m 640 -g bellwether", "-m 600");
     let blocks = page.split("```").skip(1).step_by(2);
     let blocks = Vec::from_iter(blocks.map(|block| block.split_once('\n').expect("a language").1));
-    let [token, settings, create, rerun, postpone, cancel, search] = blocks[..] else {
+    let [token, settings, create, rerun, postpone, cancel, why, search] = blocks[..] else {
         panic!("{blocks:?}")
     };
     let shell = |script: &str| {
@@ -189,6 +190,15 @@ fn the_recipes_of_the_manual_work() {
     wait_until(DEADLINE, "the log says so", || {
         send(search).contains("has succeeded").then_some(())
     });
+    // That makes the agent forget the job.
+    agent.unix().delete("/v1/jobs/shop-remind-1042/versions", "").expect(200);
+    let (words, shown) = why.trim_start_matches("$ bellwether ").split_once('\n').expect("output");
+    let without_time = |text: &str| {
+        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        let (start, rest) = text.split_once(" at ").expect("a time");
+        format!("{start}{}", rest.split_once(')').expect("its age").1)
+    };
+    assert_eq!(without_time(&screen(&agent, words)), without_time(shown));
     let patient = create.replace(r#""retries""#, r#""retry_backoff": "5m", "retries""#);
     send(&patient.replace("+10 minutes", "now").replace("1042", "1043"));
     wait_for_text(&agent, "why shop-remind-1043", "it is retried at");

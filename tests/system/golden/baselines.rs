@@ -301,8 +301,16 @@ pub(crate) const SIXTH: Baseline = Baseline {
 /// Its callbacks are signed with a key that was not recorded, so no test sends one.
 pub(crate) const SEVENTH: Baseline = Baseline {
     commit: "b76bd521",
-    // The failure before a retry that did not start was named by the exit code of curl.
-    rewrite_body: |body| body.replace(UNEXPECTED_RESPONSE, EXIT_CODE_OF_CURL),
+    rewrite_body: |mut body| {
+        // A delivered callback was said to be deleted "by node".
+        if body.contains(COMPLETED) {
+            body = body
+                .replace(COMPLETED, "The job was deleted")
+                .replace(". It ran", " by node. It ran");
+        }
+        // The failure before a retry that did not start was named by the exit code of curl.
+        body.replace(UNEXPECTED_RESPONSE, EXIT_CODE_OF_CURL)
+    },
     rewrite_reason: |reason| {
         let released =
             "it exited with status 22; its retry did not start: the start deadline passed";
@@ -358,5 +366,6 @@ impl Baseline {
     }
 }
 
+const COMPLETED: &str = "The job is ephemeral, so it was deleted";
 const UNEXPECTED_RESPONSE: &str = "the response was not as expected; its retry did not start";
 const EXIT_CODE_OF_CURL: &str = "it exited with status 22; its retry did not start";

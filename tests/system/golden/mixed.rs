@@ -383,6 +383,26 @@ fn check_controls(client: &Client, requests: &[(&str, Value, u16)]) {
 /// The first released version does not know the messages with which a restore is passed on.
 #[test]
 #[ignore = "needs the released program: make compat"]
+fn a_false_flag_is_off_although_the_leader_would_take_it_for_on() {
+    let mut cluster = Cluster::found();
+    cluster.replace(0, Version::This, false);
+    cluster.transfer_to(2);
+    let client = cluster.agents[0].unix();
+    let job =
+        json!({"name": "a", "schedule": "@manually", "timezone": "UTC", "command": "sleep 60"});
+    let store = || (client.post("/v1/jobs?dry-run=false", &job).status == 201).then_some(());
+    wait_until(AGAIN_WITHIN, "the job is stored", store);
+    let leader = cluster.agents[2].unix();
+    leader.post("/v1/jobs/a/run", "").expect(200);
+    let deleted = client.delete("/v1/jobs/a?kill=false&colour", "").expect(200);
+    assert_eq!(deleted.header("x-ignored-parameters"), Some("colour"));
+    leader.get("/v1/jobs/a").expect(404);
+    pass(Duration::from_secs(1));
+    assert_eq!(leader.get("/v1/busy").expect(200).json()[0]["job_name"], "a");
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
 fn a_restore_is_passed_on_only_to_a_leader_that_can_take_it() {
     let mut cluster = Cluster::found();
     cluster.replace(0, Version::This, false);

@@ -80,10 +80,10 @@ fn through_a_follower_it_calls_only_these_and_learns_what_was_sent() {
     let env = [("BELLWETHER_ADDR", &*address), ("BELLWETHER_TOKEN_FILE", &*own)];
     for (words, end) in [
         ("whoami", &*format!("write, for jobs named shop-* or n* calling {url}")),
-        ("audit shop-sent", "  delete  the job is ephemeral, and has succeeded"),
+        ("audit shop-sent", "ephemeral, and has succeeded with the status 204, at attempt 1"),
         ("audit shop-cancelled", "  delete"),
         ("audit --job shop-unknown", "no entry matches"),
-        ("why shop-unknown", "bellwether audit shop-unknown"),
+        ("why shop-unknown", "has no such job either, as far back as it reaches"),
     ] {
         let output = bellwether(&Vec::from_iter(words.split(' ')), &env);
         let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");

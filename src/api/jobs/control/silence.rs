@@ -12,7 +12,7 @@ use super::suspension::Terms;
 use crate::change::Change;
 use crate::cluster::operations::take_note;
 use crate::jobs::definition::{invalid, known_body};
-use crate::jobs::read::render;
+use crate::jobs::read::{render, stage};
 use crate::response::etag::check_version;
 use crate::router::params::SILENCE_KEYS;
 use crate::{ApiAction, Call, ChangeKey, Handled, OnApplied};
@@ -122,5 +122,7 @@ fn shown(call: &Call<'_>, job: &Job, silences: &Silences, warnings: Vec<String>)
         planned_silences: silences.planned_after(now).map(render::silence).collect(),
         ..render::totals(view, job, warnings, &|tags| render::has_node(view, tags))
     };
-    Response::json(200, render::rendered(&style.definition(job), &totals))
+    let mut body = render::rendered(&style.definition(job), &totals);
+    render::add_stage(stage::of(view, job), &mut body);
+    Response::json(200, body)
 }

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::quoted;
+use bellwether_base::time::Second;
 use bellwether_core::run::dispatch::{BY_HAND_MAX, CALLS_MAX};
 use bellwether_core::run::launch::{execution_id, prefers_other_node, reads_orders};
 use bellwether_core::schedule::{
@@ -13,8 +14,8 @@ use bellwether_core::schedule::{
     why_no_node,
 };
 use bellwether_core::store::{
-    Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, OWED_WAITING_MAX, Overlap,
-    Queue, Reason, Repeat, RunState, State, WorkValues,
+    Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, JobTiming, OWED_WAITING_MAX,
+    Overlap, Queue, Reason, Repeat, RunState, State, WorkValues,
 };
 use bellwether_cron as cron;
 use bellwether_http::{Body, Response};
@@ -25,7 +26,7 @@ use bellwether_report::execution::values_of_dropped;
 
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::definition::{known_body, optional_object};
-use crate::jobs::stored::stored_spec;
+use crate::jobs::stored::{stored_spec, zone_of};
 use crate::response::etag::check_version;
 use crate::response::group::with_group;
 use crate::response::stream::{ExecutionItem, Items, ResponseStream};
@@ -37,6 +38,10 @@ use crate::{ApiView, Call, Handled, Scope, conflict};
 /// The longest time that a client can wait for the end of a run.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
+/// What a warning begins with if a manual run takes the place of a due time.
+#[doc(hidden)]
+pub const EPHEMERAL_WARNING: &str = "ephemeral: ";
+
 const QUEUE_FULL: &str =
     "another run of the job is open, and as many wait for it as queue_max allows";
 
@@ -47,7 +52,23 @@ pub(crate) fn run(call: &Call<'_>) -> Handled {
     let force = call.has(&FORCE);
     let given = given_params(call, job).map_err(|error| error.of_job(&*job.name))?;
     let claim = claim_manually(call.view, job, force, given)?;
-    Ok(call.claim(job, claim))
+    let replaced = replaced_time(call.view, job, &claim);
+    let warnings = Vec::from_iter(replaced.map(|clause| format!("{EPHEMERAL_WARNING}{clause}")));
+    Ok(call.claim(job, claim, warnings))
+}
+
+/// Says which due time `claim` takes the place of, if it is a manual run of an ephemeral job.
+pub(crate) fn replaced_time(view: &ApiView<'_>, job: &Job, claim: &Claim) -> Option<String> {
+    if claim.trigger != FireTrigger::Manual || !job.facts.ends.is_ephemeral() {
+        return None;
+    }
+    Some(instead_of(view, &job.timing, view.scheduler.next_due(job, view.now)?))
+}
+
+/// The clause about a manual run of an ephemeral job with this `timing`, which is `due` later.
+pub(crate) fn instead_of(view: &ApiView<'_>, timing: &JobTiming, due: Second) -> String {
+    let due = cron::civil::format_local(due, &zone_of(view, timing), None);
+    format!("it runs now instead of at {due}: its success deletes the job")
 }
 
 /// The values of parameters in the body. Dkron's clients send any body, so its other content is an

@@ -20,7 +20,9 @@ use bellwether_job::Feature;
 
 use crate::cluster::voters::name_of;
 use crate::jobs::control::suspension::waiting_retries;
+use crate::jobs::control::trigger::replaced_time;
 use crate::jobs::read::placement::{DrainEffect, Placement};
+use crate::jobs::read::stage::{Basis, OneOff};
 use crate::jobs::stored::stored_spec;
 use crate::runs::activity::{Activity, OpenRun, Wait};
 use crate::runs::holders::{HIDDEN, job_of};
@@ -114,6 +116,14 @@ impl Consequences {
                 );
                 self.add(Kind::Repeat, text);
             }
+        }
+        if let Some(text) = replaced_time(view, job, claim) {
+            self.add(Kind::Schedules, text);
+        }
+        if let Some(one_off) = OneOff::of(view, job)
+            && matches!(one_off.basis, Basis::EarlierJob(_))
+        {
+            self.add(Kind::Repeat, "an earlier job of this name has done this work already");
         }
         self.count_runs(job.lost_runs().count(), "lost run", "may go on beside it");
         if job.facts.disabled {

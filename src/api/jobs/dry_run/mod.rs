@@ -55,8 +55,8 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
         (OnApplied::Voters { .. }, Record::Config(servers)) => {
             Response::json(200, voters::shown_as(view, servers))
         }
-        (OnApplied::Claimed { style, .. }, _) => match stored {
-            Some(job) => Response::json(200, render::job(view, job, Vec::new(), *style)),
+        (OnApplied::Claimed { style, warnings, .. }, _) => match stored {
+            Some(job) => Response::json(200, render::job(view, job, warnings.clone(), *style)),
             None => crate::overtaken(),
         },
         (OnApplied::Stored(then), record) => {
@@ -82,7 +82,7 @@ fn response(view: &ApiView<'_>, change: &ChangeRequest) -> Response {
 }
 
 /// The job object if `put` were stored. Its version is that of the stored job, and 0 for a new one.
-fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>) -> Vec<u8> {
+pub(in crate::jobs) fn job_as(view: &ApiView<'_>, put: &JobPut, warnings: Vec<String>) -> Vec<u8> {
     let stored = view.state.job_named(&put.name);
     let now = view.now.wall;
     let has_node = |tags: &[u8]| render::has_node(view, tags);

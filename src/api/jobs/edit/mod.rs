@@ -34,16 +34,18 @@ use crate::jobs::control::expiry;
 use crate::jobs::control::suspension::{
     Terms, about_full_nodes, about_offsets, about_queued, about_retries, waiting_retries,
 };
-use crate::jobs::control::trigger::claim_manually;
+use crate::jobs::control::trigger::{EPHEMERAL_WARNING, claim_manually, instead_of};
 use crate::jobs::definition::{
     self, FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
+use crate::jobs::dry_run::{job_as, next_of};
 use crate::jobs::read::render;
 use crate::jobs::stored::stored_spec;
 use crate::response::etag::check_version;
 use crate::response::fields::Fields;
-use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE, WITHDRAW};
+use crate::router::params::{KILL, OWED_SINCE, REASON, RUN_ON_CREATE, WITHDRAW, is_false};
 use crate::runs::leftovers::after_deletion;
+use crate::types::Stage;
 use crate::{
     ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, RunOnce, StoredJobResponse, applied,
 };
@@ -58,8 +60,18 @@ enum PutKind {
     Plain,
     /// It replaces a callback, whose waiting calls are withdrawn.
     Withdrawal,
+    /// It has missed its one-off time, and may be a withdrawal too.
+    Late {
+        withdraws: bool,
+    },
     /// It is this earlier version.
     Rollback(u64),
+}
+
+impl PutKind {
+    fn withdraws(self) -> bool {
+        matches!(self, Self::Withdrawal | Self::Late { withdraws: true })
+    }
 }
 
 /// POST and PUT: replaces the whole definition by the body of the request, or creates the job.
@@ -178,33 +190,69 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     }
     let kind = if withdraws { PutKind::Withdrawal } else { PutKind::Plain };
     let run_once = if call.has(&RUN_ON_CREATE) { RunOnce::Wanted } else { RunOnce::No };
-    let mut then = StoredJobResponse {
+    if call.text(&RUN_ON_CREATE).is_some_and(is_false) {
+        let why = "counts with any value, as in Dkron; leave it out to start no run";
+        warnings.push(format!("{}: {why}", RUN_ON_CREATE.key));
+    }
+    let then = StoredJobResponse {
         status: 201,
         warnings,
         fields,
         run_once,
         ..StoredJobResponse::default()
     };
-    let mut times = times(old.as_ref(), job.spec(), view.now.wall.second());
+    let times = times(old.as_ref(), job.spec(), view.now.wall.second());
+    store_with_time(call, job, times, then, kind)
+}
+
+/// Like [`store`], for a definition from a client, whose `@at` may have passed.
+fn store_with_time(
+    call: &Call<'_>,
+    mut job: ValidJob,
+    mut times: Times,
+    mut then: StoredJobResponse,
+    mut kind: PutKind,
+) -> Handled {
+    let view = call.view;
+    let stored = view.job_named(&job.spec().name);
     match overdue::of(view, stored, job.spec()) {
         Some(Overdue::Runs(at)) => {
             job.warnings.retain(|warning| warning != NEVER_FIRES);
-            if run_once == RunOnce::No {
+            if then.run_once == RunOnce::No {
                 // As if the job had been stored just before its only due time.
                 times = Times { mark: Some(at.plus(-1)), anchor: Some(at.plus(-1)) };
                 then.is_overdue = true;
             }
         }
-        Some(_) if run_once == RunOnce::Wanted => {}
+        Some(_) if then.run_once == RunOnce::Wanted => {}
         // A correction of a call that is still retried. The warning about the retry says it all.
         Some(Overdue::Repeated) if is_retried_correction(view, stored, job.spec(), kind) => {
             job.warnings.retain(|warning| warning != NEVER_FIRES);
         }
         Some(Overdue::Repeated) => job.warnings.push(overdue::REPEATED.into()),
         Some(Overdue::TooLate) => job.warnings.push(overdue::TOO_LATE.into()),
+        Some(Overdue::Missed(why)) => {
+            let name = &job.spec().name;
+            let remedy =
+                format!("it is reported as missed; to run it now: bellwether rerun {name}");
+            job.warnings.retain(|warning| warning != NEVER_FIRES);
+            job.warnings.extend([why.into(), remedy]);
+            kind = PutKind::Late { withdraws: kind.withdraws() };
+        }
+        Some(Overdue::Done) => return already_done(call, job, times, then),
         None => {}
     }
     store(call, job, times, then, kind)
+}
+
+/// The response to a client that repeats its request for a job which has succeeded since.
+fn already_done(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobResponse) -> Handled {
+    let put = call.editor().put(call.view, &job, times)?;
+    let then = StoredJobResponse { is_unchanged: true, ignored: job.ignored, ..then };
+    let mut body = job_as(call.view, &put, vec![overdue::REPEATED.into()]);
+    render::add_stage(Some(Stage::Succeeded), &mut body);
+    let response = then.response(call.view, &put.name, body);
+    Ok(without_record(call, put, response))
 }
 
 fn is_retried_correction(
@@ -295,11 +343,17 @@ fn store(
     if let Some(lock) = locks::joined(call.view, job.spec()) {
         effects.extend(locks::about_sharing(call.view, job.spec(), &lock));
     }
+    if then.run_once == RunOnce::Wanted
+        && job.spec().ephemeral
+        && let Some(due) = next_of(call.view, &put)
+    {
+        effects.push(format!("{EPHEMERAL_WARNING}{}", instead_of(call.view, &put.timing, due)));
+    }
     let warnings = [effects, job.warnings, then.warnings].concat();
     let then = StoredJobResponse { warnings, ignored: job.ignored, ..then };
     // The response to a request with a key is kept, and only a record can do that.
     if let Some(job) = stored.filter(|job| put.leaves_unchanged(job) && !call.has_key())
-        && (kind != PutKind::Withdrawal || job.runs_to_withdraw(&put.spec).is_empty())
+        && (!kind.withdraws() || job.runs_to_withdraw(&put.spec).is_empty())
     {
         return Ok(unchanged(call, job, put, then));
     }
@@ -307,6 +361,7 @@ fn store(
     let change = match kind {
         PutKind::Plain => Change::Put(put),
         PutKind::Withdrawal => Change::Withdrawal(put),
+        PutKind::Late { withdraws } => Change::LatePut { put, withdraws },
         PutKind::Rollback(to) => Change::Rollback { put, to },
     };
     let mut action = call.change(lock, change, OnApplied::Stored(then));
@@ -343,7 +398,7 @@ fn about_effects(
         }
     }
     let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
-    if kind == PutKind::Withdrawal {
+    if kind.withdraws() {
         if let Some(at) = cron::one_off_time(&new.schedule)
             && cron::one_off_time(&stored.timing.schedule) == Some(at)
             && at <= stored.decided_until
@@ -422,6 +477,12 @@ fn unchanged(
         then.run_once = RunOnce::No;
     }
     let response = applied(call.view, &lock, OnApplied::Stored(then), Index(0));
+    without_record(call, put, response)
+}
+
+/// Sends `response` after the earlier changes of the job, and does not record `put`.
+fn without_record(call: &Call<'_>, put: Authorized<JobPut>, response: Response) -> ApiAction {
+    let lock = ChangeKey::Job(put.name.clone());
     let nothing = OnApplied::Stored(StoredJobResponse::default());
     let mut action = call.change(lock, Change::Put(put), nothing);
     if let ApiAction::Change(change) = &mut action {

@@ -1,7 +1,7 @@
-//! Decides whether a job runs although its `@at` has passed when a client stores it.
+//! Decides what becomes of a job whose `@at` has passed when a client stores it.
 
 use bellwether_base::time::Second;
-use bellwether_core::store::Job;
+use bellwether_core::store::{Gate, Job, OneOffResult, is_recent_one_off};
 use bellwether_cron::{is_after, one_off_time};
 use bellwether_job::Spec;
 
@@ -22,6 +22,11 @@ pub(super) enum Overdue {
     TooLate,
     /// It has had its run.
     Repeated,
+    /// It does not run, for the reason in this warning, but is probably work that somebody waits
+    /// for. So it is reported.
+    Missed(&'static str),
+    /// The ephemeral job has succeeded and is gone, so nothing is stored.
+    Done,
 }
 
 /// `None` if `spec` has no such time, or that is not owed.
@@ -38,12 +43,21 @@ pub(super) fn of(view: &ApiView<'_>, stored: Option<&Job>, spec: &Spec) -> Optio
         return None;
     }
     let is_late = at.wall() + spec.start_deadline < now.wall();
-    match view.state.has_run_once(&spec.name, at) {
-        Some(true) => Some(Overdue::Repeated),
+    // Tools store ordinary jobs with their old times again and again, which must stay quiet.
+    let is_current =
+        spec.ephemeral && is_recent_one_off(at, now) && view.state.supports(Gate::ENDINGS);
+    let is_recreated = is_current && stored.is_none();
+    match view.state.one_off_result(&spec.name, at) {
+        OneOffResult::Succeeded if is_recreated => Some(Overdue::Done),
+        OneOffResult::Unsuccessful if is_recreated => Some(Overdue::Missed(REPEATED)),
+        OneOffResult::Succeeded | OneOffResult::Unsuccessful | OneOffResult::Claimed => {
+            Some(Overdue::Repeated)
+        }
         _ if stored.is_some_and(|job| was_due(view, job, at)) => None,
+        OneOffResult::Unclaimed if is_late && is_current => Some(Overdue::Missed(TOO_LATE)),
         _ if is_late => Some(Overdue::TooLate),
-        Some(false) => Some(Overdue::Runs(at)),
-        None => None,
+        OneOffResult::Unclaimed => Some(Overdue::Runs(at)),
+        OneOffResult::Unknown => None,
     }
 }
 

@@ -22,6 +22,7 @@ use super::{PutKind, check_count, check_links, store, times};
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::definition::{known_body, malformed};
+use crate::jobs::read::stage;
 use crate::jobs::stored::{stored_spec, unreadable};
 use crate::response::etag::check_version;
 use crate::response::paging::Page;
@@ -109,7 +110,7 @@ pub(in crate::jobs) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<Ch
 /// Lists the last deleted job of each name that no job has now.
 pub(crate) fn list_deleted(call: &Call<'_>) -> Handled {
     let view = call.view;
-    let page = Page::limited(call, DELETED_MAX, usize::MAX)?;
+    let page = Page::limited(call, 2 * DELETED_MAX, usize::MAX)?;
     let part = call.text(&NAME_PART).unwrap_or_default().to_lowercase();
     let mut by_name = BTreeMap::new();
     for job in view.state.deleted_jobs() {
@@ -128,6 +129,7 @@ pub(crate) fn list_deleted(call: &Call<'_>) -> Handled {
         deleted_at: deletion.until,
         author: deletion.actor.to_string().into(),
         version: job.version,
+        stage: stage::of(view, job).map(Into::into),
     });
     let response = Response::json(200, Vec::from_iter(shown).to_json());
     Ok(ApiAction::Now(response.header("X-Total-Count", found.len().to_string())))

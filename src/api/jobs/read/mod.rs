@@ -2,8 +2,9 @@
 //! `preview` lists the next due times.
 //!
 //! `render` writes the JSON object of a job for all routes, and `dependents` does so in steps for a
-//! job with very many children. `state` decides whether a job is failing, late and so on. `offsets`
-//! says when each node starts a job that has `spread`, and `placement` which nodes a job has.
+//! job with very many children. `state` decides whether a job is failing, late and so on, and
+//! `stage` how far a one-off job has come. `offsets` says when each node starts a job that has
+//! `spread`, and `placement` which nodes a job has.
 
 pub(crate) mod dependents;
 mod grouped;
@@ -11,6 +12,7 @@ pub(crate) mod offsets;
 pub(crate) mod placement;
 pub(crate) mod preview;
 pub(crate) mod render;
+pub(crate) mod stage;
 pub(crate) mod state;
 
 use std::ops::Bound::{Excluded, Unbounded};

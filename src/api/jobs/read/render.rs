@@ -17,11 +17,11 @@ use bellwether_job::{
 };
 use bellwether_json::object::ToJson;
 
-use super::state;
+use super::{stage, state};
 use crate::ApiView;
 use crate::jobs::notify::recipients::undelivered_to;
 use crate::runs::history::outcomes;
-use crate::types::{GroupKeys, JobGroup, JobStateKeys, JsonStr};
+use crate::types::{GroupKeys, JobGroup, JobStateKeys, JsonStr, Stage, StageKeys};
 
 /// Approximate size of a job object without its stored definition, in bytes.
 const SHOWN_BYTES: usize = 1_536;
@@ -58,7 +58,16 @@ pub(crate) fn job(
 ) -> Vec<u8> {
     let totals = totals(view, job, warnings, &|tags| has_node(view, tags));
     let totals = RunTotals { undelivered: undelivered_about(view, job, style), ..totals };
-    rendered(&style.definition(job), &totals)
+    let mut out = rendered(&style.definition(job), &totals);
+    add_stage(stage::of(view, job), &mut out);
+    out
+}
+
+/// Adds `stage` to the JSON object of a job at the end of `out`.
+pub(crate) fn add_stage(stage: Option<Stage>, out: &mut Vec<u8>) {
+    if stage.is_some() && out.pop_if(|last| *last == b'}').is_some() {
+        StageKeys { stage: stage.map(Into::into) }.finish_object(out);
+    }
 }
 
 /// The JSON object with the definition `spec`, which has its canonical form.
@@ -73,13 +82,14 @@ pub(super) fn named_keys() -> impl Iterator<Item = &'static str> + Clone {
     [WORDS, OPEN_RUNS].into_iter().chain(JobStateKeys::keys()).chain(GroupKeys::keys())
 }
 
-/// Adds the wanted ones of [`named_keys`] to the JSON object of `job` at the end of `out`.
+/// Adds the stage and the wanted ones of [`named_keys`] to the JSON object at the end of `out`.
 pub(crate) fn add_named(
     view: &ApiView<'_>,
     job: &Job,
     wants: impl Fn(&str) -> bool,
     out: &mut Vec<u8>,
 ) {
+    add_stage(stage::of(view, job), out);
     let mut keys = NamedKeys::default();
     if wants(OPEN_RUNS) {
         keys.open_runs = Some(job.open_runs().count());

@@ -17,13 +17,15 @@ use bellwether_core::schedule::{
 use bellwether_core::store::{
     DueTime, Execution, Fire, Incident, IncidentKind, Job, SkipReason, WorkValues,
 };
+use bellwether_cron::civil::format_local;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_report::reason;
 
 use super::placement;
+use super::stage::OneOff;
 use crate::ApiView;
-use crate::jobs::stored::stored_spec;
+use crate::jobs::stored::{stored_spec, zone_of};
 use crate::runs::activity::{Activity, OpenRun, unknown_since};
 use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of};
@@ -42,11 +44,18 @@ pub(crate) fn keys(view: &ApiView<'_>, job: &Job, wants: impl Fn(&str) -> bool) 
             && worst.is_some_and(|worst| ends_by_acknowledgement(view, job, worst)),
         state: Some(states.first().map_or(JobStateName::Idle.into(), |it| it.state.clone())),
         states: Some(states),
+        stage_text: if wants("stage_text") { stage_text(view, job).into() } else { "".into() },
         last_outcome: last.and_then(|due| outcomes::object(view, job, &due)),
         next_run: view.scheduler.next_run(view.state, job, view.now).map(Second::wall),
         standing_problems: standing::of_job(view, job),
         drain: if wants("drain") { placement::drain_of(view, job) } else { None },
     }
+}
+
+fn stage_text(view: &ApiView<'_>, job: &Job) -> String {
+    let Some(one_off) = OneOff::of(view, job) else { return String::new() };
+    let zone = zone_of(view, &job.timing);
+    one_off.text(view, &|at| format_local(at, &zone, None))
 }
 
 /// What the list of jobs can be filtered by.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use bellwether_base::ident::RunId;
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
 use bellwether_core::run::blocked::{Blockage, advice_if_lost};
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::schedule::{is_node_of, replaced_in_a_row};
-use bellwether_core::store::{DueTime, FinalState, Impairment, Job, Silence};
+use bellwether_core::store::{DueTime, Execution, FinalState, Impairment, Job, Silence};
 use bellwether_job::Feature;
 
 use super::WhyQuestion;
@@ -17,6 +17,7 @@ use super::explanation::{
 use crate::cluster::health::{NO_COMMIT, why_no_commit};
 use crate::jobs::stored::stored_spec;
 use crate::runs::holders::awaited;
+use crate::runs::outcomes::has_succeeded;
 use crate::runs::rerun::remedies::{self, NextStep};
 use crate::status::standing::host_facts;
 
@@ -51,7 +52,9 @@ impl WhyQuestion<'_> {
             remedy.get_or_insert(Remedy::AboutNode(advice));
         }
         if self.is_deleted() {
-            if !matches!(account.event, Event::Deleted(_)) {
+            if let Some(at) = self.completion() {
+                circumstances.push(Circumstance::Completed(at));
+            } else if !matches!(account.event, Event::Deleted(_)) {
                 circumstances.push(Circumstance::Deleted(self.deletion()));
             }
             return Explained { circumstances, account, last_problem, remedy: None };
@@ -75,6 +78,13 @@ impl WhyQuestion<'_> {
             account.sequel = Some(Sequel::StillRunning { id, node, since: since.second() });
         }
         Explained { circumstances, account, last_problem, remedy }
+    }
+
+    /// When the job was deleted, if the end of one of its runs has done that.
+    fn completion(&self) -> Option<Second> {
+        let deletion = self.job.deletion()?;
+        let is_cause = |it: Execution| it.run.record == deletion.index && has_succeeded(&it);
+        self.job.newest_executions().any(is_cause).then_some(deletion.until.second())
     }
 
     /// The users who run the job, as far as its nodes have reported them. A unit has its own.

@@ -9,7 +9,7 @@ use bellwether_job::fields::params::ParamValues;
 use bellwether_job::node_files::Source;
 
 use crate::runs::activity::{Activity, OpenRun};
-use crate::types::{DueTimeOutcome, ExecutionState};
+use crate::types::{DueTimeOutcome, ExecutionState, Stage};
 use bellwether_report::reason::Cause;
 
 /// Why a job did or did not run.
@@ -80,6 +80,8 @@ pub(super) enum Circumstance {
     /// A node blocks the job, for the reason in this clause.
     Blocked(String),
     Deleted(Option<Act>),
+    /// The success of the ephemeral job has deleted it at this time.
+    Completed(Second),
     /// So many runs in a row were replaced.
     AlwaysReplaced(u32),
 }
@@ -157,6 +159,8 @@ pub(super) enum Event {
     Undecided(Vec<&'static str>),
     /// With the number of runs that the job keeps.
     Forgotten(u16),
+    /// The stage of a one-off job, and the clause about it.
+    Stage(Stage, String),
 
     // The due time was skipped.
     Skipped(Skipped),
@@ -313,6 +317,10 @@ pub(super) enum Remedy {
     Undrain(String),
     EditTags(String),
     Kill(String),
+    /// The command that runs a one-off job after its time.
+    RunLate(String),
+    EnableAndRun(String),
+    UnpauseAndRun(String),
     /// The command.
     Rerun(String),
     /// The same for the parent job, perhaps with advice about a node that does not respond.
@@ -370,7 +378,8 @@ impl Event {
             Self::ScheduleChanged { .. } => "changed",
             Self::Future => "later",
             Self::Undecided(_) => "waiting",
-            Self::Forgotten(_) => "forgotten",
+            Self::Stage(Stage::Missed, _) => "too_late",
+            Self::Forgotten(_) | Self::Stage(..) => "forgotten",
             Self::Skipped(skipped) => skip_slug(skipped.reason),
             Self::DecidedLate(_) => "too_late",
             Self::Interrupted { cause: Outage::NoLeader(_) | Outage::Stopped(_), .. } => {
@@ -427,6 +436,7 @@ fn hindrance_slug(cause: Hindrance) -> &'static str {
         Hindrance::PartialParent => PARENT,
         Hindrance::Pause => "paused",
         Hindrance::AbsentFile => "deleted",
+        Hindrance::StoredLate => "too_late",
         Hindrance::Rerun
         | Hindrance::OtherWork
         | Hindrance::CaughtUp

@@ -12,6 +12,8 @@ use bellwether_core::store::{
     Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
     Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
 };
+use bellwether_cron::civil::format_utc;
+use bellwether_cron::one_off_time;
 use bellwether_job::Catchup;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::params::ParamValues;
@@ -425,6 +427,11 @@ impl<'a> WhyQuestion<'a> {
             }
             (SkipReason::Overlap, Overlap::Queue(max)) if self.job.updated.second() < due => {
                 skipped.full_queue = Some(max);
+            }
+            (SkipReason::Lost, _) if one_off_time(&self.job.timing.schedule) == Some(due) => {
+                let command =
+                    format!("bellwether rerun {} --at {}", self.job.name, format_utc(due.wall()));
+                remedy = Some(Remedy::RunLate(command));
             }
             (SkipReason::Lock(_), _) => skipped.holder = self.former_holder(wall),
             (SkipReason::NoNode | SkipReason::Drained, _) => {

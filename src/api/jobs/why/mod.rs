@@ -16,14 +16,17 @@ mod words;
 
 use crate::jobs::edit::versions;
 use crate::jobs::read::offsets;
+use crate::jobs::read::stage::{Basis, OneOff};
 use crate::jobs::read::state::problems_of;
+use crate::jobs::stored::zone_of;
 use crate::response::stream::{Items, ResponseStream};
 use crate::router::params::READER_ZONE;
 use crate::status::{incidents, standing};
-use crate::types::JobStateName;
+use crate::types::{JobStateName, Stage};
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Now, Second, Wall};
 use bellwether_core::store::{Job, JobTiming, Paused, Revision};
+use bellwether_cron::civil::format_utc;
 use bellwether_cron::{JobTraits, Schedule, Zone};
 use bellwether_http::{Body, Response};
 use bellwether_job::format::canonical::disabled_reason;
@@ -81,7 +84,7 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
         return Ok(ApiAction::Forward);
     }
     let reader = view.zones.zone(call.text(&READER_ZONE).unwrap_or(view.default_zone));
-    let wording = Wording { zone: moment::zone_of(view, &job.timing), reader };
+    let wording = Wording { zone: zone_of(view, &job.timing), reader };
     let mut reply = question.reply(explained, wording);
     if matches!(subject, Subject::Latest) {
         let open = job.incidents().open();
@@ -128,7 +131,15 @@ impl WhyQuestion<'_> {
 
     /// Explains what keeps the job from running now, or else its newest due time without a success.
     fn latest(self) -> (Self, Explained) {
-        let is_idle = !self.job.has_open_fire() && !self.is_deleted();
+        let one_off = OneOff::of(self.view, self.job);
+        if let Some(one_off) = &one_off
+            && let Some((question, account)) = self.without_run(one_off)
+        {
+            return (question, question.explained(account, self.last_problem(), true));
+        }
+        // Nothing keeps a one-off job from running once it has a result.
+        let is_over = one_off.is_some_and(|it| matches!(it.basis, Basis::Result(_)));
+        let is_idle = !self.job.has_open_fire() && !self.is_deleted() && !is_over;
         if is_idle && let Some(obstacle) = self.obstacle() {
             return (self, self.explained(obstacle, self.last_problem(), true));
         }
@@ -153,6 +164,50 @@ impl WhyQuestion<'_> {
         (question, question.explained(account, last_problem, true))
     }
 
+    /// Explains a one-off job whose time has passed, if its history has nothing for that.
+    fn without_run(self, one_off: &OneOff<'_>) -> Option<(Self, Account)> {
+        let question = one_off.due.map_or(self, |due| self.about(due, 1));
+        let mut account = match one_off.basis {
+            Basis::Open(..) | Basis::Result(_) | Basis::Coming => return None,
+            Basis::Deleted | Basis::Excluded => return None,
+            Basis::EarlierJob(Some(_)) => return Some((self, self.ran_before()?)),
+            Basis::Disabled | Basis::Paused => question.obstacle()?,
+            Basis::StoredLate | Basis::Unrecorded | Basis::Counted(_) | Basis::EarlierJob(None) => {
+                // A failure of an earlier job says more than that it may have run.
+                self.ran_before().unwrap_or_else(|| self.stated(one_off).into())
+            }
+        };
+        if !matches!(account.event, Event::Ended(_)) {
+            let due = one_off.due.map(|at| Note::Due { at, is_manual: false });
+            account.notes.splice(0..0, due);
+        }
+        account.remedy = self.remedy_of(one_off);
+        Some((question, account))
+    }
+
+    fn stated(&self, one_off: &OneOff<'_>) -> Event {
+        // None of these clauses has a time.
+        Event::Stage(one_off.stage(), one_off.text(self.view, &|_| String::new()))
+    }
+
+    /// How the work of a one-off job still gets done. Enabling it alone would start nothing.
+    fn remedy_of(&self, one_off: &OneOff<'_>) -> Option<Remedy> {
+        if one_off.stage() == Stage::Succeeded {
+            return None;
+        }
+        let name = &self.job.name;
+        let Some(due) = one_off.due else {
+            return Some(Remedy::RunLate(format!("bellwether run {name}")));
+        };
+        let command = format!("bellwether rerun {name} --all --at {}", format_utc(due.wall()));
+        // A rerun needs a decided time.
+        Some(match one_off.basis {
+            Basis::Disabled if due > self.job.decided_until => Remedy::EnableAndRun(command),
+            Basis::Paused if due > self.job.decided_until => Remedy::UnpauseAndRun(command),
+            _ => Remedy::RunLate(command),
+        })
+    }
+
     /// Narrows a day to its newest due time without a success, its newest one, or its first one.
     fn narrowed(self) -> Self {
         let from = self.from.max(self.job.created.second().plus(1));
@@ -174,7 +229,11 @@ impl WhyQuestion<'_> {
 
     fn reply(&self, explained: Explained, wording: Wording) -> WhyReply {
         let ApiView { scheduler, state, now, .. } = *self.view;
+        let one_off = OneOff::of(self.view, self.job);
+        let stage_text = one_off.as_ref().map(|it| it.text(self.view, &|at| wording.time(at)));
         WhyReply {
+            stage: one_off.map(|it| it.stage()),
+            stage_text: stage_text.unwrap_or_default(),
             explained,
             wording,
             job_name: self.job.name.to_string(),

@@ -3,14 +3,15 @@
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::percent_encoded;
 use bellwether_base::time::Second;
-use bellwether_core::store::{Job, JobTiming};
+use bellwether_core::store::Job;
 use bellwether_cron::moment::{self, Direction, Form, Moment};
 use bellwether_cron::{JobTraits, Schedule, Zone, civil};
 
+use crate::jobs::stored::zone_of;
 use crate::router::params::AT;
 use crate::runs::render::HistoryEntry;
 use crate::runs::{find_named, group_in};
-use crate::{ApiError, ApiView, Call};
+use crate::{ApiError, Call};
 
 /// How far back the last due time is searched, in seconds: a leap year has one due time at least.
 const BACK_MAX: i64 = 4 * 366 * 86_400;
@@ -82,12 +83,6 @@ fn with_audit_hint(call: &Call<'_>, mut unknown: ApiError) -> ApiError {
 /// Whether a range of due times without a run meets the seconds from `first` to `last`.
 pub(super) fn has_skip(job: &Job, first: Second, last: Second) -> bool {
     job.skips().any(|entry| entry.skip.first <= last && first <= entry.skip.until)
-}
-
-/// The zone in which the times of a job are shown.
-pub(super) fn zone_of(view: &ApiView<'_>, timing: &JobTiming) -> Zone {
-    let own = view.past().schedule(timing).map(|(_, zone)| zone);
-    own.or_else(|| view.zones.zone(view.default_zone)).unwrap_or_else(Zone::utc)
 }
 
 /// The last due time before `at`; `None` if there is none in the four years before.

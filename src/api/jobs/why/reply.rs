@@ -10,7 +10,7 @@ use bellwether_json::object::ToJson;
 use super::explanation::Explained;
 use super::words::{self, Wording};
 use crate::types::{
-    ChangeSinceSuccess, Explanation, IncidentItem, JsonStr, Offsets, StandingProblemItem,
+    ChangeSinceSuccess, Explanation, IncidentItem, JsonStr, Offsets, Stage, StandingProblemItem,
 };
 
 /// The response to a question.
@@ -32,6 +32,8 @@ pub(crate) struct WhyReply {
     pub(super) note: String,
     pub(super) since_success: Option<ChangeSinceSuccess>,
     pub(super) late: Option<JsonStr<'static>>,
+    pub(super) stage: Option<Stage>,
+    pub(super) stage_text: String,
 }
 
 impl WhyReply {
@@ -62,6 +64,8 @@ impl WhyReply {
             note: self.note.into(),
             since_success: self.since_success,
             late: self.late,
+            stage: self.stage.map(Into::into),
+            stage_text: self.stage_text.into(),
         };
         object.write_json(out);
     }

@@ -16,6 +16,7 @@ use super::explanation::{
 };
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
+use crate::types::Stage;
 use bellwether_report::reason;
 
 /// Writes the sentences of an explanation.
@@ -49,7 +50,7 @@ impl Wording {
         sentences.join(" ")
     }
 
-    fn time(&self, at: Second) -> String {
+    pub(super) fn time(&self, at: Second) -> String {
         format_local(at, &self.zone, self.reader.as_ref())
     }
 
@@ -68,6 +69,9 @@ impl Wording {
             }
             Circumstance::Blocked(why) => format!("The job is blocked: {why}."),
             Circumstance::Deleted(by) => self.deleted(by.as_ref()),
+            Circumstance::Completed(at) => {
+                format!("The job is ephemeral, so it was deleted at {}.", self.time(*at))
+            }
             Circumstance::AlwaysReplaced(count) => {
                 format!(
                     "Each run is replaced by the next one before it ends, {count} times in a row."
@@ -156,6 +160,8 @@ impl Wording {
                 "That is no longer known: a job keeps its last {keep} runs. The journal may still \
                  have it: bellwether journal dump."
             ),
+            Event::Stage(Stage::Missed, clause) => format!("It is missed: {clause}."),
+            Event::Stage(_, clause) => format!("{}.", clause.replacen("it", "It", 1)),
             Event::Skipped(skip) => skipped(skip),
             Event::DecidedLate(at) => {
                 format!("It was decided only at {}, too late to be caught up.", self.time(*at))
@@ -315,7 +321,13 @@ impl Wording {
         };
         let end = result((*ending).into());
         if ending.end != FinalState::Lost {
-            return format!("It ran at {started} on {node}{others} and {end}{tries} after {took}");
+            let mut text =
+                format!("It ran at {started} on {node}{others} and {end}{tries} after {took}");
+            // The cause of a failure has the status.
+            if let Some(status) = ending.http_status.filter(|_| ending.is_done()) {
+                text += &format!(", with the status {status}");
+            }
+            return text;
         }
         if ending.exit_code.is_some() || ending.signal.is_some() {
             let how = ending.exit_code.map_or("a signal".into(), |code| format!("status {code}"));
@@ -385,6 +397,11 @@ pub(super) fn remedy(remedy: &Remedy) -> String {
             format!("No node can run it. Add one, or change its tags: bellwether job edit {job}")
         }
         Remedy::Kill(run) => format!("To end it: bellwether kill {run}"),
+        Remedy::RunLate(command) => format!("To run it now: {command}"),
+        Remedy::EnableAndRun(command) => format!("To run it now, enable it, and then: {command}"),
+        Remedy::UnpauseAndRun(command) => {
+            format!("To run it now, end the pause, and then: {command}")
+        }
         Remedy::Rerun(command) => format!("To repeat it: {command}"),
         Remedy::RerunParent(command, None) => format!("To start it: {command}"),
         Remedy::RerunParent(command, Some(more)) => format!("To start it: {command}. {more}"),

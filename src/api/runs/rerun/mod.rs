@@ -332,7 +332,8 @@ fn last_second(at: Wall, form: Form) -> Second {
 /// Claims a rerun that takes the place of the `repeated` executions.
 fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, work: &Work) -> Handled {
     check_version(call, Some(job))?;
-    Ok(call.claim(job, work.claim(call.view, job, due, call.has(&FORCE_RERUN))?))
+    let claim = work.claim(call.view, job, due, call.has(&FORCE_RERUN))?;
+    Ok(call.claim(job, claim, Vec::new()))
 }
 
 /// The oldest due time in the history, if that has dropped runs that have failed or were missed.

@@ -3,9 +3,9 @@
 use std::io::Read as _;
 use std::time::Duration;
 
-use bellwether_api::types::Identity;
+use bellwether_api::types::{CallerRole, Identity};
 use bellwether_api::{AGE_FIELD, ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD, Role};
-use bellwether_core::audit::{Bound, LogName, PAGE_BYTES};
+use bellwether_core::audit::{Bound, LogEntry, LogName, PAGE_BYTES};
 
 use crate::client::Request;
 use crate::client::failure::Failure;
@@ -59,9 +59,15 @@ pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
 
 /// Whether each role with which the caller may read the log is for some names or URLs.
 fn has_only_scopes(cx: &Context<'_>) -> bool {
-    let Ok(Identity { mut roles, .. }) = cx.client.get("/v1/whoami") else { return false };
+    let is_scoped = |role: &CallerRole<'_>| !role.jobs.is_empty() || !role.urls.is_empty();
+    reading_roles(cx).is_some_and(|roles| roles.iter().all(is_scoped))
+}
+
+/// The roles with which the caller may read the log; `None` if the agent does not tell.
+pub(super) fn reading_roles(cx: &Context<'_>) -> Option<Vec<CallerRole<'static>>> {
+    let Identity { mut roles, .. } = cx.client.get("/v1/whoami").ok()?;
     roles.retain(|it| Role::from_name(it.role.raw()).is_some_and(|it| it.includes(Role::Audit)));
-    roles.iter().all(|role| !role.jobs.is_empty() || !role.urls.is_empty())
+    Some(roles)
 }
 
 /// Requests at most `count` entries, with the filters of the command line.
@@ -72,13 +78,23 @@ pub(super) fn page(
     count: u64,
 ) -> Result<Page, Failure> {
     let mut target = cx.with_options(&format!("/v1/audit/{}?count={count}", log.name()));
+    if cx.line.options.iter().any(|(option, _)| ["since", "until"].contains(&option.name)) {
+        target += &format!("&timezone={}", in_path(cx.zone().name()));
+    }
+    page_of(cx, log, target, bound)
+}
+
+/// Requests the entries of the search `target`, which has a query, from `bound` on.
+pub(super) fn page_of(
+    cx: &Context<'_>,
+    log: LogName,
+    mut target: String,
+    bound: Bound,
+) -> Result<Page, Failure> {
     match bound {
         Bound::Oldest => {}
         Bound::After(number) => target += &format!("&after={number}"),
         Bound::Before(number) => target += &format!("&before={number}"),
-    }
-    if cx.line.options.iter().any(|(option, _)| ["since", "until"].contains(&option.name)) {
-        target += &format!("&timezone={}", in_path(cx.zone().name()));
     }
     let response = cx.client.send(Request::get(&target)).map_err(|failure| {
         if failure.is(ErrorCode::NotFound) {
@@ -117,4 +133,9 @@ pub(super) fn page(
 pub(super) fn pending(log: LogName, count: u64) -> String {
     let log = log.name();
     format!("{log}: this node has not written the newest entries ({count}); see: bellwether status")
+}
+
+pub(super) fn entry(line: &[u8]) -> Result<LogEntry, Failure> {
+    serde_json::from_slice(line)
+        .map_err(|error| Failure::new(NO_RESPONSE, format!("invalid entry: {error}")))
 }

@@ -1,8 +1,11 @@
-//! `bellwether audit`: shows, follows and exports the audit log. `verify` checks it.
+//! `bellwether audit`: shows, follows and exports the audit log. `verify` checks it, and `deletion`
+//! searches it for `why`.
 
+mod deletion;
 mod feed;
 mod verify;
 
+pub(crate) use deletion::{Deletion, last_deletion};
 pub(crate) use verify::verify;
 
 use std::collections::VecDeque;
@@ -11,7 +14,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use crate::client::failure::Failure;
-use crate::client::http::NO_RESPONSE;
 use crate::context::Context;
 use crate::format::report::diff;
 use crate::format::table::Format;
@@ -177,11 +179,7 @@ impl Feed {
         if std::mem::replace(&mut self.pending, page.pending) == 0 && page.pending > 0 {
             log::warn!("{}", feed::pending(self.log, page.pending));
         }
-        let item = |line: Vec<u8>| match serde_json::from_slice(&line) {
-            Ok(entry) => Ok((entry, line)),
-            Err(error) => Err(Failure::new(NO_RESPONSE, format!("invalid entry: {error}"))),
-        };
-        page.lines.into_iter().map(item).collect()
+        page.lines.into_iter().map(|line| Ok((feed::entry(&line)?, line))).collect()
     }
 }
 

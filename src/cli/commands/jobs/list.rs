@@ -2,11 +2,13 @@
 
 use std::process::ExitCode;
 
+use serde_json::Value;
+
 use bellwether_api::types::{
-    ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED,
+    ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED, Stage,
 };
 use bellwether_base::sort::StableSort;
-use bellwether_base::text::quoted;
+use bellwether_base::text::{escape_control, quoted};
 use bellwether_cron as cron;
 use bellwether_job::fields::value::Word;
 use bellwether_job::{Feature, Status};
@@ -26,6 +28,7 @@ use crate::format::table::{Format, Rows, copy, each, length, names};
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
                           timezone,zone,command,run_as_user";
 pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run,unit";
+pub(super) const STAGE_FIELDS: &str = "stage,stage_text";
 /// Most characters of a schedule in words, so that a row fits a terminal.
 const WORDS_MAX_CHARS: usize = 32;
 /// The state of a job without a problem, in a count.
@@ -62,6 +65,7 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let open =
         |fields: &str| cx.client.open(format!("/v1/jobs?{filters}{fields}").trim_end_matches('&'));
     match Format::of(cx) {
+        Format::Json | Format::Name if wants_fine(cx) => fine_jobs(cx, open("")?)?,
         Format::Json => copy(cx, open("")?)?,
         Format::Name => names(cx, open("fields=name")?, |job: Job| job.name)?,
         Format::Columns | Format::Wide => {
@@ -74,11 +78,33 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             if cx.is_fitted() && cx.line.args.is_empty() && is_overview {
                 queries.insert(0, format!("grouped&{with_states},standing_problems,group"));
             }
+            queries.insert(0, format!("{},{STAGE_FIELDS}", queries[0]));
             let targets = queries.iter().map(|query| format!("/v1/jobs?{filters}{query}"));
             job_table(cx, cx.client.open_first(targets)?)?;
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn wants_fine(cx: &Context<'_>) -> bool {
+    cx.line.option("state") == Some(FINE)
+}
+
+/// Prints the idle jobs in `response` as JSON or by name, without those whose work is not done.
+fn fine_jobs(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+    let mut lines = Vec::new();
+    each(response, &mut |object: Value| {
+        if object["stage"].as_str().and_then(Stage::from_word).is_none_or(Stage::is_fine) {
+            let name = || escape_control(object["name"].as_str().unwrap_or_default()) + "\n";
+            lines.push(if Format::of(cx) == Format::Json { object.to_string() } else { name() });
+        }
+        Ok(())
+    })?;
+    if Format::of(cx) == Format::Json {
+        cx.print(format!("[{}]\n", lines.join(",")).as_bytes())
+    } else {
+        cx.print(lines.concat().as_bytes())
+    }
 }
 
 /// The words that the commands print for states which the API names otherwise, with their filters.
@@ -126,12 +152,21 @@ fn deleted_jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Format::Name => names(cx, response, |job: DeletedJob| job.name)?,
         Format::Columns | Format::Wide => {
             let jobs: Vec<DeletedJob> = read_json(response)?;
-            let mut rows = Rows::new(cx, &["NAME", "DELETED", "BY"], "no such deleted job is kept");
+            let mut head = vec!["NAME", "DELETED", "BY"];
+            if jobs.iter().any(|job| job.stage.is_some()) {
+                head.push("STAGE");
+            }
+            let mut rows = Rows::new(cx, &head, "no such deleted job is kept");
             for job in &jobs {
-                rows.push([job.name.to_string(), cx.time(job.deleted_at), job.author.to_string()])?;
+                let stage = job.stage.as_ref().map(ToString::to_string).unwrap_or_default();
+                let row =
+                    [job.name.to_string(), cx.time(job.deleted_at), job.author.to_string(), stage];
+                rows.push(row.into_iter().take(head.len()))?;
             }
             rows.finish()?;
-            if cx.is_terminal && !jobs.is_empty() {
+            let is_done =
+                |job: &DeletedJob| job.stage.as_ref().is_some_and(|it| it.is(Stage::Succeeded));
+            if cx.is_terminal && !jobs.iter().all(is_done) {
                 cx.print(b"To restore one: bellwether job rollback JOB\n")?;
             }
         }
@@ -199,6 +234,9 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     let mut counts = StateCounts::default();
     let mut has_group = false;
     each(response, &mut |job: Job| {
+        if wants_fine(cx) && undone_stage(&job).is_some() {
+            return Ok(());
+        }
         let detail = if counts.failing_rows < CAUSES_MAX { Detail::Reason } else { Detail::Known };
         counts.add(&job);
         let mut row = Vec::from(job_row(cx, &job));
@@ -285,6 +323,9 @@ impl StateCounts {
             }
             return;
         }
+        if let Some(stage) = undone_stage(job) {
+            return self.count(stage.as_str().into(), 1);
+        }
         let problem = job.states.iter().flatten().find(|state| state.needs_attention());
         let is_suspended = |state: &JobState| state.state.is(JobStateName::Suspended);
         let word = match problem {
@@ -369,8 +410,22 @@ fn is_failing(job: &Job) -> bool {
     }
 }
 
+/// The stage of a one-off job that is not fine, unless the job has a problem, which says more.
+fn undone_stage(job: &Job) -> Option<Stage> {
+    let has_problem = job.states.iter().flatten().any(JobState::needs_attention);
+    job.stage.as_ref()?.known().filter(|stage| !stage.is_fine() && !has_problem)
+}
+
+/// The stage of a one-off job with its cause.
+pub(super) fn stage_clause(job: &Job) -> Option<String> {
+    Some(format!("{}: {}", job.stage.as_ref()?, job.stage_text))
+}
+
 /// Empty if an older agent does not tell.
 fn worst_state(cx: &Context<'_>, job: &Job) -> String {
+    if let Some(stage) = undone_stage(job) {
+        return stage.as_str().into();
+    }
     match job.states.as_deref() {
         Some(all @ [first, ..]) => word(cx, all.iter().find(|it| !it.secondary).unwrap_or(first)),
         Some([]) if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
@@ -390,7 +445,12 @@ fn job_remark(cx: &Context<'_>, job: &Job, detail: Detail) -> String {
     });
     let outcome = last_outcome(job);
     let is_shown = cx.is_fitted() && outcome == outcome_word(job);
-    if is_at_rest && !is_shown && !outcome.is_empty() {
+    // A job that was stored again after its success has no outcome of its own.
+    let is_done =
+        outcome.is_empty() && job.stage.as_ref().is_some_and(|it| it.is(Stage::Succeeded));
+    if undone_stage(job).is_some() || is_done {
+        clauses.splice(0..0, stage_clause(job));
+    } else if is_at_rest && !is_shown && !outcome.is_empty() {
         clauses.insert(0, outcome);
     }
     if !job.totals.planned_silences.is_empty() {

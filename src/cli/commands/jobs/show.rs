@@ -8,9 +8,9 @@ use bellwether_api::ErrorCode;
 use bellwether_api::types::{Job, JobStateName};
 
 use super::edit::as_file;
-use super::list::{STATE_FIELDS, job_row, last_outcome};
+use super::list::{STAGE_FIELDS, STATE_FIELDS, job_row, last_outcome, stage_clause};
 use crate::client::failure::Failure;
-use crate::client::job_path;
+use crate::client::{job_path, read_json};
 use crate::commands::common::selection;
 use crate::commands::common::states::{Detail, clause};
 use crate::commands::common::times::{period, until};
@@ -29,9 +29,11 @@ pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             continue;
         }
         let (mut job, definition) = cx.client.job_with_definition(&name)?;
-        match cx.client.get(&format!("{}?fields={STATE_FIELDS}", job_path(&name))) {
-            Ok(Job { states, last_outcome, next_run, .. }) => {
-                job = Job { states, last_outcome, next_run, ..job };
+        let target = format!("{}?fields={STATE_FIELDS}", job_path(&name));
+        match cx.client.open_first([format!("{target},{STAGE_FIELDS}"), target]).and_then(read_json)
+        {
+            Ok(Job { states, last_outcome, next_run, stage, stage_text, .. }) => {
+                job = Job { states, last_outcome, next_run, stage, stage_text, ..job };
             }
             // An older agent does not have these keys.
             Err(failure) if failure.is(ErrorCode::BadQuery) => {}
@@ -55,6 +57,7 @@ pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         if !last.is_empty() {
             lines += &format!("# last run: {last}, {}\n", cx.marked(&outcome));
         }
+        lines.extend(stage_clause(&job).map(|clause| format!("# stage: {clause}\n")));
         lines += &states;
         // An older agent does not have this key.
         let standing =

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use bellwether_api::EPHEMERAL_WARNING;
 use bellwether_api::types::{ConsequenceKind, ExecutionState, Job};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::Feature;
@@ -100,6 +101,12 @@ pub(super) fn conclude_start(
     let path = job_path(name);
     let group = response.group;
     let job: Job = read_json(response)?;
+    // A dry run shows this among its consequences.
+    for warning in job.totals.warnings.iter().filter(|_| !cx.line.is_dry_run()) {
+        if let Some(clause) = warning.to_string().strip_prefix(EPHEMERAL_WARNING) {
+            log::warn!("{}: {clause}", job.name);
+        }
+    }
     if cx.line.has("follow") && !cx.line.is_dry_run() {
         return follow_group(cx, &path, &job, group.unwrap_or(0));
     }

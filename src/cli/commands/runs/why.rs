@@ -9,15 +9,18 @@ use bellwether_api::types::{
     RerunPreview,
 };
 use bellwether_base::text::escape_control;
+use bellwether_core::audit::LogEntry;
 use bellwether_core::run::last_line::gist;
 use bellwether_core::store::ProblemCause;
 use bellwether_cron::{self as cron, Zones};
 use bellwether_job::fields::value::Word;
 use bellwether_job_files::in_file_syntax;
+use bellwether_json::object::ToJson;
 
 use super::lookup::{run_with_id, runs_of};
 use crate::client::failure::Failure;
 use crate::client::{FileJob, in_path, job_path};
+use crate::commands::audit::{Deletion, last_deletion};
 use crate::commands::common::states::{users, word_of_run};
 use crate::commands::common::times::is_foreign;
 use crate::commands::common::{groups, incidents};
@@ -28,6 +31,13 @@ use bellwether_agent::FileZones;
 
 /// Most explanations that are shown for one group.
 const SHOWN_MAX: usize = 10;
+
+/// What a name stands for.
+enum Meant {
+    Jobs(Vec<String>),
+    /// A job that only the audit log still knows.
+    Forgotten(Box<Explanation<'static>>),
+}
 
 /// Hosts of a group to which the same has happened.
 struct SharedCause {
@@ -59,7 +69,15 @@ pub(crate) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if !at.is_empty() {
         query += &format!("&at={}", in_path(&at));
     }
-    let mut jobs = jobs_meant(cx, &name, &query)?;
+    let mut jobs = match meant(cx, &name, &query)? {
+        Meant::Jobs(jobs) => jobs,
+        Meant::Forgotten(why) if Format::of(cx) == Format::Json => {
+            return cx.print(&[&why.to_json()[..], b"\n"].concat()).map(|()| ExitCode::SUCCESS);
+        }
+        Meant::Forgotten(why) => {
+            return cx.print(of_job(cx, &why).as_bytes()).map(|()| ExitCode::SUCCESS);
+        }
+    };
     if jobs.len() > 1 && Format::of(cx) != Format::Json {
         for group in groups::named(cx, &name)? {
             cx.print(of_group(cx, &group, &query)?.as_bytes())?;
@@ -82,22 +100,56 @@ fn path(job: &str, query: &str) -> String {
     format!("{}/why{query}", job_path(job))
 }
 
-/// A deleted job is known only under its whole name, and only if no group has that.
-fn jobs_meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Vec<String>, Failure> {
-    if !cx.client.has_job(name)? && cx.client.group(name)?.is_empty() {
-        match cx.client.open(&path(name, query)) {
-            Err(failure) if failure.is(ErrorCode::NotFound) => {
-                return cx.client.jobs_named(name).map_err(|mut unknown| {
-                    let name = escape_control(name);
-                    unknown.message +=
-                        &format!("\nIf it has existed, see: bellwether audit {name}");
-                    unknown
-                });
-            }
-            deleted => return deleted.map(|_| vec![name.to_owned()]),
-        }
+/// A deleted job is known only under its whole name, and only if no group has that. It comes before
+/// the jobs that begin with `name`: `remind-10` is not meant by a question about `remind-1`.
+fn meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Meant, Failure> {
+    if cx.client.has_job(name)? || !cx.client.group(name)?.is_empty() {
+        return cx.client.jobs_named(name).map(Meant::Jobs);
     }
-    cx.client.jobs_named(name)
+    match cx.client.open(&path(name, query)) {
+        Err(failure) if failure.is(ErrorCode::NotFound) => {}
+        deleted => return deleted.map(|_| Meant::Jobs(vec![name.to_owned()])),
+    }
+    let Deletion { entry, doubt } = last_deletion(cx, name);
+    if let Some(entry) = entry {
+        return Ok(Meant::Forgotten(Box::new(of_entry(cx, name, &entry, doubt))));
+    }
+    cx.client.jobs_named(name).map(Meant::Jobs).map_err(|mut unknown| {
+        unknown.message += &match doubt {
+            Some(why) => format!("\nIf it has existed, only the audit log knows, but {why}"),
+            None => "\nThe audit log has no such job either, as far back as it reaches".into(),
+        };
+        unknown
+    })
+}
+
+/// Quotes the `entry` of the deletion of the job `name`.
+fn of_entry(
+    cx: &Context<'_>,
+    name: &str,
+    entry: &LogEntry,
+    doubt: Option<String>,
+) -> Explanation<'static> {
+    let mut text = format!("The audit log says that it was deleted at {}", cx.time(entry.time));
+    if !entry.note.is_empty() {
+        text += &format!(": {}.", entry.note.raw());
+    } else if entry.user.is_empty() {
+        text += " on request. An earlier or open run may have done its work.";
+    } else {
+        text +=
+            &format!(" by {}. An earlier or open run may have done its work.", entry.user.raw());
+    }
+    if let Some(why) = doubt {
+        text += &format!(" The log may lack a later job of this name: {why}.");
+    }
+    Explanation {
+        slug: "deleted".into(),
+        text: text.into(),
+        job_name: name.to_owned().into(),
+        at: entry.time.unwrap_or_default(),
+        timezone: cx.zone().name().to_owned().into(),
+        ..Explanation::default()
+    }
 }
 
 fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
@@ -109,6 +161,7 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     }
     for (label, value) in [
         ("Time", if cx.line.args.len() > 1 { understood(cx, why) } else { String::new() }),
+        ("Stage", why.stage.as_ref().map(ToString::to_string).unwrap_or_default()),
         ("Late", why.late.clone().unwrap_or_default().to_string()),
         ("Hint", why.advice.to_string()),
         ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),

@@ -397,6 +397,7 @@ fn ending_of_exit(exit: &Exit) -> Ending {
         reason: None,
         exit_code,
         signal,
+        http_status: None,
         started: exit.started,
         finished: exit.finished,
         duration_ms: exit.duration_ms,

@@ -14,8 +14,10 @@ use bellwether_job::fields::response::EmptyingRedirect;
 use bellwether_job::{Feature, Gate};
 
 use super::entry::{AuditAction, AuditDetails, Audited, Overridden};
-use crate::store::State;
-use crate::store::record::{Claim, FireTrigger, Member, MemberState, Operation, Reason, Record};
+use crate::store::record::{
+    Claim, Finished, FireTrigger, Member, MemberState, Operation, Reason, Record,
+};
+use crate::store::{Execution, State};
 
 /// Maximum length of the note of a pause in an entry, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
@@ -43,6 +45,7 @@ impl State {
                 audited.details.since = put.mark.filter(|mark| mark.plus(1) < wall.second());
             }
             Record::Withdrawal(_) => audited.details.kill = true,
+            Record::LatePut(late) => audited.details.kill = late.withdraws,
             Record::Claim(claim) => audited.details.force = self.overridden_by(claim),
             Record::Node(member) if action != AuditAction::Leave => {
                 audited.details.note = member_text(member);
@@ -60,16 +63,28 @@ impl State {
 
     /// Keeps for [`State::audit_completion`] what the output in `record` says about a redirect.
     pub(in crate::store) fn note_redirect(&mut self, record: &Record) {
-        if let Record::Finished(finished) = record {
-            self.events.redirect = EmptyingRedirect::of(&finished.tail);
+        let Record::Finished(Finished { tail, .. }) = record else { return };
+        // Servers before 0.7.0 see no redirect before such a line, and all servers must agree.
+        let is_hidden = http::retry_after(tail).is_some()
+            && !matches!(http::status(tail), Some((_, 429 | 503)));
+        if !is_hidden {
+            self.events.redirect = EmptyingRedirect::of(tail);
         }
     }
 
-    /// Notes that the ephemeral job `name` is about to be deleted, because it has succeeded.
-    pub(in crate::store) fn audit_completion(&mut self, name: &str) {
+    /// Notes that the ephemeral job `name` is about to be deleted, because its `last` run has
+    /// succeeded. This entry is the receipt of a callback, and its note is all that a scope shows.
+    pub(in crate::store) fn audit_completion(&mut self, name: &str, last: &Execution) {
         if self.supports(Feature::FullAudit) {
             let mut audited = self.about_to(AuditAction::Delete, name.to_owned());
             audited.details.note = "the job is ephemeral, and has succeeded".into();
+            if let Some(status) = last.run.outcome().and_then(|ending| ending.http_status) {
+                let attempt = last.run.attempt;
+                audited.details.note += &format!(" with the status {status}, at attempt {attempt}");
+                if last.trigger == FireTrigger::Rerun {
+                    audited.details.note += " of a rerun";
+                }
+            }
             if let Some(redirect) = &self.events.redirect
                 && self.supports(Gate::CALLBACKS)
                 && audited.before.as_deref().is_some_and(http::is_request)
@@ -129,7 +144,10 @@ impl State {
     /// The main entry for `record`, without details. `None` if the record gets none.
     fn describe(&self, record: &Record) -> Option<Audited> {
         match record {
-            Record::JobPut(_) | Record::JobReturn(_) | Record::Withdrawal(_) => {
+            Record::JobPut(_)
+            | Record::JobReturn(_)
+            | Record::Withdrawal(_)
+            | Record::LatePut(_) => {
                 let put = record.job_put()?;
                 let action = self.put_action(&put.name, put.facts.disabled);
                 Some(self.about_to(action, put.name.clone()))

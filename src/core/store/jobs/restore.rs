@@ -384,6 +384,7 @@ impl State {
         if definition.anchor.is_none() && stored.is_some_and(has_other_timing) {
             definition.anchor = Some(now);
         }
+        let decided_in_backup = definition.mark;
         let start = definition.timing.starts.map(|starts| starts.plus(-1));
         definition.mark = [Some(now), definition.mark, start, decided].into_iter().flatten().max();
         let audited = self.audited_put(&name, &definition.spec, definition.facts.disabled);
@@ -396,6 +397,8 @@ impl State {
             if counts != Counts::default() {
                 job.past = Some(Box::new(JobPast { counts, ..JobPast::default() }));
                 self.inherit_incidents(id, wall);
+            } else if let Some(decided_until) = decided_in_backup {
+                self.lose_restored_time(id, decided_until, index, wall);
             }
         }
         (name, id, result)

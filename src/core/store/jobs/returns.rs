@@ -159,7 +159,7 @@ impl State {
         let remembers = self.supports(Feature::OwedWork);
         let gone_within = |span: Duration| {
             let newest_first =
-                self.deletions.iter().rev().filter_map(|(_, id)| self.deleted.get(id));
+                self.deletions.others.iter().rev().filter_map(|(_, id)| self.deleted.get(id));
             let is_recent = move |job: &&Job| {
                 remembers && job.deletion().is_some_and(|it| wall <= it.until + span)
             };

@@ -3,26 +3,71 @@
 //! They explain why a job did or did not run at some time in the past. A cluster keeps them only if
 //! all of its servers can read them, because they must all have the same state.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::facts::JobTiming;
 use super::{Job, Revision};
 use crate::store::State;
 
-use bellwether_base::ident::JobId;
+use bellwether_base::ident::{Index, JobId};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
-use bellwether_job::{Feature, SpecReader};
+use bellwether_job::{Feature, Gate, SpecReader};
 
 use bellwether_job::format::canonical::disabled_reason;
 
 /// Maximum number of deleted jobs that are kept. Beyond it, the one that was deleted first is
-/// forgotten when its runs have ended.
+/// forgotten when its runs have ended. As many ephemeral one-off jobs are kept besides.
 pub const DELETED_MAX: usize = 1_000;
 /// How many ended fires of a deleted job are kept at most.
 pub const DELETED_KEEP: u16 = 10;
 /// Maximum length of the note in a revision, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
+
+/// The newest deletions: the record of each, and the job.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct Deletions {
+    /// The ephemeral one-off jobs. An application may finish thousands a day, which must not
+    /// displace a job that was deleted by mistake.
+    one_offs: BTreeSet<(Index, JobId)>,
+    pub(super) others: BTreeSet<(Index, JobId)>,
+}
+
+impl Deletions {
+    /// Adds `job`, if it is kept as a deleted one.
+    pub(in crate::store) fn add(&mut self, job: &Job) {
+        let Some(deletion) = job.deletion() else { return };
+        let list =
+            if job.ephemeral_time().is_some() { &mut self.one_offs } else { &mut self.others };
+        list.insert((deletion.index, job.id));
+    }
+
+    pub(super) fn remove(&mut self, deletion: (Index, JobId)) {
+        self.one_offs.remove(&deletion);
+        self.others.remove(&deletion);
+    }
+
+    pub(in crate::store) fn is_within_limits(&self) -> bool {
+        self.one_offs.len().max(self.others.len()) <= DELETED_MAX
+    }
+
+    /// Removes the oldest deletion of a list that is too long. Without `are_apart`, both lists
+    /// count as one.
+    fn pop_excess(&mut self, are_apart: bool) -> Option<JobId> {
+        let Self { one_offs, others } = self;
+        let excess = if are_apart {
+            [&*one_offs, others].into_iter().find(|list| list.len() > DELETED_MAX)?.first()
+        } else if one_offs.len() + others.len() > DELETED_MAX {
+            one_offs.first().into_iter().chain(others.first()).min()
+        } else {
+            None
+        };
+        let (index, id) = *excess?;
+        self.remove((index, id));
+        Some(id)
+    }
+}
 
 /// The shortened reason why a job is disabled. With `takes_note`, the job's `note` stands in for a
 /// missing reason: servers without [`Feature::Outcomes`] do that, and all servers must agree.
@@ -81,10 +126,8 @@ impl State {
         let before = (Rc::clone(&job.timing), job.facts.disabled, &*job.spec);
         job.add_revision(self.revision(before, true, wall));
         job.facts.keep = job.facts.keep.min(DELETED_KEEP);
-        self.deletions.insert((self.applying(), job.id));
-        if self.deletions.len() > DELETED_MAX
-            && let Some((_, oldest)) = self.deletions.pop_first()
-        {
+        self.deletions.add(job);
+        if let Some(oldest) = self.deletions.pop_excess(self.supports(Gate::ENDINGS)) {
             self.forget_deleted(oldest);
         }
     }

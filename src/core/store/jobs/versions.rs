@@ -225,7 +225,7 @@ impl State {
             let forgotten = self.versions.forget(id);
             self.keep_numbers(forgotten);
             if let Some(deletion) = self.deleted.get(&id).and_then(|job| job.deletion()) {
-                self.deletions.remove(&(deletion.index, id));
+                self.deletions.remove((deletion.index, id));
                 self.forget_deleted(id);
             }
         }

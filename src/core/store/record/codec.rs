@@ -17,6 +17,7 @@ use bellwether_base::codec::{
 };
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::Wall;
+use bellwether_job::fields::http::STATUSES;
 use bellwether_job::format::canonical;
 use bellwether_job::{Feature, Gate};
 
@@ -24,7 +25,7 @@ use super::added::Added;
 use super::inputs::IfAny;
 use super::{
     Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, JobPut,
-    JobReturn, KeyedRecord, LockMiss, Member, MemberState, Operation, Reason, Record,
+    JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState, Operation, Reason, Record,
     RestoreCommit, RestorePart, Retry, Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason,
     TARGETS_MAX,
 };
@@ -47,7 +48,7 @@ use crate::store::runs::lost::Lost;
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
 /// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Gate::NODE_INCIDENTS`] and
-/// [`Gate::CALLBACKS`]. Schema 13 is [`Gate::WAITING_RUNS`].
+/// [`Gate::CALLBACKS`]. Schema 13 is [`Gate::WAITING_RUNS`] and [`Gate::ENDINGS`].
 pub const SCHEMA: u16 = 13;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
@@ -85,6 +86,7 @@ variants!(Record "kind" {
     JobReturn = 27 "job_return" (returned as ..),
     Stop = 28 "stop" { node },
     Withdrawal = 29 "withdrawal" (put as ..),
+    LatePut = 30 "late_put" (late as ..),
 });
 
 impl State {
@@ -130,6 +132,7 @@ impl Record {
         match self {
             Self::JobPut(put) => put.schema(),
             Self::Withdrawal(put) => put.schema().max(Gate::CALLBACKS.schema()),
+            Self::LatePut(late) => late.put.schema().max(Gate::ENDINGS.schema()),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
             Self::Claim(claim)
@@ -190,6 +193,7 @@ impl Ending {
     /// The oldest schema in which it can be written.
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
+            _ if self.http_status.is_some() => Gate::ENDINGS.schema(),
             Some(Reason::Expired | Reason::Rerun) => Gate::WAITING_RUNS.schema(),
             Some(Reason::FinalStatus | Reason::FullReceiver) => Gate::CALLBACKS.schema(),
             Some(Reason::FullNode(_)) => Feature::FullNodes.schema(),
@@ -323,6 +327,7 @@ variants!(MemberState "member state" { Registered = 0 "registered", Left = 1 "le
 fields!(JobPut { name, spec as "job", timing as _, facts as _, mark, anchor });
 fields!(Rollback { to, put as .. });
 fields!(JobReturn { missed, put as .. });
+fields!(LatePut { withdraws, put as .. });
 fields!(DueRange { first, last, count, more });
 fields!(JobTiming { schedule, timezone, starts, expires, parent });
 fields!(SetBack { to, jobs as ((jobs.len() as u64).show()) } check SetBack::check);
@@ -367,8 +372,8 @@ variants!(FireTrigger "trigger" {
 });
 
 fields!(Ending {
-    end, reason, exit_code, signal, started, finished, duration_ms, cpu_ms, max_rss_bytes,
-    output_bytes
+    end, reason, http_status: Added, exit_code, signal, started, finished, duration_ms,
+    cpu_ms, max_rss_bytes, output_bytes
 } check Ending::check);
 
 variants!(FinalState "end" {
@@ -627,8 +632,14 @@ impl SetBack {
 }
 
 impl Ending {
-    /// A run has at most one of exit code, signal and errno.
+    /// A run has at most one of exit code, signal and errno. An HTTP status needs an exit code that
+    /// leaves room for it in a summary.
     fn check(&self) -> Result<(), &'static str> {
+        if let Some(status) = self.http_status
+            && !(STATUSES.contains(&status) && matches!(self.exit_code, Some(0..=255)))
+        {
+            return Err("HTTP status");
+        }
         let has_errno = matches!(self.reason, Some(Reason::Process(_)));
         let numbers = [has_errno, self.exit_code.is_some(), self.signal.is_some()];
         match numbers.iter().filter(|&&has| has).count() {

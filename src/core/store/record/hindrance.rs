@@ -28,6 +28,8 @@ pub enum Hindrance {
     AbsentFile,
     /// A manual run with other values of the parameters, or the child of one, had its place.
     OtherWork,
+    /// Its one-off time had passed when the job was stored.
+    StoredLate,
 }
 
 variants!(Hindrance "hindrance" {
@@ -42,4 +44,5 @@ variants!(Hindrance "hindrance" {
     Pause = 8 "pause",
     AbsentFile = 9 "absent_file",
     OtherWork = 10 "other_work",
+    StoredLate = 11 "stored_late",
 });

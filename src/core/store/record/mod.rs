@@ -147,6 +147,8 @@ pub enum Record {
     /// A callback was replaced, and what its former definitions have yet to send is withdrawn. This
     /// is one record, so that no failover separates the two.
     Withdrawal(JobPut),
+    /// A job was stored after its one-off time, which is therefore missed.
+    LatePut(Box<LatePut>),
 }
 
 impl Record {
@@ -156,6 +158,7 @@ impl Record {
             Self::JobPut(put) | Self::Withdrawal(put) => Some(put),
             Self::Rollback(rollback) => Some(&rollback.put),
             Self::JobReturn(returned) => Some(&returned.put),
+            Self::LatePut(late) => Some(&late.put),
             _ => None,
         }
     }
@@ -166,6 +169,7 @@ impl Record {
             Self::JobPut(put) | Self::Withdrawal(put) => Some(put),
             Self::Rollback(rollback) => Some(&mut rollback.put),
             Self::JobReturn(returned) => Some(&mut returned.put),
+            Self::LatePut(late) => Some(&mut late.put),
             _ => None,
         }
     }
@@ -334,6 +338,15 @@ pub struct JobReturn {
     pub put: JobPut,
 }
 
+/// A job that has missed its one-off time. One record has both, so that no failover separates them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LatePut {
+    /// Whether it is also a [`Record::Withdrawal`].
+    pub withdraws: bool,
+    /// The job.
+    pub put: JobPut,
+}
+
 /// Due times in a row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DueRange {
@@ -466,6 +479,8 @@ pub struct Ending {
     pub reason: Option<Reason>,
     /// The exit code of the process.
     pub exit_code: Option<i32>,
+    /// The status of the response that has decided the exit code of an HTTP job.
+    pub http_status: Option<u16>,
     /// The signal that ended the process.
     pub signal: Option<i32>,
     /// When the run started, or may have. If it never did, when its end was decided.
@@ -742,6 +757,7 @@ impl Ending {
             end,
             reason: Some(reason),
             exit_code: None,
+            http_status: None,
             signal: None,
             started: at,
             finished: at,

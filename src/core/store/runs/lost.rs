@@ -132,7 +132,9 @@ impl State {
         let name = job.name.clone();
         let mut status = job.counts().status;
         let mut follow_up = None;
+        let mut done = None;
         if let Some(due) = job.due_time_of(run).filter(|due| !due.is_open()) {
+            done = due.success().map(|_| due.at);
             follow_up = self.follow_up_of_late_success(job, &due, run.group);
             if job.last_judged_due() == Some(due.at) {
                 status = due.verdict().unwrap_or(status);
@@ -143,6 +145,9 @@ impl State {
         past.count(run.group, report, Some(wall));
         past.counts.status = status;
         self.note_successes(id, run.group, wall);
+        if let Some(at) = done {
+            self.one_offs.note_success(&name, at);
+        }
         if let Some(follow_up) = follow_up {
             self.follow(&name, &follow_up, index, index, wall);
         }

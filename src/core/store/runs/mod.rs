@@ -234,6 +234,9 @@ impl State {
         if let Some(closed) = past.history.close(run.group) {
             is_last_fire = self.job(id).is_some_and(|job| self.ends_with(job, &closed));
             follow_up = self.keep_closed(id, &closed, index, wall);
+            if follow_up.as_ref().is_some_and(|it| it.is_success) {
+                self.note_one_off_success(id, &closed);
+            }
         }
         if is_deleted {
             let has_returned = self.has_returned(id);
@@ -242,7 +245,7 @@ impl State {
                 return;
             }
         } else if is_last_fire && follow_up.as_ref().is_some_and(|it| it.is_success) {
-            self.audit_completion(&name);
+            self.audit_completion(&name, &last_attempt);
             self.remove_job(id, false, wall);
             return;
         } else {

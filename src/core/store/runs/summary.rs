@@ -14,13 +14,14 @@
 //! | 4, 6 | resident memory, size of the output |
 //! | 4, 3 | node, attempt |
 //! | 4 | index of the record that ended the run, minus the group; 0 when there is no record |
-//! | 4 | exit code, signal or errno |
+//! | 4 | exit code, signal or errno; or 2 bytes each for the exit code and the HTTP status |
 //! | 1 | final state, trigger, whether there is a due time; in memory also whether it was retried |
 //! | 1, 1 | reason and type of the number above; stage of a failed start, or cause of a miss |
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::fields::http::STATUSES;
 
 use super::fires::{Execution, Run, RunState};
 use crate::store::record::{Ending, FinalState, FireTrigger, Reason};
@@ -50,6 +51,7 @@ const LOW_REASON_MASK: u8 = 0b0000_1111;
 const NUMBER_TYPE_MASK: u8 = 0b0011_0000;
 const IS_EXIT_CODE: u8 = 0b0001_0000;
 const IS_SIGNAL: u8 = 0b0010_0000;
+const IS_RESPONSE: u8 = 0b0011_0000;
 const HIGH_REASON: u8 = 0b0100_0000;
 /// What [`HIGH_REASON`] adds to the number of the reason.
 const HIGH_REASON_VALUE: u8 = 16;
@@ -154,10 +156,18 @@ impl Summary {
         let detail = input.take(1) as u8;
 
         let cause = PackedCause { reason_byte, detail, number };
+        let (exit_code, http_status) = match cause.number_if(IS_RESPONSE) {
+            Some(both) => (Some(both & 0xff), Some((both >> 16) as u16)),
+            None => (cause.number_if(IS_EXIT_CODE), None),
+        };
+        if http_status.is_some_and(|status| !STATUSES.contains(&status)) {
+            return Err(DecodeError::Invalid("HTTP status"));
+        }
         let ending = Ending {
             reason: cause.reason()?,
             end: FinalState::from_bytes(&[state & END_MASK])?,
-            exit_code: cause.number_if(IS_EXIT_CODE),
+            exit_code,
+            http_status,
             signal: cause.number_if(IS_SIGNAL),
             started,
             finished,
@@ -248,6 +258,9 @@ impl PackedCause {
         if let Some(signal) = ending.signal {
             self.reason_byte |= IS_SIGNAL;
             self.number = signal;
+        } else if let Some((code, status)) = ending.exit_code.zip(ending.http_status) {
+            self.reason_byte |= IS_RESPONSE;
+            self.number = code | i32::from(status) << 16;
         } else if let Some(code) = ending.exit_code {
             self.reason_byte |= IS_EXIT_CODE;
             self.number = code;
@@ -337,6 +350,7 @@ mod tests {
             end: FinalState::Failed,
             reason: None,
             exit_code: Some(-1),
+            http_status: None,
             signal: None,
             started: Wall(1_780_272_000_123),
             finished: Wall(1_780_272_009_999),
@@ -352,6 +366,13 @@ mod tests {
         for ending in [
             usual(),
             Ending { end: FinalState::Succeeded, exit_code: Some(0), ..usual() },
+            Ending { exit_code: Some(0), http_status: Some(100), ..usual() },
+            Ending {
+                reason: Some(Reason::FinalStatus),
+                exit_code: Some(255),
+                http_status: Some(999),
+                ..usual()
+            },
             Ending { exit_code: None, signal: Some(9), end: FinalState::Killed, ..usual() },
             Ending { exit_code: None, started: Wall(-5), end: FinalState::Lost, ..usual() },
             Ending::decided(

@@ -11,9 +11,9 @@ use bellwether_base::time::Second;
 
 use super::{
     ABSENCES, AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INCIDENT,
-    INCIDENTS, INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, OPEN_FIRE, ORIGIN, OWED_ORIGIN,
-    PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS, STAGED,
-    STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
+    INCIDENTS, INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, ONE_OFF_RESULT, OPEN_FIRE,
+    ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS,
+    STAGED, STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
 };
 use crate::store::absences::Absences;
 use crate::store::audit::AuditCounts;
@@ -22,7 +22,6 @@ use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
 use crate::store::incidents::list::JobIncidents;
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::controls::Controls;
-use crate::store::jobs::revisions::DELETED_MAX;
 use crate::store::jobs::silences::Silence;
 use crate::store::jobs::versions::VersionSpan;
 use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, RecordedSkip, Revision, SKIPS_MAX};
@@ -136,7 +135,8 @@ impl SnapshotLoader {
                 ORIGIN => self.add_origin(input.get()?, input.get()?)?,
                 OWED_ORIGIN => self.add_owed_origin(&mut input)?,
                 UNKNOWN_ONE_OFFS => self.add_unknown_one_offs(input.get()?)?,
-                ONE_OFF => self.add_one_off(input.get()?)?,
+                ONE_OFF => self.add_one_off(input.get()?, None)?,
+                ONE_OFF_RESULT => self.add_one_off(input.get()?, Some(input.get()?))?,
                 STORES_INCIDENTS => self.mark_incidents()?,
                 JOB => self.open_job(&mut input)?,
                 OPEN_FIRE => self.add_open_fire(input.get()?)?,
@@ -485,8 +485,14 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    fn add_one_off(&mut self, one_off: (Second, u64)) -> Result<(), SnapshotError> {
-        if self.position > LoadPosition::OneOffs || !self.state.one_offs.restore(one_off) {
+    fn add_one_off(
+        &mut self,
+        one_off: (Second, u64),
+        has_succeeded: Option<bool>,
+    ) -> Result<(), SnapshotError> {
+        if self.position > LoadPosition::OneOffs
+            || !self.state.one_offs.restore(one_off, has_succeeded)
+        {
             return Err(SnapshotError::Order("one-off times out of order, or too many"));
         }
         self.position = LoadPosition::OneOffs;
@@ -631,13 +637,12 @@ impl SnapshotLoader {
                 Err(SnapshotError::Order("a deleted job without an open run"))
             }
             (true, _) => {
-                let deletion = job.deletion().map(|deletion| (deletion.index, job.id));
-                self.state.deletions.extend(deletion);
+                self.state.deletions.add(&job);
                 self.state.deleted.insert(job.id, job);
-                if self.state.deletions.len() > DELETED_MAX {
-                    Err(SnapshotError::Order("too many deleted jobs"))
-                } else {
+                if self.state.deletions.is_within_limits() {
                     Ok(())
+                } else {
+                    Err(SnapshotError::Order("too many deleted jobs"))
                 }
             }
             (false, _) if job.deletion().is_some() => {

@@ -70,6 +70,7 @@ pub(super) const STORES_INCIDENTS: u8 = 27;
 pub(super) const INCIDENTS: u8 = 28;
 pub(super) const INCIDENT: u8 = 29;
 pub(super) const ABSENCES: u8 = 30;
+pub(super) const ONE_OFF_RESULT: u8 = 31;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -379,7 +380,12 @@ fn one_off_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     if *unknown_until != Second::default() {
         unknown = Some(Encoder::new().u8(UNKNOWN_ONE_OFFS).put(unknown_until).take());
     }
-    let known = known.iter().map(|one_off| Encoder::new().u8(ONE_OFF).put(one_off).take());
+    let known = known.iter().map(|(one_off, result)| match result {
+        Some(has_succeeded) => {
+            Encoder::new().u8(ONE_OFF_RESULT).put(one_off).put(has_succeeded).take()
+        }
+        None => Encoder::new().u8(ONE_OFF).put(one_off).take(),
+    });
     unknown.into_iter().chain(known)
 }
 

@@ -110,6 +110,7 @@ fn ending(end: FinalState, second: i64) -> Ending {
         reason: None,
         exit_code: (end == FinalState::Succeeded).then_some(0),
         signal: None,
+        http_status: None,
         started: Second(second).wall(),
         finished: Second(second + 1).wall(),
         duration_ms: 1_000,

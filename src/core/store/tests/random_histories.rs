@@ -39,7 +39,11 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
                 }
                 1 => Record::Rollback(Box::new(Rollback { to: rng.below(9), put })),
                 2 => any_return(rng, put),
-                3 => Record::Withdrawal(as_callback(put)),
+                3 if rng.chance(1, 2) => Record::Withdrawal(as_callback(put)),
+                3 => Record::LatePut(Box::new(LatePut {
+                    withdraws: rng.chance(1, 2),
+                    put: as_callback(put),
+                })),
                 _ => Record::JobPut(put),
             }
         }

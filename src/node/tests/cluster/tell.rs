@@ -106,6 +106,7 @@ impl World {
             | Record::Config(_)
             | Record::JobPut(_)
             | Record::Withdrawal(_)
+            | Record::LatePut(_)
             | Record::Rollback(_)
             | Record::JobReturn(_)
             | Record::JobDelete { .. }

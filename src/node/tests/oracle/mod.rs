@@ -134,6 +134,7 @@ impl Oracle {
         let record = match record {
             Record::Rollback(rollback) => Record::JobPut(rollback.put),
             Record::JobReturn(returned) => Record::JobPut(returned.put),
+            Record::LatePut(late) => Record::JobPut(late.put),
             record => record,
         };
         // A pause that ends by itself leaves the due times from its end on to be decided.

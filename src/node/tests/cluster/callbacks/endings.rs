@@ -47,7 +47,7 @@ fn the_response_decides_whether_and_when_a_call_is_retried() {
         ("status=404", Some(0..2), ""),
         ("status=429&retry-after=30", Some(30..61), ""),
         ("status=503&retry-after=120", Some(120..241), "late recovery"),
-        ("status=500&retry-after=30", Some(0..2), ""),
+        ("status=403&retry-after=30", Some(30..61), ""),
         ("status=410", None, "failure"),
     ] {
         let mut fleet = cluster(1, 0, 0, 1);

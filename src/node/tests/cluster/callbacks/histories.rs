@@ -1,12 +1,12 @@
 //! Generated histories of waiting callbacks: leaders stop and crash, all workers are replaced,
-//! servers are upgraded, and an application deletes and reruns its calls.
+//! servers are upgraded, and an application deletes, reruns and repeats its calls.
 //!
-//! The receiver's view is checked here, and the journal by [`releases`].
+//! The receiver's view and the last stages are checked here, and the journal by [`releases`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
@@ -14,12 +14,12 @@ use bellwether_base::seeds::Seeds;
 use bellwether_core::store::{FinalState, SCHEMA};
 use bellwether_http::Method;
 
-use super::super::fleet::Fleet;
+use super::super::fleet::{Fleet, text};
 use super::super::injected_faults::is_detection;
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
 use super::super::releases;
-use super::{DUE, FOR_GOOD, add, as_containers, calls, prepared, shut_down};
+use super::{DUE, FOR_GOOD, as_containers, callback, calls, prepared, shut_down};
 
 const CALLBACKS: usize = 16;
 const EVENTS: usize = 5;
@@ -41,6 +41,7 @@ struct History {
     /// The callbacks that may be missed, because they wait only briefly.
     impatient: BTreeSet<String>,
     deleted: BTreeSet<String>,
+    definitions: BTreeMap<String, Value>,
     story: Vec<String>,
 }
 
@@ -77,12 +78,16 @@ fn check(seed: u64) {
         history.fleet.pass_until(history.fleet.now_ms() + pause);
         history.act();
     }
+    history.repeat_posts();
     for _ in 0..100 {
         history.fleet.pass_seconds(10);
         let state = &history.fleet.world.watch.oracle.state;
         let is_busy = state.open_runs().len() + state.owed_retries().len() > 0;
         if !is_busy && history.complaint().is_none() {
-            return;
+            history.repeat_posts();
+            history.fleet.pass_seconds(5);
+            let complaint = history.complaint().or_else(|| history.wrong_stage());
+            return assert_eq!(complaint, None, "WAITING_SEED={seed}: {:#?}", history.story);
         }
     }
     let complaint = history.complaint().unwrap_or("runs stay open".into());
@@ -110,10 +115,17 @@ impl History {
             }
         });
         let story = vec![format!("{voters} voters, limit {limit}, mixed: {is_mixed}")];
-        let impatient = BTreeSet::new();
-        let deleted = BTreeSet::new();
-        let is_fast = seed % 4 == 1;
-        Self { fleet, rng, has_containers, is_fast, first_worker: 1, impatient, deleted, story }
+        Self {
+            fleet,
+            rng,
+            has_containers,
+            is_fast: seed % 4 == 1,
+            first_worker: 1,
+            impatient: BTreeSet::new(),
+            deleted: BTreeSet::new(),
+            definitions: BTreeMap::new(),
+            story,
+        }
     }
 
     fn add_callbacks(&mut self) {
@@ -132,7 +144,19 @@ impl History {
                 keys["lock_timeout"] = "12s".into();
                 self.impatient.insert(name.clone());
             }
-            add(&mut self.fleet, &name, "shop", &query, &keys);
+            let job = callback(&name, "shop", &query, &keys);
+            self.fleet.post("/v1/jobs", &job);
+            self.definitions.insert(name, job);
+        }
+    }
+
+    /// The application has missed some responses, and posts these callbacks again.
+    fn repeat_posts(&mut self) {
+        for (name, job) in self.definitions.clone() {
+            if !self.deleted.contains(&name) && self.rng.chance(1, 4) {
+                let status = self.send(Method::Post, "/v1/jobs", job.to_string());
+                self.story.push(format!("{} ms: POST {name}: {status:?}", self.fleet.now_ms()));
+            }
         }
     }
 
@@ -197,7 +221,8 @@ impl History {
         for _ in 0..3 {
             let name = name_of(self.rng.below(CALLBACKS as u64) as usize);
             let query = if self.rng.chance(1, 3) { "?kill" } else { "" };
-            let status = self.send(Method::Delete, &format!("/v1/jobs/{name}{query}"));
+            let status =
+                self.send(Method::Delete, &format!("/v1/jobs/{name}{query}"), String::new());
             what += &format!(" DELETE {name}{query}: {status:?}");
             self.deleted.insert(name);
         }
@@ -224,16 +249,42 @@ impl History {
             }
             self.fleet.pass_until(release_ms + 20);
         }
-        let status = self.send(Method::Post, &format!("/v1/jobs/{name}/rerun"));
+        let status = self.send(Method::Post, &format!("/v1/jobs/{name}/rerun"), String::new());
         format!("rerun {name}: {status:?}")
     }
 
     /// Sends a request to the leader, which may be about to stop without a response.
-    fn send(&mut self, method: Method, path: &str) -> Option<u16> {
+    fn send(&mut self, method: Method, path: &str, body: String) -> Option<u16> {
         let leader = self.fleet.world.leader()?;
-        let who = self.fleet.world.operate_with(leader, (method, path.to_owned()), String::new());
+        let who = self.fleet.world.operate_with(leader, (method, path.to_owned()), body);
         self.fleet.pass_until(self.fleet.now_ms() + 300);
         self.fleet.world.wishes.get(&who).copied()
+    }
+
+    /// Which callback has no last stage, or one that its receiver contradicts.
+    fn wrong_stage(&mut self) -> Option<String> {
+        for name in (0..CALLBACKS).map(name_of) {
+            let why = self.fleet.get(&format!("/v1/jobs/{name}/why"));
+            let calls = calls(&self.fleet, &format!("shop/{name}"));
+            let has_arrived = calls.iter().any(|call| call.status == 200);
+            let ends = self.fleet.world.watch.releases.ends.values();
+            let is_uncertain = |end| matches!(end, FinalState::Lost | FinalState::Killed);
+            let may_be_unseen = ends.into_iter().any(|it| it.0 == name && is_uncertain(it.1));
+            let is_deleted = self.deleted.contains(&name);
+            let is_reported = self.fleet.open_incidents().iter().any(|it| it["job_name"] == name);
+            let is_true = match text(&why["stage"]) {
+                "succeeded" => has_arrived,
+                "cancelled" => is_deleted && (!has_arrived || may_be_unseen),
+                "failed" | "missed" => {
+                    (is_reported || is_deleted) && (!has_arrived || may_be_unseen)
+                }
+                _ => false,
+            };
+            if !is_true {
+                return Some(format!("{name} has a wrong stage: {why} {calls:?}"));
+            }
+        }
+        None
     }
 
     /// What is wrong, if the history ended now.

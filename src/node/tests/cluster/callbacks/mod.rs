@@ -4,6 +4,7 @@
 mod endings;
 mod histories;
 mod limit;
+mod stages;
 mod waiting;
 
 use std::time::Duration;
@@ -73,15 +74,20 @@ fn schedule(second: u64) -> String {
     format!("@at {}", format_utc(Wall(BEGIN + 1_000 * second as i64)))
 }
 
-/// Stores the callback `name`, which has these further `keys`, for `http://HOST/NAME?QUERY`.
-fn add(fleet: &mut Fleet, name: &str, host: &str, query: &str, keys: &Value) {
+/// The callback `name`, which has these further `keys`, for `http://HOST/NAME?QUERY`.
+fn callback(name: &str, host: &str, query: &str, keys: &Value) -> Value {
     let mut job = json!({
         "name": name, "schedule": schedule(DUE), "ephemeral": true, "run_on": "any",
         "retries": 35, "idempotent": true, "start_deadline": "30s", "executor": "http",
         "executor_config": {"url": format!("http://{host}/{name}?{query}"), "finalCode": "410"},
     });
     job.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
-    fleet.post("/v1/jobs", &job);
+    job
+}
+
+/// Stores such a callback.
+fn add(fleet: &mut Fleet, name: &str, host: &str, query: &str, keys: &Value) {
+    fleet.post("/v1/jobs", &callback(name, host, query, keys));
 }
 
 /// Stores `count` callbacks with the names `HOST-000` and so on.

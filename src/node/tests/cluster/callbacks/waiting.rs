@@ -342,8 +342,8 @@ fn a_rerun_in_the_place_of_a_retry_has_fresh_retries_and_reports_their_failure()
     }
     assert_eq!(events(&mut fleet, "a"), "");
     let replaced = &fleet.get("/v1/jobs/a/executions?state=skipped")[0];
-    let reason = "the response was not as expected; its retry did not start: a rerun has taken \
-                  its place";
+    let reason = "the response has the status 500, not 200-299; its retry did not start: a rerun \
+                  has taken its place";
     assert_eq!(replaced["reason"], reason);
     fleet.pass_seconds(400);
     let calls = calls(&fleet, "shop");
