@@ -114,7 +114,8 @@ fuzz-api: build
 	BELLWETHER="$(abspath $(CARGO_TARGET_DIR))/debug/bellwether" SCHEMATHESIS="$(SCHEMATHESIS)" \
 		SECONDS_MAX=$(FUZZ_SECONDS) unshare -rn sh fuzz/api.sh
 
-# A client that is generated from the same document. PYTHON needs `pip install openapi-python-client`.
+# Clients that are generated from the same document, and a receiver that verifies signatures. Needs
+# Java, and a PYTHON with `pip install -r tests/client/requirements.txt`.
 PYTHON ?= python3
 client-test: build
 	BELLWETHER="$(abspath $(CARGO_TARGET_DIR))/debug/bellwether" PYTHON="$(PYTHON)" sh tests/client/run.sh

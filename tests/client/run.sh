@@ -1,6 +1,6 @@
 #!/bin/sh
-# Generates a client from the OpenAPI document of an agent, and uses it. Started by
-# `make client-test`. A warning of the generator is a failure: it means that something is left out.
+# Generates two clients from the OpenAPI document of an agent, and uses them. Then lets a library
+# for Standard Webhooks verify the calls during a rotation of the key. Started by `make client-test`.
 set -eu
 
 here=$(realpath "$(dirname "$0")")
@@ -11,16 +11,23 @@ agent=$!
 trap 'kill "$agent"; wait "$agent" || :; rm -rf "$dir"' EXIT
 curl -sf --retry 50 --retry-delay 1 --retry-all-errors --unix-socket "$dir/data/api.sock" \
     -o "$dir/openapi.json" http://localhost/v1/openapi.json
+url=http://$(sed -n 's/.*msg="listening".* http=\([^ ]*\).*/\1/p' "$dir/log" | tail -n 1)
+cd "$dir"
+export PYTHONPATH="$dir:$dir/second" PYTHONDONTWRITEBYTECODE=1
 
-# The generator does not know the type of a backup.
-cat >"$dir/config.yml" <<CONFIG
-post_hooks: []
-content_type_overrides: {application/x-ndjson: text/plain}
-CONFIG
+# A warning of this generator means that something is left out.
+echo 'post_hooks: []' >config.yml
 "$PYTHON" -m openapi_python_client generate --meta none \
-    --path "$dir/openapi.json" --config "$dir/config.yml" --output-path "$dir/generated" >"$dir/said" 2>&1
-if grep -E '^(WARNING|ERROR)' "$dir/said"; then
-    cat "$dir/said"
+    --path openapi.json --config config.yml --output-path generated >said 2>&1
+if grep -E '^(WARNING|ERROR)' said; then
+    cat said
     exit 1
 fi
-PYTHONPATH=$dir "$PYTHON" "$here/use.py" "$dir/data/api.sock"
+"$PYTHON" "$here/python_client.py" "$url"
+
+"$PYTHON" -c 'import openapi_generator_cli; openapi_generator_cli.cli()' \
+    generate -g python -i openapi.json -o second >said 2>&1 || { cat said; exit 1; }
+"$PYTHON" "$here/openapi_generator.py" "$url"
+
+"$PYTHON" "$here/rotation.py" "$url" "$dir/data/secrets" "$here/../../docs/secrets.md"
+echo "client-test: passed"

@@ -1,16 +1,15 @@
-"""Uses the client that run.sh has generated. The argument is the socket of an agent."""
+"""Uses the client of openapi-python-client. The argument is the URL of an agent."""
 
 import importlib
 import inspect
 import pkgutil
 import sys
 
-import httpx
 from generated import Client, models
 from generated.api import default
+from receiver import Receiver, schedule_in, wait_for_receipt
 
-transport = httpx.HTTPTransport(uds=sys.argv[1])
-client = Client(base_url="http://localhost", httpx_args={"transport": transport})
+client = Client(base_url=sys.argv[1])
 
 
 def operation(name):
@@ -46,11 +45,29 @@ for module in pkgutil.iter_modules(default.__path__):
         required = [key for key, it in wanted.items() if it.default is it.empty or key == "schedule"]
         call(module.name, **{key: known[key] for key in required if key != "client"})
 
-assert '"echo hello"' in call("get_backup")
+assert b'"echo hello"' in call("get_backup").payload.read()
 call("delete_jobs_job", job="a")
 call("post_restore", body=[definition])
 assert call("get_jobs_job", job="a").command == "echo hello"
 
 missing = operation("get_jobs_job")(client=client, job="none")
 assert missing.status_code == 404 and isinstance(missing.parsed, models.Error), missing
-print("client-test: passed")
+
+# The filter as the manual has it.
+selector = models.GetJobsMetadata.from_dict({"metadata[team]": "shop"})
+assert call("get_jobs", metadata=selector) == []
+
+receiver = Receiver()
+callback = models.JobDefinition(
+    name="first",
+    schedule=schedule_in(3600),
+    ephemeral=True,
+    executor=models.JobDefinitionExecutor.HTTP,
+    executor_config=models.JobDefinitionExecutorConfig(method="POST", url=receiver.url, body="1"),
+)
+assert call("post_jobs", body=callback, idempotency_key="first").stage == "waiting"
+call("patch_jobs_job", job="first", kill="true", body=models.JobDefinition(schedule=schedule_in(0)))
+assert receiver.next_call()[1] == b"1"
+wait_for_receipt(lambda: call("get_audit_changes", job="first").payload.read())
+assert call("post_jobs", body=callback, idempotency_key="first").name == "first"
+assert operation("get_jobs_job")(client=client, job="first").status_code == 404
