@@ -325,7 +325,7 @@ impl From<Change> for Record {
             Change::Put(put) => Self::JobPut(put.0),
             Change::Withdrawal(put) => Self::Withdrawal(put.0),
             Change::LatePut { put, withdraws } => {
-                Self::LatePut(Box::new(LatePut { withdraws, put: put.0 }))
+                Self::LatePut(Box::new(LatePut::new(put.0, withdraws)))
             }
             Change::Rollback { put, to } => Self::Rollback(Box::new(Rollback { to, put: put.0 })),
             Change::Delete { job, kill } => Self::JobDelete { job: job.0, kill },

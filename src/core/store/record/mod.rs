@@ -340,11 +340,19 @@ pub struct JobReturn {
 
 /// A job that has missed its one-off time. One record has both, so that no failover separates them.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct LatePut {
     /// Whether it is also a [`Record::Withdrawal`].
     pub withdraws: bool,
     /// The job.
     pub put: JobPut,
+}
+
+impl LatePut {
+    /// The record for `put`.
+    pub fn new(put: JobPut, withdraws: bool) -> Self {
+        Self { withdraws, put }
+    }
 }
 
 /// Due times in a row.
