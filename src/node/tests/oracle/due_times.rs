@@ -176,9 +176,14 @@ impl Oracle {
             && later.all(|it| it.run.outcome().is_none_or(|ending| !ending.end.may_have_started()))
     }
 
-    pub(super) fn put(&mut self, put: &JobPut, stored: Option<&Job>, wall: Wall) {
+    pub(super) fn put(&mut self, put: &JobPut, stored: Option<&Job>, is_late: bool, wall: Wall) {
         let spec = Spec::from_bytes(&put.spec).unwrap();
         let now = wall.second();
+        if is_late {
+            let has_passed = time_of_at(&spec).is_some_and(|at| at <= now);
+            let is_work = spec.ephemeral && !spec.disabled;
+            assert!(has_passed && is_work, "{}: this time is not missed", put.name);
+        }
         let start = spec.starts_at.map_or(now, |at| at.second().plus(-1));
         let mut expected = now.max(start);
         if let Some(at) = time_of_at(&spec).filter(|at| *at <= now)
@@ -224,6 +229,7 @@ impl Oracle {
         if put.facts.disabled || spec.parent_job.is_empty() {
             // The end of a parent's run may have been recorded after the decisions for the edit.
             let mut owed = self.chained.keys().filter(|(id, _)| *id == job.id).count() as u64;
+            owed += u64::from(is_late);
             if spec.concurrency == Concurrency::Forbid {
                 owed += self.turns.skippable(job.id) as u64;
             }

@@ -131,6 +131,7 @@ impl Oracle {
             Record::Keyed(keyed) => keyed.record,
             record => record,
         };
+        let is_late = matches!(record, Record::LatePut(_));
         let record = match record {
             Record::Rollback(rollback) => Record::JobPut(rollback.put),
             Record::JobReturn(returned) => Record::JobPut(returned.put),
@@ -246,7 +247,7 @@ impl Oracle {
             (Record::Release(run), _) => self.release(*run, wall),
             (Record::Retry(retry), _) => self.retry(*retry, wall),
             (Record::Skip(skip), Some(job)) => self.skip(skip, &job, wall),
-            (Record::JobPut(put), stored) => self.put(put, stored.as_ref(), wall),
+            (Record::JobPut(put), stored) => self.put(put, stored.as_ref(), is_late, wall),
             (Record::Finished(finished), _) => {
                 let (StateChange::Ended(job, run) | StateChange::Completed(job, run, _)) = change
                 else {
