@@ -101,7 +101,7 @@ impl Consequences {
         if claim.trigger == FireTrigger::Rerun {
             self.repeat(view, job, claim);
         } else if view.state.kind_of(claim).is_current() || job.facts.overlap == Overlap::Allow {
-            let runs = job.replaced_runs(None, &claim.targets);
+            let runs = view.state.replaced_runs(job, None, &claim.targets);
             let replaced = runs.queued.len() + runs.active.len();
             self.count_runs(replaced, "open run", "will be replaced");
             let others = job.open_runs().count().saturating_sub(replaced);

@@ -17,7 +17,7 @@ use std::rc::Rc;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::node_files::Source;
-use bellwether_job::{Feature, Lock, SpecReader};
+use bellwether_job::{Feature, Gate, Lock, SpecReader};
 
 use super::fires::{Fire, FireKind, Killed, Place, Queue, RunState};
 use super::locks::RequestState;
@@ -299,6 +299,17 @@ impl State {
         self.admission_among(&taken, job, kind, targets, wall)
     }
 
+    /// The runs that a current fire of `job` on `targets` replaces. A drained node gets no run that
+    /// could take the place of its open one, so it keeps that.
+    #[doc(hidden)]
+    pub fn replaced_runs(&self, job: &Job, own: Option<Index>, targets: &[NodeId]) -> ReplacedRuns {
+        let mut nodes = targets.to_vec();
+        if self.supports(Gate::DRAINED_RUNS) {
+            nodes.retain(|&node| !self.is_drained(node));
+        }
+        job.replaced_runs(own, &nodes)
+    }
+
     /// The end of a run that gets no place at `wall` because of `hindrance`. It is missed; before
     /// [`Feature::OwedWork`], it is skipped.
     pub fn refusal(&self, hindrance: Hindrance, wall: Wall) -> Ending {
@@ -537,7 +548,7 @@ impl State {
         wall: Wall,
     ) {
         let Some(job) = self.job(id) else { return };
-        let ReplacedRuns { queued, active } = job.replaced_runs(Some(group), nodes);
+        let ReplacedRuns { queued, active } = self.replaced_runs(job, Some(group), nodes);
         self.end_queued(queued, skipped_for_overlap(wall), index, wall);
         for run in active {
             if self.owed_retry(run).is_some() {

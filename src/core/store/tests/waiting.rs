@@ -84,3 +84,20 @@ fn a_rerun_is_void_once_the_retry_is_released() {
     world.line("release 6.1.2");
     assert_eq!(world.line("claim 5 due=500 rerun of=6"), "void 5");
 }
+
+#[test]
+fn a_due_time_replaces_no_run_of_a_drained_node() {
+    const OPEN_AND_OWED: &str = "node 2 b; put a each; put b after=a on=parent each replace; \
+        claim 4 due=500 on=1,2; end 6.1 succeeded; end 6.2 succeeded; claim 5 for=8 on=1,2; \
+        claim 4 due=600 on=1,2; end 10.1 succeeded; end 10.2 succeeded";
+    for (schema, script, wanted) in [
+        (SCHEMA, "claim 5 for=12 on=1,2", [true, true]),
+        (SCHEMA, "drain 2; claim 5 for=12 on=1,2", [true, false]),
+        (12, "drain 2; claim 5 for=12 on=1,2", [true, true]),
+    ] {
+        let world = outcomes::world(schema, &format!("{OPEN_AND_OWED}; {script}"));
+        let run = |number: u32| RunId { group: Index(9), node: node(number), attempt: 1 };
+        let is_replaced = [world.state.is_to_end(run(1)), world.state.is_to_end(run(2))];
+        assert_eq!(is_replaced, wanted, "{schema}: {script}");
+    }
+}
