@@ -226,10 +226,10 @@ fn store_with_time(
         }
         Some(_) if then.run_once == RunOnce::Wanted => {}
         // A correction of a call that is still retried. The warning about the retry says it all.
-        Some(Overdue::Repeated) if is_retried_correction(view, stored, job.spec(), kind) => {
+        Some(Overdue::Repeated(_)) if is_retried_correction(view, stored, job.spec(), kind) => {
             job.warnings.retain(|warning| warning != NEVER_FIRES);
         }
-        Some(Overdue::Repeated) => job.warnings.push(overdue::REPEATED.into()),
+        Some(Overdue::Repeated(warning)) => job.warnings.push(warning.into()),
         Some(Overdue::TooLate) => job.warnings.push(overdue::TOO_LATE.into()),
         Some(Overdue::Missed(why)) => {
             let name = &job.spec().name;

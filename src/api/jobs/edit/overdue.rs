@@ -13,6 +13,9 @@ pub(super) const TOO_LATE: &str = "schedule: the time has passed by more than st
 pub(super) const REPEATED: &str = "schedule: this name has already had its run for that second; \
                                    to run it again, choose another time";
 
+const UNSUCCESSFUL: &str = "schedule: this name has already had its run for that second, without \
+                            a success; to repeat that, rerun the job";
+
 /// What becomes of an `@at` that has passed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Overdue {
@@ -20,8 +23,8 @@ pub(super) enum Overdue {
     Runs(Second),
     /// Its start deadline has passed, too.
     TooLate,
-    /// It has had its run.
-    Repeated,
+    /// It has had its run, as this warning says.
+    Repeated(&'static str),
     /// It does not run, for the reason in this warning, but is probably work that somebody waits
     /// for. So it is reported.
     Missed(&'static str),
@@ -49,10 +52,9 @@ pub(super) fn of(view: &ApiView<'_>, stored: Option<&Job>, spec: &Spec) -> Optio
     let is_recreated = is_current && stored.is_none();
     match view.state.one_off_result(&spec.name, at) {
         OneOffResult::Succeeded if is_recreated => Some(Overdue::Done),
-        OneOffResult::Unsuccessful if is_recreated => Some(Overdue::Missed(REPEATED)),
-        OneOffResult::Succeeded | OneOffResult::Unsuccessful | OneOffResult::Claimed => {
-            Some(Overdue::Repeated)
-        }
+        OneOffResult::Unsuccessful if is_recreated => Some(Overdue::Missed(UNSUCCESSFUL)),
+        OneOffResult::Unsuccessful => Some(Overdue::Repeated(UNSUCCESSFUL)),
+        OneOffResult::Succeeded | OneOffResult::Claimed => Some(Overdue::Repeated(REPEATED)),
         _ if stored.is_some_and(|job| was_due(view, job, at)) => None,
         OneOffResult::Unclaimed if is_late && is_current => Some(Overdue::Missed(TOO_LATE)),
         _ if is_late => Some(Overdue::TooLate),

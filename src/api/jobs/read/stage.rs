@@ -57,6 +57,12 @@ pub(crate) fn of(view: &ApiView<'_>, job: &Job) -> Option<Stage> {
     Some(OneOff::of(view, job)?.stage())
 }
 
+/// The time of a one-off job that only waits for it. Its earlier runs were for other times.
+pub(crate) fn coming_time(view: &ApiView<'_>, job: &Job) -> Option<Second> {
+    let one_off = OneOff::of(view, job)?;
+    if matches!(one_off.basis, Basis::Coming) { one_off.due } else { None }
+}
+
 impl<'a> OneOff<'a> {
     pub(crate) fn of(view: &ApiView<'a>, job: &'a Job) -> Option<Self> {
         let at = one_off_time(&job.timing.schedule).filter(|_| job.timing.parent.is_empty())?;
@@ -249,16 +255,9 @@ fn was_paused(view: &ApiView<'_>, job: &Job, due: Second) -> bool {
 
 /// Why `job` has had no run for `time`. `at` is the time in its schedule.
 fn without_result(view: &ApiView<'_>, job: &Job, at: Second, time: Second) -> Basis<'static> {
-    let is_stored_late = job.anchor >= time;
-    if is_stored_late && let Some(run) = earlier_success(view, job, time) {
-        return Basis::EarlierJob(Some(run));
-    }
-    if is_stored_late && view.state.one_off_result(&job.name, at) == OneOffResult::Succeeded {
-        return Basis::EarlierJob(None);
-    }
     let revision = job.revisions().iter().find(|revision| time <= revision.until.second());
-    if is_stored_late {
-        Basis::StoredLate
+    if job.anchor >= time {
+        earlier_job(view, job, at, time).unwrap_or(Basis::StoredLate)
     } else if job.deletion().is_some() && revision.is_none() {
         Basis::Deleted
     } else if revision.map_or(job.facts.disabled, |revision| revision.disabled) {
@@ -266,7 +265,17 @@ fn without_result(view: &ApiView<'_>, job: &Job, at: Second, time: Second) -> Ba
     } else if was_paused(view, job, time) {
         Basis::Paused
     } else {
-        Basis::Unrecorded
+        // A backup may have been restored into the cluster that has done the work since.
+        earlier_job(view, job, at, time).unwrap_or(Basis::Unrecorded)
+    }
+}
+
+fn earlier_job(view: &ApiView<'_>, job: &Job, at: Second, time: Second) -> Option<Basis<'static>> {
+    let run = earlier_success(view, job, time);
+    if run.is_some() || view.state.one_off_result(&job.name, at) == OneOffResult::Succeeded {
+        Some(Basis::EarlierJob(run))
+    } else {
+        None
     }
 }
 

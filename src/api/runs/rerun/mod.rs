@@ -25,6 +25,7 @@ use super::render::HistoryEntry;
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::trigger::lacks_node;
+use crate::jobs::read::stage;
 use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
 use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
@@ -290,7 +291,8 @@ fn due_time_of_callback<'a>(view: &ApiView<'a>, job: &'a Job) -> Result<DueTime<
         return Err(DUE_AT.invalid("is missing; give the due time to repeat"));
     }
     let Some((_, newest)) = view.past().due_times(job, &(FIRST..=LAST), 1).pop_last() else {
-        let message = "the history of the job has no due time; to call now, run the job";
+        let message = "the history of the job has no due time; to call for a time that has \
+                       passed without a run, add all, and that time as at";
         return Err(conflict(message).of_job(&*job.name));
     };
     Ok(newest)
@@ -333,7 +335,8 @@ fn last_second(at: Wall, form: Form) -> Second {
 fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, work: &Work) -> Handled {
     check_version(call, Some(job))?;
     let claim = work.claim(call.view, job, due, call.has(&FORCE_RERUN))?;
-    Ok(call.claim(job, claim, Vec::new()))
+    let warnings = Vec::from_iter(moved_warning(call.view, job));
+    Ok(call.claim(job, claim, warnings))
 }
 
 /// The oldest due time in the history, if that has dropped runs that have failed or were missed.
@@ -359,4 +362,9 @@ fn complete_since(view: &ApiView<'_>, job: &Job) -> Option<Wall> {
     let originals = job.executions().filter(|it| it.trigger != FireTrigger::Rerun);
     let oldest = originals.map(|it| it.due_second().wall()).min();
     Some(oldest.unwrap_or(view.now.wall))
+}
+
+fn moved_warning(view: &ApiView<'_>, job: &Job) -> Option<String> {
+    let due = shown(stage::coming_time(view, job)?);
+    Some(format!("the job was moved, and runs again at {due}, whatever becomes of this rerun"))
 }

@@ -1,7 +1,8 @@
 //! Decides which commands `status`, `why`, the mails and the dashboard recommend for undone work.
 //!
 //! A rerun is recommended only if the planner accepts it, and one of its nodes can start it. None
-//! overrides a pause, which is somebody's decision.
+//! overrides a pause, which is somebody's decision. Nor is one recommended for a one-off job that
+//! somebody has moved to a later time, because its work would then be done twice.
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,7 @@ use super::planner::{Work, shown};
 use super::undone;
 use crate::ApiView;
 use crate::jobs::control::trigger::{claim_manually, is_reachable, lacks_node};
+use crate::jobs::read::stage;
 use crate::jobs::stored::stored_spec;
 use crate::runs::dropped::{due_time_of, is_dropped};
 use crate::runs::render::HistoryEntry;
@@ -140,7 +142,7 @@ fn starts_again(view: &ApiView<'_>, job: &Job, run: &Execution, force: bool) -> 
 }
 
 fn starts(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, work: &Work, force: bool) -> bool {
-    work.claim(view, job, due, force).is_ok_and(|claim| has_working_node(view, due, &claim))
+    work.claim(view, job, due, force).is_ok_and(|claim| is_useful(view, job, due, &claim))
         || is_injected(InjectedFault::RemedyIsUnchecked)
 }
 
@@ -158,13 +160,17 @@ fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
             continue;
         }
         if let Ok(claim) = work.claim(view, job, due, false) {
-            starts_any |= has_working_node(view, due, &claim);
+            starts_any |= is_useful(view, job, due, &claim);
         } else if !lacks_node(view, job, &rerun) {
             return false;
         }
         planned.insert(rerun);
     }
     starts_any && undone::repetition(view, job, &wanted).is_none()
+}
+
+fn is_useful(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, claim: &Claim) -> bool {
+    has_working_node(view, due, claim) && stage::coming_time(view, job).is_none()
 }
 
 fn has_working_node(view: &ApiView<'_>, due: &DueTime<'_>, claim: &Claim) -> bool {

@@ -133,7 +133,7 @@ fn nothing_to_rerun(job: &str) -> Failure {
     let name = escape_control(job);
     Failure::usage(format!(
         "no present failure of {name} is known, so rerun needs a RUN, --since or --at; see: \
-         bellwether runs {name}"
+         bellwether runs {name}, or bellwether why {name}"
     ))
 }
 

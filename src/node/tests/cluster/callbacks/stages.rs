@@ -109,6 +109,7 @@ fn job(words: &str) -> Value {
             "down" => query = "ms=10&until=100&status=503",
             "refused" => query = "ms=10&until=100&status=410",
             "delivered" => job["success_count"] = 1.into(),
+            "anchored" => job["anchor"] = time("10").into(),
             backup => job["decided_until"] = time(backup.strip_prefix("backup=").unwrap()).into(),
         }
     }
@@ -203,6 +204,7 @@ fn a_restore_reports_only_what_was_in_flight() {
         ("restore -660 backup=-900 disabled", "missed", 0, ""),
         ("restore -660", STORED_LATE, 0, ""),
         ("post 20; time 60; restore 20 backup=15", "succeeded", 1, ""),
+        ("post 20; time 60; restore 20 backup=15 anchored", "succeeded", 1, ""),
         ("old; restore -660 backup=-900; upgrade", "missed", 0, ""),
     ]);
 }
@@ -248,4 +250,27 @@ fn a_run_has_the_status_of_its_response_once_all_servers_can_read_it() {
         let runs = Story::of(script).fleet.get("/v1/jobs/a/executions?_order=ASC");
         assert_eq!(runs[0]["http_status"], wanted, "{script}: {runs}");
     }
+}
+
+#[test]
+fn a_callback_that_is_moved_after_its_failure_is_not_recommended_for_a_rerun() {
+    let mut story = Story::of("post 60 refused; time 65");
+    let is_recommended = |story: &mut Story| {
+        let row = &story.fleet.get("/v1/summary")["triage"]["open"][0];
+        let remedies = &story.fleet.get("/v1/jobs/a/rerun")["undone"]["remedies"];
+        [row["can_rerun"] == true, !items(remedies).is_empty()]
+    };
+    assert_eq!(is_recommended(&mut story), [true, true]);
+    story.step("post 60");
+    assert!(story.warnings.contains("to repeat that, rerun the job"), "{}", story.warnings);
+    story.step("post 300");
+    assert_eq!(is_recommended(&mut story), [false, false]);
+    story.step("rerun");
+    assert!(story.warnings.contains("was moved, and runs again at"), "{}", story.warnings);
+}
+
+#[test]
+fn why_has_the_schedule_of_a_callback_that_was_moved_into_the_past() {
+    let mut story = Story::of("post 600; time 100; withdraw -660");
+    assert_eq!(story.fleet.get("/v1/jobs/a/why")["schedule"], format!("@at {}", time("-660")));
 }
