@@ -27,7 +27,7 @@ use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Now, Second, Wall};
 use bellwether_core::store::{Job, JobTiming, Paused, Revision};
 use bellwether_cron::civil::format_utc;
-use bellwether_cron::{JobTraits, Schedule, Zone, one_off_time};
+use bellwether_cron::{JobTraits, Schedule, Zone};
 use bellwether_http::{Body, Response};
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_job::{SpecReader, warnings};
@@ -238,7 +238,7 @@ impl WhyQuestion<'_> {
             wording,
             job_name: self.job.name.to_string(),
             at: self.from.wall(),
-            schedule: self.schedule(),
+            schedule: self.in_force().map(|valid| valid.timing.schedule.clone()),
             next: scheduler.next_due(self.job, now).map(Second::wall),
             next_run: scheduler.next_run(state, self.job, now).map(Second::wall),
             offsets: offsets::of(self.view, self.job, usize::MAX),
@@ -252,16 +252,6 @@ impl WhyQuestion<'_> {
             // Tags without a node are a standing problem.
             warnings: warnings::lasting(&self.job.spec, &|_| true),
         }
-    }
-
-    /// The schedule that applies to the time of the question.
-    fn schedule(&self) -> Option<String> {
-        let present = &self.job.timing.schedule;
-        // A job can be moved to a time that has passed.
-        if one_off_time(present) == Some(self.from) {
-            return Some(present.clone());
-        }
-        Some(self.in_force()?.timing.schedule.clone())
     }
 
     fn account(&self) -> Account {

@@ -268,9 +268,3 @@ fn a_callback_that_is_moved_after_its_failure_is_not_recommended_for_a_rerun() {
     story.step("rerun");
     assert!(story.warnings.contains("was moved, and runs again at"), "{}", story.warnings);
 }
-
-#[test]
-fn why_has_the_schedule_of_a_callback_that_was_moved_into_the_past() {
-    let mut story = Story::of("post 600; time 100; withdraw -660");
-    assert_eq!(story.fleet.get("/v1/jobs/a/why")["schedule"], format!("@at {}", time("-660")));
-}
