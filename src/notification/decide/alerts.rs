@@ -325,6 +325,11 @@ impl Examined<'_> {
             && self.job.updated < notified.at
     }
 
+    /// Whether the job still flaps, so that neither a success nor a failure is news.
+    fn is_still_unstable(&self, notified: NotifiedAlert) -> bool {
+        notified.kind == NotificationKind::Unstable && self.changes() > CHANGES_MAX
+    }
+
     /// Whether the recipients of `rule` get a report of each run, instead of alerts of failures.
     fn reports(&self, rule: &NotificationRule) -> bool {
         rule.each_run && self.state.supports(Feature::Reports)
@@ -368,6 +373,7 @@ impl Examined<'_> {
         let Some(notified) = notified else { return };
         if subscription.alert.is_none()
             && notified.kind.is_alert()
+            && !self.is_still_unstable(notified)
             && self.has_succeeded_since(notified)
         {
             if subscription.recovers {
@@ -393,6 +399,7 @@ impl Examined<'_> {
             // The alert has outlasted a silence.
             (Some(notified), Some(Alert { kind, since }))
                 if kind.is_alert()
+                    && !self.is_still_unstable(notified)
                     && self.ended_silence.is_some_and(|it| notified.at < it.until) =>
             {
                 self.notify(to, kind, since, Some(notified));
@@ -413,7 +420,7 @@ impl Examined<'_> {
                 self.notify(to, kind, alert.since, None);
             }
             (Some(notified), alert) if notified.kind == NotificationKind::Unstable => {
-                if self.changes() <= CHANGES_MAX {
+                if !self.is_still_unstable(notified) {
                     match alert {
                         Some(alert) => self.notify(to, alert.kind, alert.since, Some(notified)),
                         None if !self.has_succeeded_since(notified) => {

@@ -19,6 +19,7 @@ mod crowd;
 mod each_node;
 mod failovers;
 mod files;
+mod flapping;
 mod fleet;
 mod health;
 mod injected_faults;
