@@ -30,13 +30,14 @@ const MODULES = {
   upcoming: () => import("./views/upcoming.js"),
   cluster: () => import("./views/cluster.js"),
   node: () => import("./views/node.js"),
+  receiver: () => import("./views/receiver.js"),
   audit: () => import("./views/audit.js"),
   edit: () => import("./form/view.js"),
 };
 /** So long the first view has the browser for itself. */
 const SETTLE_MS = 500;
 /** The views that have no link of their own in the header, and the link that stands for each. */
-const SECTIONS = { new: "jobs", upcoming: "" };
+const SECTIONS = { new: "jobs", receivers: "jobs", upcoming: "" };
 const THEMES = ["", "light", "dark"];
 
 // The view for an address such as #/jobs/backup/runs/17-n1-1, or #/jobs?status=failing.
@@ -49,6 +50,7 @@ async function viewOf(hash) {
   if (kind === "upcoming") return (await MODULES.upcoming()).upcomingView(parameters);
   if (kind === "nodes" && name) return (await MODULES.node()).nodeView(name);
   if (kind === "nodes") return (await MODULES.cluster()).clusterView(parameters);
+  if (kind === "receivers" && name) return (await MODULES.receiver()).receiverView(name);
   if (kind === "audit") return (await MODULES.audit()).auditView(parameters);
   if (kind !== "jobs") {
     // The request overlaps with the loading of modules. The view shows an error. Without the

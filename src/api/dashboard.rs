@@ -16,6 +16,7 @@ macro_rules! files {
 /// The name and the text of each file of the dashboard. The first one is the page itself.
 pub(super) static FILES: &[(&str, &str)] = files![
     "index.html",
+    "actions/callbacks.js",
     "actions/cluster.js",
     "actions/dialog.js",
     "actions/jobs.js",
@@ -28,6 +29,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "base/dom.js",
     "base/filter.js",
     "base/groups.js",
+    "base/receivers.js",
     "base/roles.js",
     "base/states.js",
     "base/terminal.js",
@@ -78,6 +80,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "views/jobs.js",
     "views/node.js",
     "views/now.js",
+    "views/receiver.js",
     "views/run.js",
     "views/runs.js",
     "views/upcoming.js",

@@ -584,7 +584,7 @@ fn narrowed_view<'a>(call: &Call<'a>, route: &Route) -> Result<Option<ApiView<'a
         source::require_of_leader(view, route, (Feature::Accounts, OF_USER.key))?;
     }
     if call.takes(&OF_METADATA) {
-        let selection = call.selection(&OF_METADATA);
+        let selection = router::selectors::selection(call, &OF_METADATA)?;
         if !selection.is_empty() {
             scope = scope.selecting(selection);
             source::require_of_leader(view, route, (Gate::SELECTORS, "this filter"))?;

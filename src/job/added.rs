@@ -29,6 +29,8 @@ impl Gate {
     /// What records the end of a one-off job: the HTTP status of a run, the miss of a job that is
     /// stored too late, the success of a one-off time, and the separate limit for finished jobs.
     pub const ENDINGS: Self = Self { schema: 13 };
+    /// The lists about several jobs select them by kind, receiver, stage and HTTP status.
+    pub const CALLBACK_FILTERS: Self = Self { schema: 13 };
     /// With `concurrency = replace`, a due time spares the runs of a drained node.
     pub const DRAINED_RUNS: Self = Self { schema: 13 };
 

@@ -1,6 +1,7 @@
 //! A *callback* is an HTTP job with a one-off time.
 
 use bellwether_cron::one_off_time;
+use bellwether_json::compact::CompactObject;
 
 use crate::fields::config::URL;
 use crate::fields::http::is_request;
@@ -16,7 +17,22 @@ pub fn is_callback(stored: &[u8]) -> bool {
 
 /// The scheme, the host and the port that such a definition calls; `None` for all other jobs.
 pub fn receiver(stored: &[u8]) -> Option<String> {
-    Some(Endpoint::of(stored)?.receiver)
+    Some(Url::parse(&url_of(stored)?).ok()?.receiver())
+}
+
+/// A receiver for people: without its scheme.
+#[doc(hidden)]
+pub fn short_receiver(receiver: &str) -> &str {
+    receiver.split_once("://").map_or(receiver, |(_, server)| server)
+}
+
+fn url_of(stored: &[u8]) -> Option<String> {
+    if !is_callback(stored) {
+        return None;
+    }
+    // Parsing the body and the headers too would take long for a list of all callbacks.
+    let config = SpecReader::new(stored).executor_config().json();
+    serde_json::from_slice(CompactObject(config).get(URL)?).ok()
 }
 
 /// Where a callback is sent.
@@ -33,11 +49,8 @@ pub struct Endpoint {
 impl Endpoint {
     /// `None` unless `stored` is the canonical form of a callback.
     pub fn of(stored: &[u8]) -> Option<Self> {
-        if !is_callback(stored) {
-            return None;
-        }
-        let config = SpecReader::new(stored).executor_config().get();
-        let url = Url::parse(config.get(URL)?).ok()?;
+        let text = url_of(stored)?;
+        let url = Url::parse(&text).ok()?;
         let path = url.path.split(['?', '#']).next()?.to_owned();
         Some(Self { receiver: url.receiver(), path })
     }

@@ -1,8 +1,10 @@
 //! Tests the metrics of real agents with Prometheus' own tool, and the examples of alerts and of a
 //! board that go with them.
 
+use crate::callbacks::callback;
 use crate::common::{Agent, Client, DEADLINE, wait_until};
 use bellwether_needs::{Need, has};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -13,11 +15,11 @@ const RULES: &str = include_str!("../../packaging/examples/prometheus-rules.yml"
 const BOARD: &str = include_str!("../../packaging/examples/grafana-board.json");
 
 /// All labels that a metric may have. None of them has a run, a node or a command as its value.
-const LABELS: [&str; 13] = [
-    "cause", "code", "job_name", "kind", "le", "outcome", "reason", "result", "state", "status",
-    "tzdata", "version", "voter",
+const LABELS: [&str; 15] = [
+    "cause", "code", "job_name", "kind", "le", "outcome", "reason", "receiver", "result", "stage",
+    "state", "status", "tzdata", "version", "voter",
 ];
-/// Most series that do not belong to single jobs.
+/// Most series that do not belong to single jobs or receivers.
 const FIXED_MAX: usize = 100;
 
 /// Runs `promtool` with these words and this input. Returns what it says.
@@ -65,6 +67,10 @@ fn prometheus_accepts_the_metrics_and_nothing_else_is_a_label() {
         let job = json!({"name": name, "schedule": "@manually", "command": command, "shell": true});
         agent.post("/v1/jobs?runoncreate", job).expect(201);
     }
+    let tomorrow = Timestamp::now() + SignedDuration::from_hours(24);
+    let mut call = callback("http://127.0.0.1:1/", tomorrow);
+    call["disabled"] = true.into();
+    agent.post("/v1/jobs", call).expect(201);
     let tcp = agent.tcp();
     let text = wait_until(DEADLINE, "both runs have ended", || {
         let text = metrics(&tcp, "/metrics");
@@ -81,13 +87,15 @@ fn prometheus_accepts_the_metrics_and_nothing_else_is_a_label() {
             assert!(LABELS.contains(&label), "{line}");
         }
     }
-    let fixed = samples.iter().filter(|line| !line.contains("job_name=")).count();
+    let is_fixed = |line: &&&str| !line.contains("job_name=") && !line.contains("receiver=");
+    let fixed = samples.iter().filter(is_fixed).count();
     assert!(fixed < FIXED_MAX, "{fixed} series");
     for of_job in [
         r#"dkron_job_executions_failed_total{job_name="bad.é-1"} 1"#,
         r#"bellwether_job_failures_in_a_row{job_name="bad.é-1"} 1"#,
         r#"bellwether_job_failures_in_a_row{job_name="good"} 0"#,
         r#"bellwether_job_incidents{job_name="bad.é-1",kind="failed"} 1"#,
+        r#"bellwether_receiver_callbacks{receiver="http://127.0.0.1:1",stage="waiting"} 1"#,
     ] {
         assert!(samples.contains(&of_job), "{of_job} is missing in {text}");
     }

@@ -3,7 +3,7 @@
 import { differences } from "../base/changes.js";
 import { $, form, h, update } from "../base/dom.js";
 import { mark } from "../base/states.js";
-import { count, sentence, withLocalTime } from "../base/text.js";
+import { count, listed, sentence, withLocalTime } from "../base/text.js";
 import { notice } from "../shell/notice.js";
 import { refreshAfterChange } from "../shell/page.js";
 import { commit, preview } from "./requests.js";
@@ -62,7 +62,7 @@ async function begin(action, isByShortcut) {
     if (!isPlain || !await dialog.send()) dialog.show();
   } catch (failure) {
     if (failure.status === undefined) throw failure;
-    notice(mark("failed", sentence(failure.message)), action.command({}));
+    notice(mark("failed", sentence(failure.message)), action.command({}), { stays: true });
   } finally {
     pending.delete(action.title);
     $("progress").hidden = true;
@@ -109,6 +109,8 @@ class Confirmation {
   show() {
     document.body.append(this.dialog);
     this.dialog.showModal();
+    // What is typed must replace a preset, and not extend it.
+    if (document.activeElement.matches("input:not([type])")) document.activeElement.select();
   }
 
   press(event) {
@@ -133,7 +135,7 @@ class Confirmation {
   showEffect(previews) {
     this.previews = previews;
     const isRefused = previews.every(({ failure }) => failure);
-    update(this.effect, previews.map((one) => remarksOn(one, previews)));
+    update(this.effect, effectOf(previews));
     this.confirm.textContent = this.action.verb + (this.isForced() ? " anyway" : "");
     // Other values may be accepted.
     this.confirm.disabled = isRefused && !this.action.fields;
@@ -195,6 +197,21 @@ class Confirmation {
   }
 }
 
+// Hundreds of callbacks have the same few remarks.
+function effectOf(previews) {
+  const entries = new Map();
+  for (const preview of previews) {
+    const remarks = remarksOn(preview, previews);
+    const { subject } = preview.change;
+    const text = remarks.map((remark) => remark.textContent).join("\n");
+    const key = previews.length > REPORTED_MAX ? text : preview;
+    if (text) entries.set(key, { remarks, names: [...entries.get(key)?.names ?? [], subject] });
+  }
+  const hasNames = previews.some(({ change }) => change.subject !== previews[0].change.subject);
+  return [...entries.values()].map(({ remarks, names }) =>
+    h("div", hasNames && h("b.name", listed([...new Set(names)], REPORTED_MAX)), remarks));
+}
+
 function remarksOn({ change, failure, obstacle, awaited, response, body }, all) {
   const { consequences = [], changes = [] } = body?.effect ?? {};
   const isOneOfMany = all.some((other) => other.change.subject !== change.subject);
@@ -203,7 +220,7 @@ function remarksOn({ change, failure, obstacle, awaited, response, body }, all) 
   const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
     && all.some(startsParent);
   const after = runsTwice ? body.parent_job : awaited && nextSuccessOf(awaited);
-  const remarks = [
+  return [
     after && h("p", mark("warning", `It runs twice: now, and after ${after}.`)),
     failure && h("p", mark("failed", sentence(failure.message))),
     obstacle && h("p", mark("warning", sentence(obstacle))),
@@ -213,7 +230,6 @@ function remarksOn({ change, failure, obstacle, awaited, response, body }, all) 
     ...warningsIn(body),
     change.needsSameJob && changes.length > 0 && differences(changes),
   ].filter(Boolean);
-  return remarks.length > 0 && h("div", isOneOfMany && h("b.name", change.subject), remarks);
 }
 
 const nextSuccessOf = ({ name, hasProblem }) => `the next success or rerun of ${name}, which `

@@ -12,6 +12,8 @@ import { readEach } from "./requests.js";
 
 /** @typedef {import("./dialog.js").Action} Action */
 
+/** Most jobs in one action. Each takes a request for its dry run, and one for its change. */
+export const SELECTED_MAX = 500;
 /** Among so many of the newest runs of a job, the page looks for the one that it has started. */
 const STARTED_AMONG = 50;
 /** How many of the selected jobs a dialog names. */
@@ -119,10 +121,11 @@ function silencesOf({ silence, planned_silences: planned = [] }) {
 /**
  * Ends the open incidents of these jobs, and offers to silence them too.
  * @param {string[]} names
- * @param {{node?: string, isDisabled?: boolean}} [settings] `node` ends only its incidents
+ * @param {{node?: string, isDisabled?: boolean, then?: (name: string) => void}} [settings] `node`
+ *   ends only its incidents
  * @returns {Action}
  */
-export function acknowledgeAction(names, { node, isDisabled } = {}) {
+export function acknowledgeAction(names, { node, isDisabled, then } = {}) {
   const silence = actionOn("silence", names);
   const where = node ? " on all its nodes" : "";
   const silenceField = () =>
@@ -146,7 +149,8 @@ export function acknowledgeAction(names, { node, isDisabled } = {}) {
     changes(values) {
       const silences = values.end?.trim() ? silence.changes(values) : [];
       return [
-        ...names.map((name) => acknowledgement(name, node, values.reason)),
+        ...names.map((name) =>
+          ({ ...acknowledgement(name, node, values.reason), then: () => then?.(name) })),
         ...silences.map((change) => ({ ...change, isEssential: true })),
       ];
     },
@@ -322,21 +326,48 @@ export const disableButton = (job) => !job.source_disabled && may("write", job) 
  * @param {boolean} hasOpenRuns
  * @returns {Element | false}
  */
-export const deleteButton = (job, hasOpenRuns) => mayDefine(job) && button({
-  verb: "Delete",
-  title: `Delete ${job.name}`,
-  text: "Its definition can be restored from the list of deleted jobs.",
-  fields: hasOpenRuns ? () => [checkbox("kill", "Also kill its open runs")] : undefined,
-  isDrastic: true,
-  command: ({ kill }) => `bellwether job delete ${job.name}${kill ? " --kill" : ""}`,
-  changes: ({ kill }) => [{
-    method: "DELETE",
-    path: path("jobs", job.name),
-    parameters: { kill },
-    needsSameJob: true,
-    done: `${job.name} is deleted.`,
-  }],
-}, { class: "danger" });
+export const deleteButton = (job, hasOpenRuns) => mayDefine(job)
+  && button(deletion([job.name], hasOpenRuns), { class: "danger" });
+
+/**
+ * Deletes these jobs, the newest first, and so a child before its parent.
+ * @param {string[]} names
+ * @param {(name: string) => void} [then] is called for each success
+ * @returns {Action}
+ */
+export const deleteAction = (names, then) => ({
+  ...deletion(names, true),
+  async refine() {
+    const jobs = await readEach(names, (name) =>
+      getOptional(`${path("jobs", name)}?fields=created_at,open_runs`));
+    const ages = new Map(names.map((name, at) => [name, moment(jobs[at]?.created_at) ?? 0]));
+    const newestFirst = [...names].sort((one, other) => ages.get(other) - ages.get(one));
+    return deletion(newestFirst, jobs.some((job) => job?.open_runs > 0), then);
+  },
+});
+
+function deletion(names, hasOpenRuns, then) {
+  const areMany = names.length > 1;
+  const its = areMany ? "their" : "its";
+  return {
+    verb: "Delete",
+    title: `Delete ${areMany ? count(names.length, "job") : names[0]}`,
+    text: areMany ? `${listed(names, NAMED_MAX)}. The last 1,000 deleted jobs can be restored.`
+      : "Its definition can be restored from the list of deleted jobs.",
+    fields: hasOpenRuns ? () => [checkbox("kill", `Also kill ${its} open runs`)] : undefined,
+    isDrastic: true,
+    command: ({ kill }) => `bellwether job delete ${names.join(" ")}${kill ? " --kill" : ""}`,
+    changes: ({ kill }) => names.map((name) => ({
+      subject: name,
+      method: "DELETE",
+      path: path("jobs", name),
+      parameters: { kill },
+      needsSameJob: true,
+      done: `${name} is deleted.`,
+      then: () => then?.(name),
+    })),
+  };
+}
 
 /**
  * Stores an earlier version of a job again.

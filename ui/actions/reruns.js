@@ -22,7 +22,7 @@ export const rerunAction = (names, then) => ({
   verb: "Rerun",
   title: `Rerun ${names.length > 1 ? count(names.length, "job") : names[0]}`,
   text: `${listed(names, NAMED_MAX)}. A job repeats the last failure of each open incident, and`
-    + " the due times that it has missed.",
+    + " the due times that it has missed. A retry that waits starts now.",
   command: () => `bellwether rerun ${names.join(" ")}`,
   async changes() {
     const changes = [];

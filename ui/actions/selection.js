@@ -1,18 +1,16 @@
 // The jobs that are selected for an action. They stay so across searches, filters and pages.
 
 import { h } from "../base/dom.js";
+import { selectorWords } from "../base/filter.js";
 import { jobsOfRow } from "../base/groups.js";
 import { may } from "../base/roles.js";
 import { mark } from "../base/states.js";
-import { count } from "../base/text.js";
+import { count, quote } from "../base/text.js";
 import { notice } from "../shell/notice.js";
 import { draw } from "../shell/page.js";
 import { button } from "./dialog.js";
-import { JOB_ACTIONS, actionOn } from "./jobs.js";
+import { JOB_ACTIONS, SELECTED_MAX, acknowledgeAction, actionOn, deleteAction } from "./jobs.js";
 import { rerunAction } from "./reruns.js";
-
-/** Each job takes a request for its dry run, and one for its change. */
-const SELECTED_MAX = 500;
 
 const selected = new Set();
 
@@ -48,12 +46,18 @@ export function selectionBar(rows, readList) {
     jobs.length > 0 && h("label.option", box(jobs), isOnePage ? "Select all" : "Select this page"),
     !isOnePage && h("button.plain", { key: "list", onclick: selectList },
       `Select all ${jobs.length > rows.length ? "pages" : count(rows.total, "job")}`),
+    !names.length && isOnePage && jobs.length > rows.length
+      && h("span.off", `${count(jobs.length, "job")} in ${count(rows.length, "row")}`),
     names.length > 0 && [
       h("b", `${count(names.length, "job")} selected${hidden ? `, ${hidden} not shown` : ""}`),
       Object.entries(JOB_ACTIONS).map(([kind, { right }]) => may(right) && [
         button(actionOn(kind, names, unselect)),
         kind === "run" && button(rerunAction(names, unselect)),
       ]),
+      may("write") && [
+        button(acknowledgeAction(names, { then: unselect })),
+        button(deleteAction(names, unselect), { class: "danger" }),
+      ],
       h("button.plain", { key: "clear", onclick: clear }, "Clear"),
     ]);
 }
@@ -76,4 +80,7 @@ function choose(jobs, isSelected) {
   draw();
 }
 
-const refuse = (message) => notice(mark("failed", message), "bellwether help silence");
+function refuse(message) {
+  const words = selectorWords().map(quote).join(" ");
+  notice(mark("failed", message), words ? `bellwether rerun ${words}` : "bellwether help silence");
+}

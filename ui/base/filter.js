@@ -1,10 +1,14 @@
-// The filter that Now, Jobs, Runs and the upcoming runs share, such as "backup team=shop".
+// The filter that Now, Jobs, Runs and the upcoming runs share, such as "backup team=shop" or
+// "kind:callback status:410".
 
 import { parameters } from "./address.js";
 import { query } from "./api.js";
 
 const FILTERED_VIEW = /^(#\/?(jobs|runs|upcoming)?(\?|$)|$)/;
 const SELECTOR = /(tags\.)?("[^"]+"|[^\s=]+)=("[^"]+"|\S+)/g;
+const CALLBACK_FILTER = /(?<!\S)(kind|receiver|stage|status):(\S+)/g;
+/** The parameter of the API for each of those words. The API's `status` means something else. */
+const PARAMETERS = { kind: "kind", receiver: "receiver", stage: "stage", status: "http_status" };
 
 // The selectors of the last view that had a filter.
 let carried = "";
@@ -28,8 +32,8 @@ export function filterText() {
 }
 
 /**
- * The part of the filter that goes along to another view. A search for a name does not: it would
- * hide most problems from whoever has only looked for a job.
+ * The part of the filter that goes along to another view. A search for a name or for callbacks
+ * does not: it would hide most problems from whoever has only looked for these.
  * @returns {string}
  */
 export function carriedText() {
@@ -44,7 +48,12 @@ export function carriedText() {
  */
 export function selectors(text = filterText()) {
   const labels = {};
-  const rest = text.replace(SELECTOR, (_, isTag, key, value) => {
+  const withoutCallbacks = text.replace(CALLBACK_FILTER, (_, word, value) => {
+    const name = PARAMETERS[word];
+    labels[name] = labels[name] ? `${labels[name]},${value}` : value;
+    return "";
+  });
+  const rest = withoutCallbacks.replace(SELECTOR, (_, isTag, key, value) => {
     const name = `${isTag ? "tags" : "metadata"}[${unquoted(key)}]`;
     // With only the last value of a key, the problems of the others would seem to be none.
     labels[name] = [...labels[name] ?? [], unquoted(value)];
@@ -58,8 +67,31 @@ export function selectors(text = filterText()) {
  * @param {string} [text]
  * @returns {string[]}
  */
-export const selectorWords = (text = filterText()) => [...text.matchAll(SELECTOR)]
-  .map(([, prefix = "", key, value]) => `${prefix}${unquoted(key)}=${unquoted(value)}`);
+export const selectorWords = (text = filterText()) => [
+  ...[...text.replace(CALLBACK_FILTER, "").matchAll(SELECTOR)]
+    .map(([, prefix = "", key, value]) => `${prefix}${unquoted(key)}=${unquoted(value)}`),
+  ...Object.entries(selectors(text)).filter(([name]) => Object.values(PARAMETERS).includes(name))
+    .flatMap(([name, value]) => [`--${name.replace("_", "-")}`, value]),
+];
+
+/**
+ * Whether a filter selects by kind, receiver, stage or status.
+ * @param {string} [text]
+ * @returns {boolean}
+ */
+export const hasCallbackFilter = (text = filterText()) => text.search(CALLBACK_FILTER) >= 0;
+
+/**
+ * The filter for some of the callbacks that the present view has.
+ * @param {{receiver?: string, stage?: string, http_status?: string | number}} set
+ * @returns {string}
+ */
+export const callbackFilter = ({ receiver, stage, http_status: status }) => [
+  filterText().replace(CALLBACK_FILTER, "").trim(),
+  receiver ? `receiver:${receiver}` : "kind:callback",
+  stage && `stage:${stage}`,
+  status && `status:${status}`,
+].filter(Boolean).join(" ");
 
 /**
  * The address of a view with the same filter.

@@ -21,7 +21,7 @@ const FAMILIES = [
     shape: `${DIAMOND}M8 5v3.3m0 2.4v.1`,
     states: [
       "missed", "blocked", "unknown", "late", "warning", "disk_low", "undelivered", "misconfigured",
-      "retrying",
+      "retrying", "stopped",
     ],
   },
   {

@@ -86,7 +86,9 @@ function problemsOf(agent, health, hasList) {
   const unexplained = reasons.filter((reason) =>
     reason !== "no_leader" && !problems.some(({ code }) => code === reason));
   const others = conditions(agent, health?.members ?? []);
+  const hasDead = health?.members?.some((node) => causeOf(node) === "no_response");
   const own = problems.filter(({ code }) => !(others.length && ABOUT_NODES.includes(code))
+    && !(hasDead && code === "no_leader")
     && !(hasList && STANDING.includes(code)));
   return [
     ...unexplained.map((reason) => ["failed", `${agent.name} is not ready: ${words(reason)}.`]),

@@ -26,7 +26,7 @@ export async function readStatus(name) {
   const own = `${path("jobs", name)}?fields=${STATE_KEYS}`;
   // Older leaders refuse the keys that they do not know.
   const present = await getOptional([
-    `${own},${NEWER_KEYS},stage_text`, `${own},${NEWER_KEYS}`, `${own},standing_problems`, own,
+    `${own},${NEWER_KEYS},stage_text,stop`, `${own},${NEWER_KEYS}`, `${own},standing_problems`, own,
   ], getFirst);
   const states = present?.states ?? [];
   const failedId = states.find(({ state }) => state === "failing")?.execution_id;
@@ -45,18 +45,19 @@ export async function readStatus(name) {
  */
 export function statusBanners(job, shownRun) {
   if (!job.states) return statesUnknown();
-  const { last_outcome: last, drain } = job;
+  const { last_outcome: last } = job;
+  const stop = stopOf(job);
   // A silence has a banner of its own, with its author.
   const states = shownStates(job).filter(({ state }) => state !== "silenced");
-  const next = job.next_run && (!drain || drain.partial)
+  const next = job.next_run && (!stop || stop.partial)
     && ` The next run is ${away(job.next_run)} (${short(job.next_run, zoneOf(job))}).`;
   const banners = states.map((one, at) => stateBanner(job, one, at === 0 && next, shownRun));
-  if (drain) banners.push(drainBanner(job));
+  if (stop) banners.push(stopBanner(stop));
   if (isUndone(job) || (job.stage === "succeeded" && !states.some(isProblem))) {
     banners.unshift(stageBanner(job));
   } else if (!states.length) {
     const text = last ? `Last outcome: ${outcomeOf(last)}` : !job.status && "It has not run yet";
-    const state = (!drain && last?.outcome) || "idle";
+    const state = (!stop && last?.outcome) || "idle";
     banners.push(banner(state, h("b", sentence(text || "idle")), next));
   }
   return [
@@ -84,7 +85,7 @@ export const stageBanner = ({ stage, stage_text: text }) => (stage === "succeede
 export function listedStates(job) {
   const states = shownStates(job);
   if (isUndone(job)) states.unshift({ state: job.stage, reason: job.stage_text });
-  if (job.drain) states.push(drainState(job.drain));
+  if (stopOf(job)) states.push(stopState(stopOf(job)));
   for (const { message, since } of job.standing_problems ?? []) {
     states.push({ state: "misconfigured", reason: message, since });
   }
@@ -95,13 +96,21 @@ export function listedStates(job) {
 }
 
 /**
- * The state in a list of a job or a group whose next run a drain stops.
- * @param {object} drain
+ * The drain or the broken node that stops the next run. A leader of version 0.6 tells only a drain.
+ * @param {{stop?: object, drain?: object}} job or group
+ * @returns {object | undefined}
+ */
+export const stopOf = ({ stop, drain }) => stop ?? drain;
+
+/**
+ * The state in a list of a job or a group that has such a stop.
+ * @param {object} stop
  * @returns {{state: string, text: string, reason: string}}
  */
-export const drainState = (drain) => ({
-  state: "drained", text: drain.partial ? "drained in part" : "drained", reason: stopText(drain),
-});
+export function stopState(stop) {
+  const state = stop.state === "drained" ? "drained" : "stopped";
+  return { state, text: stop.partial ? `${state} in part` : state, reason: stopText(stop) };
+}
 
 /** The state of a job that has neither a problem nor a run. */
 export const NOT_RUN = { state: "idle", text: "not run yet" };
@@ -154,9 +163,9 @@ function buttonsOf(job, one, isWorst, shownRun) {
   ];
 }
 
-const drainBanner = ({ drain }) => banner("warning",
-  h("b", `Its next run is ${drain.partial ? "on fewer nodes" : "stopped"}:`),
-  ` ${stopText(drain)}. `, sentence(drain.effect), " ",
+const stopBanner = (stop) => banner("warning",
+  h("b", `Its next run is ${stop.partial ? "on fewer nodes" : "stopped"}:`),
+  ` ${stopText(stop)}. `, sentence(stop.effect), " ",
   h("a", { href: "#/nodes" }, "Show the nodes"));
 
 const silenceBanner = (head, { until, author, note }) => banner("silenced",

@@ -4,6 +4,7 @@ import { getFirst, query } from "../base/api.js";
 import { card, h, joined, srOnly, table } from "../base/dom.js";
 import { selectors, withFilter } from "../base/filter.js";
 import { itemLink } from "../base/groups.js";
+import { otherJobs, readReceivers, receiverLink } from "../base/receivers.js";
 import { mark } from "../base/states.js";
 import {
   away, count, full, listed, moment, short, span, stopText, stopsAt, time,
@@ -21,9 +22,9 @@ const DEPTH_MAX = 4;
 
 /**
  * @typedef {object} Plan
- * @property {object[]} dueTimes each a job with one of its times as `at`, in order
+ * @property {object[]} dueTimes each a job or a receiver with one of its times as `at`, in order
  * @property {object[]} frequent the jobs whose due times are only counted
- * @property {number} total the number of jobs that are due
+ * @property {number} total the number of jobs and receivers that are due
  * @property {string | false} cutAt the time after which due times are missing
  */
 
@@ -33,7 +34,8 @@ const DEPTH_MAX = 4;
  * @returns {Promise<Plan>}
  */
 export async function readPlan(jobsMax, filter) {
-  const address = `/upcoming${query({ _end: jobsMax, ...filter })}`;
+  const receivers = await readReceivers({ from: "now", until: "24h" });
+  const address = `/upcoming${query({ _end: jobsMax, ...filter, ...otherJobs(receivers) })}`;
   const withLater = `${address}&fields=job_name,next,count,offsets,later`;
   const jobs = await getFirst([
     `${withLater},jobs,last,frequent,plan&grouped&plan`,
@@ -41,13 +43,14 @@ export async function readPlan(jobsMax, filter) {
   ]);
   const cutAt = jobs.total > jobsMax && jobs.at(-1).next;
   const isFrequent = (job) => job.count > 1 && !job.later;
-  const dueTimes = jobs.filter((job) => !isFrequent(job))
+  const called = receivers.filter(({ upcoming }) => upcoming > 0);
+  const dueTimes = [...jobs.filter((job) => !isFrequent(job)), ...called]
     .flatMap((job) => [job.next, ...job.later ?? []].map((at) => ({ ...job, at: moment(at) })))
     .filter(({ at }) => !cutAt || at <= moment(cutAt))
     .sort((one, other) => one.at - other.at);
   const frequent = jobs.filter(isFrequent)
     .sort((one, other) => one.job_name.localeCompare(other.job_name));
-  return { dueTimes, frequent, total: jobs.total, cutAt };
+  return { dueTimes, frequent, total: jobs.total + called.length, cutAt };
 }
 
 /**
@@ -79,9 +82,17 @@ export function dueTable(dueTimes, total) {
   if (!dueTimes.length) {
     return h("p.empty", total ? "The next jobs are all frequent ones." : "Nothing will run.");
   }
-  return planTable("Time", dueTimes.flatMap(({ at, ...job }) => rowsOf(job, at,
-    h("time", { title: full(at) }, h("b", short(at)), " ", h("small", away(at))))));
+  return planTable("Time", dueTimes.flatMap(({ at, ...item }) => {
+    const when = h("time", { title: full(at) }, h("b", short(at)), " ", h("small", away(at)));
+    return item.job_name ? rowsOf(item, at, when) : [receiverRow(item, when)];
+  }));
 }
+
+const receiverRow = ({ receiver, upcoming }, when) => [
+  `receiver ${receiver}`, when,
+  [receiverLink(receiver), " ", h("small", `${count(upcoming, "callback")} from then on`)],
+  false, false,
+];
 
 /**
  * @param {object[]} jobs the frequent ones of a `Plan`

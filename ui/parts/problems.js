@@ -7,8 +7,6 @@ import { banner, isOpen, mark } from "../base/states.js";
 import { plainLines } from "../base/terminal.js";
 import { count, sentence, short, withCommands, withLocalTime, withValues } from "../base/text.js";
 
-/** For how many failures in a list the last line of the output is read. */
-export const OUTPUTS_MAX = 20;
 /** How many lines from the end of an output explain a failure, and how much is read for them. */
 const LAST_LINES = 5;
 const LAST_LINES_BYTES = 2_000;

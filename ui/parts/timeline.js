@@ -5,6 +5,7 @@ import { get, now, query } from "../base/api.js";
 import { card, h, percent } from "../base/dom.js";
 import { selectors, withFilter } from "../base/filter.js";
 import { itemLink } from "../base/groups.js";
+import { otherJobs, readReceivers, receiverLink, receiverName } from "../base/receivers.js";
 import { OUTCOME_LEGEND, banner, colourOf, legend } from "../base/states.js";
 import {
   DAY, HOUR, MINUTE, count, moment, ownZone, runPath, short, span, words,
@@ -12,10 +13,10 @@ import {
 import { background, draw } from "../shell/page.js";
 import { splitName } from "./rows.js";
 
-// Most of each period is in the past, so that a day has all of last night even in the afternoon.
+// The usual period has all of last night even in the afternoon, and the coming night from noon on.
 const PERIODS = [
   { label: "2 hours", backMs: 90 * MINUTE, aheadMs: 30 * MINUTE, tickMs: 15 * MINUTE, step: 1 },
-  { label: "24 hours", backMs: 18 * HOUR, aheadMs: 6 * HOUR, tickMs: 3 * HOUR, step: 15 },
+  { label: "36 hours", backMs: 18 * HOUR, aheadMs: 18 * HOUR, tickMs: 3 * HOUR, step: 15 },
   { label: "7 days", backMs: 6 * DAY, aheadMs: DAY, tickMs: DAY, step: 120 },
 ];
 const LEGEND = [
@@ -38,6 +39,11 @@ const BAR_HEIGHTS = { broken: 18, absent: 14, due: 8, off: 5 };
 // Failures are drawn last, so that nothing covers them.
 const DRAWING_ORDER = ["due", "superseded", "fine", "live", "off", "absent", "broken"];
 const BAR_HEIGHT = 10;
+/** The state of the bar for callbacks in each stage, worst first. */
+const STAGE_STATES = {
+  failed: "failed", missed: "missed", retrying: "retrying", running: "running", waiting: "due",
+  cancelled: "killed", succeeded: "succeeded",
+};
 
 /**
  * The timeline of all jobs, or of the job `name`.
@@ -88,18 +94,21 @@ async function read(job, period, laneCount) {
   const base = Math.floor(readAt / stepMs) * stepMs;
   const [start, end] = [base - period.backMs, base + period.aheadMs];
   const range = { from: isoTime(start), until: isoTime(end) };
-  const filter = job ? {} : selectors();
+  const step = `${period.step}m`;
+  const receivers = job ? [] : await readReceivers({ ...range, step });
+  const filter = job ? {} : { ...selectors(), ...otherJobs(receivers) };
   const selection = { ...filter, job, grouped: !job, _end: laneCount };
   const { lanes, jobs, omitted_jobs: omitted, rest_empty: isRestEmpty } =
     await get(`/timeline/lanes${query({ ...range, ...selection })}`);
-  const steps = { step: `${period.step}m`, frequent: "false" };
   const totals = omitted > 0 && !job
-    && await get(`/timeline${query({ ...range, ...filter, ...steps })}`);
+    && await get(`/timeline${query({ ...range, ...filter, step, frequent: "false" })}`);
   // The page of a job also says that its runs are no longer kept.
   const isShown = (lane) =>
     lane.problem || lane.runs.length > 0 || lane.due.length > 0 || (job && lane.complete_since);
   const hasMore = omitted > 0 && !isRestEmpty;
-  return { lanes: lanes.filter(isShown), jobs, hasMore, totals, period, start, end, readAt };
+  return {
+    lanes: lanes.filter(isShown), receivers, jobs, hasMore, totals, period, start, end, readAt,
+  };
 }
 
 function extentOf({ lanes, jobs, hasMore }) {
@@ -112,18 +121,41 @@ function extentOf({ lanes, jobs, hasMore }) {
 
 const isoTime = (ms) => new Date(ms).toISOString().replace(/\.\d+/, "");
 
-function chart({ lanes, totals, period, start, end, readAt }, name) {
-  if (!lanes.length) return h("p.empty", "No runs or due times to show in this period.");
+function chart({ lanes, receivers, totals, period, start, end, readAt }, name) {
+  const called = receivers.filter(({ steps }) => steps);
+  if (!lanes.length && !called.length) {
+    return h("p.empty", "No runs or due times to show in this period.");
+  }
   const place = (at) => Math.min(1, Math.max(0, (moment(at) - start) / (end - start)));
   const scale = { place, readAt, period, ticks: ticksOf(start, end, period.tickMs) };
   return h(`div.timeline${name ? ".single" : ""}`,
     row("axis", !name && h("span"), axis(scale)),
-    totals && totalsRow(totals, scale),
+    totals && totalsRow(totals, scale, receivers.length > 0),
     h("div.steady", lanes.map((lane) => row(lane.job_name,
       !name && h("span.lane-name", splitName(itemLink(lane)),
         lane.jobs && h("small", ` ${count(lane.jobs, "host")}`),
         lane.disabled && h("small", "disabled")),
-      track(lane, scale)))));
+      track(lane, scale))),
+    called.map((item) => row(`receiver ${item.receiver}`,
+      h("span.lane-name", splitName(receiverLink(item.receiver)), h("small", "callbacks")),
+      receiverTrack(item, scale)))));
+}
+
+// A bar has the callbacks that are due in one step, in the colour of the worst.
+function receiverTrack({ receiver, steps }, scale) {
+  const stagesIn = (stages) => Object.keys(STAGE_STATES).filter((stage) => stages[stage] > 0);
+  const inWords = ({ at, stages }) => `${short(at)}: ${stagesIn(stages)
+    .map((stage) => `${stages[stage].toLocaleString("en")} ${stage}`).join(", ")}`;
+  const open = () => { location.hash = receiverLink(receiver).hash; };
+  const bars = steps.map((step) => {
+    const end = moment(step.at) + scale.period.step * MINUTE;
+    const one = { state: STAGE_STATES[stagesIn(step.stages)[0]], start: step.at, end };
+    return h(`rect.bar.${kindOf(one)}`, { ...boxOf(one, scale), onclick: open },
+      h("title", inWords(step)));
+  });
+  const label = [`Callbacks to ${receiverName(receiver)}`, ...steps.slice(0, 3).map(inWords)]
+    .join("; ");
+  return h("svg", { height: LANE_HEIGHT, role: "img", "aria-label": label }, grid(scale), bars);
 }
 
 const row = (key, label, picture) => h("div.lane", { key }, label, picture);
@@ -193,18 +225,21 @@ function kindOf({ state, superseded }) {
 
 const heightOf = (bar) => BAR_HEIGHTS[kindOf(bar)] ?? BAR_HEIGHT;
 
-function bar(one, lane, { place }) {
+function boxOf(one, { place }) {
   const [left, height] = [place(one.start), heightOf(one)];
-  const box = {
+  return {
     x: percent(left),
     y: (LANE_HEIGHT - height) / 2,
     // A rectangle without a width is not drawn. Its outline makes this one visible.
     width: percent(Math.max(0.0002, place(one.end) - left)),
     height,
   };
+}
+
+function bar(one, lane, scale) {
   const open = () => { location.hash = addressOf(one, lane); };
-  return h(`rect.bar.${kindOf(one)}`, { ...box, onclick: one.state !== "due" && open },
-    h("title", titleOf(one)));
+  const attributes = { ...boxOf(one, scale), onclick: one.state !== "due" && open };
+  return h(`rect.bar.${kindOf(one)}`, attributes, h("title", titleOf(one)));
 }
 
 function addressOf({ id, count, start, end }, { job_name: job, jobs }) {
@@ -242,7 +277,7 @@ function columnOf({ at, failed = 0, timed_out: timedOut = 0, lost = 0, ...others
 }
 
 // The jobs without a lane are in these columns. Frequent jobs would hide the others.
-function totalsRow({ steps, frequent_jobs: frequent }, scale) {
+function totalsRow({ steps, frequent_jobs: frequent }, scale, hasCallbacks) {
   const stepMs = scale.period.step * MINUTE;
   const columns = steps.map(columnOf).filter(({ sum }) => sum > 0);
   const largest = Math.max(0, ...columns.map(({ sum }) => sum));
@@ -264,7 +299,8 @@ function totalsRow({ steps, frequent_jobs: frequent }, scale) {
         return h(`rect.${kindOf({ state })}`, { x, y, width, height });
       }));
   };
-  const without = frequent ? `without ${count(frequent, "frequent job")}` : "";
+  const leftOut = [frequent && count(frequent, "frequent job"), hasCallbacks && "callbacks"];
+  const without = leftOut.some(Boolean) && `without ${leftOut.filter(Boolean).join(" and ")}`;
   const peak = `The highest column has ${count(largest, "run")} in ${span(stepMs)}.`;
   return row("totals", h("span.lane-total", h("b", "Runs of all jobs"), h("small", without)),
     h("svg", { height: TOTALS_HEIGHT, role: "img", "aria-label": `Runs of all jobs. ${peak}` },

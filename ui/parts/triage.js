@@ -1,6 +1,7 @@
 // The tables of problems on the page "Now". They show `triage` from the summary, in which the agent
 // has already decided the rows, their order, and which row is a consequence of which.
 
+import { callbackButton } from "../actions/callbacks.js";
 import { button } from "../actions/dialog.js";
 import {
   acknowledgeAction, actionOn, killButton, rerunButton, runButton,
@@ -10,12 +11,13 @@ import { path, query } from "../base/api.js";
 import { differences } from "../base/changes.js";
 import { facts, h, srOnly } from "../base/dom.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
+import { callsAddress, receiverLink } from "../base/receivers.js";
 import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
 import { mark } from "../base/states.js";
 import {
-  brief, count, jobLink, nodeLink, runPath, time, withCommands, withLinks,
+  brief, count, jobLink, nodeLink, runPath, time, withCommands, withLinks, withLocalTime,
 } from "../base/text.js";
-import { OUTPUTS_MAX, nodeRemedies, remedyLines, runAddress, stateLine } from "./problems.js";
+import { nodeRemedies, remedyLines, runAddress, stateLine } from "./problems.js";
 import { clipped, expandableTable, lookups, splitName } from "./rows.js";
 import { briefCause } from "./run-table.js";
 
@@ -42,15 +44,16 @@ export function triageList() {
     return {
       key: keyOf(row),
       name: row.name,
-      cells: cellsOf(row, job, run, TIMES[when](row)),
-      details: () => detailsOf(row, job, run, read.of(versionsAddress(row))),
+      cells: (row.callbacks ? callbackCells : cellsOf)(row, TIMES[when](row), job, run),
+      details: () => (row.callbacks ? callbackDetails(row, run)
+        : detailsOf(row, job, run, read.of(versionsAddress(row)))),
     };
   };
   return {
-    poll({ open, silenced, ended }) {
-      const all = [...open, ...silenced, ...ended];
+    poll({ open, retrying = [], silenced, ended }) {
+      const all = [...open, ...retrying, ...silenced, ...ended];
       const detailed = all.filter((row) => opened.has(keyOf(row)));
-      const quoted = all.filter((row) => hasOutput(row) && !row.author).slice(0, OUTPUTS_MAX);
+      const quoted = all.filter((row) => !row.author && !row.callbacks);
       // The buttons of a row depend on the role. If the user has several, their scopes decide which
       // one applies, so each job is fetched.
       const jobs = hasSeveralRoles() ? all : detailed;
@@ -75,7 +78,7 @@ const jobAddress = (row) =>
 const jobsOf = (row) =>
   (row.kind === "group" ? namesIn(row, row.nodes) : row.job_names ?? [row.job_name]);
 
-function cellsOf(row, job, run, moment) {
+function cellsOf(row, moment, job, run) {
   // The other nodes may have other causes. A group has a row for each.
   const isOneOfMany = row.kind === "job" && row.state === "failing" && row.nodes?.length > 1;
   const where = isOneOfMany && `${row.states[0].node_name}: `;
@@ -91,8 +94,34 @@ function cellsOf(row, job, run, moment) {
     hostsOf(row),
     brief(moment),
     row.count && `${row.count.toLocaleString("en")}${row.more ? "+" : ""}`,
-    row.states && actionsOf(row, job),
+    (row.states || row.can_rerun) && actionsOf(row, job),
   ];
+}
+
+function callbackCells(row, moment) {
+  const { callbacks: set, name } = row;
+  const cause = h("a.cause", { href: callsAddress(set) }, withLocalTime(row.cause));
+  return [
+    mark(row.state),
+    clipped(splitName(set.receiver ? receiverLink(set.receiver) : h("span.name", name))),
+    clipped(cause, row.author && [": ", remarkOf(row)]),
+    false,
+    brief(moment),
+    false,
+    h("div.actions", { role: "group", "aria-label": `Actions for ${row.cause} of ${name}` },
+      h("span", row.can_rerun && callbackButton("Rerun", set)),
+      h("span", row.can_acknowledge && callbackButton("Acknowledge", set)),
+      h("span", set.can_delete && callbackButton("Delete", set))),
+  ];
+}
+
+function callbackDetails({ callbacks: set, job_names: names = [], job_name: first, states }, run) {
+  const all = h("a", { href: callsAddress(set) }, `Show ${count(set.count, "callback")}`);
+  return facts([
+    ["Receiver", set.receiver],
+    ["Callbacks", [names.length > 0 && jobLinks(names), h("p", all)]],
+    ["Example", states?.map((state) => stateLine(state, run, first))],
+  ]);
 }
 
 function nameOf({ kind, name, job_name: job, nodes }) {
@@ -128,7 +157,8 @@ function actionsOf(row, job) {
   return h("div.actions", { role: "group", "aria-label": `Actions for ${row.name}` },
     h("span", row.can_rerun && may("run", job) && rerun()),
     h("span", row.can_acknowledge && may("write", job) && button(acknowledgeAction(names))),
-    h("span", may("write", job) && button(actionOn(row.until ? "unsilence" : "silence", names))));
+    h("span", row.states && may("write", job)
+      && button(actionOn(row.until ? "unsilence" : "silence", names))));
 }
 
 function detailsOf(row, job, run, versions) {

@@ -4,6 +4,10 @@ import { $, h } from "../base/dom.js";
 
 /** How long a message stays on the page. */
 const NOTICE_MS = 12_000;
+/** An action may open the view of its result so soon after its message. */
+const RESULT_MS = 2_000;
+
+let shownAt = 0;
 
 /**
  * Shows a message with the equivalent command, in place of the one before.
@@ -16,5 +20,11 @@ export function notice(text, command, { stays } = {}) {
   const message = h("div.notice", h("div", { tabindex: 0 }, h("div", text), h("code", command)),
     h("button.plain", { "aria-label": "Close", onclick: close }, "×"));
   $("notices").replaceChildren(message);
+  shownAt = Date.now();
   if (!stays) setTimeout(close, NOTICE_MS);
 }
+
+// A message belongs to the view in which it was shown.
+addEventListener("hashchange", () => {
+  if (Date.now() - shownAt > RESULT_MS) $("notices").replaceChildren();
+});

@@ -209,8 +209,14 @@ function showFailure(failure) {
 const leaderless = () => banner("lost", h("b", `${NO_LEADER}.`), ` ${WITHOUT_LEADER} `,
   h("a", { href: "#/nodes" }, "Show the nodes"));
 
-const complaint = ({ message, isSignedOff }) => banner("lost", h("b", message),
-  shown.view === view && ` Last updated: ${short(shown.at)}.`, " ",
+function otherServers({ name, servers = "" } = {}) {
+  const others = servers.split(/, ?/).filter((server) => server && server !== name);
+  return others.length > 0 && ` Try the dashboard of ${others.join(" or ")}.`;
+}
+
+const complaint = ({ message, status, isSignedOff }) => banner("lost", h("b", message),
+  shown.view === view && ` Last updated: ${short(shown.at)}.`,
+  status === 0 && otherServers(shown.agent), " ",
   isSignedOff ? h("button", { onclick: () => location.reload() }, "Sign on again")
     : h("button", { onclick: () => refresh() }, "Retry"));
 

@@ -14,7 +14,7 @@ import {
 import { deletionBanner, readDeletion, withoutEntry } from "../parts/deletion.js";
 import { commandOf, jobFacts } from "../parts/job-facts.js";
 import {
-  acknowledgeButton, offersRerun, readStatus, stageBanner, statusBanners,
+  acknowledgeButton, offersRerun, readStatus, stageBanner, statusBanners, stopOf,
 } from "../parts/job-status.js";
 import { historyPlot, readHistory } from "../parts/plot.js";
 import { standingProblems, undelivered } from "../parts/problems.js";
@@ -187,8 +187,10 @@ function incidentItem(job, incident) {
 function nextRuns(job, dueTimes) {
   const later = dueTimes.filter((at) => Date.parse(at) > Date.parse(job.next_run));
   const times = [job.next_run, ...later].slice(0, DUE_TIMES_SHOWN);
-  const stop = (at) => job.drain && stopsAt(job.drain, at)
-    && mark("warning", job.drain.partial ? "on fewer nodes" : "stopped by a drain");
+  const cause = stopOf(job);
+  const stopped = cause?.state === "drained" ? "stopped by a drain" : "stopped by its node";
+  const stop = (at) => cause && stopsAt(cause, at)
+    && mark("warning", cause.partial ? "on fewer nodes" : stopped);
   return card("Next runs", h("span.off", zoneOf(job)), job.next_run
     ? h("ol.due-times", times.map((at) => h("li", time(at, job), stop(at))))
     : h("p.empty", job.parent_job ? "It runs after its parent." : "No run is scheduled."));

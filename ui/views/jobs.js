@@ -5,18 +5,18 @@ import { selectBox, selectionBar } from "../actions/selection.js";
 import { parameter, remember } from "../base/address.js";
 import { get, getFirst, getOptional, query } from "../base/api.js";
 import { choices, facts, h, srOnly, table } from "../base/dom.js";
-import { carriedText, selectorWords, selectors } from "../base/filter.js";
+import { carriedText, hasCallbackFilter, selectorWords, selectors } from "../base/filter.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
 import { icon, isProblem, isUndone, mark, outcomeOf, strip } from "../base/states.js";
 import {
-  brief, cityOf, count, jobLink, options, ownZone, quote, span, stopText, time, zoneOf,
+  brief, cityOf, count, jobLink, options, ownZone, quote, short, span, stopText, time, zoneOf,
 } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
-import { NOT_RUN, drainState, listedStates } from "../parts/job-status.js";
+import { NOT_RUN, listedStates, stopOf, stopState } from "../parts/job-status.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
-import { OUTPUTS_MAX, runAddress, stateLine } from "../parts/problems.js";
+import { runAddress, stateLine } from "../parts/problems.js";
 import { clipped, expandableTable, lookups, splitName } from "../parts/rows.js";
 import { briefCause } from "../parts/run-table.js";
 import { noJobs } from "../parts/welcome.js";
@@ -42,6 +42,8 @@ const OTHER_FILTERS = [
   ["Never ran", { status: "untriggered" }],
   ["Deleted", { state: "deleted" }],
 ];
+const HINDRANCES = ["drained", "stopped", "misconfigured"];
+const KINDS = { callback: "Callbacks", job: "No callbacks" };
 
 // Each filter opens a new view. The counts outlive it, so that the page does not jump.
 const summary = background(readSummary);
@@ -75,6 +77,8 @@ export function jobsView(parameters) {
   };
   const listPath = (more) =>
     `/jobs${query({ ...filters, ...selectors(filters.q), sort: "", _sort: sort, ...more })}`;
+  const readAll = (end) => get(listPath(
+    { _end: end, fields: hasCallbackFilter(filters.q) ? `${SCOPE_KEYS},stage` : SCOPE_KEYS }));
   const deletedPath = (page) => `/deleted-jobs${query({ q: filters.q.trim(), ...page })}`;
   const isFiltered = () => Boolean(query({ ...filters, sort: "" })) || first > 0;
   const stateAddress = (filter) => address({ state: "", status: "", disabled: "", ...filter });
@@ -90,11 +94,11 @@ export function jobsView(parameters) {
       const page = { _start: first, _end: first + PAGE_SIZE };
       if (isOfDeleted) return { jobs: await get(deletedPath(page)) };
       const isGrouped = !group && (!state || state === "attention") && !status && !disabled;
-      const jobs = await readJobs((keys) => listPath({ ...page, ...keys }), isGrouped);
+      const jobs = await readJobs((keys) => listPath({ ...page, ...keys }), isGrouped, filters.q);
       metadata.poll();
       summary.poll(COUNTS_MAX_AGE_MS, carriedText());
       outputs.poll(shownFailures(jobs, opened));
-      const maySeekDeleted = filters.q || (!jobs.length && !isFiltered());
+      const maySeekDeleted = selectors(filters.q).q || (!jobs.length && !isFiltered());
       return { jobs, deleted: maySeekDeleted && await getOptional(deletedPath({ _end: 1 })) };
     },
     tools: ({ jobs }) => [
@@ -108,9 +112,8 @@ export function jobsView(parameters) {
       const list = isOfDeleted ? deletedTable(jobs)
         : expandableTable(headings(sort, address), jobs.map((job) => rowOf(job, outputs)), opened);
       return [
-        metadata.render(otherFilters(filters, stateAddress)),
-        !isOfDeleted
-          && selectionBar(jobs, (end) => get(listPath({ _end: end, fields: SCOPE_KEYS }))),
+        metadata.render([...otherFilters(filters, stateAddress), ...kindFilters(filters, address)]),
+        !isOfDeleted && selectionBar(jobs, readAll),
         h("div.card.jobs", { key: "list" },
           jobs.length ? list : h("p.empty", "No matching jobs.")),
         pages(jobs.total, first, PAGE_SIZE, jobs.some((job) => job.group) ? "row" : "job", address),
@@ -120,17 +123,19 @@ export function jobsView(parameters) {
   };
 }
 
-// Older leaders refuse the keys that they do not know.
-const readJobs = (pathWith, grouped) => getFirst([
-  pathWith({ grouped, fields: `${GROUP_FIELDS},drain,stage,stage_text` }),
-  pathWith({ grouped, fields: `${GROUP_FIELDS},drain` }),
-  pathWith({ grouped, fields: GROUP_FIELDS }),
-  pathWith({ fields: FIELDS }),
+// Older leaders refuse the keys that they do not know. They would ignore a filter for callbacks.
+const readJobs = (pathWith, grouped, filter) => getFirst([
+  pathWith({ grouped, fields: `${GROUP_FIELDS},drain,stop,stage,stage_text` }),
+  ...hasCallbackFilter(filter) ? [] : [
+    pathWith({ grouped, fields: `${GROUP_FIELDS},drain` }),
+    pathWith({ grouped, fields: GROUP_FIELDS }),
+    pathWith({ fields: FIELDS }),
+  ],
 ]);
 
 const searchBox = (value, oninput) => h("input.search", {
   type: "search", name: "q", value, oninput, autocomplete: "off", "data-key": "/",
-  "aria-label": "Search jobs", placeholder: "Search by name, or team=shop",
+  "aria-label": "Search jobs", placeholder: "Search by name, team=shop or status:410",
 });
 
 const isChosen = (filter, { state, status, disabled }) =>
@@ -149,6 +154,13 @@ const otherFilters = (filters, addressOf) => OTHER_FILTERS.map(([label, filter])
   href: addressOf(isChosen(filter, filters) ? {} : filter),
   "aria-current": isChosen(filter, filters) && "true",
 }, label));
+
+const kindFilters = ({ q }, address) => Object.entries(KINDS).map(([kind, label]) => {
+  const isThis = selectors(q).kind === kind;
+  const rest = q.replace(/(?<!\S)kind:\S+/g, "").trim();
+  const href = address({ q: isThis ? rest : `${rest} kind:${kind}`.trim() });
+  return h("a.chip", { key: label, href, "aria-current": isThis && "true" }, label);
+});
 
 function commandFor({ q, state, status, disabled, group = "", node, sort }) {
   if (node) return `bellwether api ${quote(`/v1/jobs${query({ node })}`)}`;
@@ -177,7 +189,7 @@ function shownFailures(jobs, opened) {
   const inRows = jobs.map((job) => failureOf(job.group?.parts[0] ?? job)).filter(Boolean);
   const open = jobs.filter((job) => opened.has(keyOf(job)));
   const inDetails = open.flatMap((job) => job.group?.parts ?? job).map(failureOf);
-  return [...inDetails, ...inRows.slice(0, OUTPUTS_MAX)];
+  return [...inDetails, ...inRows];
 }
 
 const rowOf = (job, outputs) => (job.group ? groupRow(job, outputs) : jobRow(job, outputs));
@@ -185,7 +197,7 @@ const rowOf = (job, outputs) => (job.group ? groupRow(job, outputs) : jobRow(job
 function jobRow(job, outputs) {
   const states = listedStates(job);
   const [worst, ...rest] = states;
-  const hindrance = states.find(({ state }) => ["drained", "misconfigured"].includes(state));
+  const hindrance = states.find(({ state }) => HINDRANCES.includes(state));
   const others = rest.filter(({ state }) => worst.state !== "long" || state !== "running");
   const { name, displayname, last_outcome: last } = job;
   const run = outputs.of(failureOf(job));
@@ -214,12 +226,13 @@ function groupRow(job, outputs) {
   const { group } = job;
   const [worst] = group.parts;
   let shown = worst;
-  if (worst.state === "fine" && group.drain) shown = drainState(group.drain);
+  const stop = stopOf(group);
+  if (worst.state === "fine" && stop) shown = stopState(stop);
   else if (hasNotRun(job)) shown = NOT_RUN;
   const cells = [
     [selectBox(job), clipped(mark(shown.state, shown.text),
       worst.silenced_until && stateIcon("silenced"),
-      group.drain && shown === worst && stateIcon("drained"))],
+      stop && shown === worst && stateIcon(stopState(stop).state))],
     clipped(splitName(groupLink(group.name)), " ", h("small", group.file)),
     clipped(scheduleOfGroup(group, job)),
     brief(job.next_run),
@@ -238,7 +251,7 @@ function groupRow(job, outputs) {
     ["Name", `${group.name} in ${group.file}`],
     ["Schedule", scheduleOfGroup(group, job)],
     ["Next run", time(job.next_run, job)],
-    ["Drain", group.drain && stopText(group.drain)],
+    ["Stopped", stop && stopText(stop)],
     ["Hosts", [h("p", group.text), group.parts.map(partLines)]],
   ]);
   return { key: keyOf(job), name: group.name, cells, details };
@@ -248,9 +261,9 @@ const hasNotRun = ({ group: { parts, recent }, status }) =>
   !recent && !status && parts.every(({ state }) => state === "fine");
 
 function outcomeOfGroup(job, outputs) {
-  const { jobs, text, parts, drain } = job.group;
+  const { jobs, text, parts } = job.group;
   const [worst] = parts;
-  if (worst.state === "fine" && drain) return stopText(drain);
+  if (worst.state === "fine" && stopOf(job.group)) return stopText(stopOf(job.group));
   if (hasNotRun(job)) return h("span.off", `none yet on ${count(jobs, "host")}`);
   if (worst.state !== "failing") return worst.states.length ? text : h("span.off", text);
   const failing = parts.filter(({ state }) => state === "failing");
@@ -275,6 +288,8 @@ const stateIcon = (state) => [srOnly(`, ${state}`), icon(state)];
 function briefSchedule(job) {
   const zone = zoneOf(job);
   const schedule = scheduleOf(job);
+  const once = !job.parent_job && schedule?.match(/^once, at (\S+Z|\S+[+-]\d\d:\d\d)/);
+  if (once) return schedule.replace(once[1], short(once[1])).replace(`, ${zone}`, "");
   if (job.parent_job || !schedule?.endsWith(`, ${zone}`)) return schedule;
   const city = cityOf(zone);
   return [city !== cityOf(ownZone) && `${city}: `, schedule.replace(`, ${zone}`, "")];

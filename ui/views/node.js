@@ -1,7 +1,7 @@
 // One node: its state, its open runs, its next due times, its jobs and its last runs.
 
 import { drainButton } from "../actions/cluster.js";
-import { get, getOptional, getRuns, query } from "../base/api.js";
+import { get, getFirst, getOptional, getRuns, query } from "../base/api.js";
 import { card, facts, h, table } from "../base/dom.js";
 import { OPEN_STATES, banner, mark } from "../base/states.js";
 import { count, jobLink, quote, time } from "../base/text.js";
@@ -36,7 +36,8 @@ export function nodeView(name) {
         get("/members?cluster&_sort=Name"),
         getOptional("/voters"),
         // A leader of version 0.5 refuses the key drain. It would ignore the node.
-        getOptional(`${jobsPath}&fields=${JOB_FIELDS}`),
+        getOptional(
+          [`${jobsPath}&fields=${JOB_FIELDS},stop`, `${jobsPath}&fields=${JOB_FIELDS}`], getFirst),
         getRuns(runsPath("all", RUNS_SHOWN)),
         getOptional(runsPath(OPEN_STATES, OPEN_RUNS_SHOWN), getRuns),
       ]);

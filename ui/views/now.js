@@ -1,16 +1,18 @@
 // The first view: the verdict, problems, open runs, the timeline, and what is due.
 
 import { undrainButton } from "../actions/cluster.js";
-import { path } from "../base/api.js";
+import { getOptional, getRuns, path, query } from "../base/api.js";
 import { card, h } from "../base/dom.js";
-import { filterText, withFilter } from "../base/filter.js";
+import {
+  callbackFilter, filterText, hasCallbackFilter, selectors, withFilter,
+} from "../base/filter.js";
 import { OPEN_STATES, UNDONE_STATES, banner, icon } from "../base/states.js";
 import { count, sentence, short, withCommands } from "../base/text.js";
 import { filterBox, filteredCommand, showAllLink } from "../parts/filter-box.js";
 import { healthLine, leaderProblems, nodeProblems, readHealth } from "../parts/health.js";
 import { planCard } from "../parts/plan.js";
 import { folded, statesUnknown } from "../parts/problems.js";
-import { runTable } from "../parts/run-table.js";
+import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
 import { triageList } from "../parts/triage.js";
 import { noJobs } from "../parts/welcome.js";
@@ -37,7 +39,11 @@ export function nowView(firstSummary) {
   const upcoming = planCard();
   const filter = filterText();
   const health = background(readHealth);
+  const ofJobs = background(readOpenRunsOfJobs);
   const pollParts = (summary) => {
+    if (summary.open_runs > OPEN_RUNS_SHOWN && !hasCallbackFilter(filter)) {
+      ofJobs.poll(hasOpenCalls(summary, ofJobs.value) ? 0 : HEALTH_MAX_AGE_MS);
+    }
     if (summary.triage) problems.poll(summary.triage);
     health.poll(HEALTH_MAX_AGE_MS, `${summary.leader} ${summary.nodes_alive}`);
     if (summary.jobs) {
@@ -82,7 +88,7 @@ export function nowView(firstSummary) {
           && summary.notify_warnings?.map((text) =>
             banner("warning", withCommands(sentence(text)))),
         !summary.jobs && !filter && noJobs(),
-        summary.open_runs > 0 && openRuns(summary),
+        summary.open_runs > 0 && openRuns(summary, ofJobs.value),
         summary.jobs > 0 && [lanes.render(), upcoming.render()],
       ];
     },
@@ -112,7 +118,7 @@ function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader, 
 }
 
 function lists(triage, { table }, rowsMax) {
-  const { open, silenced, ended } = triage;
+  const { open, retrying = [], silenced, ended } = triage;
   const hasHeld = silenced.some((row) => row.states && !row.until);
   const more = (number, href) => number > 0
     && h("div.card-foot", h("a", { href }, `${number.toLocaleString("en")} more`));
@@ -122,6 +128,7 @@ function lists(triage, { table }, rowsMax) {
     open.length > 0 && h("div.card.triage.problems", { key: "open" },
       table(open.slice(0, rowsMax)),
       more(triage.omitted, withFilter("jobs", { state: "attention" }))),
+    retrying.length > 0 && calm("Retrying", table(retrying)),
     silenced.length > 0 && calm("Silenced or expected",
       table(silenced, "Reason", "Until"),
       more(triage.omitted_silenced,
@@ -131,7 +138,25 @@ function lists(triage, { table }, rowsMax) {
   ];
 }
 
-const openRuns = ({ open, open_runs: total }) => card("Open runs",
-  h("a", { href: withFilter("runs", { state: OPEN_STATES }) },
-    total > OPEN_RUNS_SHOWN ? `All ${count(total, "open run")}` : count(total, "open run")),
-  runTable(open.slice(0, OPEN_RUNS_SHOWN)));
+// False if no callback has an open run, or if the leader is too old to tell.
+async function readOpenRunsOfJobs() {
+  const busy = (more) => `/busy${query({ ...selectors(), ...more })}&${RUN_FIELDS}`;
+  const calls = await getOptional(busy({ kind: "callback", _end: 1 }));
+  const runs = calls?.total > 0 && await getRuns(busy({ kind: "job", _end: OPEN_RUNS_SHOWN }));
+  return runs && { runs, calls: calls.total };
+}
+
+const hasOpenCalls = (summary, ofJobs) => summary.open_runs > OPEN_RUNS_SHOWN && Boolean(ofJobs);
+
+function openRuns(summary, ofJobs) {
+  const { open, open_runs: total } = summary;
+  const isFolded = hasOpenCalls(summary, ofJobs);
+  const runs = isFolded ? ofJobs.runs : open.slice(0, OPEN_RUNS_SHOWN);
+  const calls = withFilter("runs", { state: OPEN_STATES, q: callbackFilter({}) });
+  return card("Open runs",
+    h("a", { href: withFilter("runs", { state: OPEN_STATES }) },
+      total > OPEN_RUNS_SHOWN ? `All ${count(total, "open run")}` : count(total, "open run")),
+    runs.length > 0 && runTable(runs),
+    isFolded && h("div.card-foot",
+      h("a", { href: calls }, `${count(ofJobs.calls, "call")} open, queued or retrying`)));
+}

@@ -62,10 +62,9 @@ export function runView(name, id) {
       job && !run.node_name && explainLink(run),
       neighbours(run, history),
     ],
-    lead: ({ run, job, absence }) => [
-      run ? outcomeBanner(run) : banner("warning", sentence(absence)),
-      job?.states && jobNow(job, run, versions),
-    ],
+    lead: ({ run, job, absence }) => (run ? outcomeBanner(run, job, versions) : [
+      banner("warning", sentence(absence)), job.states && jobNow(job, bannersOf(job), versions),
+    ]),
     render({ run, history, job, definition }) {
       if (!run) return [];
       const siblings = history.filter(({ group }) => group === run.group);
@@ -76,6 +75,7 @@ export function runView(name, id) {
           ])),
         run.node_name
           && columns(siblings.length > 1 && siblingList(run, siblings), output.render()),
+        job?.states && jobNow(job, bannersOf(job, run).slice(1), versions),
       ];
     },
   };
@@ -107,19 +107,28 @@ function ownRerunButton(job, run) {
 const isUndone = (run) =>
   run.unknown_since || (!isOpen(run) && !["succeeded", "skipped"].includes(run.state));
 
-function outcomeBanner(run) {
+// Further banners would push the output off the screen, so this one has the worst state of the job.
+function outcomeBanner(run, job, versions) {
   const { resolution } = run;
   const head = words(stateOf(run)) + (resolution ? `, ${resolution}` : "");
+  const worst = job?.states && bannersOf(job, run)[0];
+  const wasChanged = worst && versions.lastEdit(job)?.matches?.(".banner");
   return banner(resolution ?? stateOf(run), h("b", sentence(head)), " ",
     resolution && [RESOLUTIONS[resolution], " "], sentence(reasonOf(run)),
-    isUndone(run) && !resolution && lastLines(run, run.reason));
+    isUndone(run) && !resolution && lastLines(run, run.reason),
+    worst && h("div.job-now", "The job now: ", [...worst.lastChild.childNodes]),
+    wasChanged && h("p.cause", "It was changed since its last success: see below the output."));
 }
 
+const bannersOf = (job, run) => [statusBanners(job, run?.id)].flat(Infinity).filter(Boolean);
+
 // The banner of a problem has the note.
-const jobNow = (job, run, versions) => h("section.job-now", h("h2", "The job now"),
-  statusBanners(job, run?.id),
-  job.note && !job.states.some(isProblem) && h("p.note", h("b", "Note: "), withLinks(job.note)),
-  versions.lastEdit(job));
+function jobNow(job, banners, versions) {
+  const note = job.note && !job.states.some(isProblem)
+    && h("p.note", h("b", "Note: "), withLinks(job.note));
+  const parts = [...banners, note, versions.lastEdit(job)].filter(Boolean);
+  return parts.length > 0 && h("section.job-now", { key: "job" }, h("h2", "The job now"), parts);
+}
 
 async function readHistoryAround(name, id) {
   let history = [];

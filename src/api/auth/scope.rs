@@ -21,6 +21,7 @@ use bellwether_job::{DefinitionError, Spec, SpecReader};
 
 use super::selection::Selection;
 use super::urls::{CallLimits, UrlPrefix, parse_prefixes};
+use crate::ApiView;
 
 /// Most patterns of a scope.
 const PATTERNS_MAX: usize = 16;
@@ -189,14 +190,14 @@ impl Scope {
         !self.prefixes().is_empty()
     }
 
-    /// Whether `job`, which may be deleted, is in the scope.
+    /// Whether the caller may know `job`, which may be deleted, even if it is not selected.
     pub fn contains(&self, job: &Job) -> bool {
-        self.permits(job) && self.selection().is_none_or(|selection| selection.contains(job))
+        self.allows_name(&job.name) && self.allows_definition(&job.spec)
     }
 
-    /// Whether the caller may know `job`, even if it is not selected.
-    pub(crate) fn permits(&self, job: &Job) -> bool {
-        self.allows_name(&job.name) && self.allows_definition(&job.spec)
+    /// Whether `job` is also in the selection.
+    pub(crate) fn selects(&self, view: &ApiView<'_>, job: &Job) -> bool {
+        self.contains(job) && self.selection().is_none_or(|it| it.contains(view, job))
     }
 
     /// Whether the definition with the canonical form `spec` is in the scope, apart from its name.
@@ -226,6 +227,22 @@ impl Scope {
 
     /// Like [`Scope::contains`], for a scan that works in steps.
     pub fn contains_within(&self, job: &Job, budget: &mut Budget) -> bool {
+        self.charge(job, budget);
+        self.contains(job)
+    }
+
+    /// The same for [`Scope::selects`].
+    pub(crate) fn selects_within(
+        &self,
+        view: &ApiView<'_>,
+        job: &Job,
+        budget: &mut Budget,
+    ) -> bool {
+        self.charge(job, budget);
+        self.selects(view, job)
+    }
+
+    fn charge(&self, job: &Job, budget: &mut Budget) {
         if self.is_limited() {
             budget.scan_entries(1 + self.patterns().len());
             budget.scan_bytes(job.spec.len());
@@ -237,7 +254,6 @@ impl Scope {
             // Parsing the URL and the headers.
             budget.spend(2 + job.spec.len() / 128);
         }
-        self.contains(job)
     }
 
     /// Whether a job of this name can be in the scope.

@@ -2,6 +2,7 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_core::run::blocked::{Blockage, HasFailed};
+use bellwether_core::schedule::Budget;
 use bellwether_core::store::Job;
 
 use super::scope::Scope;
@@ -20,34 +21,44 @@ impl<'a> ApiView<'a> {
         self.within(&self.scope.selecting(Selection::default()))
     }
 
+    /// Whether `job`, which may be deleted, is in the scope and in its selection.
+    pub(crate) fn selects(&self, job: &Job) -> bool {
+        self.scope.selects(self, job)
+    }
+
+    /// The same for a scan that works in steps.
+    pub(crate) fn selects_within(&self, job: &Job, budget: &mut Budget) -> bool {
+        self.scope.selects_within(self, job, budget)
+    }
+
     /// The job `name`, if it is in the scope.
     pub(crate) fn job_named(&self, name: &str) -> Option<&'a Job> {
-        self.state.job_named(name).filter(|job| self.scope.contains(job))
+        self.state.job_named(name).filter(|job| self.selects(job))
     }
 
     /// The job `id`, if it is in the scope.
     pub(crate) fn job(&self, id: JobId) -> Option<&'a Job> {
-        self.state.job(id).filter(|job| self.scope.contains(job))
+        self.state.job(id).filter(|job| self.selects(job))
     }
 
     /// The same for a job that may be deleted.
     pub(crate) fn job_or_deleted(&self, id: JobId) -> Option<&'a Job> {
-        self.state.job_or_deleted(id).filter(|job| self.scope.contains(job))
+        self.state.job_or_deleted(id).filter(|job| self.selects(job))
     }
 
-    /// The deleted jobs in the scope that had this name, oldest first.
+    /// The deleted jobs with this name that the caller may know, oldest first.
     pub(crate) fn deleted_named(&self, name: &str) -> impl Iterator<Item = &'a Job> {
         self.state.deleted_jobs().filter(move |job| *job.name == *name && self.scope.contains(job))
     }
 
     /// The child jobs of the job `parent` that are in the scope.
     pub(crate) fn children(&self, parent: &str) -> impl Iterator<Item = &'a Job> {
-        self.state.children(parent).filter(|job| self.scope.contains(job))
+        self.state.children(parent).filter(|job| self.selects(job))
     }
 
     /// Whether the job `parent` has a child job outside the scope.
     pub(crate) fn has_hidden_child(&self, parent: &str) -> bool {
-        self.scope.is_limited() && self.state.children(parent).any(|job| !self.scope.contains(job))
+        self.scope.is_limited() && self.state.children(parent).any(|job| !self.selects(job))
     }
 
     /// Refuses to start or change the job `name` if the caller may only call URLs, and a success
@@ -70,7 +81,7 @@ impl<'a> ApiView<'a> {
         if !self.can_judge_nodes() || self.is_absence_expected(blockage.run.node) {
             blockage.advice.clear();
         }
-        if !self.scope.contains(job) || self.has_hidden_ancestor(job) {
+        if !self.selects(job) || self.has_hidden_ancestor(job) {
             return None;
         }
         Some(blockage)
@@ -78,6 +89,6 @@ impl<'a> ApiView<'a> {
 
     /// Whether `job` or one of the parent jobs above it is hidden from the caller.
     fn has_hidden_ancestor(&self, job: &Job) -> bool {
-        !self.scope.permits(job) || self.state.ancestors(job).any(|it| !self.scope.permits(it))
+        !self.scope.contains(job) || self.state.ancestors(job).any(|it| !self.scope.contains(it))
     }
 }

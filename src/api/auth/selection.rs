@@ -1,33 +1,56 @@
-//! The jobs that a client has chosen to see: by a part of the name, by metadata and by tags.
+//! The jobs that a client has chosen to see: by a part of the name, by metadata and by tags, and by
+//! what tells callbacks apart.
 
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::Job;
 use bellwether_job::SpecReader;
+use bellwether_job::callback::{is_callback, receiver, short_receiver};
+use bellwether_job::fields::http::is_request;
 use bellwether_job::fields::value::Texts;
+
+use crate::ApiView;
+use crate::jobs::read::stage;
+use crate::types::Stage;
 
 /// The jobs that meet all of its conditions. The default has none.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Selection {
     /// A part of the name or of the display name, in lower case.
-    text: Option<String>,
-    metadata: Vec<(String, String)>,
-    tags: Vec<(String, String)>,
+    pub(crate) text: Option<String>,
+    pub(crate) metadata: Vec<(String, String)>,
+    pub(crate) tags: Vec<(String, String)>,
+    pub(crate) is_callback: Option<bool>,
+    /// With or without its scheme.
+    pub(crate) receiver: Option<String>,
+    /// Any of these, unless there is none.
+    pub(crate) stages: Vec<Stage>,
+    /// The same for the response to the last attempt. `None` stands for an attempt without one.
+    pub(crate) statuses: Vec<Option<u16>>,
 }
 
 impl Selection {
-    pub(crate) fn new(
-        text: Option<&str>,
-        metadata: &[(&str, &str)],
-        tags: &[(&str, &str)],
-    ) -> Self {
-        Self { text: text.map(str::to_lowercase), metadata: owned(metadata), tags: owned(tags) }
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
-        self.text.is_none() && self.metadata.is_empty() && self.tags.is_empty()
+        *self == Self::default()
     }
 
-    pub(crate) fn contains(&self, job: &Job) -> bool {
+    /// Whether a job can enter or leave it without a record: see [`stage::lasts_until`].
+    pub(crate) fn has_stages(&self) -> bool {
+        !self.stages.is_empty()
+    }
+
+    pub(crate) fn contains(&self, view: &ApiView<'_>, job: &Job) -> bool {
+        self.has_definition(job) && self.has_status(job) && self.has_stage(view, job)
+    }
+
+    /// Charges `budget` for the conditions, but not for reading a definition.
+    pub(crate) fn charge(&self, budget: &mut Budget) {
+        budget.scan_entries(self.metadata.len() + self.tags.len());
+        if self.receiver.is_some() || self.has_stages() || !self.statuses.is_empty() {
+            budget.spend(2);
+        }
+    }
+
+    fn has_definition(&self, job: &Job) -> bool {
         let mut spec = SpecReader::new(&job.spec);
         if let Some(text) = &self.text
             && !job.name.to_lowercase().contains(text)
@@ -35,18 +58,28 @@ impl Selection {
         {
             return false;
         }
-        (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
+        if let Some(wanted) = &self.receiver
+            && receiver(&job.spec)
+                .is_none_or(|own| own != *wanted && short_receiver(&own) != wanted)
+        {
+            return false;
+        }
+        self.is_callback.is_none_or(|wanted| wanted == is_callback(&job.spec))
+            && (self.tags.is_empty() || has_all(&spec.tags().get(), &self.tags))
             && (self.metadata.is_empty() || has_all(&spec.metadata().get(), &self.metadata))
     }
 
-    /// Charges `budget` for the conditions, but not for reading a definition.
-    pub(crate) fn charge(&self, budget: &mut Budget) {
-        budget.scan_entries(self.metadata.len() + self.tags.len());
+    fn has_status(&self, job: &Job) -> bool {
+        if self.statuses.is_empty() {
+            return true;
+        }
+        let Some(ending) = job.last_attempt().and_then(|it| it.run.outcome()) else { return false };
+        self.statuses.contains(&ending.http_status) && is_request(&job.spec)
     }
-}
 
-fn owned(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
-    pairs.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect()
+    fn has_stage(&self, view: &ApiView<'_>, job: &Job) -> bool {
+        !self.has_stages() || stage::of(view, job).is_some_and(|own| self.stages.contains(&own))
+    }
 }
 
 fn has_all(own: &Texts, wanted: &[(String, String)]) -> bool {

@@ -414,7 +414,7 @@ impl RestorePlan {
     ) -> Result<Step, ApiError> {
         let names = view.state.names_in((last.as_deref().map_or(Unbounded, Excluded), Unbounded));
         for job in names.filter_map(|(_, id)| view.state.job(*id)) {
-            if view.scope.contains_within(job, budget) {
+            if view.selects_within(job, budget) {
                 if self.prune && set_of(&job.spec) == self.set {
                     members.add(job, &self.links);
                 } else if self.replace

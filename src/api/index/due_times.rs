@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use bellwether_base::time::{Mono, Second};
 use bellwether_core::schedule::Budget;
-use bellwether_core::store::{JobCursor, StateChange};
+use bellwether_core::store::{Job, JobCursor, StateChange};
 
 use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::ended_runs::{is_frequent, wanted};
 use crate::error::ApiError;
-use crate::router::params::{FROM, STEP};
+use crate::router::params::{FROM, Param};
 use crate::{ApiView, Call};
 
 /// Most steps of a timeline, and its shortest and usual step, in seconds.
@@ -31,17 +31,17 @@ pub(crate) struct Steps {
 }
 
 impl Steps {
-    /// Reads `from`, `until` and `step` from the query.
+    /// Reads `from`, `until` and the parameter `length` from the query.
     ///
     /// # Errors
     /// 400 for an invalid value, and for too many steps.
-    pub(crate) fn of(call: &Call<'_>) -> Result<Self, ApiError> {
-        let step = match call.duration(&STEP)? {
+    pub(crate) fn of(call: &Call<'_>, length: &Param) -> Result<Self, ApiError> {
+        let step = match call.duration(length)? {
             None => STEP_DEFAULT,
             Some(step) => {
                 let seconds = i64::try_from(step.as_secs()).unwrap_or(0);
                 if seconds < STEP_MIN || seconds % STEP_MIN != 0 || step.subsec_nanos() != 0 {
-                    return Err(STEP.invalid("must be whole minutes, such as 15m or 1h"));
+                    return Err(length.invalid("must be whole minutes, such as 15m or 1h"));
                 }
                 seconds
             }
@@ -71,6 +71,11 @@ impl Steps {
     pub(crate) fn counter(&self, view: &ApiView<'_>) -> DueCounter {
         let ends = (1..=self.count).map(|number| self.start(number).plus(-1)).collect();
         DueCounter::new(view.now.wall.second().max(self.start(0).plus(-1)), ends)
+    }
+
+    /// The beginning of each step, and the end of the last one.
+    pub(crate) fn bounds(&self) -> Vec<i64> {
+        (0..=self.count).map(|number| self.start(number).0).collect()
     }
 
     /// A zero for each step.
@@ -158,7 +163,7 @@ impl DueTimes {
 }
 
 impl DueCounts {
-    /// Counts of the jobs in the scope of `view`, before the first [`DueCounts::step`].
+    /// Counts without any job.
     pub(crate) fn new(view: &ApiView<'_>, steps: &Steps) -> Self {
         Self {
             steps: *steps,
@@ -179,28 +184,32 @@ impl DueCounts {
         (0..self.counts[0].len()).map(sum).collect()
     }
 
-    /// Reads the next jobs. Returns whether all are read.
-    pub(crate) fn step(
-        &mut self,
-        view: &ApiView<'_>,
-        budget: &mut Budget,
-    ) -> Result<bool, TooMuchWork> {
+    /// Reads the next of all jobs. Returns whether all are read.
+    fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<bool, TooMuchWork> {
         while !budget.is_spent() {
             let Some(job) = self.cursor.next_job(view.state) else { return Ok(true) };
-            if !view.scope.contains_within(job, budget) {
-                continue;
-            }
-            let times = view.scheduler.coming_runs(view.state, job);
-            let Some(counts) = self.counter.count(job, times, budget)? else {
+            if !self.add_job(view, job, budget)? {
                 self.cursor.rewind_to(job.id);
                 break;
-            };
-            let is_frequent = !job.facts.disabled && is_frequent(view.state, job, budget);
-            if is_frequent {
-                self.frequent_jobs += 1;
             }
-            add(&mut self.counts[usize::from(is_frequent)], &counts);
         }
         Ok(false)
+    }
+
+    /// Counts the due times of `job`. Returns false if it must be called again for that job.
+    pub(crate) fn add_job(
+        &mut self,
+        view: &ApiView<'_>,
+        job: &Job,
+        budget: &mut Budget,
+    ) -> Result<bool, TooMuchWork> {
+        let times = view.scheduler.coming_runs(view.state, job);
+        let Some(counts) = self.counter.count(job, times, budget)? else { return Ok(false) };
+        let is_frequent = !job.facts.disabled && is_frequent(view.state, job, budget);
+        if is_frequent {
+            self.frequent_jobs += 1;
+        }
+        add(&mut self.counts[usize::from(is_frequent)], &counts);
+        Ok(true)
     }
 }

@@ -149,16 +149,21 @@ impl EndedRuns {
     /// The runs in the history of `job`.
     pub(crate) fn of_job(state: &State, job: &Job, budget: &mut Budget) -> Self {
         let mut own = Self::default();
-        own.count_history(state, job, state.applied(), budget);
+        own.add_job(state, job, budget);
         own
+    }
+
+    /// Counts the runs in the history of `job` too.
+    pub(crate) fn add_job(&mut self, state: &State, job: &Job, budget: &mut Budget) {
+        self.count_history(state, job, state.applied(), budget);
     }
 
     /// Reads the next histories of jobs in the caller's scope. Returns whether all are read.
     pub(crate) fn step_in_scope(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> bool {
         while !budget.is_spent() {
             let Some(job) = self.cursor.next_with_runs(view.state) else { break };
-            if view.scope.contains_within(job, budget) {
-                self.count_history(view.state, job, view.state.applied(), budget);
+            if view.selects_within(job, budget) {
+                self.add_job(view.state, job, budget);
             }
         }
         self.is_read()

@@ -17,7 +17,10 @@ use bellwether_core::store::{
     DELETED_MAX, ENDED_INCIDENTS_MAX, JOBS_MAX, Job, JobCursor, State, StateChange,
 };
 
+use super::callbacks::{Callbacks, Place};
 use super::order::{Order, Rank};
+use crate::auth::selection::Selection;
+use crate::jobs::read::stage;
 use crate::response::paging::JobQuery;
 use crate::runs::query::RunQuery;
 use crate::status::attention;
@@ -32,6 +35,8 @@ const LISTS_MAX: usize = 64;
 const ENTRIES_MAX: usize = 5 * JOBS_MAX + 2 * DELETED_MAX + ENDED_INCIDENTS_MAX;
 /// How long a list is kept after the last request for it.
 const UNUSED_MAX: Duration = Duration::from_secs(60);
+/// The same for the list of callbacks, which must last from one scrape of the metrics to the next.
+const CALLBACKS_UNUSED_MAX: Duration = Duration::from_secs(330);
 
 /// Which jobs belong to a list, and in which order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -50,6 +55,10 @@ pub(crate) enum ListQuery {
     Lanes(Period),
     /// For the due jobs that a filter takes, by their next due time.
     Upcoming(UpcomingQuery),
+    /// For the numbers of callbacks. It has [`Callbacks`] in place of an order.
+    Callbacks,
+    /// The same with only those that are due and have not ended, which are found much faster.
+    OpenCallbacks,
 }
 
 impl ListQuery {
@@ -63,7 +72,27 @@ impl ListQuery {
             Self::EndedIncidents => attention::rank_by_last_end(job),
             Self::Upcoming(query) => query.rank(view, job, budget),
             Self::Lanes(period) => Some(period.rank(view, job, budget)),
+            Self::Callbacks | Self::OpenCallbacks => None,
         }
+    }
+
+    /// The same for a list of callbacks.
+    fn place(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Place> {
+        if *self == Self::OpenCallbacks && !job.has_open_fire() {
+            return None;
+        }
+        budget.spend(2);
+        budget.scan_bytes(job.spec.len());
+        budget.scan_entries(job.history_len());
+        Place::of(view, job)
+    }
+
+    fn is_of_callbacks(&self) -> bool {
+        matches!(self, Self::Callbacks | Self::OpenCallbacks)
+    }
+
+    fn unused_max(&self) -> Duration {
+        if *self == Self::Callbacks { CALLBACKS_UNUSED_MAX } else { UNUSED_MAX }
     }
 
     fn has_deleted_jobs(&self) -> bool {
@@ -83,6 +112,9 @@ struct SortedJobs {
     scope: Scope,
     ranks: BTreeMap<JobId, Rank>,
     order: Order,
+    callbacks: Callbacks,
+    /// `None` unless the stage of a job decides its place.
+    stage_changes: Option<StageChanges>,
     /// The first scan of all jobs.
     cursor: JobCursor,
     /// The jobs that have changed since they got their places.
@@ -102,13 +134,43 @@ struct Refresh {
     due_until: Second,
 }
 
+/// When the stages of jobs change without a record.
+#[derive(Debug, Default)]
+struct StageChanges {
+    by_job: BTreeMap<JobId, Second>,
+    by_time: BTreeSet<(Second, JobId)>,
+}
+
+impl StageChanges {
+    fn set(&mut self, id: JobId, at: Option<Second>) {
+        if let Some(before) = self.by_job.remove(&id) {
+            self.by_time.remove(&(before, id));
+        }
+        if let Some(at) = at {
+            self.by_job.insert(id, at);
+            self.by_time.insert((at, id));
+        }
+    }
+
+    /// The first job whose stage may have changed by `until`.
+    fn first(&self, until: Second) -> Option<JobId> {
+        let &(at, id) = self.by_time.first()?;
+        if at <= until { Some(id) } else { None }
+    }
+}
+
 impl SortedJobs {
     fn new(view: &ApiView<'_>, query: &ListQuery) -> Self {
+        let has_stages = query.is_of_callbacks()
+            || matches!(query, ListQuery::Jobs(query) if query.has_stages())
+            || view.scope.selection().is_some_and(Selection::has_stages);
         Self {
             query: query.clone(),
             scope: view.scope.clone(),
             ranks: BTreeMap::new(),
             order: Order::default(),
+            callbacks: Callbacks::default(),
+            stage_changes: has_stages.then(StageChanges::default),
             cursor: JobCursor::START,
             changed: BTreeSet::new(),
             refresh: None,
@@ -126,8 +188,15 @@ impl SortedJobs {
         self.refresh.is_none() && self.changed.is_empty() && self.overdue(now).is_none()
     }
 
-    /// The first job that was due between getting its place and `until`.
+    fn len(&self) -> usize {
+        self.order.len() + self.callbacks.len()
+    }
+
+    /// The first job that was due, or has got another stage, between getting its place and `until`.
     fn overdue(&self, until: Second) -> Option<JobId> {
+        if let Some(id) = self.stage_changes.as_ref().and_then(|changes| changes.first(until)) {
+            return Some(id);
+        }
         let first = self.order.first()?;
         (self.query.follows_clock() && first.number <= until.0).then_some(first.id)
     }
@@ -144,7 +213,13 @@ impl SortedJobs {
 
     fn place(&mut self, view: &ApiView<'_>, id: JobId, job: Option<&Job>, budget: &mut Budget) {
         budget.spend(1);
-        let job = job.filter(|job| self.scope.contains_within(job, budget));
+        if let Some(changes) = &mut self.stage_changes {
+            changes.set(id, job.and_then(|job| stage::lasts_until(view, job)));
+        }
+        let job = job.filter(|job| self.scope.selects_within(view, job, budget));
+        if self.query.is_of_callbacks() {
+            return self.callbacks.set(id, job.and_then(|job| self.query.place(view, job, budget)));
+        }
         let rank = job.and_then(|job| self.query.rank(view, job, budget));
         if self.ranks.get(&id) == rank.as_ref() {
             return;
@@ -196,6 +271,15 @@ impl SortedJobs {
 
     /// Frees a few entries. Returns their number; `None` if there are none left.
     fn free_some(&mut self) -> Option<usize> {
+        if self.callbacks.free_one() {
+            return Some(1);
+        }
+        if let Some(changes) = &mut self.stage_changes
+            && let Some(&(_, id)) = changes.by_time.first()
+        {
+            changes.set(id, None);
+            return Some(1);
+        }
         let id = self.ranks.pop_first().map(|(id, _)| id).or_else(|| self.changed.pop_first());
         let id = id.or_else(|| self.refresh.as_mut()?.changed.pop_first());
         id.map(|_| 1).or_else(|| self.order.pop_chunk())
@@ -221,10 +305,19 @@ impl Default for JobLists {
 impl JobLists {
     /// The list for `query`, if it is ready. Otherwise, call [`JobLists::fill`] until it is.
     pub(crate) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Order> {
+        Some(&self.ready(view, query)?.order)
+    }
+
+    /// The same for a list of callbacks.
+    pub(crate) fn callbacks(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Callbacks> {
+        Some(&self.ready(view, query)?.callbacks)
+    }
+
+    fn ready(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&SortedJobs> {
         let list = self.lists.iter().find(|list| list.is_for(view, query))?;
         list.used.set(view.now.mono);
         let is_ready = list.is_refreshed.take() || list.is_current(view.now.wall.second());
-        is_ready.then_some(&list.order)
+        is_ready.then_some(list)
     }
 
     /// Reads the next jobs for the list that `query` wants. Returns whether the list is ready; the
@@ -244,8 +337,8 @@ impl JobLists {
         };
         list.used.set(view.now.mono);
         let is_ready = list.fill(view, budget);
-        let room = self.entries_max.saturating_sub(list.order.len());
-        let entries = |lists: &[SortedJobs]| lists.iter().map(|list| list.order.len()).sum();
+        let room = self.entries_max.saturating_sub(list.len());
+        let entries = |lists: &[SortedJobs]| lists.iter().map(SortedJobs::len).sum();
         while self.lists.len() >= LISTS_MAX || room < entries(&self.lists) {
             let oldest = self.lists.iter().enumerate().min_by_key(|(_, list)| list.used.get());
             let Some((oldest, _)) = oldest else { break };
@@ -307,7 +400,8 @@ impl JobLists {
     /// Drops the lists that are no longer used, and takes one step to move the changed jobs in the
     /// others. The next request for a list does the rest.
     pub(crate) fn update(&mut self, view: &ApiView<'_>) {
-        let is_unused = |list: &mut SortedJobs| view.now.mono.since(list.used.get()) >= UNUSED_MAX;
+        let is_unused =
+            |list: &mut SortedJobs| view.now.mono.since(list.used.get()) >= list.query.unused_max();
         self.garbage.extend(self.lists.extract_if(.., is_unused));
         let mut budget = Budget::step();
         for list in &mut self.lists {
@@ -327,7 +421,7 @@ impl JobLists {
     /// The number of jobs in all lists.
     #[cfg(test)]
     pub(crate) fn entries(&self) -> usize {
-        self.lists.iter().map(|list| list.order.len()).sum()
+        self.lists.iter().map(SortedJobs::len).sum()
     }
 
     /// Drops all lists, because any job may have changed. They are read again on request.

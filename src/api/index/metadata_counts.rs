@@ -122,7 +122,7 @@ impl MetadataCounter {
         while !budget.is_spent() {
             let Some(job) = self.cursor.next_job(view.state) else { return Some(self.summary()) };
             budget.spend(1);
-            if !view.scope.contains_within(job, budget) {
+            if !view.selects_within(job, budget) {
                 continue;
             }
             budget.scan_bytes(job.spec.len());

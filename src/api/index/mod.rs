@@ -3,10 +3,11 @@
 //! None of it is replicated or written to disk. It is read from the state when a client first
 //! requests it, in steps that delay no due job, and is then kept up to date by each record.
 //!
-//! `job_lists` keeps lists of jobs, each in an `order`. `due_times`, with its `due_counter`, and
-//! `ended_runs` keep the counts of the timeline, and `metadata_counts` those of the metadata.
-//! `last_lines` is the exception: it is read only from records.
+//! `job_lists` keeps lists of jobs, each in an `order`, or for `callbacks` in classes. `due_times`,
+//! with its `due_counter`, and `ended_runs` keep the counts of the timeline, and `metadata_counts`
+//! those of the metadata. `last_lines` is the exception: it is read only from records.
 
+pub(super) mod callbacks;
 pub(super) mod due_counter;
 pub(super) mod due_times;
 pub(super) mod ended_runs;
@@ -18,6 +19,7 @@ pub(super) mod order;
 use super::ApiView;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::{Record, State, StateChange};
+use callbacks::Callbacks;
 use due_times::{DueTimes, Steps};
 use ended_runs::EndedRuns;
 use job_lists::{JobLists, ListQuery};
@@ -29,7 +31,7 @@ use order::Order;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Need {
     /// The jobs of a list.
-    List(ListQuery),
+    List(Box<ListQuery>),
     /// The numbers of ended runs.
     EndedRuns,
     /// The numbers of runs and due times in these steps.
@@ -46,12 +48,12 @@ pub(super) enum Pending {
     /// The next turn, because its budget is spent.
     Turn,
     /// A part of the [`Overview`].
-    Cache(Box<Need>),
+    Cache(Need),
 }
 
 impl From<Need> for Pending {
     fn from(need: Need) -> Self {
-        Self::Cache(Box::new(need))
+        Self::Cache(need)
     }
 }
 
@@ -69,7 +71,16 @@ pub struct Overview {
 impl Overview {
     /// The jobs of a list, if it is up to date.
     pub(super) fn list(&self, view: &ApiView<'_>, query: ListQuery) -> Result<&Order, Pending> {
-        self.lists.get(view, &query).ok_or_else(|| Need::List(query).into())
+        self.lists.get(view, &query).ok_or_else(|| Need::List(query.into()).into())
+    }
+
+    /// The same for a list of callbacks.
+    pub(super) fn callbacks(
+        &self,
+        view: &ApiView<'_>,
+        query: ListQuery,
+    ) -> Result<&Callbacks, Pending> {
+        self.lists.callbacks(view, &query).ok_or_else(|| Need::List(query.into()).into())
     }
 
     /// Reads the next part of `need`. Returns whether it is complete.

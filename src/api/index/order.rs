@@ -75,6 +75,21 @@ impl Order {
         whole.iter().map(Chunk::len).sum::<usize>() + rest
     }
 
+    /// [`Order::count_before`] for each of the ascending `numbers`, in one pass.
+    pub(crate) fn counts_before(&self, numbers: &[i64]) -> Vec<usize> {
+        let mut chunks = self.chunks.iter().peekable();
+        let mut passed = 0;
+        let mut counts = Vec::with_capacity(numbers.len());
+        for &number in numbers {
+            while let Some(chunk) = chunks.next_if(|it| it.entries[it.len() - 1].number < number) {
+                passed += chunk.len();
+            }
+            let entries = chunks.peek().map_or(&[][..], |chunk| &chunk.entries);
+            counts.push(passed + entries.partition_point(|entry| entry.number < number));
+        }
+        counts
+    }
+
     /// The jobs at these positions, as far as they exist.
     pub(crate) fn snapshot(&self, positions: Range<usize>) -> Snapshot {
         let mut parts = VecDeque::new();
@@ -257,6 +272,8 @@ mod tests {
                     order.count_before(3),
                     all.clone().filter(|entry| entry.number < 3).count()
                 );
+                let bounds = [0, 1, 3, 3, 4, 9];
+                assert_eq!(order.counts_before(&bounds), bounds.map(|it| order.count_before(it)));
                 let start = rng.below(2_000) as usize;
                 let wanted: Vec<RankedJob> = all.skip(start).take(900).collect();
                 snapshots.push((order.snapshot(start..start + 900), wanted));

@@ -100,7 +100,7 @@ impl IncrementalRead {
                 }
                 Ok(Outcome::Next(task)) => self.task = task,
                 Err(Pending::Turn) => break None,
-                Err(Pending::Cache(need)) => break Some(*need),
+                Err(Pending::Cache(need)) => break Some(need),
             }
         };
         None

@@ -18,6 +18,7 @@ use crate::jobs::read::placement::is_on_node;
 use crate::router::params::{
     DISABLED, END, GROUP, JOB_SORT, METADATA, ON_NODE, ORDER, START, STATUS, USER,
 };
+use crate::router::selectors;
 use crate::types::JobStateName;
 use crate::{ApiView, Call};
 
@@ -190,7 +191,7 @@ impl JobQuery {
         let status = call.word(&STATUS)?;
         let sort = call.word(&JOB_SORT)?;
         Ok(Self {
-            selection: call.selection(&METADATA),
+            selection: selectors::selection(call, &METADATA)?,
             user: call.text(&USER).map(str::to_owned),
             group: call.text(&GROUP).map(str::to_owned),
             node: call.text(&ON_NODE).map(str::to_owned),
@@ -225,6 +226,10 @@ impl JobQuery {
 
     pub(crate) fn is_sorted(&self) -> bool {
         self.sort.is_some()
+    }
+
+    pub(crate) fn has_stages(&self) -> bool {
+        self.selection.has_stages()
     }
 
     pub(crate) fn is_by_next(&self) -> bool {
@@ -266,7 +271,7 @@ impl JobQuery {
 
     /// Whether `job` passes the filters. Reading its definition is slow, so that comes last.
     fn matches(&self, view: &ApiView<'_>, job: &Job) -> bool {
-        self.matches_state(view, job) && self.matches_definition(job)
+        self.matches_state(view, job) && self.matches_definition(view, job)
     }
 
     fn matches_state(&self, view: &ApiView<'_>, job: &Job) -> bool {
@@ -281,8 +286,8 @@ impl JobQuery {
             && (!self.failing || job.is_failing())
     }
 
-    fn matches_definition(&self, job: &Job) -> bool {
-        self.selection.contains(job)
+    fn matches_definition(&self, view: &ApiView<'_>, job: &Job) -> bool {
+        self.selection.contains(view, job)
             && self
                 .user
                 .as_ref()

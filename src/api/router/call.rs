@@ -14,9 +14,8 @@ use bellwether_cron::{Zone, duration};
 use bellwether_http::{Headers, Request};
 
 use super::idempotency::has_own_key;
-use super::params::{FROM, LOCAL_ZONE, MASKED, Param, ParamKind, REACHES, TAGS, TEXT, is_unknown};
+use super::params::{FROM, LOCAL_ZONE, MASKED, Param, ParamKind, REACHES, is_unknown};
 use crate::auth::caller::Caller;
-use crate::auth::selection::Selection;
 use crate::change::{Change, Editor};
 use crate::error::{ApiError, ErrorCode};
 use crate::{ApiAction, ApiView, ChangeKey, ChangeRequest, JobStyle, OnApplied, wants_pretty};
@@ -240,11 +239,6 @@ impl<'a> Call<'a> {
         self.check(param);
         let query = self.request.query.iter();
         query.filter_map(|(key, value)| Some((param.name_in(key)?, value.as_str()))).collect()
-    }
-
-    /// The jobs that the query chooses. `metadata` is the route's parameter for them.
-    pub(crate) fn selection(&self, metadata: &Param) -> Selection {
-        Selection::new(self.text(&TEXT), &self.texts(metadata), &self.texts(&TAGS))
     }
 
     fn values(&self, param: &Param) -> impl Iterator<Item = &'a str> + use<'a> {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use bellwether_job::fields::value::Word as _;
 
-use crate::types::{ATTENTION, ExecutionState, JobStateName};
+use crate::types::{ATTENTION, ExecutionState, JobStateName, Stage};
 use crate::{ApiError, ErrorCode};
 
 /// One parameter.
@@ -145,6 +145,16 @@ const fn job_states() -> [&'static str; JobStateName::WORDS.len() + 1] {
     words
 }
 
+const fn stages() -> [&'static str; Stage::WORDS.len()] {
+    let mut words = [""; Stage::WORDS.len()];
+    let mut at = 0;
+    while at < words.len() {
+        words[at] = Stage::WORDS[at].1;
+        at += 1;
+    }
+    words
+}
+
 const fn sort(keys: &'static [&'static str]) -> Param {
     word("_sort", keys, "The key to sort by")
 }
@@ -204,14 +214,31 @@ pub(crate) const METADATA: Param = texts("metadata", "Only jobs with these metad
 pub(crate) const TAGS: Param = texts("tags", "Only jobs with these tags");
 pub(crate) const USER: Param = text("user", "Only jobs with this run_as_user");
 pub(crate) const ON_NODE: Param = text("node", "Only jobs that this node may run");
-/// What [`crate::response::paging::JobQuery`] reads.
+pub(crate) const KIND: Param =
+    word("kind", &["job", "callback"], "Only the callbacks, or only the other jobs");
+pub(crate) const RECEIVER: Param =
+    text("receiver", "Only the callbacks to this receiver; its scheme may be left out");
+pub(crate) const STAGE: Param = Param {
+    key: "stage",
+    kind: ParamKind::Words(&stages()),
+    help: "Only one-off jobs in these stages",
+};
+pub(crate) const HTTP_STATUS: Param = text(
+    "http_status",
+    "Only HTTP jobs whose last attempt got one of these statuses, separated by commas; none \
+     stands for no response",
+);
+/// The filters that need [`bellwether_job::Gate::CALLBACK_FILTERS`].
+pub(super) const CALLBACK_FILTERS: [Param; 4] = [KIND, RECEIVER, STAGE, HTTP_STATUS];
+/// What [`crate::response::paging::JobQuery`] reads besides these.
 pub(super) const JOB_FILTERS: [Param; 9] =
     [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER, GROUP, ON_NODE];
 /// The router applies this one, by narrowing the scope of the caller.
 pub(crate) const OF_USER: Param =
     text("user", "Responds as if only the jobs with this run_as_user existed");
 /// The router applies the others too, if a route takes [`OF_METADATA`].
-pub(super) const SELECTORS: [Param; 4] = [OF_USER, TEXT, OF_METADATA, TAGS];
+pub(super) const SELECTORS: [Param; 8] =
+    [OF_USER, TEXT, OF_METADATA, TAGS, KIND, RECEIVER, STAGE, HTTP_STATUS];
 pub(crate) const OF_METADATA: Param =
     texts("metadata", "Only jobs with these metadata; the nodes are all shown");
 
@@ -259,6 +286,8 @@ pub(crate) const WITHOUT_NEXT: Param =
     flag("without-next", "Leave next null, which saves sorting all jobs at the first request");
 pub(crate) const DAYS: Param = number("days", "How many days to show; 30 by default, at most 365");
 pub(crate) const STEP: Param = text("step", "The length of a step, such as 15m, the default");
+pub(crate) const RECEIVER_STEP: Param =
+    text("step", "Add the key steps, with steps of this length, such as 15m");
 
 pub(crate) const OUTPUT_MAX: Param =
     number("output_size_limit", "How many bytes of each output to show, from the end");

@@ -6,21 +6,22 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 use bellwether_http::{Method, Request, Response};
-use bellwether_job::Feature;
+use bellwether_job::{Feature, Gate};
 use bellwether_json::object::ToJson;
 
 use super::idempotency::RoutedPath;
 use super::openapi;
 use super::params::{
     ACK_NODE, ACK_REASON, ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE,
-    BEFORE_ENTRY, CLUSTER, COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE, DUE_SINCE, DUE_UNTIL,
-    END, ENDED_SINCE, ENDS_AFTER, ENDS_AT, ENTRIES, EXECUTION, EXPLAIN, EXTEND, FIELDS, FOLLOW,
-    FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, INCIDENT_STATE, JOB, JOB_FILTERS, JOB_NOTE,
-    JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED, MEMBER_SORT,
-    NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, ON_NODE, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE,
-    PAGE, PARAMS, PARTIAL, PLAN, PRUNE, REACHES, READER_ZONE, REASON, REMOVE, REPLACE,
-    RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SELECTORS, SET, SILENCE_KEYS, SINCE, START, STATE,
-    STEP, TIMEZONE, TO, UNTIL, USER, VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
+    BEFORE_ENTRY, CALLBACK_FILTERS, CLUSTER, COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE,
+    DUE_SINCE, DUE_UNTIL, END, ENDED_SINCE, ENDS_AFTER, ENDS_AT, ENTRIES, EXECUTION, EXPLAIN,
+    EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, INCIDENT_STATE, JOB,
+    JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL,
+    MASKED, MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, ON_NODE, OPEN_RUN_SORT,
+    OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS, PARTIAL, PLAN, PRUNE, REACHES, READER_ZONE, REASON,
+    RECEIVER_STEP, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA, SELECTORS, SET,
+    SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER, VERSION, VOTER, WAIT,
+    WITHDRAW, WITHOUT_NEXT,
 };
 use super::route::Scoping::{ByName, Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
@@ -35,13 +36,13 @@ use crate::jobs::read::{self, preview};
 use crate::jobs::{notify, why};
 use crate::runs::{all_jobs, leftovers, output, rerun};
 use crate::status::{
-    incidents, lanes, locks, metadata, stats, summary, suspensions, timeline, upcoming,
+    incidents, lanes, locks, metadata, receivers, stats, summary, suspensions, timeline, upcoming,
 };
 use crate::types::{
     Acknowledgement, AllowedMethods, AttentionItem, AuditItem, DeletedJob, DueTimeOutcome,
     Explanation, Health, HeldLock, Identity, IncidentItem, JobVersion, JsonStr, Lanes,
-    LeftoverList, MetadataSummary, NodeStatus, NotifyResult, PauseState, RerunPreview, RestoredJob,
-    Stats, Summary, Suspension, Timeline, UpcomingJob, VoterList,
+    LeftoverList, MetadataSummary, NodeStatus, NotifyResult, PauseState, Receiver, RerunPreview,
+    RestoredJob, Stats, Summary, Suspension, Timeline, UpcomingJob, VoterList,
 };
 use crate::{ApiAction, Call, Handled, backup, cluster, runs};
 
@@ -102,6 +103,7 @@ fn jobs_routes() -> Vec<Route> {
             .does("List the jobs", Filtered)
             .served_by(ServedBy::AnyServer)
             .takes(&JOB_FILTERS)
+            .takes(&CALLBACK_FILTERS)
             .takes(&PAGE)
             .takes(&[JOB_SORT, GROUPED, FIELDS]),
         stores(Post, "/v1/jobs", edit::replace)
@@ -246,7 +248,13 @@ fn leftover_routes() -> Vec<Route> {
 fn overview_routes() -> Vec<Route> {
     let spans = json::<Lanes>("the runs and due times of each job");
     let counts = json::<MetadataSummary>("the values of each key, with their numbers of jobs");
+    let numbers = json::<Vec<Receiver>>("the numbers of callbacks for each receiver");
+    let receivers = reads("/v1/receivers", numbers, receivers::list);
     vec![
+        Route { schema: Gate::CALLBACK_FILTERS.schema(), ..receivers }
+            .does("Count the callbacks of each receiver by their stage", Filtered)
+            .takes(&[FROM, REACHES, LOCAL_ZONE, RECEIVER_STEP])
+            .takes(&SELECTORS),
         reads("/v1/timeline/lanes", spans, lanes::show)
             .does("Show the runs and due times of each job, jobs with failures first", Filtered)
             .takes(&[START, END, FROM, REACHES, LOCAL_ZONE, JOB, GROUPED])

@@ -12,7 +12,7 @@ use bellwether_job::format::file;
 use bellwether_job::{Draft, Feature, Gate};
 use bellwether_json as json;
 
-use super::params::{ACK_NODE, ENDS_AFTER, ENDS_AT, KEEP_DISABLED};
+use super::params::{ACK_NODE, CALLBACK_FILTERS, ENDS_AFTER, ENDS_AT, KEEP_DISABLED};
 use super::route::{BodyKind, Route};
 use crate::{ApiError, ApiView, ErrorCode};
 
@@ -42,12 +42,20 @@ pub(crate) fn check(view: &ApiView<'_>, route: &Route, request: &Request) -> Res
             let is_given = request.query.iter().any(|(key, _)| key == KEEP_DISABLED.key);
             is_given.then_some(KEEP_DISABLED.key)
         }
+        BodyKind::None if !Gate::CALLBACK_FILTERS.is_in(schema) => callback_filter(route, request),
         BodyKind::Keys(_) | BodyKind::None | BodyKind::Backup => None,
     };
     let Some(what) = what else { return Ok(()) };
     let message =
         format!("a server of an older version does not know {what}; upgrade all servers first");
     Err(ApiError::new(ErrorCode::NotUpgraded, message))
+}
+
+/// A filter in the query that an older server would ignore, and so select all jobs.
+fn callback_filter(route: &Route, request: &Request) -> Option<&'static str> {
+    let is_given = |key: &&str| request.query.iter().any(|(given, _)| given == key);
+    let filters = CALLBACK_FILTERS.iter().filter(|filter| route.query.contains(filter));
+    filters.map(|filter| filter.key).find(is_given)
 }
 
 /// The keys of the job in a body, which may have it as a job file.

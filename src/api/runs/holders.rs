@@ -34,7 +34,7 @@ pub(crate) fn awaited(view: &ApiView<'_>, run: RunId) -> Option<String> {
 
 /// How a message names the `run` of `job` that holds or held a lock.
 pub(crate) fn holder_name(view: &ApiView<'_>, job: Option<&Job>, run: RunId) -> String {
-    match job.filter(|job| view.scope.permits(job)) {
+    match job.filter(|job| view.scope.contains(job)) {
         Some(job) => format!("{} (run {})", job.name, execution_id(view.state, run)),
         None => HIDDEN.to_owned(),
     }

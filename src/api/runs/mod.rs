@@ -245,7 +245,7 @@ impl OpenRunList {
         }
         while let Some((run, id)) = next_within(budget, unread)? {
             let job = view.state.job_or_deleted(id);
-            if job.is_some_and(|job| view.scope.contains_within(job, budget)) {
+            if job.is_some_and(|job| view.selects_within(job, budget)) {
                 self.found.push((run, id));
             }
         }

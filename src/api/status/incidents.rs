@@ -111,7 +111,7 @@ impl IncidentList {
         let ended = job.incidents().ended();
         budget.scan_entries(4 + open.len() + ended.len());
         let mut on_page = Vec::new();
-        if (open.is_empty() && ended.is_empty()) || !view.scope.contains_within(job, budget) {
+        if (open.is_empty() && ended.is_empty()) || !view.selects_within(job, budget) {
             return on_page;
         }
         for incident in open.iter().chain(ended.iter().rev()) {

@@ -1,13 +1,15 @@
 //! The routes about all jobs at once: `summary`, `timeline`, `lanes`, `upcoming`, `stats`,
-//! `incidents`, `metadata`, `locks` and `suspensions`.
+//! `incidents`, `metadata`, `receivers`, `locks` and `suspensions`.
 //!
 //! For the summary, `problems` finds the jobs that need attention, `blocked` the jobs that wait for
 //! a node, and `visible` the standing problems. `triage` makes one list of all these problems.
-//! `attention` says since when a job is failing, late or long. `groups` sums up a job group,
-//! `period` is the time that the lanes cover, and `plan` what happens at an upcoming due time.
+//! `attention` says since when a job is failing, late or long. `groups` sums up a job group, and
+//! `callbacks` those with the same problem. `period` is the time that the lanes cover, and `plan`
+//! what happens at an upcoming due time.
 
 pub(super) mod attention;
 pub(super) mod blocked;
+pub(super) mod callbacks;
 pub(super) mod groups;
 pub(super) mod incidents;
 pub(super) mod lanes;
@@ -16,6 +18,7 @@ pub(super) mod metadata;
 pub(super) mod period;
 pub(super) mod plan;
 pub(super) mod problems;
+pub(super) mod receivers;
 pub(super) mod standing;
 pub(super) mod stats;
 pub(super) mod summary;

@@ -10,7 +10,7 @@ use bellwether_core::store::{Job, State};
 use bellwether_report::NAMED_MAX;
 
 use crate::index::order::Rank;
-use crate::jobs::read::placement::{Placement, is_on_node};
+use crate::jobs::read::placement::{Obstacles, Placement, is_on_node};
 use crate::types::{JobPlan, JsonStr, PlanStep, Stop};
 use crate::{ApiView, Scope};
 
@@ -37,9 +37,9 @@ impl UpcomingQuery {
     /// Ranks `job` by its next due time; `None` if it has none, or is not wanted.
     pub(crate) fn rank(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Rank> {
         let is_wanted = if self.is_plan {
-            job.timing.parent.is_empty() && self.wants_any_from(view.state, job, budget)
+            job.timing.parent.is_empty() && self.wants_any_from(view, job, budget)
         } else {
-            self.wants(view.state, job, budget)
+            self.wants(view, job, budget)
         };
         if !is_wanted {
             return None;
@@ -57,20 +57,20 @@ impl UpcomingQuery {
         }
     }
 
-    fn wants(&self, state: &State, job: &Job, budget: &mut Budget) -> bool {
-        self.scope.contains_within(job, budget)
-            && self.node.as_ref().is_none_or(|node| is_on_node(state, job, node, budget))
+    fn wants(&self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> bool {
+        self.scope.selects_within(view, job, budget)
+            && self.node.as_ref().is_none_or(|node| is_on_node(view.state, job, node, budget))
     }
 
     /// Whether `first` or a job that follows it is wanted.
-    fn wants_any_from(&self, state: &State, first: &Job, budget: &mut Budget) -> bool {
+    fn wants_any_from(&self, view: &ApiView<'_>, first: &Job, budget: &mut Budget) -> bool {
         let mut unread = vec![first];
         let mut room = EXAMINED_MAX;
         while let Some(job) = unread.pop() {
-            if self.wants(state, job, budget) {
+            if self.wants(view, job, budget) {
                 return true;
             }
-            for child in state.children(&job.name).take(room) {
+            for child in view.state.children(&job.name).take(room) {
                 room -= 1;
                 if self.follows(child) {
                     unread.push(child);
@@ -82,7 +82,7 @@ impl UpcomingQuery {
 
     /// Whether a plan may have `child` after its parent.
     fn follows(&self, child: &Job) -> bool {
-        (!child.facts.disabled || child.disabled_until().is_some()) && self.scope.permits(child)
+        (!child.facts.disabled || child.disabled_until().is_some()) && self.scope.contains(child)
     }
 }
 
@@ -112,7 +112,8 @@ pub(super) fn of<'a>(
         budget.spend(8 + 2 * jobs.len());
         budget.scan_entries(2 * state.members().len());
         let mut step = step_of(state, &jobs, &placement);
-        let own = Vec::from_iter(disabling(&jobs).into_iter().chain(placement.drain(state)));
+        let stop = placement.stop(view, Obstacles::All);
+        let own = Vec::from_iter(disabling(&jobs).into_iter().chain(stop));
         let mut stops_below = stops_above.clone();
         let name = step.job_name.raw();
         stops_below.extend(own.iter().filter_map(|stop| placement.inherited(stop, name)));
@@ -120,12 +121,12 @@ pub(super) fn of<'a>(
         step.stops = pause(state).into_iter().chain(stops_above).chain(own).collect();
         plan.steps.push(step);
 
-        let is_wanted = is_wanted || jobs.iter().any(|job| query.wants(state, job, budget));
+        let is_wanted = is_wanted || jobs.iter().any(|job| query.wants(view, job, budget));
         let mut children = jobs.iter().flat_map(|job| state.children(&job.name));
         let mut shown = Vec::new();
         for child in children.by_ref().take(EXAMINED_MAX) {
             budget.spend(1);
-            if query.follows(child) && (is_wanted || query.wants_any_from(state, child, budget)) {
+            if query.follows(child) && (is_wanted || query.wants_any_from(view, child, budget)) {
                 shown.push(child);
             }
         }

@@ -7,8 +7,9 @@ use std::rc::Rc;
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_core::schedule::{Budget, RecentRuns};
-use bellwether_core::store::GroupName;
+use bellwether_core::store::{GroupName, Job};
 
+use super::callbacks::{Parts, is_folded};
 use super::groups::GroupTally;
 use crate::ApiView;
 use crate::index::Pending;
@@ -70,6 +71,9 @@ pub(super) struct Problems {
     pub(super) count: usize,
     /// How many of the jobs with a problem are silenced, or have their alerts held back.
     pub(super) silenced: usize,
+    /// The callbacks among them, apart from the silenced and held ones.
+    pub(super) callbacks: Parts<JobStateName>,
+    pub(super) silenced_callbacks: Parts<JobStateName>,
 }
 
 /// Examines the jobs that may have a problem, in steps.
@@ -90,6 +94,9 @@ pub(super) struct ProblemList {
     /// held back, and the slow check of each job is skipped.
     has_grace: bool,
     tallies: VecDeque<GroupTally>,
+    seen_callbacks: BTreeSet<JobId>,
+    /// The first callbacks with a problem.
+    listed_callbacks: Vec<JobProblems>,
     found: Problems,
 }
 
@@ -144,17 +151,33 @@ impl ProblemList {
                 self.found.groups.push(group);
             }
         }
-        let Problems { mut jobs, groups, .. } = std::mem::take(&mut self.found);
-        jobs.stable_sort_by_key(rank);
+        Ok(self.finish())
+    }
+
+    fn finish(&mut self) -> Problems {
+        let mut found = std::mem::take(&mut self.found);
         let unexamined = self.take_unexamined();
-        let count = groups.iter().map(JobGroup::problem_jobs).sum::<usize>() + unexamined.len();
-        let mut silenced = unexamined.iter().filter(|id| self.silenced.contains(id)).count();
-        for part in groups.iter().flat_map(JobGroup::problems) {
+        found.silenced = unexamined.iter().filter(|id| self.silenced.contains(id)).count();
+        found.count = unexamined.len();
+        for part in found.groups.iter().flat_map(JobGroup::problems) {
+            found.count += part.nodes.len().max(1);
             if part.first.is_muted() {
-                silenced += part.nodes.len().max(1);
+                found.silenced += part.nodes.len().max(1);
             }
         }
-        Ok(Problems { jobs, groups: ordered(groups), count, silenced })
+        found.silenced += found.silenced_callbacks.count();
+        found.count += found.callbacks.count() + found.silenced_callbacks.count();
+
+        let mut callbacks = std::mem::take(&mut self.listed_callbacks);
+        callbacks.stable_sort_by_key(rank);
+        found.jobs.stable_sort_by_key(rank);
+        found.groups = ordered(found.groups);
+        // Callbacks follow the other jobs, but precede the silenced ones.
+        found.groups.extend(callbacks.iter().cloned().map(JobGroup::from));
+        found.groups.stable_sort_by_key(|it| it.problems().all(|part| part.first.is_muted()));
+        found.jobs.extend(callbacks);
+        found.jobs.stable_sort_by_key(JobProblems::is_muted);
+        found
     }
 
     fn take_unexamined(&mut self) -> Vec<JobId> {
@@ -186,6 +209,10 @@ impl ProblemList {
         if is_silenced(view, id, budget) || (self.has_grace && is_held_back(view, id, budget)) {
             kind = CandidateKind::Silenced;
             self.silenced.insert(id);
+        }
+        budget.scan_entries(4);
+        if let Some(job) = view.state.job(id).filter(|job| is_folded(view, job)) {
+            return self.examine_callback(view, job, kind == CandidateKind::Silenced, budget);
         }
         let progress = self.progress.entry(kind).or_default();
         progress.read += 1;
@@ -224,6 +251,30 @@ impl ProblemList {
             self.found.groups.push(problems.clone().into());
         }
         self.found.jobs.push(problems);
+    }
+
+    fn examine_callback(
+        &mut self,
+        view: &ApiView<'_>,
+        job: &Job,
+        is_silenced: bool,
+        budget: &mut Budget,
+    ) {
+        let Problems { callbacks, silenced_callbacks, .. } = &mut self.found;
+        let parts = if is_silenced { silenced_callbacks } else { callbacks };
+        budget.spend(1);
+        if !view.selects(job) || !self.seen_callbacks.insert(job.id) || !parts.takes_next() {
+            return;
+        }
+        budget.read_state(view.scheduler, job);
+        budget.spend(4);
+        let problems = problems_of(view, job);
+        let Some(worst) = problems.states.first() else { return };
+        let Some(state) = worst.state.known() else { return };
+        parts.add(view, job, state, worst.since, worst.reason.raw());
+        if self.listed_callbacks.len() < EXAMINED_MAX {
+            self.listed_callbacks.push(problems);
+        }
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let mut silenced = Vec::new();
     Ok(incremental::start(call.view, move |view, budget| {
         while let Some(id) = next_within(budget, &mut unread)? {
-            let job = view.state.job(id).filter(|job| view.scope.contains_within(job, budget));
+            let job = view.state.job(id).filter(|job| view.selects_within(job, budget));
             let count = job.map_or(0, |job| job.silences().unended(now).count());
             silenced.extend((0..count).map(|position| (id, position)));
         }
@@ -67,7 +67,7 @@ impl SilencedCount {
     ) -> Result<usize, Pending> {
         while let Some(id) = next_within(budget, &mut self.unread)? {
             budget.scan_entries(4);
-            let job = view.state.job(id).filter(|job| view.scope.contains_within(job, budget));
+            let job = view.state.job(id).filter(|job| view.selects_within(job, budget));
             if job.is_some_and(|job| job.silence_at(view.now.wall).is_some()) {
                 self.count += 1;
             }

@@ -1,5 +1,6 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
+use bellwether_base::ident::JobId;
 use bellwether_core::schedule::Budget;
 use bellwether_core::store::FinalState;
 use bellwether_cron::duration;
@@ -10,13 +11,14 @@ use super::problems::needing_attention;
 use crate::index::due_counter::{TooMuchWork, add};
 use crate::index::due_times::{DueCounts, Steps};
 use crate::index::ended_runs::{EndedRuns, RETRIED};
+use crate::index::job_lists::ListQuery;
 use crate::index::order::{RankedJob, Snapshot};
 use crate::index::{Need, Pending};
 use crate::response::etag::Responder;
 use crate::response::incremental;
 use crate::response::incremental::{Outcome, next_within, once};
-use crate::response::paging::{Page, Window};
-use crate::router::params::{FREQUENT, JOB};
+use crate::response::paging::{JobQuery, Page, Window};
+use crate::router::params::{FREQUENT, JOB, STEP};
 use crate::types::{Timeline, TimelineStep};
 use crate::{ApiError, ApiView, Call, Handled};
 
@@ -26,7 +28,7 @@ const ATTENTION_MAX: usize = 1_000;
 /// Divides a time into equal steps, and shows for each step how many runs have succeeded, failed
 /// and so on, and how many due times are still to come.
 pub(crate) fn show(call: &Call<'_>) -> Handled {
-    let steps = Steps::of(call)?;
+    let steps = Steps::of(call, &STEP)?;
     let frequent = call.word(&FREQUENT)?.map(|word| word == "true");
     if let Some(name) = call.text(&JOB) {
         return of_job(call, steps, name);
@@ -51,20 +53,43 @@ fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
     let responder = Responder::of(call);
     let mut due = DueCounts::new(call.view, &steps);
     let mut ended = EndedRuns::default();
+    let mut unread = None;
     Ok(incremental::start(call.view, move |view, budget| {
         // Due times are known only when all schedules are read.
-        if !ended.step_in_scope(view, budget) || view.scheduler.is_behind() {
+        if view.scheduler.is_behind() {
             return Err(Pending::Turn);
         }
-        match due.step(view, budget) {
-            Ok(true) => {}
-            Ok(false) => return Err(Pending::Turn),
-            Err(TooMuchWork) => return Ok(too_much_work()),
+        let unread = once(&mut unread, || Ok(jobs_in_scope(view)?.peekable()))?;
+        while let Some(&id) = unread.peek() {
+            if budget.is_spent() {
+                return Err(Pending::Turn);
+            }
+            if let Some(job) = view.job(id) {
+                match due.add_job(view, job, budget) {
+                    Ok(true) => {}
+                    Ok(false) => return Err(Pending::Turn),
+                    Err(TooMuchWork) => return Ok(too_much_work()),
+                }
+            }
+            if let Some(job) = view.state.job_or_deleted(id)
+                && view.selects_within(job, budget)
+            {
+                ended.add_job(view.state, job, budget);
+            }
+            unread.next();
         }
         let mut timeline = timeline(&steps, &ended, frequent, &due.of(frequent));
         timeline.frequent_jobs = Some(due.frequent_jobs);
         Ok(responder.json(timeline.to_json(), None))
     }))
+}
+
+/// The jobs in the scope, and all deleted ones. The list is kept, so that a request for a few jobs
+/// does not pass a million callbacks each time.
+fn jobs_in_scope(view: &ApiView<'_>) -> Result<impl Iterator<Item = JobId> + use<>, Pending> {
+    let jobs = view.overview.list(view, ListQuery::Jobs(JobQuery::by_next()))?;
+    let deleted = Vec::from_iter(view.state.deleted_jobs().map(|job| job.id));
+    Ok(jobs.snapshot(0..jobs.len()).map(|job| job.id).chain(deleted))
 }
 
 fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {

@@ -28,7 +28,7 @@ const UPCOMING_MAX: usize = 1_000;
 const LISTED_TIMES_MAX: u64 = 12;
 /// With this many due times a day, a job is `frequent`: people want one line for it, not one for
 /// each due time.
-const FREQUENT_FROM: u64 = 5;
+const FREQUENT_FROM: u64 = 7;
 /// How far [`list`] looks ahead without `until`, in seconds.
 const UPCOMING_REACH: i64 = 24 * 3_600;
 

@@ -49,7 +49,7 @@ impl VisibleProblems {
                 return Err(Pending::Turn);
             }
             let Some(job) = self.cursor.next_job(view.state) else { break };
-            if !view.scope.contains_within(job, budget) {
+            if !view.selects_within(job, budget) {
                 continue;
             }
             if are_all_of_files && job.source().is_none() {
@@ -98,8 +98,8 @@ impl VisibleProblems {
             return true;
         }
         match view.state.job_named(&problem.finding.job) {
-            Some(job) if problem.finding.has_other_jobs => view.scope.permits(job),
-            Some(job) => view.scope.contains(job),
+            Some(job) if problem.finding.has_other_jobs => view.scope.contains(job),
+            Some(job) => view.selects(job),
             None => !view.scope.keeps_secrets(),
         }
     }

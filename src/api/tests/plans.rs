@@ -30,6 +30,18 @@ fn drain(world: &mut World, node: &str, length: Option<&str>) {
     world.body(&format!("POST /v1/members/{node}/drain\n\n{}", json!({"for": length})), 200);
 }
 
+/// The worker with this number stops responding.
+fn lose(world: &mut World, number: u32) {
+    world.live.remove(&node(number));
+    world.heard_until.remove(&node(number));
+    world.dispatch.session_ended(node(number), world.now);
+    let condition = store::Condition { cause: store::Impairment::NoResponse, since: NOON };
+    world.apply(Record::Condition { node: node(number), condition: Some(condition) });
+    world.dispatch.set_condition(node(number), Some(condition));
+    world.hear_nodes();
+    pass(world, 1);
+}
+
 /// Each step as its depth, its name, its share of its nodes, its first node, and its stops.
 #[track_caller]
 fn check_plans(world: &mut World, query: &str, wanted: &[&str]) {
@@ -155,6 +167,53 @@ fn a_job_names_a_drain_only_if_that_stops_its_next_run() {
 }
 
 #[test]
+fn a_plan_shows_what_a_dead_node_stops() {
+    let mut world = with_chain();
+    deploy(&mut world, "logs.conf", "logs", 2..6);
+    lose(&mut world, 3);
+    let wanted = [
+        "dump 1/1 w2",
+        ">mail 1/13 n1",
+        ">upload 1/1 w3 no_response",
+        ">>verify 1/1 w3 no_response no_response",
+        "logs 4/4 w2 no_response in part",
+    ];
+    check_plans(&mut world, "", &wanted);
+    let group = &world.body("GET /v1/jobs?grouped&q=logs&fields=group", 200)[0]["group"];
+    assert_eq!(group["stop"]["reason"], "w3 does not respond");
+    assert_eq!(group["drain"], Value::Null);
+}
+
+#[test]
+fn a_job_names_a_dead_node_only_if_that_stops_its_next_run() {
+    let dead = "w2 does not respond";
+    let both = "w2 does not respond, and w3 is drained";
+    for (keys, of_job, of_child, drain_of_job) in [
+        (r#""tags":{"node":"w2"}"#, dead, dead, ""),
+        (r#""tags":{"node":"w3"}"#, "w3 is drained", "w3 is drained", "w3 is drained"),
+        (r#""tags":{"node":"w4"}"#, "", "", ""),
+        (r#""run_on":"any""#, "", "", ""),
+        (r#""run_on":"all""#, both, both, "w3 is drained"),
+        (r#""run_on":12"#, both, "", ""),
+        (r#""run_on":11"#, "", "", ""),
+        (r#""disabled":true,"tags":{"node":"w2"}"#, "", "", ""),
+    ] {
+        let mut world = fleet();
+        add(&mut world, "a", &format!("{AT_ONE},{keys}"));
+        add(&mut world, "b", r#""parent_job":"a","run_on":"any""#);
+        drain(&mut world, "w3", None);
+        lose(&mut world, 2);
+        for (name, key, wanted) in
+            [("a", "stop", of_job), ("b", "stop", of_child), ("a", "drain", drain_of_job)]
+        {
+            let job = world.body(&format!("GET /v1/jobs/{name}?fields={key}"), 200);
+            let reason = job[key]["reason"].as_str().unwrap_or_default();
+            assert_eq!(reason, wanted, "{key} of {name} with {keys}");
+        }
+    }
+}
+
+#[test]
 fn the_dry_run_of_a_drain_says_what_becomes_of_each_job() {
     let caught_up = "a will be caught up there after the drain";
     let left_out = "a will start only on the other nodes, and not be caught up";
@@ -185,14 +244,7 @@ fn the_summary_has_the_drains_and_the_end_of_an_expected_absence() {
     let mut world = with_chain();
     drain(&mut world, "w3", Some("2h"));
     drain(&mut world, "w2", None);
-    world.live.remove(&node(3));
-    world.heard_until.remove(&node(3));
-    world.dispatch.session_ended(node(3), world.now);
-    let condition = store::Condition { cause: store::Impairment::NoResponse, since: NOON };
-    world.apply(Record::Condition { node: node(3), condition: Some(condition) });
-    world.dispatch.set_condition(node(3), Some(condition));
-    world.hear_nodes();
-    pass(&mut world, 1);
+    lose(&mut world, 3);
     let summary = world.body("GET /v1/summary?q=nothing", 200);
     let until = "2026-06-01T14:00:00Z";
     assert_eq!(

@@ -9,6 +9,7 @@ fn world() -> World {
     let mut world = World::new();
     world.zones.insert("Europe/Paris".into(), Zone::paris());
     world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a", "200")]);
+    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     world.state.continue_audit_log(store::AuditCounts { changes: 1, runs: 1 });
     world
 }

@@ -38,6 +38,7 @@ pub(super) const ROUTES: &[(&str, &str, u16, &str)] = &[
     ("GET /v1/timeline/lanes", "read", 200, "GET, HEAD"),
     ("GET /v1/stats", "read", 200, "GET, HEAD"),
     ("GET /v1/metadata", "read", 200, "GET, HEAD"),
+    ("GET /v1/receivers?step=15m", "read", 200, "GET, HEAD"),
     ("GET /v1/executions/a", "read", 200, "GET, HEAD"),
     ("GET /v1/jobs/a/executions/4-n1-1", "read", 200, "GET, HEAD"),
     ("DELETE /v1/jobs/a/executions", "write", 200, ""),

@@ -13,6 +13,8 @@ use crate::router::table;
 /// The keys of a job that is in all of [`scopes`], if its name is one letter.
 const MINE: &str = r#""run_as_user":"ann","tags":{"node":"n1"},"metadata":{"set":"s"}"#;
 const THEIRS: &str = r#""run_as_user":"bob","tags":{"node":"n1"},"metadata":{"set":"s"}"#;
+const CALLBACK: &str = r#""schedule":"@at 2026-06-01T18:00:00Z","executor":"http",
+    "executor_config":{"url":"http://hidden.example/"}"#;
 
 /// A time after the ends of the hidden runs.
 const LATER: Wall = Wall(NOON.0 + 120_000);
@@ -67,7 +69,8 @@ fn plain() -> World {
 }
 
 /// The same with jobs outside the scopes. `hidden` is due each hour, has failed in the run
-/// `7-n1-1`, and has the open run `9-n1-1`. `hidden-gone` has had the run `12-n1-1`.
+/// `7-n1-1`, and has the open run `9-n1-1`. `hidden-gone` has had the run `12-n1-1`, and
+/// `hidden-call` is a callback.
 fn planted() -> World {
     let mut world = plain();
     let hidden = put("hidden", THEIRS).replace("@manually", "@hourly");
@@ -80,7 +83,8 @@ fn planted() -> World {
         ("POST /v1/jobs/hidden-gone", "200 | X-Execution-Group: 12"),
     ]);
     world.end(12, 1, FinalState::Lost, b"hidden output");
-    world.talk(&[("DELETE /v1/jobs/hidden-gone", "200")]);
+    let call = format!("POST /v1/jobs\n\n{{\"name\":\"hidden-call\",{CALLBACK},{THEIRS}}}");
+    world.talk(&[("DELETE /v1/jobs/hidden-gone", "200"), (&call, "201")]);
     world.now.wall = LATER;
     world
 }
@@ -473,7 +477,7 @@ fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
             && route.query.iter().any(|param| param.key == "user")
     };
     let paths: Vec<&str> = table::ROUTES.iter().filter(takes_user).map(|it| it.path).collect();
-    assert_eq!(paths.len(), 14, "{paths:?}");
+    assert_eq!(paths.len(), 15, "{paths:?}");
     let mut world = planted();
     let mut body = |scope: &Scope, text: String| {
         world.peer.set_scope(scope.clone());

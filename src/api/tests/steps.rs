@@ -3,13 +3,15 @@
 use serde_json::{Value, json};
 
 use bellwether_core::store::{Facts, Inputs, JobPut};
-use bellwether_job::Spec;
+use bellwether_job::{Executor, Spec};
 
 use super::*;
 use crate::backup::plan::COMPARED_MAX;
 
+use crate::index::callbacks::CLASSES_MAX;
 use crate::index::due_counter::WORK_MAX;
 use crate::index::metadata_counts::COUNTED_MAX;
+use crate::status::callbacks::EXAMINED_MAX;
 use crate::status::lanes::LANES_MAX;
 
 /// The name of a job. Names are in another order than ids.
@@ -329,7 +331,7 @@ fn a_token_for_urls_gets_its_jobs_and_their_open_runs_in_turns() {
     let mut world = world_of(6_000, |number| {
         let url = format!("http://h/{}", number % 2);
         let executor_config = [("url".into(), url), ("redirects".into(), "false".into())].into();
-        let executor = bellwether_job::Executor::Http;
+        let executor = Executor::Http;
         Spec { executor, executor_config, command: String::new(), ..scheduled("@manually") }
     });
     run_all(&mut world, None);
@@ -337,4 +339,62 @@ fn a_token_for_urls_gets_its_jobs_and_their_open_runs_in_turns() {
     assert_eq!(check(&mut world, "jobs?_end=1", 8)[0]["executor_config"]["url"], "http://h/1");
     assert_eq!(check(&mut world, "busy?_end=1", 8)[0]["job_name"], name(1));
     assert_eq!(check(&mut world, "summary", 8)["open_runs"], 3_000);
+}
+
+/// A world with a nightly job, and `count` callbacks at 18:00 to so many `hosts`.
+fn with_callbacks(count: usize, hosts: usize) -> World {
+    let mut world = world_of(count + 1, |number| {
+        if number == count {
+            return scheduled("30 2 * * *");
+        }
+        let url = format!("http://host{}/", number % hosts);
+        Spec {
+            schedule: "@at 2026-06-01T18:00:00Z".into(),
+            executor: Executor::Http,
+            executor_config: [("url".to_owned(), url)].into(),
+            ..Spec::default()
+        }
+    });
+    apply_fast(&mut world, Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world
+}
+
+#[test]
+fn a_repeated_view_costs_the_same_with_many_waiting_callbacks() {
+    let mut few = with_callbacks(3, 3);
+    let mut many = with_callbacks(30_000, 3);
+    let stages = &check(&mut many, "receivers", 10)[0]["stages"];
+    assert_eq!(stages["waiting"], 10_000);
+    for target in [
+        "summary?without-next",
+        "receivers?step=15m",
+        "upcoming?kind=job&plan&grouped",
+        "timeline/lanes?kind=job&grouped",
+        "timeline?kind=job",
+        "busy?kind=job",
+    ] {
+        let [with_few, with_many] = [&mut few, &mut many].map(|world| {
+            check(world, target, 1);
+            get_while(world, target, |_| {}).0
+        });
+        assert_eq!(with_many, with_few, "{target}");
+    }
+}
+
+#[test]
+fn callbacks_beyond_the_limits_are_still_counted() {
+    let count = CLASSES_MAX + 5;
+    let mut world = with_callbacks(count, count);
+    let all = check(&mut world, "receivers", 1);
+    let waiting = all.as_array().unwrap().iter().map(|item| item["stages"]["waiting"].as_u64());
+    assert_eq!(waiting.sum::<Option<u64>>(), Some(count as u64));
+
+    let mut world = with_callbacks(EXAMINED_MAX + 7, 1);
+    run_all(&mut world, Some(FinalState::Failed));
+    let triage = &check(&mut world, "summary", 1)["triage"];
+    let causes = Vec::from_iter(triage["open"].as_array().unwrap().iter().map(|it| &it["cause"]));
+    let least = format!("at least {EXAMINED_MAX} callbacks");
+    assert!(causes[1].as_str().unwrap().starts_with(&least), "{causes:?}");
+    assert_eq!((causes.len(), causes[2]), (3, &json!("7 further callbacks")));
+    assert_eq!((&triage["jobs"], &triage["omitted"]), (&json!(EXAMINED_MAX + 8), &json!(0)));
 }

@@ -213,11 +213,11 @@ fn the_changes_since_the_last_success_are_one_diff() {
 }
 
 #[test]
-fn a_job_is_frequent_from_five_times_a_day() {
+fn a_job_is_frequent_from_seven_times_a_day() {
     for (hours, query, wanted) in [
-        ("1-4", ",frequent", "~ later | ! frequent"),
-        ("1-5", ",frequent", "! later | ~ frequent"),
-        ("1-5", "", "~ later | ! frequent"),
+        ("1-6", ",frequent", "~ later | ! frequent"),
+        ("1-7", ",frequent", "! later | ~ frequent"),
+        ("1-7", "", "~ later | ! frequent"),
         ("*", ",frequent&until=4h", "! later | ~ frequent"),
         ("1", ",frequent&until=7d", "~ later | ! frequent"),
     ] {

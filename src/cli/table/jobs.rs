@@ -1,5 +1,6 @@
 //! The rows of the commands about jobs and their runs.
 
+use super::selectors::{HTTP_STATUS, KIND, RECEIVER, SET, STAGE, USER};
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::Invocation;
 use crate::command::{Arg, DRY_RUN, Kind, Opt, Values};
@@ -12,12 +13,6 @@ const JOB_OR_DELETED: Arg = JOB.kind(Kind::JOB_OR_DELETED);
 /// Jobs that [`SET`] and [`USER`] can select instead.
 const JOBS: &[Arg] = &[JOB.optional().repeated()];
 const SELECTORS: Arg = Arg::new("KEY=VALUE", Kind::Selector).optional().repeated();
-pub(super) const SET: Opt = Opt::value("set", "NAME")
-    .kind(Kind::NameOf(&[Values::Sets]))
-    .help("Selects all jobs of this set instead of JOB.");
-pub(super) const USER: Opt = Opt::value("user", "USER")
-    .kind(Kind::Name)
-    .help("Selects all jobs that run as this user instead of JOB, or only those of the set.");
 const OF_JOB: Opt = Opt::value("job", "JOB").kind(Kind::JOB).help("Only runs of this job.");
 const OF_USER: Opt = USER.help("Only jobs that run as this user.");
 const ALL: Opt = Opt::flag("all").excludes("set").help("Selects all jobs instead of JOB.");
@@ -58,6 +53,10 @@ pub(super) const INSPECT: &[Row] = &[
                 .sent()
                 .excludes("quiet")
                 .help("Adds the incidents that have ended since TIME, such as 12h."),
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             OUTPUT_JSON.help(
                 "json for the response to GET /v1/summary; with --since, to GET /v1/incidents; on \
                  a worker, to GET /v1.",
@@ -102,6 +101,10 @@ callers without a role get it too.",
                 .kind(Kind::Choice(&["name", "next"]))
                 .help("name, or next for the next run. Default: name"),
             OF_USER,
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             OUTPUT,
             NO_HEADER,
         ])
@@ -135,6 +138,10 @@ At a terminal and without a filter, problems come first, and a group is one row.
                 .sent()
                 .help("Only runs on this node."),
             OF_USER.sent().help("Only runs of jobs that run as this user."),
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             Opt::value("count", "N")
                 .short('n')
                 .sent_as("_end")
@@ -197,13 +204,18 @@ zone of the job. See TIMES in bellwether(1).",
                 .sent_as("until")
                 .help("How far to look. See TIMES in bellwether(1). Default: 24h"),
             OF_USER.sent(),
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             OUTPUT,
             NO_HEADER,
         ])
         .for_one_job("job show")
         .help(
-            "Lists the coming due times. A job that is due five times a day or more has one line,
-at the end:
+            "Lists the coming due times with their hosts and dependent jobs, and marks those that
+a drain or a dead node stops. A job that is due seven times a day or more has one line, at the
+end. The callbacks of a receiver share one line:
   bellwether upcoming
   bellwether upcoming --for 2h
 
@@ -280,6 +292,10 @@ first nonzero code counts, but one of skip_codes only if no node had work.",
         .takes(&[
             SET,
             USER,
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             Opt::value("since", "TIME")
                 .sent()
                 .help("Repeats each due time of JOB from TIME on that lacks a success."),
@@ -316,6 +332,10 @@ more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellweth
         .takes(&[
             SET,
             USER,
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             ALL,
             Opt::value("node", "NODE").kind(Kind::TextOf(&[Values::Nodes])).help(
                 "Ends only the incidents of this node, in jobs that run on each of their nodes.",
@@ -379,6 +399,10 @@ any text.",
         .takes(&[
             SET,
             USER,
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             ALL,
             Opt::value("from", "TIME")
                 .help("Begins at this time, from which --for counts. See TIMES in bellwether(1)."),
@@ -402,7 +426,7 @@ is the job of the group dump on web1.",
         .remote(jobs::silence::silence),
     changes("unsilence", "end the silence of a job")
         .args(&[JOB.kind(Kind::NameOf(&[Values::SilencedJobs])).optional().repeated()])
-        .takes(&[SET, USER, ALL])
+        .takes(&[SET, USER, KIND, RECEIVER, STAGE, HTTP_STATUS, ALL])
         .aliases(&["job unsilence"])
         .guesses(&["unmute"])
         .help(
@@ -572,6 +596,10 @@ unless its file has the key disabled.",
         .takes(&[
             SET,
             USER,
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             FOR,
             UNTIL,
             EXTEND,
@@ -592,6 +620,10 @@ unless its file has the key disabled.",
         .takes(&[
             SET,
             USER,
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             Opt::value("if-reason", "TEXT").help("Only jobs that are disabled with this reason."),
             Opt::value("note", "TEXT").help("Also replaces the note of the job."),
         ])
@@ -607,6 +639,10 @@ unless its file has the key disabled.",
         .takes(&[
             SET,
             USER,
+            KIND,
+            RECEIVER,
+            STAGE,
+            HTTP_STATUS,
             Opt::flag("kill").sent().help("Also kills the open runs and leftover processes."),
             YES,
         ])

@@ -8,6 +8,7 @@ mod admin;
 mod audit;
 mod cluster;
 mod jobs;
+mod selectors;
 mod setup;
 mod timers;
 
@@ -70,8 +71,18 @@ const YES: Opt = Opt::flag("yes").short('y').help("Deletes jobs without confirma
 
 /// The options that bellwether(1) describes once, under "Common options".
 #[cfg(test)]
-pub(super) const COMMON_OPTIONS: [Opt; 6] =
-    [jobs::SET, jobs::USER, OUTPUT, OUTPUT_NARROW, OUTPUT_JSON, NO_HEADER];
+pub(super) const COMMON_OPTIONS: [Opt; 10] = [
+    selectors::SET,
+    selectors::USER,
+    selectors::KIND,
+    selectors::RECEIVER,
+    selectors::STAGE,
+    selectors::HTTP_STATUS,
+    OUTPUT,
+    OUTPUT_NARROW,
+    OUTPUT_JSON,
+    NO_HEADER,
+];
 
 const fn reads(name: &'static str, summary: &'static str) -> Command {
     Command::new(name, Effect::Reads, summary)

@@ -3,7 +3,8 @@
 
 use std::collections::VecDeque;
 
-use bellwether_api::{IncrementalRead, Overview};
+use bellwether_api::types::Receiver;
+use bellwether_api::{IncrementalRead, Overview, Scope};
 use bellwether_base::ident::RequestId;
 
 use super::Responder;
@@ -44,6 +45,14 @@ impl Responder<'_> {
         if waiting == 0 {
             self.continue_incremental();
         }
+    }
+
+    /// Takes a step to count the callbacks in `scope`. The last one returns them.
+    pub(super) fn count_callbacks(&mut self, scope: &Scope) -> Option<Vec<Receiver>> {
+        let mut overview = std::mem::take(&mut self.requests.incremental.overview);
+        let receivers = overview.count_callbacks(&self.api_view().within(scope));
+        self.requests.incremental.overview = overview;
+        receivers
     }
 
     /// Takes a step for the first request of each queue, and responds after the last step.

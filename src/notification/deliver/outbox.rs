@@ -14,6 +14,7 @@ use std::time::Duration;
 use bellwether_base::exec::order::ListedRun;
 use bellwether_base::exec::{DELIVERY, is_delivery};
 use bellwether_base::ident::{Index, Instance, NodeId, NotificationId, RecipientId, RunId};
+use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Mono, Wall};
 use bellwether_core::store::{
     AddressChange, Notification, NotifiedAlert, SettledNotifications, State,
@@ -25,6 +26,7 @@ use bellwether_job::fields::recipient::{Recipient, recipients};
 use super::batch::{capacity, compatible};
 use super::dropped::{DropCause, DropLog};
 use crate::wording::context::MessageContext;
+use crate::wording::message::is_of_callback;
 use crate::wording::readable::between;
 
 /// How long notifications are gathered after a message.
@@ -188,13 +190,19 @@ impl OpenMessage {
         DeliveryId { first, count: self.notifications.len(), attempt: self.attempt }.run_on(node)
     }
 
-    /// The notifications that it shows.
+    /// The notifications that it shows. If it has too many, callbacks are left out first.
     pub fn shown<'s>(&self, state: &'s State) -> Vec<(NotificationId, &'s Notification)> {
         let mut shown = Vec::new();
-        for &id in self.notifications.iter().take(SHOWN_MAX) {
+        for &id in &self.notifications {
             if let Some(notification) = state.notifications().get(self.queue, id) {
                 shown.push((id, notification));
             }
+        }
+        if shown.len() > SHOWN_MAX {
+            shown
+                .stable_sort_by_cached_key(|(_, notification)| is_of_callback(state, notification));
+            shown.truncate(SHOWN_MAX);
+            shown.sort_unstable_by_key(|(id, _)| *id);
         }
         shown
     }

@@ -18,6 +18,7 @@ use bellwether_core::store::{
     Job, JobTiming, Notification, Reason, RunState, SkipReason, State, Subject, WorkValues,
 };
 use bellwether_cron::{self as cron, Zone};
+use bellwether_job::callback::{receiver, short_receiver};
 use bellwether_job::{Gate, NotificationKind, SpecReader};
 use bellwether_report::reason::{self, Cause};
 
@@ -32,6 +33,30 @@ use crate::decide::outages::Outage;
 
 const LOST: &str = "nobody knows how it ended";
 
+/// What callbacks have in common that a summary names together.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CallKey {
+    receiver: String,
+    /// Of the response to the last attempt.
+    http_status: Option<u16>,
+}
+
+impl CallKey {
+    fn of(job: &Job, execution: Option<Execution>) -> Option<Self> {
+        let receiver = receiver(&job.spec)?;
+        let own = execution.and_then(|it| it.run.outcome()).filter(Ending::was_tried);
+        let http_status = own.map_or_else(|| job.last_http_status(), |ending| ending.http_status);
+        Some(Self { receiver, http_status })
+    }
+
+    /// Such as `25 callbacks to shop.example with the status 500`.
+    pub(crate) fn in_words(&self, count: usize) -> String {
+        let receiver = escape_control(short_receiver(&self.receiver));
+        let status = self.http_status.map(|status| format!(" with the status {status}"));
+        format!("{} to {receiver}{}", counted(count, "callback"), status.unwrap_or_default())
+    }
+}
+
 /// One notification, and what the state knows about its job and its run. Both may be gone.
 pub(crate) struct NotificationFacts<'a> {
     state: &'a State,
@@ -44,6 +69,8 @@ pub(crate) struct NotificationFacts<'a> {
     incident: Option<&'a Incident>,
     /// The name of the group of the job.
     pub(crate) group: Option<&'a GroupName>,
+    /// What a summary folds it by, if the job is a callback.
+    pub(crate) call: Option<CallKey>,
     /// The end of the output of the run; `None` if there is none, or if it is no longer kept.
     pub(crate) output: Option<&'a [u8]>,
     /// The node of the run; empty without a run.
@@ -128,6 +155,7 @@ impl<'a> NotificationFacts<'a> {
             execution,
             cause: job.zip(execution).and_then(|(job, run)| Cause::of(state, job, &run)),
             group: subject.job().and_then(|id| state.group_of(id)).map(|group| &**group),
+            call: job.and_then(|job| CallKey::of(job, execution)),
             node: node.unwrap_or_default(),
             about_cluster,
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
@@ -604,7 +632,13 @@ impl<'a> NotificationFacts<'a> {
         }
         match job.open_runs().map(|run| run.attempt).max() {
             Some(attempt @ 2..) => {
-                format!("; it is retried after {}", counted(attempt - 1, "failed attempt"))
+                let failures = counted(attempt - 1, "failed attempt");
+                match job.last_http_status() {
+                    Some(status) => {
+                        format!("; it is retried after {failures}, last with the status {status}")
+                    }
+                    None => format!("; it is retried after {failures}"),
+                }
             }
             Some(_) | None => String::new(),
         }

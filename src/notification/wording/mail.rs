@@ -7,7 +7,7 @@ use bellwether_job::fields::mailbox::{Mailbox, is_html, mailboxes, sender};
 
 use super::cluster::ClusterFacts;
 use super::facts::NotificationFacts;
-use super::message::{MessageLimits, NotificationMessage};
+use super::message::{self, MessageLimits, NotificationMessage};
 use super::output::output_text;
 use super::readable::{indented, last_lines, mail_date};
 
@@ -186,8 +186,13 @@ fn notification_text(
 
 fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) -> String {
     let mut text = format!("{}\n\n", message.text_without_output());
-    for facts in message.facts.iter().take(limits.notifications) {
-        text += &format!("[{}] {}\n", facts.label(), facts.headline());
+    let all = message::folded(message.facts.iter());
+    for &(facts, count) in all.iter().take(limits.notifications) {
+        text += &format!("[{}] ", facts.label());
+        if let Some(call) = facts.call.as_ref().filter(|_| count > 1) {
+            text += &format!("{}, such as ", call.in_words(count));
+        }
+        text += &format!("{}\n", facts.headline());
         if let Some(problem) = facts.about_cluster.as_ref().and_then(ClusterFacts::problem) {
             text += &format!("  {}\n", problem.message);
         }
@@ -197,7 +202,7 @@ fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) ->
         let output = facts.output.unwrap_or_default();
         text += &last_lines(output, SUMMARY_LINES_MAX, limits.output / 4);
     }
-    let left_out = message.facts.len().saturating_sub(limits.notifications);
+    let left_out: usize = all.iter().skip(limits.notifications).map(|(_, count)| count).sum();
     if left_out > 0 {
         text += &format!("… and {left_out} more\n");
     }

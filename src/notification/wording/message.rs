@@ -1,7 +1,7 @@
 //! A message to one recipient: which outputs it needs, and what it says.
 //!
 //! One notification is shown with all its details. Several notifications become a summary, in which
-//! the jobs that still have an alert come first.
+//! the jobs that still have an alert come first. Callbacks follow the other jobs, and are folded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,13 +11,14 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, percent_encoded};
 use bellwether_core::store::{Execution, Notification, State, Subject};
 use bellwether_job::NotificationKind;
+use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http::is_request;
 use bellwether_job::fields::notify::EventRole;
 use bellwether_report::listed;
 
 use super::cluster::{ClusterFacts, ClusterSubject, voters_text};
 use super::context::MessageContext;
-use super::facts::NotificationFacts;
+use super::facts::{CallKey, NotificationFacts};
 use super::incidents::{execution_of, undone_values, value_list};
 
 /// Most outputs that one message shows.
@@ -88,6 +89,12 @@ pub(crate) fn changes_alert(kind: NotificationKind) -> bool {
     matches!(kind.traits().role, EventRole::Alert | EventRole::Reminder | EventRole::End)
 }
 
+/// Whether `notification` is about a callback.
+pub(crate) fn is_of_callback(state: &State, notification: &Notification) -> bool {
+    let job = notification.subject().job().and_then(|id| state.job_or_deleted(id));
+    job.is_some_and(|job| is_callback(&job.spec))
+}
+
 /// The notifications that still matter, worst first: not the alert of a job that is over when the
 /// message is sent. Each set of values that is still undone keeps its last failure.
 pub(crate) fn relevant<'n>(
@@ -112,7 +119,14 @@ pub(crate) fn relevant<'n>(
         (Subject::Node(_), NotificationKind::Failure) => 0,
         (_, kind) => kind.traits().rank,
     });
+    // Good news about other jobs must not become the headline above failed callbacks.
     relevant
+        .stable_sort_by_cached_key(|(_, one)| (!is_trouble(one.kind), is_of_callback(state, one)));
+    relevant
+}
+
+fn is_trouble(kind: NotificationKind) -> bool {
+    matches!(kind.traits().role, EventRole::Alert | EventRole::Reminder | EventRole::Miss)
 }
 
 /// What a message says, whatever its format.
@@ -315,7 +329,11 @@ fn names_by_group(facts: &[&NotificationFacts<'_>]) -> Vec<String> {
     }
     let mut seen = BTreeSet::new();
     let mut names = Vec::new();
-    for facts in facts {
+    for (facts, count) in folded(facts.iter().copied()) {
+        if let Some(call) = facts.call.as_ref().filter(|_| count > 1) {
+            names.push(call.in_words(count));
+            continue;
+        }
         let group = facts.group.map(|group| (group, &hosts[group]));
         match group {
             Some((group, jobs)) if jobs.len() > 1 => {
@@ -332,6 +350,30 @@ fn names_by_group(facts: &[&NotificationFacts<'_>]) -> Vec<String> {
         }
     }
     names
+}
+
+/// `all` in their order, but with only the first of the callbacks that have the same label and
+/// [key](CallKey). Each comes with the number of jobs that it stands for.
+pub(crate) fn folded<'f, 'm>(
+    all: impl Iterator<Item = &'f NotificationFacts<'m>>,
+) -> Vec<(&'f NotificationFacts<'m>, usize)> {
+    let mut places = BTreeMap::<(&str, &CallKey), usize>::new();
+    let mut seen = BTreeSet::new();
+    let mut shown = Vec::new();
+    for facts in all {
+        let Some(call) = &facts.call else {
+            shown.push((facts, 1));
+            continue;
+        };
+        let at = *places.entry((facts.label(), call)).or_insert(shown.len());
+        if at == shown.len() {
+            shown.push((facts, 0));
+        }
+        if seen.insert((at, facts.notification.subject())) {
+            shown[at].1 += 1;
+        }
+    }
+    shown
 }
 
 /// How many jobs or nodes a section has.

@@ -37,6 +37,9 @@ json_struct! {
         /// If fields names group: the drain that stops the next run on some hosts.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub drain: Option<Stop>,
+        /// The same for a drain or for a node that does not work.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub stop: Option<Stop>,
     }
 
     /// The jobs of a group that are in the same state for the same cause.

@@ -18,6 +18,7 @@ mod keyword;
 mod leftovers;
 mod outcomes;
 mod plans;
+mod receivers;
 mod remedies;
 mod reruns;
 mod runs;
@@ -53,6 +54,10 @@ pub use outcomes::{
 };
 #[doc(hidden)]
 pub use plans::{DrainedNode, JobPlan, PlanStep, Stop};
+#[doc(hidden)]
+pub use receivers::{
+    CallbackError, CallbackSet, NO_STATUS, Receiver, ReceiverStep, ResponseCount, StageCounts,
+};
 #[doc(hidden)]
 pub use remedies::{JobRemedy, RemedyKind};
 pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};

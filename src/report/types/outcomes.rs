@@ -200,6 +200,9 @@ json_struct! {
         /// The drain that stops its next run, if there is one and fields names it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub drain: Option<Stop>,
+        /// The same for a drain or for a node that does not work.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub stop: Option<Stop>,
         /// Whether an acknowledgement would end its worst problem, if fields names it.
         #[serde(skip_serializing_if = "is_default")]
         pub can_acknowledge: bool,

@@ -40,9 +40,10 @@ json_struct! {
         pub stops: Vec<Stop>,
     }
 
-    /// A suspension or a drain that keeps a job from running, on all or some of its nodes.
+    /// A suspension, a drain or a broken node that keeps a job from running, on all or some of its
+    /// nodes.
     pub struct Stop {
-        /// paused, disabled or drained.
+        /// paused, disabled, drained, or the condition of a node, such as no_response.
         pub state: JsonStr<'static>,
         /// The cause, as a clause.
         pub reason: JsonStr<'static>,

@@ -135,7 +135,7 @@ json_struct! {
         /// The due times after the next one, if there are at most 11 and fields names this key.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub later: Vec<JsonStr<'static>>,
-        /// Whether it is due at least five times a day, or too often for later, if fields names
+        /// Whether it is due at least seven times a day, or too often for later, if fields names
         /// this key. It then lacks later.
         #[serde(skip_serializing_if = "is_default")]
         pub frequent: bool,

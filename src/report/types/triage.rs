@@ -5,7 +5,7 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::keyword::keywords;
-use super::{JobRemedy, JobState, JsonStr, Keyword};
+use super::{CallbackSet, JobRemedy, JobState, JsonStr, Keyword};
 
 keywords! {
     /// What a [`TriageRow`] is about.
@@ -14,7 +14,7 @@ keywords! {
         Job = "job",
         /// The jobs of a group that have the same problem.
         Group = "group",
-        /// Several jobs or groups with the same consequence of another row.
+        /// Several jobs or groups with the same consequence of another row, or folded callbacks.
         Jobs = "jobs",
         /// The nodes with the same condition.
         Node = "node",
@@ -32,11 +32,14 @@ json_struct! {
         pub verdict: JsonStr<'static>,
         /// The number of jobs that have a problem that is neither silenced nor expected.
         pub jobs: usize,
-        /// What needs attention: nodes, jobs with the worst first, standing problems, and
-        /// notifications. A consequence follows its cause.
+        /// What needs attention: nodes, jobs with the worst first, callbacks, standing problems,
+        /// and notifications. A consequence follows its cause.
         pub open: Vec<TriageRow>,
         /// The number of jobs and standing problems for which open has no room.
         pub omitted: usize,
+        /// The callbacks that wait for a retry, and need no attention yet.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub retrying: Vec<TriageRow>,
         /// The nodes that are away as expected, what that causes, and the silenced problems.
         pub silenced: Vec<TriageRow>,
         /// The number of jobs for which silenced has no room.
@@ -72,9 +75,12 @@ json_struct! {
         /// The nodes that have it. The job of a group on each is named NAME.NODE.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub nodes: Vec<JsonStr<'static>>,
-        /// The names of all jobs, if the kind is jobs.
+        /// The names of all jobs, if the kind is jobs; of callbacks, only the first ten.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub job_names: Vec<JsonStr<'static>>,
+        /// How many callbacks it stands for, and which, if they are several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub callbacks: Option<CallbackSet>,
         /// One job that has it.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub job_name: JsonStr<'static>,
@@ -131,6 +137,16 @@ json_struct! {
 }
 
 impl TriageRow {
+    /// The number of jobs that have the problem.
+    pub fn job_count(&self) -> usize {
+        match (self.kind.known(), &self.callbacks) {
+            (_, Some(callbacks)) => callbacks.count,
+            (Some(RowKind::Job), None) => 1,
+            (Some(RowKind::Group), None) => self.nodes.len(),
+            (Some(_) | None, None) => self.job_names.len(),
+        }
+    }
+
     /// The whole names of the jobs that have the problem.
     pub fn jobs(&self) -> Vec<JsonStr<'static>> {
         match self.kind.known() {

@@ -39,8 +39,9 @@ fn the_link_of_an_alert_leads_to_a_rollback_and_a_rerun_on_a_phone() {
     inspect(&tab, "alert");
     tab.resize(390, false);
     assert_eq!(tab.texts(".lines"), ["7 8 9 KeyError: 42 Cleaning up"]);
-    assert_eq!(tab.texts(".job-now .banner.broken button"), on_now);
+    assert_eq!(tab.texts(".banner.broken .job-now button"), on_now);
     assert_eq!(tab.texts(".main"), ["Rerun"]);
+    assert_eq!(tab.texts(".lead .banner").len(), 1, "the output stays on the screen");
     tab.sees("Note: Ask Ann");
     tab.click(".job-now", "Roll back");
     tab.confirm("Roll back");

@@ -1,12 +1,14 @@
-//! Whether a callback was sent, and what its receiver has answered.
+//! Whether callbacks were sent, what their receivers have answered, and what to do about it.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::access::inspect;
-use super::driver::Browser;
+use super::driver::{Browser, Tab};
+use super::looks::WIDER;
 use super::open;
 use crate::callbacks::callback;
+use crate::callbacks::crowd::{CAUSE, Crowd, Sizes};
 use crate::callbacks::receiver::{OK, Receiver};
 use crate::common::Agent;
 use crate::common::commands::wait_for_text;
@@ -59,4 +61,81 @@ fn a_callback_that_was_not_sent_is_not_fine() {
     inspect(&tab, "stored-late");
     tab.shoot("stored-late-light-1280");
     assert_eq!(tab.complaints(), Vec::<Value>::new());
+}
+
+/// Checks the view with axe-core, and takes pictures of it for a phone and a screen.
+#[track_caller]
+fn look_at(tab: &Tab<'_>, name: &str) {
+    for (width, scheme) in [(390, "light"), (390, "dark"), (1280, "dark")] {
+        tab.resize(width, scheme == "dark");
+        tab.shoot(&format!("{name}-{width}-{scheme}"));
+        assert_eq!(tab.eval(WIDER), "", "{name} at {width} px");
+    }
+    inspect(tab, name);
+}
+
+/// The visible causes that do not fit into their cells.
+const CUT: &str = "[...document.querySelectorAll('.triage td:nth-child(3) > span')]
+    .filter((one) => one.scrollHeight > one.clientHeight + 4 || one.scrollWidth > one.clientWidth)
+    .map((one) => one.textContent).join()";
+
+#[test]
+fn two_thousand_callbacks_hide_no_backup_and_are_repaired_by_their_rows() {
+    let Some(browser) = Browser::start() else { return };
+    let crowd = Crowd::start(&Sizes { retrying: 300, gone: 20, broken: 25, waiting: 1_655 });
+    let [shop, mail] = [&crowd.shop, &crowd.mail].map(|it| it.address.to_string());
+    let tab = open(&browser, &crowd.agent, "");
+    tab.sees("3 problems need attention");
+    tab.sees(CAUSE);
+    tab.sees("300 callbacks retrying after 503");
+    tab.sees("1,655 callbacks from then on");
+    let causes = tab.texts(".problems td:nth-child(3)");
+    assert!(causes[0].contains(CAUSE), "{causes:?}");
+    assert_eq!(causes[1..], ["25 callbacks failed with 500", "20 callbacks failed with 410"]);
+    tab.wait("document.querySelectorAll('.lane-name a[href*=receivers]').length === 2");
+    assert!(!tab.texts(".timeline").concat().contains("remind"));
+    look_at(&tab, "crowd-now");
+    assert_eq!(tab.eval(CUT), "");
+    tab.go("#/upcoming", "1,655 callbacks from then on");
+    assert!(!tab.text().contains("later-"), "{}", tab.text());
+    look_at(&tab, "crowd-upcoming");
+    tab.go("#/jobs", CAUSE);
+    look_at(&tab, "crowd-jobs");
+
+    tab.go("#/", "retrying after 503");
+    tab.click("main", &shop);
+    tab.sees("300 calls overdue");
+    tab.sees("The response has the status 503");
+    look_at(&tab, "crowd-receiver");
+    crowd.repair();
+    tab.click("main", "Rerun");
+    tab.sees("Rerun 300 jobs");
+    look_at(&tab, "crowd-rerun");
+    tab.confirm("Rerun");
+    crowd.check_sent_again(300);
+    tab.sees("No call waits beyond its time");
+
+    tab.go("#/", &mail);
+    tab.click("main", "20 callbacks failed with 410");
+    tab.sees("gone-19");
+    tab.click_on("document.querySelector('.selected input')");
+    look_at(&tab, "crowd-selection");
+    tab.click(".selected", "Delete");
+    tab.sees("Delete 20 jobs");
+    tab.confirm("Delete");
+    crowd.wait_for("kind=callback", 25 + 1_655);
+
+    tab.go("#/", "2 problems need attention");
+    tab.click(".problems tbody tr:last-child", "Acknowledge");
+    tab.wait("document.activeElement.name === 'reason'");
+    tab.write("obsolete");
+    tab.confirm("Acknowledge");
+    tab.sees("1 problem needs attention");
+    assert_eq!(crowd.mail.take(), [""; 0]);
+    assert_eq!(tab.complaints(), Vec::<Value>::new());
+
+    tab.click(".problems", "Silence");
+    tab.wait("document.activeElement.name === 'end'");
+    tab.write("2h");
+    assert_eq!(tab.eval("document.activeElement.value"), "2h", "it replaces the preset");
 }

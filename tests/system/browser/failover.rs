@@ -75,5 +75,6 @@ fn a_page_goes_on_with_the_next_leader() {
     let banners = tab.texts("main > .banner.broken");
     assert_eq!(banners.len(), 1, "{banners:?}");
     assert!(banners[0].contains("no jobs start") && banners[0].contains("cluster recover"));
+    assert!(!banners[0].contains("majority of the voters"), "it says the same twice: {banners:?}");
     assert_eq!(tab.eval(&format!("{TROUBLE}.includes('no leader')")), false);
 }

@@ -55,7 +55,7 @@ fn what_a_role_may_not_do_is_not_on_the_page() {
         assert_eq!(tab.text().contains("Undo this change"), for_job == EDITS, "{name}");
         tab.go(&run, "Exit code");
         assert_eq!(buttons(TOOLS), "", "{name}");
-        assert_eq!(buttons(".job-now .broken button"), for_problem, "{name}");
+        assert_eq!(buttons(".broken .job-now button"), for_problem, "{name}");
         tab.go("#/nodes", "leader");
         assert_eq!(buttons("main button"), for_cluster, "{name}");
         let refusals = tab.complaints();

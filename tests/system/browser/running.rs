@@ -68,7 +68,7 @@ fn the_timeline_has_a_lane_for_each_job_and_folds_when_there_are_many() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     let jobs = (10..30).map(|number| {
-        json!({"name": format!("job-{number}"), "schedule": "@every 4h", "command": "true"})
+        json!({"name": format!("job-{number}"), "schedule": "@every 12h", "command": "true"})
     });
     agent.unix().post("/v1/restore", Value::from_iter(jobs)).expect(200);
     add_job(&agent, "worst", json!({"command": "false"}));

@@ -4,11 +4,13 @@ mod calls;
 mod cancel;
 mod clients;
 mod credentials;
+pub(crate) mod crowd;
 mod delivery;
 mod endings;
 pub(crate) mod process;
 pub(crate) mod receiver;
 mod reuse;
+mod selection;
 mod threads;
 
 use std::fs::{self, Permissions};

@@ -12,7 +12,9 @@ use super::check_command;
 use super::mistakes::{line, succeed};
 use super::on_call::{add, check_seen, piped};
 use crate::common::commands::wait_for_text;
-use crate::common::{Agent, Builder, Net, at_terminal, make_key, program, typing_at_terminal};
+use crate::common::{
+    Agent, Builder, DEADLINE, Net, at_terminal, make_key, program, typing_at_terminal, wait_until,
+};
 
 const FILE: &str = "[cert-renew]\nschedule = @manually\nshell = true\n\
                     command = echo acme: 429 too many requests; false\n";
@@ -145,8 +147,11 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
     let commands = Vec::from_iter(commands.captures_iter(&text).map(|found| found[1].to_owned()));
     assert!(commands.contains(&"rerun cert-renew".into()), "{commands:?}");
     assert!(commands.contains(&"ack cert-renew --reason TEXT".into()), "{commands:?}");
-    for words in commands {
-        let (code, text) = at_terminal(&mut line(server, &words), 80);
+    // The rest of the test needs that node.
+    let removal = "node remove n4";
+    assert_eq!(commands[0], removal, "the first row is advised first");
+    for words in &commands[1..] {
+        let (code, text) = at_terminal(&mut line(server, words), 80);
         println!("$ {words}\n{text}");
         assert_eq!(code, Some(0));
         assert!(text.lines().all(|line| line.chars().count() <= 80));
@@ -163,6 +168,9 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
     let words = "ack cert-renew file=certs.conf --reason TEXT";
     assert!(at_terminal(&mut line(server, "status"), 80).1.contains(words));
     succeed(server, words, &["of cert-renew.n2", "of cert-renew.n3"], &[]);
+    wait_until(DEADLINE, "n4 has been away for long enough", || {
+        (at_terminal(&mut line(server, removal), 80).0 == Some(0)).then_some(())
+    });
 }
 
 #[test]

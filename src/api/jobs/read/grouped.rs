@@ -1,11 +1,12 @@
-//! The list of jobs for people: a group is one item, and problems come first.
+//! The list of jobs for people: a group is one item, and problems come first; those of callbacks
+//! after the others.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bellwether_base::ident::JobId;
 use bellwether_core::schedule::Budget;
 
-use super::placement::{Placement, stops_next_run};
+use super::placement::{Obstacles, Placement, stops_next_run};
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::{RankedJob, Snapshot};
@@ -13,6 +14,7 @@ use crate::response::incremental::{next_within, once};
 use crate::response::paging::Page;
 use crate::runs::history::outcomes;
 use crate::status::blocked::BlockedJobs;
+use crate::status::callbacks::is_folded;
 use crate::status::groups::{GroupTally, Row, Rows};
 use crate::status::problems::Candidates;
 use crate::types::{JobGroup, Stop};
@@ -44,6 +46,7 @@ struct Items {
     /// How many rows were read.
     read: usize,
     troubled: Vec<RankedJob>,
+    troubled_callbacks: Vec<RankedJob>,
     others: Vec<RankedJob>,
     /// The jobs that stand for their group.
     groups: BTreeSet<JobId>,
@@ -82,14 +85,15 @@ impl GroupedPage {
             self.items.add(view, row, &self.troubled, budget);
         }
         let (entries, total) = once(&mut self.page, || {
-            let Items { troubled, others, groups, .. } = &self.items;
-            let entries = Vec::from(page.cut(troubled.iter().chain(others).copied()));
+            let Items { troubled, troubled_callbacks, others, groups, .. } = &self.items;
+            let all = troubled.iter().chain(troubled_callbacks).chain(others);
+            let entries = Vec::from(page.cut(all.copied()));
             for (position, RankedJob { id, .. }) in entries.iter().enumerate() {
                 if let Some(group) = view.state.group_of(*id).filter(|_| groups.contains(id)) {
                     self.tallies.push_back((position, GroupTally::new(view.state, group)));
                 }
             }
-            Ok((entries, troubled.len() + others.len()))
+            Ok((entries, troubled.len() + troubled_callbacks.len() + others.len()))
         })?;
         while let Some((position, tally)) = self.tallies.front_mut() {
             let mut group = tally.step(view, budget)?;
@@ -97,7 +101,8 @@ impl GroupedPage {
             *id = due_first(view, *id, budget).unwrap_or(*id);
             if self.has_history {
                 add_history(view, *id, &mut group, budget);
-                group.drain = drain_of_group(view, *id, budget);
+                group.drain = stop_of_group(view, *id, Obstacles::Drains, budget);
+                group.stop = stop_of_group(view, *id, Obstacles::All, budget);
             }
             self.groups.insert(*id, group);
             self.tallies.pop_front();
@@ -132,19 +137,21 @@ impl Items {
         let entries = || [&row.first].into_iter().chain(&row.others);
         if is_whole_group(view, row) {
             self.groups.insert(row.first.id);
-            self.push(row.first, entries().any(|entry| troubled.contains(&entry.id)));
+            self.push(view, row.first, entries().any(|entry| troubled.contains(&entry.id)));
         } else {
             for entry in entries() {
-                self.push(*entry, troubled.contains(&entry.id));
+                self.push(view, *entry, troubled.contains(&entry.id));
             }
         }
     }
 
-    fn push(&mut self, entry: RankedJob, is_troubled: bool) {
-        if is_troubled {
-            self.troubled.push(entry);
-        } else {
+    fn push(&mut self, view: &ApiView<'_>, entry: RankedJob, is_troubled: bool) {
+        if !is_troubled {
             self.others.push(entry);
+        } else if view.state.job(entry.id).is_some_and(|job| is_folded(view, job)) {
+            self.troubled_callbacks.push(entry);
+        } else {
+            self.troubled.push(entry);
         }
     }
 }
@@ -159,13 +166,20 @@ fn due_first(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> Option<JobId
     due.into_iter().min().map(|(_, id)| id)
 }
 
-/// The drain that stops the next run of the group in which the job `id` runs next.
-fn drain_of_group(view: &ApiView<'_>, id: JobId, budget: &mut Budget) -> Option<Stop> {
-    view.state.drained_nodes().next()?;
+/// The one of the `obstacles` that stops the next run of the group in which the job `id` runs next.
+fn stop_of_group(
+    view: &ApiView<'_>,
+    id: JobId,
+    obstacles: Obstacles,
+    budget: &mut Budget,
+) -> Option<Stop> {
+    if !obstacles.exist(view) {
+        return None;
+    }
     let jobs = view.state.jobs_of_group(view.state.group_of(id)?).filter_map(|id| view.job(id));
     let enabled = Vec::from_iter(jobs.filter(|job| !job.facts.disabled));
     budget.scan_entries(4 * (enabled.len() + view.state.members().len()));
-    let stop = Placement::of_all(view.state, &enabled).drain(view.state)?;
+    let stop = Placement::of_all(view.state, &enabled).stop(view, obstacles)?;
     stops_next_run(view, &stop, view.job(id)?).then_some(stop)
 }
 

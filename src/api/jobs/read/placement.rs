@@ -1,15 +1,18 @@
-//! Says on which nodes a job runs, and whether a drain keeps it from that.
+//! Says on which nodes a job runs, and whether a drain or a broken node keeps it from that.
 
 use std::collections::BTreeSet;
 
 use bellwether_base::time::Second;
 use bellwether_core::schedule::{Budget, is_node_of, wanted_nodes};
-use bellwether_core::store::{Job, Member, MemberState, State};
+use bellwether_core::store::{Impairment, Job, Member, MemberState, State};
+use bellwether_job::fields::value::Word;
 use bellwether_report::listed;
 
 use crate::ApiView;
 use crate::jobs::stored::stored_spec;
 use crate::types::Stop;
+
+const DRAINED: &str = "drained";
 
 /// The nodes of a job, or of some jobs of a group.
 #[derive(Default)]
@@ -20,6 +23,22 @@ pub(crate) struct Placement<'a> {
     pub(crate) wanted: usize,
     /// Whether each of them has its own run, which no other one can do.
     per_node: bool,
+}
+
+/// What counts as keeping a node from running jobs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Obstacles {
+    Drains,
+    /// Also an impairment that stops runs.
+    All,
+}
+
+impl Obstacles {
+    /// Whether any node has one.
+    pub(crate) fn exist(self, view: &ApiView<'_>) -> bool {
+        view.state.drained_nodes().next().is_some()
+            || (self == Self::All && view.state.members().any(|it| outage(view, it).is_some()))
+    }
 }
 
 /// What becomes of the due times of a job when a drain leaves it fewer nodes than it wants.
@@ -38,6 +57,16 @@ impl DrainEffect {
             (true, false) => Self::CaughtUp,
             (false, false) => Self::Missed,
             (_, true) => Self::LeftOut,
+        }
+    }
+
+    fn clause(self) -> &'static str {
+        match self {
+            Self::CaughtUp => {
+                "its due times there are caught up afterwards, as far as catchup allows"
+            }
+            Self::Missed => "it misses its due times until the drain ends",
+            Self::LeftOut => "it runs only on its other nodes",
         }
     }
 }
@@ -80,8 +109,56 @@ impl<'a> Placement<'a> {
         Self { wanted: wanted_nodes(&spec).min(nodes.len()), nodes, per_node: job.facts.per_node }
     }
 
+    /// The one of the `obstacles` that leaves too few nodes.
+    pub(crate) fn stop(&self, view: &ApiView<'_>, obstacles: Obstacles) -> Option<Stop> {
+        if obstacles == Obstacles::All
+            && let Some(stop) = self.outage(view)
+        {
+            return Some(stop);
+        }
+        self.drain(view.state)
+    }
+
+    /// The broken nodes that leave too few, perhaps together with drained ones.
+    fn outage(&self, view: &ApiView<'_>) -> Option<Stop> {
+        let mut broken = Vec::<(Impairment, Vec<&str>)>::new();
+        let mut drained = Vec::new();
+        let mut free = 0;
+        for member in &self.nodes {
+            if view.state.is_drained(member.id) {
+                drained.push(&*member.name);
+            } else if let Some(cause) = outage(view, member) {
+                match broken.iter_mut().find(|(known, _)| *known == cause) {
+                    Some((_, names)) => names.push(&member.name),
+                    None => broken.push((cause, vec![&member.name])),
+                }
+            } else {
+                free += 1;
+            }
+        }
+        if free >= self.wanted {
+            return None;
+        }
+        let state = broken.first()?.0.as_str();
+        let mut clauses = Vec::new();
+        for (cause, mut names) in broken {
+            names.sort_unstable();
+            clauses.push(format!("{} {}", listed(&names), cause.said_of(names.len())));
+        }
+        if !drained.is_empty() {
+            clauses.push(are_drained(drained));
+        }
+        Some(Stop {
+            state: state.into(),
+            reason: clauses.join(", and ").into(),
+            effect: DrainEffect::of(self.per_node, free > 0, true).clause().into(),
+            partial: free > 0,
+            until: None,
+        })
+    }
+
     /// The drain that leaves too few nodes. It lasts until enough of them are back.
-    pub(crate) fn drain(&self, state: &State) -> Option<Stop> {
+    fn drain(&self, state: &State) -> Option<Stop> {
         let mut drained = self.nodes.clone();
         drained.retain(|member| state.is_drained(member.id));
         let free = self.nodes.len() - drained.len();
@@ -91,20 +168,11 @@ impl<'a> Placement<'a> {
         let mut ends = Vec::from_iter(drained.iter().filter_map(|it| state.drain_end(it.id)));
         ends.sort_unstable();
         let until = ends.get(self.wanted - free - 1).copied().map(Second::wall);
-        let effect = match DrainEffect::of(self.per_node, free > 0, until.is_some()) {
-            DrainEffect::CaughtUp => {
-                "its due times there are caught up afterwards, as far as catchup allows"
-            }
-            DrainEffect::Missed => "it misses its due times until the drain ends",
-            DrainEffect::LeftOut => "it runs only on its other nodes",
-        };
-        let mut names = Vec::from_iter(drained.iter().map(|member| &*member.name));
-        names.sort_unstable();
-        let verb = if names.len() == 1 { "is" } else { "are" };
+        let effect = DrainEffect::of(self.per_node, free > 0, until.is_some());
         Some(Stop {
-            state: "drained".into(),
-            reason: format!("{} {verb} drained", listed(&names)).into(),
-            effect: effect.into(),
+            state: DRAINED.into(),
+            reason: are_drained(drained.iter().map(|member| &*member.name).collect()).into(),
+            effect: effect.clause().into(),
             partial: free > 0,
             until,
         })
@@ -113,13 +181,26 @@ impl<'a> Placement<'a> {
     /// What a `stop` of this job, `parent`, means for the jobs after it. They do not wait for a
     /// node that it leaves out.
     pub(crate) fn inherited(&self, stop: &Stop, parent: &str) -> Option<Stop> {
-        let own = DrainEffect::of(self.per_node, stop.partial, stop.until.is_some());
+        // A broken node is expected back, as after a drain with an end.
+        let has_end = stop.until.is_some() || stop.state != DRAINED;
+        let own = DrainEffect::of(self.per_node, stop.partial, has_end);
         if own == DrainEffect::LeftOut {
             return None;
         }
         let effect = format!("it waits for a success of {parent}").into();
         Some(Stop { effect, partial: false, ..stop.clone() })
     }
+}
+
+fn are_drained(mut names: Vec<&str>) -> String {
+    names.sort_unstable();
+    let verb = if names.len() == 1 { "is" } else { "are" };
+    format!("{} {verb} drained", listed(&names))
+}
+
+/// What keeps `member` from starting runs, apart from a drain.
+fn outage(view: &ApiView<'_>, member: &Member) -> Option<Impairment> {
+    view.impairment(member.id).filter(|cause| cause.stops_runs())
 }
 
 /// Whether the node `name` may run `job` unless it is drained.
@@ -132,22 +213,23 @@ pub(crate) fn is_on_node(state: &State, job: &Job, name: &str, budget: &mut Budg
     Placement::of(state, job).nodes.iter().any(|member| member.name == name)
 }
 
-/// The drain that stops the next run of `job`, or of a job that it runs after.
-pub(crate) fn drain_of(view: &ApiView<'_>, job: &Job) -> Option<Stop> {
+/// The one of the `obstacles` that stops the next run of `job`, or of a job that it runs after.
+pub(crate) fn stop_of(view: &ApiView<'_>, job: &Job, obstacles: Obstacles) -> Option<Stop> {
     let state = view.state;
-    if job.facts.disabled || state.drained_nodes().next().is_none() {
+    if job.facts.disabled || !obstacles.exist(view) {
         return None;
     }
-    let mut found = Placement::of(state, job).drain(state);
+    let mut found = Placement::of(state, job).stop(view, obstacles);
     let mut first = job;
     for parent in state.ancestors(job) {
-        if parent.facts.disabled || !view.scope.permits(parent) {
+        if parent.facts.disabled || !view.scope.contains(parent) {
             break;
         }
         first = parent;
         if found.as_ref().is_none_or(|own| own.partial) {
             let above = Placement::of(state, parent);
-            found = above.drain(state).and_then(|it| above.inherited(&it, &parent.name)).or(found);
+            let stop = above.stop(view, obstacles);
+            found = stop.and_then(|it| above.inherited(&it, &parent.name)).or(found);
         }
     }
     found.filter(|stop| stops_next_run(view, stop, first))

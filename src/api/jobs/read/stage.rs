@@ -23,6 +23,8 @@ pub(crate) struct OneOff<'a> {
     job: &'a Job,
     /// Its due time; `None` if it has none, as after the grace period of `@after`.
     pub(crate) due: Option<Second>,
+    /// Its due time, or else the time in its schedule.
+    pub(crate) time: Second,
     pub(crate) basis: Basis<'a>,
 }
 
@@ -63,6 +65,23 @@ pub(crate) fn coming_time(view: &ApiView<'_>, job: &Job) -> Option<Second> {
     if matches!(one_off.basis, Basis::Coming) { one_off.due } else { None }
 }
 
+/// The coming second in which the stage of `job` may change without a record.
+pub(crate) fn lasts_until(view: &ApiView<'_>, job: &Job) -> Option<Second> {
+    let is_suspended = job.facts.disabled || view.state.paused().is_some();
+    if !is_suspended && !job.has_open_fire() {
+        return None;
+    }
+    let change = match OneOff::of(view, job)?.basis {
+        Basis::Coming => coming_time(view, job)?,
+        // Before schema 13, a retry was open during its backoff.
+        Basis::Open(_, it) if it.run.state == RunState::Open => {
+            it.run.not_before?.second_rounded_up()
+        }
+        _ => return None,
+    };
+    if change > view.now.wall.second() { Some(change) } else { None }
+}
+
 impl<'a> OneOff<'a> {
     pub(crate) fn of(view: &ApiView<'a>, job: &'a Job) -> Option<Self> {
         let at = one_off_time(&job.timing.schedule).filter(|_| job.timing.parent.is_empty())?;
@@ -81,7 +100,7 @@ impl<'a> OneOff<'a> {
                 Some(due) if is_coming(view, job, due) => Basis::Coming,
                 _ => without_result(view, job, at, time),
             });
-        Some(Self { job, due, basis })
+        Some(Self { job, due, time, basis })
     }
 
     pub(crate) fn stage(&self) -> Stage {

@@ -22,8 +22,8 @@ use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_report::reason;
 
-use super::placement;
-use super::stage::OneOff;
+use super::placement::{self, Obstacles};
+use super::stage::{self, OneOff};
 use crate::ApiView;
 use crate::jobs::stored::{stored_spec, zone_of};
 use crate::runs::activity::{Activity, OpenRun, unknown_since};
@@ -31,7 +31,7 @@ use crate::runs::history::id_of;
 use crate::runs::outcomes::{self, decisive, node_of, reason_of};
 use crate::runs::render::HistoryEntry;
 use crate::status::standing;
-use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateName};
+use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateName, Stage};
 
 /// The keys of the JSON object of `job` that describe its state. Those that must examine the nodes
 /// or the deadlines again are there only if the client `wants` them.
@@ -48,11 +48,13 @@ pub(crate) fn keys(view: &ApiView<'_>, job: &Job, wants: impl Fn(&str) -> bool) 
         last_outcome: last.and_then(|due| outcomes::object(view, job, &due)),
         next_run: view.scheduler.next_run(view.state, job, view.now).map(Second::wall),
         standing_problems: standing::of_job(view, job),
-        drain: if wants("drain") { placement::drain_of(view, job) } else { None },
+        drain: if wants("drain") { placement::stop_of(view, job, Obstacles::Drains) } else { None },
+        stop: if wants("stop") { placement::stop_of(view, job, Obstacles::All) } else { None },
     }
 }
 
-fn stage_text(view: &ApiView<'_>, job: &Job) -> String {
+/// The stage of a one-off job with its cause, as a clause; empty for other jobs.
+pub(crate) fn stage_text(view: &ApiView<'_>, job: &Job) -> String {
     let Some(one_off) = OneOff::of(view, job) else { return String::new() };
     let zone = zone_of(view, &job.timing);
     one_off.text(view, &|at| format_local(at, &zone, None))
@@ -372,7 +374,7 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
     let unsuccessful = newest.filter(|due| !due.is_done());
     let mut state = JobState { state: name.into(), ..JobState::default() };
     if let Some(giver) = deadline_source(view.state, job) {
-        let is_visible = view.scope.permits(giver);
+        let is_visible = view.scope.contains(giver);
         let name = if is_visible { &giver.name } else { "a job" };
         let problem = if is_visible && giver.is_failing() { "failing" } else { "late" };
         state.reason = format!("it runs after {name}, which is {problem}").into();
@@ -380,6 +382,9 @@ fn late(view: &ApiView<'_>, job: &Job, since: Second, others: &[JobState]) -> Jo
         state.reason = "each run is replaced by the next one before it ends".into();
     } else if let Some(cause) = others.iter().find(|it| !it.reason.is_empty()) {
         state.reason = cause.reason.clone();
+        if cause.state.is(JobStateName::Queued) && stage::of(view, job) == Some(Stage::Retrying) {
+            state.reason = format!("{}; {}", stage_text(view, job), cause.reason.raw()).into();
+        }
         state.node_name = cause.node_name.clone();
     } else if job.has_open_fire() {
         state.reason = "its run has not ended".into();

@@ -192,7 +192,7 @@ impl WhyQuestion<'_> {
             return None;
         }
         let ancestors = self.view.state.ancestors(self.job);
-        ancestors.take_while(|it| self.view.scope.permits(it)).find(|it| it.facts.disabled)
+        ancestors.take_while(|it| self.view.scope.contains(it)).find(|it| it.facts.disabled)
     }
 
     /// What blocks the job, if the question is about the present or a time that this explains.

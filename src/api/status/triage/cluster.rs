@@ -14,6 +14,9 @@ use bellwether_report::listed;
 use crate::ApiView;
 use crate::types::{JsonStr, MISCONFIGURED, RowKind, StandingProblemItem, TriageRow};
 
+const SEVERAL_LOST: &str =
+    "Start the agents there. If a host is lost for good, see: bellwether nodes";
+
 /// One row for each impairment that nodes have unexpectedly, worst first. Servers and workers get
 /// separate rows.
 pub(super) fn impaired_nodes(view: &ApiView<'_>) -> Vec<TriageRow> {
@@ -38,6 +41,9 @@ pub(super) fn impaired_nodes(view: &ApiView<'_>) -> Vec<TriageRow> {
             if advice.is_none() && view.can_judge_nodes() {
                 advice = Some(advice_if_lost(view.state, only.id, None));
             }
+        }
+        if advice.is_none() && view.can_judge_nodes() {
+            advice = Some(SEVERAL_LOST.into());
         }
         rows.push(TriageRow {
             cause: text.into(),

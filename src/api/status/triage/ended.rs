@@ -1,5 +1,5 @@
 //! The rows about the incidents that have ended in the last day. A job or a group has one row for
-//! each cause and each way to end.
+//! each cause and each way to end. Callbacks are folded, and come last.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,7 @@ use crate::response::incremental::{next_within, once};
 use crate::runs::history::id_of;
 use crate::runs::outcomes::node_of;
 use crate::runs::render::HistoryEntry;
+use crate::status::callbacks::{Parts, is_folded};
 use crate::status::groups::{CauseKey, OTHER_CAUSES};
 use crate::status::incidents::state_of;
 use crate::types::{IncidentState, JsonStr, RowKind, TriageRow};
@@ -41,6 +42,7 @@ pub(super) struct EndedList {
     /// The jobs that have a row.
     shown: BTreeSet<JobId>,
     is_complete: bool,
+    callbacks: Parts<IncidentState>,
     /// The last end first.
     pub(super) rows: Vec<TriageRow>,
     /// The number of all jobs whose incidents have ended in the last day, with or without a row. A
@@ -64,13 +66,43 @@ impl EndedList {
                 Ok(all.snapshot(recent).reversed())
             })?;
             let Some(next) = next_within(budget, unread)? else { break };
-            budget.scan_entries(2);
-            if !self.shown.contains(&next.id) {
+            budget.scan_entries(6);
+            if let Some(job) = view.state.job(next.id).filter(|job| is_folded(view, job)) {
+                self.add_callback(view, job, budget);
+            } else if !self.shown.contains(&next.id) {
                 self.tally = Some(Tally::new(view, next.id, budget));
             }
         }
         self.rows.stable_sort_by_key(|row| Reverse(row.ended_at));
+        // Otherwise, some callbacks were not read.
+        if !self.is_complete {
+            self.is_complete = true;
+            self.add_callback_rows(view);
+        }
         Ok(())
+    }
+
+    fn add_callback(&mut self, view: &ApiView<'_>, job: &Job, budget: &mut Budget) {
+        if self.callbacks.takes_next()
+            && let Some(incident) = recently_ended(view, job).next()
+        {
+            budget.read_state(view.scheduler, job);
+            let reason = of_incident(view, job, incident).reason;
+            self.callbacks.add(view, job, state_of(incident), Some(incident.since), reason.raw());
+        }
+    }
+
+    fn add_callback_rows(&mut self, view: &ApiView<'_>) {
+        let folded = std::mem::take(&mut self.callbacks).fold();
+        for (_, key, part) in folded.parts {
+            let budget = &mut Budget::step();
+            let first = Tally::new(view, part.first, budget).step(view, budget);
+            let Some(first) = first.ok().and_then(|parts| parts.into_iter().next()) else {
+                continue;
+            };
+            let position = self.rows.len();
+            self.rows.push(part.row(&key, position, folded.is_incomplete, first.into_row()));
+        }
     }
 
     /// Adds all rows of a job or a group, or none: nothing would tell that some are missing.
@@ -79,17 +111,13 @@ impl EndedList {
         if self.rows.len() + parts.len() > ROWS_MAX {
             return;
         }
-        for Part { mut row, counts, .. } in parts {
-            for job in BTreeSet::from_iter(counts.keys().map(|(job, _)| *job)) {
+        for part in parts {
+            for job in BTreeSet::from_iter(part.counts.keys().map(|(job, _)| *job)) {
                 if !self.shown.insert(job) {
                     self.jobs += 1;
                 }
             }
-            // Not the sum: a due time that has failed on three nodes counts once.
-            row.count = counts.into_values().max().unwrap_or(0);
-            row.nodes.sort_unstable();
-            row.nodes.dedup();
-            self.rows.push(row);
+            self.rows.push(part.into_row());
         }
     }
 }
@@ -110,6 +138,17 @@ struct Part {
     row: TriageRow,
     /// The numbers of due times, by job and node.
     counts: BTreeMap<(JobId, Option<NodeId>), u64>,
+}
+
+impl Part {
+    fn into_row(self) -> TriageRow {
+        let mut row = self.row;
+        // Not the sum: a due time that has failed on three nodes counts once.
+        row.count = self.counts.into_values().max().unwrap_or(0);
+        row.nodes.sort_unstable();
+        row.nodes.dedup();
+        row
+    }
 }
 
 #[derive(PartialEq, Eq)]

@@ -1,14 +1,17 @@
 //! Makes the list of problems that `bellwether status` and the dashboard show. It decides the
 //! order, which problems are folded into one row, and the headline (`verdict`).
 //!
-//! `jobs` makes the rows about jobs and finds their causes. `cluster` makes the rows about nodes,
-//! standing problems and notifications, and `ended` the rows about incidents that have ended.
+//! `jobs` makes the rows about jobs and finds their causes, and `callbacks` makes theirs. `cluster`
+//! makes the rows about nodes, standing problems and notifications, and `ended` the rows about
+//! incidents that have ended.
 
+mod callbacks;
 mod cluster;
 mod ended;
 mod jobs;
 
 use std::cmp::Reverse;
+use std::mem::take;
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
@@ -16,11 +19,12 @@ use bellwether_core::schedule::Budget;
 use bellwether_job::UndeliveredNotification;
 use bellwether_job::fields::value::Word;
 
+use super::callbacks::is_folded;
 use super::problems::Problems;
 use super::visible::VisibleProblems;
 use crate::ApiView;
 use crate::index::Pending;
-use crate::response::incremental::next_within;
+use crate::response::incremental::{next_within, once};
 use crate::types::{JobStateName, RowKind, Triage, TriageRow};
 use ended::EndedList;
 use jobs::{Cause, JobRow};
@@ -38,6 +42,7 @@ pub(super) struct TriageList {
     /// How many groups were read.
     read: usize,
     jobs: Vec<JobRow>,
+    retrying: Option<Vec<TriageRow>>,
     ended: EndedList,
 }
 
@@ -50,28 +55,34 @@ impl TriageList {
     ) -> Result<(), Pending> {
         while let Some(group) = next_within(budget, &mut problems.groups[self.read..].iter())? {
             self.read += 1;
+            if view.state.job_named(group.name.raw()).is_some_and(|job| is_folded(view, job)) {
+                continue;
+            }
             for part in group.problems() {
                 self.jobs.extend(JobRow::of(view, group, part, budget));
             }
         }
+        once(&mut self.retrying, || callbacks::retrying(view, problems))?;
         self.ended.step(view, budget)
     }
 
     pub(super) fn finish(
         mut self,
         view: &ApiView<'_>,
-        problems: &Problems,
+        problems: &mut Problems,
         visible: &VisibleProblems,
         undelivered: &[UndeliveredNotification],
     ) -> Triage {
         self.jobs.stable_sort_by_key(|it| {
-            (it.state, Reverse(job_count(&it.row)), Reverse(it.row.since))
+            (it.state, Reverse(it.row.job_count()), Reverse(it.row.since))
         });
         let (muted, loud): (Vec<_>, Vec<_>) = self.jobs.into_iter().partition(|it| it.is_muted);
         let mut silenced = Vec::from_iter(cluster::absent_nodes(view));
         silenced.extend(muted.into_iter().take(OTHERS_MAX).map(|it| it.row));
+        silenced.extend(callbacks::with_problem(view, take(&mut problems.silenced_callbacks)));
 
         let mut open = arranged(cluster::impaired_nodes(view), loud);
+        open.extend(callbacks::with_problem(view, take(&mut problems.callbacks)));
         let jobs = problems.count - problems.silenced;
         let (held, standing): (Vec<_>, Vec<_>) = visible
             .sorted(view)
@@ -99,6 +110,7 @@ impl TriageList {
             jobs,
             open,
             omitted,
+            retrying: self.retrying.unwrap_or_default(),
             omitted_silenced: without_row(problems.silenced, &silenced),
             silenced,
             omitted_ended: without_row(self.ended.jobs, &self.ended.rows),
@@ -119,15 +131,7 @@ fn verdict(rows: usize, omitted: usize) -> String {
 
 /// How many jobs no row shows, if there are `jobs` in all.
 fn without_row(jobs: usize, rows: &[TriageRow]) -> usize {
-    jobs.saturating_sub(rows.iter().map(job_count).sum())
-}
-
-fn job_count(row: &TriageRow) -> usize {
-    match row.kind.known() {
-        Some(RowKind::Job) => 1,
-        Some(RowKind::Group) => row.nodes.len(),
-        Some(_) | None => row.job_names.len(),
-    }
+    jobs.saturating_sub(rows.iter().map(TriageRow::job_count).sum())
 }
 
 /// The rows of `nodes` and then the rows of `jobs`. A job whose problem follows from another row

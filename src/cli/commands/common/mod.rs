@@ -4,6 +4,7 @@
 pub(super) mod changes;
 pub(super) mod groups;
 pub(super) mod incidents;
+pub(super) mod receivers;
 pub(super) mod selection;
 pub(super) mod states;
 pub(super) mod times;

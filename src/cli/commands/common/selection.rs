@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{DeletedJob, Job};
+use bellwether_api::types::{CallbackSet, DeletedJob, Job};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::{Feature, Gate};
 
@@ -13,6 +13,14 @@ use crate::client::{Request, in_path};
 use crate::context::Context;
 use crate::format::shell::shell_word;
 use crate::format::table::each;
+
+/// The options that select jobs as a [`Selector`] does, each with its parameter of the API.
+const FILTERS: [(&str, &str); 4] = [
+    ("kind", "kind"),
+    ("receiver", "receiver"),
+    ("stage", "stage"),
+    ("http-status", "http_status"),
+];
 
 /// An existing job.
 pub(crate) struct Selected {
@@ -86,8 +94,8 @@ pub(crate) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     names.map(|name| cx.client.job(name).map(Selected::of)).collect()
 }
 
-/// The jobs that match `--set`, `--user` and each [`Selector`]; `None` without any of these. Beside
-/// a selector, a name is that of a group.
+/// The jobs that match `--set`, `--user`, the [`FILTERS`] and each [`Selector`]; `None` without any
+/// of these. Beside a selector, a name is that of a group.
 pub(crate) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failure> {
     let names: Vec<&String> = cx.line.args.iter().filter(|it| Selector::of(it).is_none()).collect();
     if names.is_empty() || selectors(cx).next().is_some() {
@@ -100,6 +108,8 @@ pub(crate) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failur
         ));
     } else if cx.line.has("user") {
         return Err(Failure::usage("JOB cannot be used with --user"));
+    } else if let Some((option, ..)) = filters(cx).next() {
+        return Err(Failure::usage(format!("JOB cannot be used with --{option}")));
     } else {
         return Ok(None);
     }
@@ -147,18 +157,74 @@ fn selectors<'c>(cx: &'c Context<'_>) -> impl Iterator<Item = Selector<'c>> {
     cx.line.args.iter().filter_map(|word| Selector::of(word))
 }
 
-/// `target` with a parameter for each [`Selector`].
+/// The option, the parameter and the value of each of the [`FILTERS`] that is given.
+fn filters<'c>(cx: &'c Context<'_>) -> impl Iterator<Item = (&'static str, &'static str, &'c str)> {
+    FILTERS.into_iter().filter_map(|(option, key)| Some((option, key, cx.line.option(option)?)))
+}
+
+/// Whether one of the [`FILTERS`] is given.
+pub(crate) fn has_filter(cx: &Context<'_>) -> bool {
+    filters(cx).next().is_some()
+}
+
+/// Refuses the [`FILTERS`] if a server would ignore one, and so select all jobs.
+pub(crate) fn check_filters(cx: &Context<'_>) -> Result<(), Failure> {
+    for (option, _, value) in filters(cx) {
+        if value.trim().is_empty() {
+            return Err(Failure::usage(format!("--{option} needs a value")));
+        }
+        cx.client.require_feature(Gate::CALLBACK_FILTERS, &format!("--{option}"))?;
+    }
+    Ok(())
+}
+
+/// `target` with a parameter for each [`Selector`] and each of the [`FILTERS`].
 pub(crate) fn narrowed(cx: &Context<'_>, target: &str) -> String {
+    let mut parameters = Vec::from_iter(selectors(cx).map(|selector| selector.parameter()));
+    parameters.extend(filters(cx).map(|(_, key, value)| format!("{key}={}", in_path(value))));
     let mut target = target.to_owned();
-    for selector in selectors(cx) {
-        target.push(if target.contains('?') { '&' } else { '?' });
-        target += &selector.parameter();
+    for parameter in parameters {
+        target = with_parameter(&target, &parameter);
     }
     target
 }
 
-/// The selectors for a suggested command, each after a space.
+pub(crate) fn with_parameter(target: &str, parameter: &str) -> String {
+    let separator = if target.contains('?') { '&' } else { '?' };
+    format!("{target}{separator}{parameter}")
+}
+
+/// The options that select the callbacks of a row, each after a space.
+pub(crate) fn options_for(set: &CallbackSet) -> String {
+    let mut words = String::new();
+    if set.receiver.is_empty() {
+        words += " --kind callback";
+    }
+    let values =
+        [("receiver", &set.receiver), ("stage", &set.stage), ("http-status", &set.http_status)];
+    for (option, value) in values.into_iter().filter(|(_, value)| !value.is_empty()) {
+        words += &option_words(option, value.raw());
+    }
+    words
+}
+
+fn option_words(option: &str, value: &str) -> String {
+    format!(" --{option} {}", escape_control(&shell_word(value)))
+}
+
+/// Whether `failure` only says that a selected job is gone, as a callback is after its success.
+pub(crate) fn is_gone(cx: &Context<'_>, failure: &Failure) -> bool {
+    failure.is(ErrorCode::NotFound) && is_selecting(cx)
+}
+
+/// The selectors and the filters for a suggested command, each after a space.
 pub(crate) fn selector_words(cx: &Context<'_>) -> String {
+    let options = filters(cx).map(|(option, _, value)| option_words(option, value));
+    label_words(cx) + &options.collect::<String>()
+}
+
+/// The same without the filters.
+pub(crate) fn label_words(cx: &Context<'_>) -> String {
     let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
     words.map(|word| format!(" {}", escape_control(&shell_word(word)))).collect()
 }
@@ -170,9 +236,10 @@ pub(crate) fn selector_words(cx: &Context<'_>) -> String {
 /// When no job matches, because an empty view would look like good news; or when an older server
 /// would ignore the selectors.
 pub(crate) fn check_selectors(cx: &Context<'_>) -> Result<Option<u64>, Failure> {
-    if selectors(cx).next().is_none() {
+    if selectors(cx).next().is_none() && !has_filter(cx) {
         return Ok(None);
     }
+    check_filters(cx)?;
     cx.client.require_feature(Gate::SELECTORS, &format!("{} KEY=VALUE", cx.line.command.name))?;
     let count = cx.client.open(&narrowed(cx, "/v1/jobs?fields=name&_end=1"))?.total;
     if count == Some(0) {
@@ -184,19 +251,22 @@ pub(crate) fn check_selectors(cx: &Context<'_>) -> Result<Option<u64>, Failure> 
 /// A clause for each selector.
 fn conditions(cx: &Context<'_>) -> Vec<String> {
     let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
-    words.map(|word| format!("has {}", quoted(word))).collect()
+    let mut clauses = Vec::from_iter(words.map(|word| format!("has {}", quoted(word))));
+    for (_, key, value) in filters(cx) {
+        clauses.push(format!("has the {} {}", key.replace("http_", "HTTP "), quoted(value)));
+    }
+    clauses
 }
 
-fn is_selecting(cx: &Context<'_>) -> bool {
-    cx.line.has("set") || cx.line.has("user") || selectors(cx).next().is_some()
+pub(crate) fn is_selecting(cx: &Context<'_>) -> bool {
+    cx.line.has("set") || cx.line.has("user") || selectors(cx).next().is_some() || has_filter(cx)
 }
 
 /// If `--user` alone selects the jobs: those of that user, which may be none, and the names of its
 /// deleted jobs. `None` also if a server is too old to clear only these.
 pub(crate) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failure> {
-    let Some(user) = user(cx)?.filter(|_| cx.line.args.is_empty() && !cx.line.has("set")) else {
-        return Ok(None);
-    };
+    let is_only_selector = cx.line.args.is_empty() && !cx.line.has("set") && !has_filter(cx);
+    let Some(user) = user(cx)?.filter(|_| is_only_selector) else { return Ok(None) };
     if !cx.client.has_feature(Feature::Privacy)? {
         return Ok(None);
     }
@@ -266,6 +336,7 @@ pub(crate) fn check_all(
     for name in names {
         if let Err(failure) = cx.client.preview(request(name))
             && !failure.is(ErrorCode::HasDependents)
+            && !is_gone(cx, &failure)
         {
             return Err(failure.about(name));
         }
@@ -296,8 +367,13 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 }
 
 fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
+    check_filters(cx)?;
     let user = user(cx)?;
     let mut target = narrowed(cx, "/v1/jobs?fields=name,dependent_jobs,run_as_user,tags");
+    if has_filter(cx) {
+        // An older server that has just joined refuses this key, although it ignores the filters.
+        target = target.replacen("fields=", "fields=stage,", 1);
+    }
     if let Some(set) = cx.line.option("set") {
         target += &format!("&metadata[set]={}", in_path(set));
     }

@@ -3,6 +3,7 @@
 
 use bellwether_api::types::{Execution, ExecutionState, Explanation, JobState, JobStateName};
 use bellwether_core::run::last_line::{quotable, with_last_line};
+use bellwether_cron::civil::parse_rfc3339;
 
 use crate::client::{in_path, job_path};
 use crate::context::Context;
@@ -102,7 +103,25 @@ pub(crate) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         },
     };
     let reason = if cx.is_for_people() && !state.kind.is_empty() { &state.note } else { reason };
-    if reason.is_empty() { head } else { format!("{head}: {reason}") }
+    if reason.is_empty() {
+        head
+    } else {
+        format!("{head}: {}", with_short_time(cx, reason.to_string()))
+    }
+}
+
+/// `reason` for people, with the time at which a run is to start as a short one.
+pub(crate) fn with_short_time(cx: &Context<'_>, reason: String) -> String {
+    for words in ["it is retried at ", "spread starts it at "] {
+        if cx.is_for_people()
+            && let Some((_, rest)) = reason.split_once(words)
+            && let Some(time) = rest.split([',', ';', ' ']).next()
+            && let Some(at) = parse_rfc3339(time)
+        {
+            return reason.replacen(time, &cx.time(at), 1);
+        }
+    }
+    reason
 }
 
 /// The values of `state` that differ from the defaults, after "with".

@@ -61,6 +61,10 @@ fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Resul
             Ok(_) => {}
             // The child jobs would be gone by now.
             Err(failure) if cx.line.is_dry_run() && failure.is(ErrorCode::HasDependents) => {}
+            Err(failure) if selection::is_gone(cx, &failure) => {
+                log::warn!("{name} is gone already; if it is a callback, it may have been sent");
+                continue;
+            }
             Err(failure) => return Err(failure.about(name)),
         }
         cx.report(&format!("{name} was deleted"), &format!("delete {name}"))?;

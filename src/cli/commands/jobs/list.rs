@@ -18,7 +18,7 @@ use crate::client::http::ClientResponse;
 use crate::client::{in_path, read_json};
 use crate::commands;
 use crate::commands::common::groups;
-use crate::commands::common::selection::{Selector, user_to_send};
+use crate::commands::common::selection::{self, Selector, user_to_send};
 use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, word};
 use crate::commands::common::times::{foreign_zone, zone_name};
 use crate::context::Context;
@@ -40,11 +40,14 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return deleted_jobs(cx);
     }
     check_words(cx)?;
-    let filter = |word: &String| match Selector::of(word) {
-        Some(selector) => selector.parameter() + "&",
-        None => format!("q={}&", in_path(word)),
-    };
-    let mut filters: String = cx.line.args.iter().map(filter).collect();
+    selection::check_filters(cx)?;
+    let mut filters = String::new();
+    for word in cx.line.args.iter().filter(|word| Selector::of(word).is_none()) {
+        filters += &format!("q={}&", in_path(word));
+    }
+    if let Some(selectors) = selection::narrowed(cx, "").strip_prefix('?') {
+        filters += &format!("{selectors}&");
+    }
     if let Some(user) = user_to_send(cx)? {
         filters += &format!("user={}&", in_path(user));
     }
@@ -176,6 +179,7 @@ fn deleted_jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 fn has_filter(cx: &Context<'_>) -> bool {
     ["failing", "never-ran", "state", "user"].into_iter().any(|option| cx.line.has(option))
+        || selection::has_filter(cx)
 }
 
 /// Refuses `jobs delete backup`, which would succeed as a search for "delete". On its own, such a

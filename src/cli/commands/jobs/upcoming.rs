@@ -2,15 +2,16 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::{Offsets, PauseState, UpcomingJob};
-use bellwether_base::english::counted;
+use bellwether_api::types::{Offsets, PauseState, PlanStep, Receiver, UpcomingJob};
+use bellwether_base::english::{all_of, counted};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::parse_rfc3339;
 
 use crate::client::failure::Failure;
 use crate::client::read_json;
-use crate::commands::common::selection::{check_selectors, narrowed, user_to_send};
+use crate::commands::common::receivers::{Receivers, name_of};
+use crate::commands::common::selection::{check_selectors, narrowed, user_to_send, with_parameter};
 use crate::commands::common::times::{until, with_times};
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, names};
@@ -20,6 +21,10 @@ use crate::format::table::{Format, Rows, copy, names};
 const OFTEN: u64 = 24;
 /// How many of the frequent jobs the list of due times ends with.
 const FREQUENT_SHOWN: usize = 10;
+/// More hosts are only counted.
+const HOSTS_NAMED: usize = 3;
+/// Jobs that follow later are indented no further.
+const DEPTH_MAX: usize = 4;
 const NOTHING: &str = "no job is due until then";
 
 /// Shows when the jobs are due next.
@@ -59,42 +64,61 @@ fn list_jobs(cx: &Context<'_>, mut jobs: Vec<UpcomingJob<'_>>) -> Result<(), Fai
     rows.finish()
 }
 
-/// A row for each due time of a job or a group, and then some for the frequent jobs.
+/// What happens at one time.
+enum Entry<'a> {
+    Job(&'a UpcomingJob<'a>),
+    Calls(&'a Receiver),
+}
+
+/// A row for each due time of a job or a group and for each receiver, and then some for the
+/// frequent jobs. The jobs that follow another one stand below it.
 fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
-    let separator = if target.contains('?') { '&' } else { '?' };
-    let with_later = format!("{target}{separator}fields=job_name,next,count,offsets,later");
+    let receivers = Receivers::read(cx, cx.line.option("for").unwrap_or("24h"))?;
+    let target = receivers.left_out_of(target);
+    let with_later = with_parameter(&target, "fields=job_name,next,count,offsets,later");
     let response = cx.client.open_first([
+        format!("{with_later},jobs,last,frequent,plan&grouped&plan"),
         format!("{with_later},jobs,last,frequent&grouped"),
         format!("{with_later},jobs,last&grouped"),
         with_later,
-        target.into(),
+        target,
     ])?;
     let total = response.total.unwrap_or(0);
     let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
     // After this time, the jobs that the response lacks would be missing.
     let end = jobs.last().filter(|_| total > jobs.len() as u64).map(|last| last.next);
     let mut frequent = Vec::new();
-    let mut due_times: Vec<(Wall, &UpcomingJob<'_>)> = Vec::new();
+    let mut entries: Vec<(Wall, Entry<'_>)> = Vec::new();
     for job in &jobs {
         if job.count > 1 && job.later.is_empty() {
             frequent.push(job);
-        } else {
-            due_times.push((job.next, job));
-            due_times
-                .extend(job.later.iter().filter_map(|at| Some((parse_rfc3339(at.raw())?, job))));
+            continue;
+        }
+        entries.push((job.next, Entry::Job(job)));
+        for at in job.later.iter().filter_map(|at| parse_rfc3339(at.raw())) {
+            entries.push((at, Entry::Job(job)));
         }
     }
-    due_times.retain(|(at, _)| end.is_none_or(|end| *at <= end));
-    due_times.stable_sort_by_key(|(at, _)| *at);
+    for item in receivers.0.iter().filter(|item| item.upcoming > 0) {
+        entries.extend(item.next.map(|at| (at, Entry::Calls(item))));
+    }
+    entries.retain(|(at, _)| end.is_none_or(|end| *at <= end));
+    entries.stable_sort_by_key(|(at, _)| *at);
     frequent.stable_sort_by_key(|job| job.count);
     let mut rows = Rows::new(cx, &["DUE", "JOB"], NOTHING);
-    for (at, job) in due_times {
-        rows.push_with_remark([cx.time(at), job.job_name.to_string()], remark(cx, at, job))?;
+    for (at, entry) in entries {
+        match entry {
+            Entry::Job(job) => push_job(cx, &mut rows, at, job, hosts_of(cx, at, job))?,
+            Entry::Calls(item) => {
+                let remark = format!("{} from then on", counted(item.upcoming, "callback"));
+                rows.push_with_remark([cx.time(at), name_of(item)], remark)?;
+            }
+        }
     }
     for job in frequent.iter().take(FREQUENT_SHOWN) {
-        let hosts = if job.jobs > 0 { format!(" on {} hosts", job.jobs) } else { String::new() };
-        let remark = format!("{} times{hosts}", job.count);
-        rows.push_with_remark([cx.time(job.next), job.job_name.to_string()], remark)?;
+        let hosts = if job.jobs > 0 { format!("on {} hosts", job.jobs) } else { first_hosts(job) };
+        let remark = format!("{} times {hosts}", job.count).trim_end().to_owned();
+        push_job(cx, &mut rows, job.next, job, remark)?;
     }
     rows.finish()?;
     if let more @ 1.. = frequent.len().saturating_sub(FREQUENT_SHOWN) {
@@ -107,10 +131,42 @@ fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// On which nodes `job` is due at `at`, if they are several.
-fn remark(cx: &Context<'_>, at: Wall, job: &UpcomingJob<'_>) -> String {
+/// Adds the row of `job` with `remark`, and those of the jobs that follow it.
+fn push_job(
+    cx: &Context<'_>,
+    rows: &mut Rows<'_, '_>,
+    at: Wall,
+    job: &UpcomingJob<'_>,
+    remark: String,
+) -> Result<(), Failure> {
+    let steps = job.plan.as_ref().map_or(&[][..], |plan| &plan.steps);
+    let remark = with_stop(cx, remark, steps.first(), at);
+    rows.push_with_remark([cx.time(at), job.job_name.to_string()], remark)?;
+    for step in steps.iter().skip(1) {
+        let indent = "  ".repeat(step.depth.clamp(1, DEPTH_MAX) - 1);
+        let name = format!("{indent}└ {}", step.job_name);
+        rows.push_with_remark([String::new(), name], with_stop(cx, hosts(step), Some(step), at))?;
+    }
+    if job.plan.as_ref().is_some_and(|plan| plan.more) {
+        rows.push_with_remark([String::new(), "└ further jobs".into()], String::new())?;
+    }
+    Ok(())
+}
+
+/// `remark`, after what stops `step` at the due time `at`.
+fn with_stop(cx: &Context<'_>, remark: String, step: Option<&PlanStep>, at: Wall) -> String {
+    let mut stops = step.into_iter().flat_map(|step| &step.stops);
+    let Some(stop) = stops.find(|stop| stop.until.is_none_or(|until| at < until)) else {
+        return remark;
+    };
+    let word = if stop.partial { "on fewer hosts" } else { "stopped" };
+    format!("{word}: {}{}; {remark}", stop.reason, until(cx, stop.until))
+}
+
+/// On which nodes `job` is due at `at`.
+fn hosts_of(cx: &Context<'_>, at: Wall, job: &UpcomingJob<'_>) -> String {
     if job.jobs == 0 {
-        return job.offsets.as_ref().map(Offsets::in_words).unwrap_or_default();
+        return job.offsets.as_ref().map_or_else(|| first_hosts(job), Offsets::in_words);
     }
     match job.last {
         Some(last) if at == job.next => {
@@ -118,5 +174,23 @@ fn remark(cx: &Context<'_>, at: Wall, job: &UpcomingJob<'_>) -> String {
         }
         Some(_) => format!("on the first of {} hosts", job.jobs),
         None => format!("on {} hosts", job.jobs),
+    }
+}
+
+/// Empty if the agent is too old to tell.
+fn first_hosts(job: &UpcomingJob<'_>) -> String {
+    job.plan.as_ref().and_then(|plan| plan.steps.first()).map(hosts).unwrap_or_default()
+}
+
+fn hosts(step: &PlanStep) -> String {
+    let names = match step.node_count {
+        0 => return "on no host".into(),
+        1..=HOSTS_NAMED => all_of(step.nodes.iter().map(ToString::to_string)),
+        count => counted(count, "host"),
+    };
+    if step.wanted_nodes < step.node_count {
+        format!("on {} of {names}", step.wanted_nodes)
+    } else {
+        format!("on {names}")
     }
 }

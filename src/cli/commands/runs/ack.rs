@@ -34,8 +34,10 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let mut changed = Vec::new();
     let mut unchanged = Vec::new();
     for name in &names {
-        let (done, is_changed) =
-            change::<Acknowledgement>(cx, request(name)).map_err(|it| it.about(name))?;
+        let (done, is_changed) = match change::<Acknowledgement>(cx, request(name)) {
+            Err(failure) if selection::is_gone(cx, &failure) => continue,
+            result => result.map_err(|it| it.about(name))?,
+        };
         if done.late_by_parent {
             log::warn!("{name} is late because its parent is; acknowledge the parent");
         }

@@ -16,7 +16,7 @@ use crate::client::http::ClientResponse;
 use crate::client::in_path;
 use crate::commands::common::incidents::ENDED_STATES;
 use crate::commands::common::selection::{check_selectors, narrowed, selector_words, user_to_send};
-use crate::commands::common::states::{reason_with_line, word_of_run};
+use crate::commands::common::states::{reason_with_line, with_short_time, word_of_run};
 use crate::commands::common::times::with_times;
 use crate::context::Context;
 use crate::format::color::CALM;
@@ -170,7 +170,10 @@ fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
     if !run.params.is_empty() && !matches!(run.trigger.raw(), "schedule" | "catchup" | "parent") {
         result += &format!(" with {}", run.params);
     }
-    if run.reason.is_empty() { result } else { format!("{result}: {}", reason_with_line(run)) }
+    if run.reason.is_empty() {
+        return result;
+    }
+    format!("{result}: {}", with_short_time(cx, reason_with_line(run)))
 }
 
 /// The states that a word of `--state` stands for.

@@ -60,7 +60,7 @@ impl Planned {
 
 pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let has_time = cx.line.has("since") || cx.line.has("at");
-    if cx.line.args.is_empty() && !cx.line.has("set") && !cx.line.has("user") {
+    if cx.line.args.is_empty() && !selection::is_selecting(cx) {
         return Err(Failure::usage("rerun needs JOB|RUN... or --set NAME or --user USER"));
     }
     cx.client.require_upgrade("rerun")?;
@@ -88,6 +88,8 @@ pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
                 fine.push(word.as_str());
                 continue;
             }
+            // The retry of a callback has succeeded in the meantime.
+            Err(_) if selection::is_selecting(cx) && !cx.client.has_job(word)? => continue,
             Err(failure) => {
                 log::error!("{}", failure.message);
                 failure.code

@@ -22,13 +22,14 @@ use bellwether_core::store::ProblemCause;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, read_json};
+use crate::commands::common::receivers::Receivers;
 use crate::commands::common::selection::{check_selectors, narrowed, selector_words};
 use crate::context::Context;
 use crate::format::table::{Format, copy};
 use crate::terminal::Content;
 use cluster::{cluster, worker};
 use problems::{has_kind, needs, notified};
-use runs::{next, running};
+use runs::{NEXT_REACH, next, retrying, running};
 use suspensions::{paused, suspended};
 
 /// How long the agent may say nothing: less than a health check may take.
@@ -82,7 +83,7 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(code);
     }
     // An error is reported by the part that needs the summary.
-    let target = narrowed(cx, "/v1/summary");
+    let target = narrowed(cx, "/v1/summary?without-next");
     let summary = if is_ready { cx.client.get::<Summary<'_>>(&target).ok() } else { None };
     let standing = summary.as_ref().and_then(|it| it.standing_problems.as_deref());
     let has_files = standing.is_some_and(|all| has_kind(all, ProblemCause::FileInvalid));
@@ -121,8 +122,13 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         None => needs(cx, cx.client.get(&target)?),
     };
     let notified = |cx: &Context<'_>| Ok(notified(cx, summary.as_ref()));
-    let parts: [Part<'_>; 8] =
-        [&paused, &cluster, &needs, &ended, &suspended, &running, &next, &notified];
+    let runs = |cx: &Context<'_>| {
+        let receivers = Receivers::read(cx, NEXT_REACH)?;
+        let triage = summary.as_ref().and_then(|it| it.triage.as_ref());
+        let retries = triage.map(|it| retrying(cx, &it.retrying)).unwrap_or_default();
+        Ok(retries + &running(cx, &receivers)? + &next(cx, &receivers)?)
+    };
+    let parts: [Part<'_>; 7] = [&paused, &cluster, &needs, &ended, &suspended, &runs, &notified];
     print_parts(cx, &ready, &parts).map(|()| code)
 }
 

@@ -1,31 +1,39 @@
 //! The parts of `status` about the open runs, and about the next due time.
 
 use bellwether_api::types::{
-    ActivityName, Execution, ExecutionState, Keyword, PauseState, Summary, UpcomingJob,
+    ActivityName, Execution, ExecutionState, Keyword, PauseState, Summary, TriageRow, UpcomingJob,
 };
 use bellwether_base::english::counted;
 
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::client::read_json;
+use crate::commands::common::receivers::{Receivers, name_of};
 use crate::commands::common::selection::narrowed;
+use crate::commands::common::states::with_short_time;
 use crate::context::Context;
 use crate::format::table::length;
 
 /// How many lines each activity has without `--all`.
 const RUNS_SHOWN: usize = 10;
+/// The same for the lines about callbacks.
+const RECEIVERS_SHOWN: usize = 3;
+/// How far [`next`] looks ahead.
+pub(super) const NEXT_REACH: &str = "24h";
 /// How many of the oldest open runs are sorted into the lines.
 const RUNS_READ: usize = 200;
 
 /// The open runs: those with a process, and the time that each usually takes; then the others.
-pub(super) fn running(cx: &Context<'_>) -> Result<String, Failure> {
+pub(super) fn running(cx: &Context<'_>, receivers: &Receivers) -> Result<String, Failure> {
     let end = if cx.line.has("all") { String::new() } else { format!("&_end={RUNS_READ}") };
     // An agent of an older version would refuse `fields` with a key that it does not know.
-    let response = cx.client.open(&narrowed(cx, &format!("/v1/busy?output_size_limit=0{end}")))?;
+    let target = narrowed(cx, &format!("/v1/busy?output_size_limit=0{end}"));
+    let response = cx.client.open(&receivers.left_out_of(&target))?;
     let count = response.total.unwrap_or(0) as usize;
     let runs: Vec<Execution<'_>> = read_json(response)?;
     let mut lines = String::new();
-    if runs.iter().all(|run| activity(run) == ActivityName::Queued) {
+    let has_call = receivers.sum(|it| it.stages.running) > 0;
+    if !has_call && runs.iter().all(|run| activity(run) == ActivityName::Queued) {
         lines += "Running: nothing\n";
     }
     let mut shown = 0;
@@ -52,7 +60,31 @@ pub(super) fn running(cx: &Context<'_>) -> Result<String, Failure> {
             shown += runs.len();
         }
     }
-    Ok(lines + &rest_line(cx, count, shown))
+    Ok(lines + &rest_line(cx, count, shown) + &open_calls(cx, receivers))
+}
+
+/// A line for each receiver that has calls which are open or queued.
+fn open_calls(cx: &Context<'_>, receivers: &Receivers) -> String {
+    let busy = Vec::from_iter(receivers.0.iter().filter(|it| it.stages.running + it.queued > 0));
+    let shown = shown_max(cx, RECEIVERS_SHOWN);
+    let mut lines = String::new();
+    for item in busy.iter().take(shown) {
+        let open = counted(item.stages.running, "callback");
+        let queued =
+            if item.queued > 0 { format!(", {} queued", item.queued) } else { String::new() };
+        lines += &cx.wrap(format!("Running: {open} to {}{queued}", name_of(item)));
+    }
+    lines + &rest_line(cx, busy.len(), shown)
+}
+
+/// The callbacks that wait for a retry, and need no attention yet.
+pub(super) fn retrying(cx: &Context<'_>, rows: &[TriageRow]) -> String {
+    let shown = shown_max(cx, RECEIVERS_SHOWN);
+    let mut lines = String::new();
+    for TriageRow { name, cause, .. } in rows.iter().take(shown) {
+        lines += &cx.wrap(format!("Retry:   {name}: {cause}"));
+    }
+    lines + &rest_line(cx, rows.len(), shown)
 }
 
 /// What the agent says that `run` is doing. An older one says it with other keys.
@@ -75,7 +107,10 @@ fn open_runs(cx: &Context<'_>, runs: &[&Execution<'_>]) -> String {
         1 => format!("{} on {}", run.job_name, run.node_name),
         count => format!("{} on {count} hosts, the first", run.job_group),
     };
-    let reason = if run.reason.is_empty() { String::new() } else { format!(": {}", run.reason) };
+    let mut reason = with_short_time(cx, run.reason.to_string());
+    if !reason.is_empty() {
+        reason.insert_str(0, ": ");
+    }
     match (activity(run), run.unknown_since) {
         (_, Some(since)) => format!("{head} {}", cx.since(since)),
         (ActivityName::Running | ActivityName::Terminating, None) => {
@@ -98,7 +133,7 @@ fn usual(run: &Execution<'_>) -> String {
 }
 
 /// The next due time, or why there is none.
-pub(super) fn next(cx: &Context<'_>) -> Result<String, Failure> {
+pub(super) fn next(cx: &Context<'_>, receivers: &Receivers) -> Result<String, Failure> {
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if pause.paused {
         let first = match cx.client.get::<Summary<'_>>(&narrowed(cx, "/v1/summary"))?.next {
@@ -110,13 +145,25 @@ pub(super) fn next(cx: &Context<'_>) -> Result<String, Failure> {
         };
         return Ok(cx.wrap(format!("Next:    {first}; the schedules are paused")));
     }
-    let response = cx.client.open(&narrowed(cx, "/v1/upcoming?_end=1&grouped"))?;
+    let target = narrowed(cx, "/v1/upcoming?_end=1&grouped");
+    let response = cx.client.open(&receivers.left_out_of(&target))?;
     let count = response.total.unwrap_or(0);
     let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
+    let calls = receivers.sum(|it| it.upcoming);
+    let callbacks = counted(calls, "callback");
     let Some(job) = jobs.first() else {
-        return Ok("Next:    nothing in the next 24 hours\n".into());
+        if calls == 0 {
+            return Ok("Next:    nothing in the next 24 hours\n".into());
+        }
+        let at = cx.time(receivers.0.iter().filter_map(|it| it.next).min());
+        return Ok(
+            cx.wrap(format!("Next:    a callback at {at}; {callbacks} in the next 24 hours"))
+        );
     };
-    let more = counted(count, "job");
+    let mut more = counted(count, "job");
+    if calls > 0 {
+        more += &format!(" and {callbacks}");
+    }
     let name = &job.job_name;
     let hosts = if job.jobs > 1 { format!(" on {} hosts", job.jobs) } else { String::new() };
     let at = cx.time(job.next);

@@ -8,12 +8,13 @@ use bellwether_base::english::counted;
 
 use super::lines::shown_max;
 use super::problems::{NO_RECIPIENT, notify_warnings};
-use super::runs::{next, running};
+use super::runs::{NEXT_REACH, next, retrying, running};
 use super::suspensions::suspended;
 use super::table::Table;
 use crate::client::failure::Failure;
 use crate::commands::common::incidents::first_remedy_line;
-use crate::commands::common::selection::{self, selector_words};
+use crate::commands::common::receivers::Receivers;
+use crate::commands::common::selection::{self, label_words, options_for, selector_words};
 use crate::commands::common::states::EXPECTED;
 use crate::context::{Context, count_of_jobs};
 use crate::format::shell::shell_word;
@@ -41,7 +42,7 @@ pub(super) fn screen(
     let is_calm = triage.open.is_empty();
     let verdict = format!("{}{}\n", triage.verdict, if is_calm { '.' } else { ':' });
     let hints = hints(cx, triage);
-    let silenced = silenced(cx, triage) + &expected(cx, triage);
+    let silenced = retrying(cx, &triage.retrying) + &silenced(cx, triage) + &expected(cx, triage);
     let alerts = alerts(cx, summary);
     let mut suspensions = counts(cx, summary);
     let mut runs = format!(
@@ -58,12 +59,13 @@ pub(super) fn screen(
         problems = table(cx, triage, room);
         room = room.saturating_sub(problems.lines().count());
     }
+    let receivers = Receivers::read(cx, NEXT_REACH)?;
     let mut due = String::new();
     let mut over = String::new();
     for (part, whole) in [
-        (&mut due, next(cx)?),
+        (&mut due, next(cx, &receivers)?),
         (&mut over, ended(cx, triage)),
-        (&mut runs, running(cx)?),
+        (&mut runs, running(cx, &receivers)?),
         (&mut suspensions, suspended(cx)?),
     ] {
         let more = whole.lines().count().saturating_sub(part.lines().count());
@@ -88,7 +90,10 @@ fn table(cx: &Context<'_>, triage: &Triage, room: usize) -> String {
         count = count.min(room.saturating_sub(2).max(ROWS_MIN));
     }
     let (shown, rest) = split(&triage.open, count);
-    let table = Table::of(cx, &shown);
+    let mut table = Table::of(cx, &shown);
+    if !cx.line.has("all") {
+        table.drop_first_advice();
+    }
     let mut text = table.whole(cx);
     if text.lines().count() >= room {
         text = table.short(cx);
@@ -124,19 +129,21 @@ fn split(rows: &[TriageRow], count: usize) -> (Vec<&TriageRow>, Vec<&TriageRow>)
     (shown, rest)
 }
 
-/// The next steps, each for the first row to which it applies. They are not wrapped, so that they
-/// can be copied.
+/// The next steps: that for the first row, and then each for the first row to which it applies.
+/// Commands are not wrapped, so that they can be copied.
 fn hints(cx: &Context<'_>, triage: &Triage) -> String {
-    let has_name = |row: &&TriageRow| row.kind.is(RowKind::Job) || row.kind.is(RowKind::Group);
-    let rows = || triage.open.iter().filter(has_name);
-    let causes = || rows().filter(|row| row.depth == 0);
-    let all = format!("bellwether status{} --all", selector_words(cx));
-    let mut lines = match rows().next() {
-        _ if cx.line.has("all") => String::new(),
-        Some(row) => format!("  Details: bellwether why {}; {all}\n", row.name),
-        None if triage.open.is_empty() => String::new(),
-        None => format!("  Details: {all}\n"),
+    let Some(first) = triage.open.first() else { return String::new() };
+    let mut lines = String::new();
+    if !cx.line.has("all") {
+        if !first.advice.is_empty() {
+            lines += &cx.wrap(format!("  {}", first.advice));
+        }
+        lines += &details(cx, first);
+    }
+    let has_jobs = |row: &&TriageRow| {
+        row.kind.is(RowKind::Job) || row.kind.is(RowKind::Group) || row.callbacks.is_some()
     };
+    let causes = || triage.open.iter().filter(has_jobs).filter(|row| row.depth == 0);
     if let Some(row) = causes().find(|row| row.can_rerun) {
         let (jobs, part) = arguments(cx, triage, row);
         lines += &hint(cx, &format!("To repeat the work{part}"), &format!("rerun {jobs}"));
@@ -150,6 +157,21 @@ fn hints(cx: &Context<'_>, triage: &Triage) -> String {
     lines + &first_remedy_line(triage, RemedyKind::AcknowledgeNode)
 }
 
+/// The commands that say more about `row`, and about all rows.
+fn details(cx: &Context<'_>, row: &TriageRow) -> String {
+    let all = format!("bellwether status{} --all", selector_words(cx));
+    match (row.kind.known(), &row.callbacks) {
+        (_, Some(set)) => {
+            hint(cx, "Details", &format!("jobs{}{}", label_words(cx), options_for(set)))
+        }
+        (Some(RowKind::Job | RowKind::Group), _) => {
+            format!("  Details: bellwether why {}; {all}\n", row.name)
+        }
+        (Some(RowKind::Node), _) => format!("  Details: bellwether nodes; {all}\n"),
+        _ => format!("  Details: {all}\n"),
+    }
+}
+
 /// A command after its purpose, or below it if there is no room.
 fn hint(cx: &Context<'_>, purpose: &str, words: &str) -> String {
     let line = format!("  {purpose}: bellwether {words}\n");
@@ -159,6 +181,10 @@ fn hint(cx: &Context<'_>, purpose: &str, words: &str) -> String {
 /// The words that select the jobs of `row`, and none of another row. If these are too many, the
 /// words select the first ones, and the second text says so.
 fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> (String, String) {
+    if let Some(set) = &row.callbacks {
+        let words = label_words(cx) + &options_for(set);
+        return (words.trim_start().to_owned(), String::new());
+    }
     let prefix = format!("{}.", row.name.raw());
     let others = triage.open.iter().chain(&triage.silenced).filter(|it| it.id != row.id);
     let has_other_row = others.flat_map(TriageRow::jobs).any(|it| it.raw().starts_with(&prefix));
@@ -223,8 +249,11 @@ fn ended(cx: &Context<'_>, triage: &Triage) -> String {
     if triage.ended.is_empty() || cx.line.has("since") {
         return String::new();
     }
-    let named = BTreeSet::from_iter(triage.ended.iter().flat_map(TriageRow::jobs));
-    let jobs = named.len() + triage.omitted_ended;
+    let (folded, others): (Vec<_>, Vec<_>) =
+        triage.ended.iter().partition(|row| row.callbacks.is_some());
+    let named = BTreeSet::from_iter(others.into_iter().flat_map(TriageRow::jobs));
+    let callbacks: usize = folded.into_iter().map(TriageRow::job_count).sum();
+    let jobs = named.len() + callbacks + triage.omitted_ended;
     format!(
         "Ended:   incidents of {}; see: bellwether status{} --since 24h\n",
         count_of_jobs(jobs),

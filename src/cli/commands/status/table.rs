@@ -6,7 +6,8 @@ use bellwether_core::run::last_line::last_line;
 use bellwether_core::store::FinalState;
 
 use crate::commands::common::groups;
-use crate::commands::common::states::{failed_run, output_of, reason_with_line};
+use crate::commands::common::selection::{label_words, options_for};
+use crate::commands::common::states::{failed_run, output_of, reason_with_line, with_short_time};
 use crate::context::Context;
 use crate::format::table::{length, shortened};
 use crate::format::wrap::wrap;
@@ -37,6 +38,13 @@ impl Table {
         }];
         lines.extend(rows.iter().map(|row| Line::of(cx, row)));
         Self { lines }
+    }
+
+    /// Leaves the advice for the first problem to the caller.
+    pub(super) fn drop_first_advice(&mut self) {
+        if let Some(first) = self.lines.get_mut(1) {
+            first.advice.clear();
+        }
     }
 
     /// One line for each problem.
@@ -88,9 +96,11 @@ impl Table {
 
 impl Line {
     fn of(cx: &Context<'_>, row: &TriageRow) -> Self {
-        let mut gist = row.cause.to_string();
+        let mut gist = with_short_time(cx, row.cause.to_string());
         let mut whole_cause = gist.clone();
-        if let Some(worst) = row.states.first() {
+        // Those of folded callbacks are only an example.
+        let states = if row.callbacks.is_some() { &[][..] } else { &row.states };
+        if let Some(worst) = states.first() {
             if let Some(run) = failed_run(cx, row.job_name.raw(), worst) {
                 let line = last_line(output_of(&run));
                 // An exit status says less than the output, unlike a timeout or a signal.
@@ -111,14 +121,14 @@ impl Line {
                 whole_cause = format!("with {}: {whole_cause}", worst.params);
             }
         }
-        for other in row.states.iter().skip(1) {
+        for other in states.iter().skip(1) {
             gist += &format!("; also {}", other.state);
             whole_cause += &format!("; also {}", other.state);
         }
         if cx.line.has("all") && row.nodes.len() > 1 {
             whole_cause += &format!("; on {}", groups::hosts(cx, &row.nodes));
         }
-        if cx.line.has("all") && !row.job_names.is_empty() {
+        if cx.line.has("all") && row.callbacks.is_none() && !row.job_names.is_empty() {
             whole_cause += &format!("; jobs: {}", groups::hosts(cx, &row.job_names));
         }
         let age = row.since.map(|at| length(cx.now.ms_since(at).max(0).unsigned_abs() / 1_000));
@@ -129,7 +139,12 @@ impl Line {
         };
         let state = if row.kind.is(RowKind::Node) { "node".into() } else { row.state.to_string() };
         let cells = [cx.marked(&state), name(row), hosts(row), age.unwrap_or_default(), count];
-        Self { cells, gist, whole_cause, advice: row.advice.to_string() }
+        let mut advice = row.advice.to_string();
+        if let Some(set) = row.callbacks.as_ref().filter(|_| cx.line.has("all")) {
+            advice =
+                format!("To list them: bellwether jobs{}{}", label_words(cx), options_for(set));
+        }
+        Self { cells, gist, whole_cause, advice }
     }
 }
 

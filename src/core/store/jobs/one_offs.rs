@@ -15,7 +15,7 @@ use bellwether_job::{Feature, Gate, SpecReader};
 use super::Job;
 use crate::store::record::hindrance::Hindrance;
 use crate::store::record::{LatePut, Skip, SkipReason};
-use crate::store::runs::fires::Fire;
+use crate::store::runs::fires::{Execution, Fire};
 use crate::store::{State, StateChange};
 
 /// Most one-off times that are remembered. Beyond it, the earliest is forgotten.
@@ -98,6 +98,21 @@ pub fn is_recent_one_off(at: Second, now: Second) -> bool {
 }
 
 impl Job {
+    /// The attempt that has ended last, of the newest fire that has one.
+    #[doc(hidden)]
+    pub fn last_attempt(&self) -> Option<Execution> {
+        let was_tried = |it: &Execution| it.run.outcome().is_some_and(|ending| ending.was_tried());
+        let mut attempts = self.newest_executions().filter(was_tried).peekable();
+        let group = attempts.peek()?.group;
+        attempts.take_while(|it| it.group == group).max_by_key(|it| it.run.record)
+    }
+
+    /// The status of the response to the [last attempt](Self::last_attempt).
+    #[doc(hidden)]
+    pub fn last_http_status(&self) -> Option<u16> {
+        self.last_attempt()?.run.outcome()?.http_status
+    }
+
     /// The time of a job that is ephemeral and has a one-off time.
     pub(in crate::store) fn ephemeral_time(&self) -> Option<Second> {
         if self.facts.ends.is_ephemeral() { one_off_time(&self.timing.schedule) } else { None }

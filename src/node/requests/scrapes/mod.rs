@@ -5,6 +5,7 @@
 //!
 //! A caller with a scope gets only the metrics of its jobs, and whether this node leads.
 
+use bellwether_api::types::{Receiver, Stage};
 use bellwether_api::{self as api, Scope};
 use bellwether_base::ident::{JobId, RequestId, StreamId};
 use bellwether_core::metrics::{JobSeries, Metric, ScopedJobs, SystemMeasures};
@@ -12,6 +13,7 @@ use bellwether_core::run::dispatch::Dispatch;
 use bellwether_core::run::dispatch::OpenRunCounts;
 use bellwether_core::schedule::Budget;
 use bellwether_http::{Body, Response};
+use bellwether_job::fields::value::Word;
 
 use super::{Responder, Stream};
 use crate::effect::Produced;
@@ -62,6 +64,17 @@ const NOTIFICATIONS: Metric = Metric::counter(
     "Notifications by result since this node became the leader.",
 );
 
+const CALLBACKS: Metric =
+    Metric::gauge("bellwether_receiver_callbacks", "Stored callbacks by receiver and stage.");
+const QUEUED_CALLBACKS: Metric = Metric::gauge(
+    "bellwether_receiver_queued_callbacks",
+    "Waiting callbacks that are due already.",
+);
+const OLDEST_CALLBACK: Metric = Metric::gauge(
+    "bellwether_receiver_oldest_due_timestamp_seconds",
+    "The earliest due time of a queued, running or retrying callback. Missing if there is none.",
+);
+
 /// A response that is being produced.
 #[derive(Debug)]
 pub(super) struct Scrape {
@@ -76,6 +89,8 @@ pub(super) struct Scrape {
 enum ScrapeStep {
     /// The metrics of the node, which are ready.
     Node(Vec<u8>, Option<Scope>),
+    /// The callbacks are counted.
+    Receivers(Option<Scope>),
     /// The jobs of a scope are found. This replaces the next two steps.
     Scoped(Scope, ScopedJobs),
     /// The leader reads the jobs, if it has not done so since its election.
@@ -187,10 +202,16 @@ impl Responder<'_> {
         match &mut scrape.step {
             ScrapeStep::Node(text, scope) => {
                 buf.append(text);
-                scrape.step = match scope.take() {
-                    Some(scope) => ScrapeStep::Scoped(scope, ScopedJobs::new(jobs_max)),
-                    None => ScrapeStep::ReadJobs,
-                };
+                scrape.step = ScrapeStep::Receivers(scope.take());
+            }
+            ScrapeStep::Receivers(scope) => {
+                if let Some(receivers) = self.count_callbacks(&scope.clone().unwrap_or_default()) {
+                    write_receivers(receivers, buf);
+                    scrape.step = match scope.take() {
+                        Some(scope) => ScrapeStep::Scoped(scope, ScopedJobs::new(jobs_max)),
+                        None => ScrapeStep::ReadJobs,
+                    };
+                }
             }
             ScrapeStep::Scoped(scope, jobs) => {
                 let is_in = |job: &_, budget: &mut _| scope.contains_within(job, budget);
@@ -245,6 +266,31 @@ impl Scrape {
         }
         if self.jobs.is_empty() {
             self.step = ScrapeStep::Series(0, 0);
+        }
+    }
+}
+
+fn write_receivers(mut receivers: Vec<Receiver>, out: &mut Vec<u8>) {
+    if receivers.is_empty() {
+        return;
+    }
+    for item in receivers.iter_mut().filter(|item| item.receiver.is_empty()) {
+        item.receiver = "others".into();
+    }
+    CALLBACKS.describe(out);
+    for Receiver { receiver, stages, .. } in &mut receivers {
+        for &(stage, word) in Stage::WORDS {
+            let labels = [("receiver", receiver.raw()), ("stage", word)];
+            CALLBACKS.sample(out, &labels, *stages.of(stage) as f64);
+        }
+    }
+    let queued = receivers.iter().map(|item| (item.receiver.raw(), item.queued as f64));
+    QUEUED_CALLBACKS.by(out, "receiver", queued);
+    OLDEST_CALLBACK.describe(out);
+    for item in &receivers {
+        if let Some(oldest) = item.oldest {
+            let labels = [("receiver", item.receiver.raw())];
+            OLDEST_CALLBACK.sample(out, &labels, oldest.second().0 as f64);
         }
     }
 }

@@ -74,6 +74,17 @@ impl Fleet {
 
     /// Sends a request to the leader. Returns the status and the body of its response.
     pub(super) fn request(&mut self, method: Method, path: &str, body: &Value) -> (u16, Value) {
+        let (status, body) = self.request_text(method, path, body);
+        (status, serde_json::from_str(&body).expect(&body))
+    }
+
+    /// The same for a body that need not be JSON.
+    pub(super) fn request_text(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> (u16, String) {
         self.world.run_to("a leader", |world| world.leader().is_some());
         let at = self.world.leader().expect("there is a leader");
         let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -83,7 +94,7 @@ impl Fleet {
         };
         self.world.run_to(path, |world| world.uploads.complete.contains_key(&who));
         let body = self.world.uploads.complete.remove(&who).expect("it has come");
-        (self.world.wishes[&who], serde_json::from_str(&body).expect(&body))
+        (self.world.wishes[&who], body)
     }
 
     pub(super) fn get(&mut self, path: &str) -> Value {

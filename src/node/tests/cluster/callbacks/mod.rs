@@ -5,6 +5,7 @@ mod endings;
 mod histories;
 mod limit;
 mod stages;
+mod views;
 mod waiting;
 
 use std::time::Duration;

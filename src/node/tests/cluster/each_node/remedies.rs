@@ -269,6 +269,8 @@ impl History {
                 assert_eq!(job, "other");
                 Vec::new()
             }
+            // It only reads.
+            ["nodes"] => Vec::new(),
             // It only asks a recipient that has failed, and may fail again.
             ["job", "notify-test", job] if JOBS.contains(&job) => Vec::new(),
             ["job", "edit", job] => {

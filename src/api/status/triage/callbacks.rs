@@ -1,0 +1,102 @@
+//! The rows about callbacks: those with a problem, and those that wait for a retry.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use bellwether_base::english::counted;
+use bellwether_base::ident::JobId;
+use bellwether_base::sort::StableSort;
+use bellwether_core::schedule::Budget;
+use bellwether_job::fields::value::Word;
+
+use super::jobs::JobRow;
+use crate::ApiView;
+use crate::index::Pending;
+use crate::index::job_lists::ListQuery;
+use crate::jobs::read::state::{problems_of, stage_text};
+use crate::status::callbacks::{Answer, Key, Parts, ROWS_MAX, others_row};
+use crate::status::problems::Problems;
+use crate::types::{ATTENTION, JobGroup, JobStateName, RowKind, Stage, TriageRow};
+
+/// The rows of `parts`.
+pub(super) fn with_problem(view: &ApiView<'_>, parts: Parts<JobStateName>) -> Vec<TriageRow> {
+    let folded = parts.fold();
+    let mut rows = Vec::new();
+    for (state, key, part) in folded.parts {
+        let Some(mut first) = row_of(view, part.first) else { continue };
+        // The first one may have changed since it was examined.
+        first.state = state.as_str().into();
+        let mut row = part.row(&key, rows.len(), folded.is_incomplete, first);
+        if let Some(callbacks) = &mut row.callbacks {
+            callbacks.state = state.as_str().into();
+            row.can_rerun |= key.stage == Stage::Retrying && view.state.paused().is_none();
+            row.remedies.clear();
+        }
+        rows.push(row);
+    }
+    if folded.others > 0 {
+        let state = folded.worst_other.unwrap_or(JobStateName::Failing);
+        rows.push(others_row(folded.others, state.as_str(), ATTENTION));
+    }
+    rows
+}
+
+fn row_of(view: &ApiView<'_>, id: JobId) -> Option<TriageRow> {
+    let job = view.state.job(id)?;
+    let group = JobGroup::from(problems_of(view, job));
+    let row = JobRow::of(view, &group, &group.parts[0], &mut Budget::step());
+    Some(row.map_or_else(|| named(&job.name), |it| it.row))
+}
+
+fn named(name: &str) -> TriageRow {
+    TriageRow {
+        id: format!("job/{name}").into(),
+        kind: RowKind::Job.into(),
+        name: name.to_owned().into(),
+        job_name: name.to_owned().into(),
+        ..TriageRow::default()
+    }
+}
+
+/// A row for each receiver and status, without the callbacks that are among the `problems`.
+pub(super) fn retrying(view: &ApiView<'_>, problems: &Problems) -> Result<Vec<TriageRow>, Pending> {
+    let callbacks = view.overview.callbacks(view, ListQuery::OpenCallbacks)?;
+    let mut found = BTreeMap::<(&str, Option<u16>), (usize, JobId)>::new();
+    for (class, members) in callbacks.classes() {
+        if class.stage == Stage::Retrying
+            && let Some(receiver) = &class.receiver
+            && let Some(oldest) = members.by_time.first()
+        {
+            found.entry((receiver, class.http_status)).or_insert((0, oldest.id)).0 +=
+                members.by_time.len();
+        }
+    }
+    let mut found = Vec::from_iter(found);
+    found.stable_sort_by_key(|(_, (count, _))| Reverse(*count));
+    let mut rows = Vec::new();
+    for ((receiver, status), (all, oldest)) in found {
+        let shown = problems.callbacks.retrying(receiver, status)
+            + problems.silenced_callbacks.retrying(receiver, status);
+        let Some(job) = view.state.job(oldest).filter(|_| all > shown) else { continue };
+        let mut row = TriageRow {
+            state: Stage::Retrying.as_str().into(),
+            cause: stage_text(view, job).into(),
+            can_rerun: view.state.paused().is_none(),
+            ..named(&job.name)
+        };
+        if all > 1 {
+            let answer = status.map_or(Answer::NoResponse(String::new()), Answer::Status);
+            let key = Key { receiver: receiver.to_owned(), stage: Stage::Retrying, answer };
+            let noun = if shown > 0 { "further callback" } else { "callback" };
+            let after = status.map_or("no response".to_owned(), |status| status.to_string());
+            row = key.row(all - shown, 0, row);
+            row.cause = format!("{} retrying after {after}", counted(all - shown, noun)).into();
+        }
+        row.since = job.executions().next().map(|first| first.scheduled_for());
+        rows.push(row);
+        if rows.len() == ROWS_MAX {
+            break;
+        }
+    }
+    Ok(rows)
+}
