@@ -1,8 +1,8 @@
 #!/bin/sh
 # run.sh PROGRAM PICTURE: takes the picture of the dashboard for the README.
 #
-# Three servers run the jobs in jobs.conf and host.conf through one night. libfaketime moves their
-# clock in steps, so that this takes about two minutes.
+# Three servers run the jobs in jobs.conf and host.conf, and some callbacks, through one night.
+# libfaketime moves their clock in steps, so that this takes about two minutes.
 set -eu
 
 program=$1 picture=$2
@@ -22,7 +22,7 @@ trap clean_up EXIT
 trap 'exit 1' INT TERM HUP
 
 STEP_SECONDS=300
-end=$(date -u -d 'tomorrow 09:40' +%s)
+end=$(date -u -d '09:40 2 days' +%s)
 time=$((end - 18 * 3600))
 
 # The file has the seconds by which the fake clock is ahead.
@@ -53,6 +53,21 @@ with_clock() {
     sed "s|^\\[.*|&\\nenv.PATH = $home:/usr/bin:/bin\\nstart_deadline = 1h|" "$here/$1"
 }
 
+# Prints a job file with a callback for each ten minutes from 8:00 to 20:00.
+callbacks() {
+    for number in $(seq 0 72); do
+        cat <<END
+[shop-remind-$number]
+schedule = @at $(date -u -d "@$((end - 6000 + number * 600))" +%FT%TZ)
+executor = http
+executor_config.url = http://shop.example/remind
+env.http_proxy = http://$net.1:8000
+start_deadline = 1h
+run_on = any
+END
+    done
+}
+
 set_clock "$time"
 mkdir -m 700 "$home/jobs.d"
 (umask 077 && with_clock host.conf >"$home/jobs.d/logs.conf")
@@ -78,7 +93,10 @@ until [ "$(ask 1 nodes --no-header 2>/dev/null | wc -l)" -eq 3 ]; do
     sleep 1
 done
 
-with_clock jobs.conf >"$home/jobs.conf"
+# As the proxy of the callbacks, it responds for their receiver.
+python3 "$here/receiver.py" "$net.1" 2>"$home/receiver.log" &
+processes="$processes $!"
+{ with_clock jobs.conf && callbacks; } >"$home/jobs.conf"
 ask 1 job apply -f "$home/jobs.conf"
 while [ "$time" -lt "$end" ]; do
     set_clock $((time += STEP_SECONDS))
@@ -86,12 +104,16 @@ while [ "$time" -lt "$end" ]; do
     ask 1 api /v1/summary >/dev/null
     sleep 0.4
 done
+# Notifications are batched for a minute of real time.
+while ask 1 status | grep -q -i 'not notified\|undelivered'; do
+    sleep 1
+done
 ask 1 ack report-sales --reason 'sent by hand'
 
 # Root cannot use the sandbox of Chromium. On a busy host, its virtual time may never end.
 TZ=UTC timeout 60 chromium --headless=new --no-sandbox --disable-gpu \
     --user-data-dir="$home/browser" \
     --host-resolver-rules="MAP * ~NOTFOUND, EXCLUDE $net.2" --hide-scrollbars \
-    --window-size=1280,940 --virtual-time-budget=3000 --screenshot="$picture" \
+    --window-size=1280,996 --virtual-time-budget=3000 --screenshot="$picture" \
     "http://$net.2:8080/ui/" 2>"$home/browser.log"
 test -s "$picture"

@@ -1,11 +1,13 @@
-//! Compares the dashboard with that of the program in `BENCH_BASE`, with 100,000 jobs and with 200
-//! hosts. Each version has its own cluster. They are measured in turn, so that a busy machine slows
-//! both. See "Performance" in docs/dashboard.md.
+//! Compares the dashboard with that of the program in `BENCH_BASE`, with 100,000 jobs, with 200
+//! hosts, and with 500,000 callbacks. Each version has its own servers. They are measured in turn,
+//! so that a busy machine slows both. See "Performance" in docs/dashboard.md.
 
 use super::driver::{Browser, Tab};
 use super::fleet::{Fleet, nightly};
 use super::{address, open, run_to_end};
+use crate::callbacks::callback;
 use crate::common::{Agent, DEADLINE, pass, program, refuse_test_hooks, say, wait_until};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,6 +15,8 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 const JOBS: usize = 100_000;
+const CALLBACKS: usize = 500_000;
+const MEMORY_RATIO_MAX: f64 = 1.2;
 const SENT_AT_ONCE: usize = 5_000;
 const FAILING_JOBS: usize = 30;
 const HOSTS: usize = 200;
@@ -80,9 +84,10 @@ fn with_50_failing_jobs_on_200_hosts_the_problems_come_no_later_than_in_the_rele
     let [release, this] = fleets.each_ref().map(Fleet::follower);
     let tab = tab_with_stopwatch(&browser);
     let mut slower = compare_now(&tab, release, this);
+    let failing = format!("{hosts} of {hosts} hosts failing");
     slower.extend(compare(
-        ("status of the release", &|| status_ms(&programs[0], release, hosts)),
-        &[("status", &|| status_ms(&programs[1], this, hosts))],
+        ("status of the release", &|| status_ms(&programs[0], release, &failing)),
+        &[("status", &|| status_ms(&programs[1], this, &failing))],
     ));
     for (version, fleet) in ["the release", "this version"].into_iter().zip(&fleets) {
         let leader = fleet.leader();
@@ -107,6 +112,38 @@ fn with_50_failing_jobs_on_200_hosts_the_problems_come_no_later_than_in_the_rele
         assert_eq!(tab.texts(".problems td[data-label=Hosts]"), wanted, "{view}");
     }
     assert!(slower.is_empty(), "slower than in the release: {slower:?}");
+}
+
+#[test]
+#[ignore = "takes minutes; run it by make bench-dashboard"]
+fn with_500_000_waiting_callbacks_the_views_come_no_later_and_need_little_more_memory() {
+    let Some(browser) = Browser::start() else { return };
+    let programs = programs();
+    let [release, this] = &programs.each_ref().map(|program| with_waiting_callbacks(program));
+    let mut slower = compare(
+        ("status of the release", &|| status_ms(&programs[0], release, "job-0")),
+        &[("status", &|| status_ms(&programs[1], this, "job-0"))],
+    );
+    let tab = tab_with_stopwatch(&browser);
+    // Otherwise, the parts that load in the background would slow the next trial.
+    let now_ms = |agent| {
+        let first_ms = first_rows_ms(&tab, agent, NOW);
+        tab.wait("document.querySelector('.timeline') && document.querySelector('.plan td')");
+        [first_ms, tab.eval("performance.now()").as_f64().expect("a number")]
+    };
+    for (part, name) in ["first rows of Now", "all of Now"].into_iter().enumerate() {
+        slower.extend(compare(
+            (&format!("{name} of the release"), &|| now_ms(release)[part]),
+            &[(name, &|| now_ms(this)[part])],
+        ));
+    }
+    let [before, now] = [release, this].map(|agent| {
+        agent.get("/metrics").expect(200);
+        peak_megabytes(agent)
+    });
+    say(&format!("peak memory: {now:.0} MB, and {before:.0} MB in the release"));
+    assert!(slower.is_empty(), "slower than in the release: {slower:?}");
+    assert!(now <= MEMORY_RATIO_MAX * before);
 }
 
 /// The release and this version.
@@ -144,6 +181,39 @@ fn with_many_jobs(program: &Path) -> Fleet {
         (fleet.follower().get("/v1").json()["agent"]["jobs"] == *count.to_string()).then_some(())
     });
     fleet
+}
+
+/// A server with 25 jobs, of which one has failed, and callbacks for the next 30 days.
+fn with_waiting_callbacks(program: &Path) -> Agent {
+    let agent = Agent::builder().program(program).start();
+    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
+    for number in 0..25 {
+        let schedule = format!("{number} {hour} * * *");
+        let job =
+            json!({"name": format!("job-{number}"), "command": "false", "schedule": schedule});
+        agent.post("/v1/jobs", job).expect(201);
+    }
+    run_to_end(&agent, "job-0");
+    let count = size("BENCH_CALLBACKS", CALLBACKS);
+    let start = Timestamp::now() + SignedDuration::from_hours(1);
+    for first in (0..count).step_by(SENT_AT_ONCE) {
+        let jobs = Value::from_iter((first..count.min(first + SENT_AT_ONCE)).map(|number| {
+            let at = start + SignedDuration::from_secs((number * 30 * 86_400 / count) as i64);
+            let mut job = callback(&format!("http://127.0.0.1:{}/remind", 1 + number % 5), at);
+            job["name"] = format!("remind-{number}").into();
+            job
+        }));
+        let is_stored = || agent.unix().post("/v1/restore", &jobs).status == 200;
+        wait_until(DEADLINE, "the callbacks are stored", || is_stored().then_some(()));
+    }
+    agent
+}
+
+/// The field VmHWM of proc_pid_status(5).
+fn peak_megabytes(agent: &Agent) -> f64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid())).expect("it runs");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("Linux");
+    line.trim_end_matches("kB").trim().parse::<f64>().expect("a number") * 1.024 / 1e3
 }
 
 /// Three servers, and workers whose jobs have all failed.
@@ -246,14 +316,14 @@ fn first_rows_ms(tab: &Tab<'_>, agent: &Agent, view: &str) -> f64 {
     tab.eval("firstRowsMs").as_f64().expect("a number")
 }
 
-fn status_ms(program: &Path, agent: &Agent, hosts: usize) -> f64 {
+fn status_ms(program: &Path, agent: &Agent, wanted: &str) -> f64 {
     let mut status = Command::new(program);
     status.arg("status").env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     let started = Instant::now();
     let done = status.output().expect("the program runs");
     let took = started.elapsed();
     let text = String::from_utf8_lossy(&done.stdout);
-    assert!(text.contains(&format!("{hosts} of {hosts} hosts failing")), "{text}");
+    assert!(text.contains(wanted), "{text}");
     took.as_secs_f64() * 1e3
 }
 
