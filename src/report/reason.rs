@@ -572,7 +572,7 @@ mod tests {
             (true, 22, response, "the response has the status 400, not 200-299"),
             (false, 22, response, "the response, with the status 400, was not as expected"),
             (true, 22, "", "the response was not as expected"),
-            (true, 7, "", "curl failed with error 7"),
+            (true, 7, "", "curl failed with error 7: no connection could be made"),
             (false, 56, "half a linecurl: (56) reset\n", "curl: (56) reset"),
             (false, 22, "output of an earlier command", "it exited with status 22"),
         ] {

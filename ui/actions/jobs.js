@@ -333,16 +333,18 @@ export const deleteButton = (job, hasOpenRuns) => mayDefine(job)
  * Deletes these jobs, the newest first, and so a child before its parent.
  * @param {string[]} names
  * @param {(name: string) => void} [then] is called for each success
+ * @param {number} [hidden] how many of them the list does not show
  * @returns {Action}
  */
-export const deleteAction = (names, then) => ({
+export const deleteAction = (names, then, hidden = 0) => ({
   ...deletion(names, true),
   async refine() {
     const jobs = await readEach(names, (name) =>
       getOptional(`${path("jobs", name)}?fields=created_at,open_runs`));
     const ages = new Map(names.map((name, at) => [name, moment(jobs[at]?.created_at) ?? 0]));
     const newestFirst = [...names].sort((one, other) => ages.get(other) - ages.get(one));
-    return deletion(newestFirst, jobs.some((job) => job?.open_runs > 0), then);
+    const action = deletion(newestFirst, jobs.some((job) => job?.open_runs > 0), then);
+    return hidden ? { ...action, title: `${action.title}, ${hidden} not shown here` } : action;
   },
 });
 

@@ -1,11 +1,12 @@
 // The jobs that are selected for an action. They stay so across searches, filters and pages.
 
+import { parameters } from "../base/address.js";
 import { h } from "../base/dom.js";
-import { selectorWords } from "../base/filter.js";
+import { filterText, selectionCommand } from "../base/filter.js";
 import { jobsOfRow } from "../base/groups.js";
 import { may } from "../base/roles.js";
 import { mark } from "../base/states.js";
-import { count, quote } from "../base/text.js";
+import { count } from "../base/text.js";
 import { notice } from "../shell/notice.js";
 import { draw } from "../shell/page.js";
 import { button } from "./dialog.js";
@@ -56,7 +57,7 @@ export function selectionBar(rows, readList) {
       ]),
       may("write") && [
         button(acknowledgeAction(names, { then: unselect })),
-        button(deleteAction(names, unselect), { class: "danger" }),
+        button(deleteAction(names, unselect, hidden), { class: "danger" }),
       ],
       h("button.plain", { key: "clear", onclick: clear }, "Clear"),
     ]);
@@ -81,6 +82,5 @@ function choose(jobs, isSelected) {
 }
 
 function refuse(message) {
-  const words = selectorWords().map(quote).join(" ");
-  notice(mark("failed", message), words ? `bellwether rerun ${words}` : "bellwether help silence");
+  notice(mark("failed", message), selectionCommand("rerun", filterText(), parameters().state));
 }

@@ -3,6 +3,7 @@
 
 import { parameters } from "./address.js";
 import { query } from "./api.js";
+import { quote } from "./text.js";
 
 const FILTERED_VIEW = /^(#\/?(jobs|runs|upcoming)?(\?|$)|$)/;
 const SELECTOR = /(tags\.)?("[^"]+"|[^\s=]+)=("[^"]+"|\S+)/g;
@@ -75,6 +76,22 @@ export const selectorWords = (text = filterText()) => [
 ];
 
 /**
+ * The command line that applies `command` to the jobs of a filter, or to those of them in `state`.
+ * @param {string} command
+ * @param {string} [text]
+ * @param {string} [state]
+ * @returns {string}
+ */
+export function selectionCommand(command, text = filterText(), state = "") {
+  const { q } = selectors(text);
+  const words = selectorWords(text).map(quote);
+  if (words.length && !q && !state) return ["bellwether", command, ...words].join(" ");
+  // Only the list selects by a part of the name, or by a state.
+  const list = ["bellwether jobs", q && quote(q), ...words, state && `--state ${state}`];
+  return `${list.filter(Boolean).join(" ")} -o name | xargs -r bellwether ${command}`;
+}
+
+/**
  * Whether a filter selects by kind, receiver, stage or status.
  * @param {string} [text]
  * @returns {boolean}
@@ -87,7 +104,7 @@ export const hasCallbackFilter = (text = filterText()) => text.search(CALLBACK_F
  * @returns {string}
  */
 export const callbackFilter = ({ receiver, stage, http_status: status }) => [
-  filterText().replace(CALLBACK_FILTER, "").trim(),
+  FILTERED_VIEW.test(location.hash) && filterText().replace(CALLBACK_FILTER, "").trim(),
   receiver ? `receiver:${receiver}` : "kind:callback",
   stage && `stage:${stage}`,
   status && `status:${status}`,

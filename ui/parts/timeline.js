@@ -149,7 +149,9 @@ function receiverTrack({ receiver, steps }, scale) {
   const open = () => { location.hash = receiverLink(receiver).hash; };
   const bars = steps.map((step) => {
     const end = moment(step.at) + scale.period.step * MINUTE;
-    const one = { state: STAGE_STATES[stagesIn(step.stages)[0]], start: step.at, end };
+    const [worst] = stagesIn(step.stages);
+    const superseded = worst === "retrying";
+    const one = { state: STAGE_STATES[worst], superseded, start: step.at, end };
     return h(`rect.bar.${kindOf(one)}`, { ...boxOf(one, scale), onclick: open },
       h("title", inWords(step)));
   });

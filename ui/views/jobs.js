@@ -8,9 +8,10 @@ import { choices, facts, h, srOnly, table } from "../base/dom.js";
 import { carriedText, hasCallbackFilter, selectorWords, selectors } from "../base/filter.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
-import { icon, isProblem, isUndone, mark, outcomeOf, strip } from "../base/states.js";
+import { banner, icon, isProblem, isUndone, mark, outcomeOf, strip } from "../base/states.js";
 import {
-  brief, cityOf, count, jobLink, options, ownZone, quote, short, span, stopText, time, zoneOf,
+  brief, cityOf, count, jobLink, options, ownZone, quote, sentence, short, span, stopText, time,
+  zoneOf,
 } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
 import { NOT_RUN, listedStates, stopOf, stopState } from "../parts/job-status.js";
@@ -77,8 +78,7 @@ export function jobsView(parameters) {
   };
   const listPath = (more) =>
     `/jobs${query({ ...filters, ...selectors(filters.q), sort: "", _sort: sort, ...more })}`;
-  const readAll = (end) => get(listPath(
-    { _end: end, fields: hasCallbackFilter(filters.q) ? `${SCOPE_KEYS},stage` : SCOPE_KEYS }));
+  const readAll = (end) => get(listPath({ _end: end, fields: keysOfSelected(filters.q) }));
   const deletedPath = (page) => `/deleted-jobs${query({ q: filters.q.trim(), ...page })}`;
   const isFiltered = () => Boolean(query({ ...filters, sort: "" })) || first > 0;
   const stateAddress = (filter) => address({ state: "", status: "", disabled: "", ...filter });
@@ -108,6 +108,7 @@ export function jobsView(parameters) {
         : may("write") && h("a.button.main", { href: "#/new" }, "New job"),
     ],
     render({ jobs, deleted }) {
+      if (jobs.mistake) return banner("warning", sentence(jobs.mistake));
       if (!jobs.length && !isFiltered()) return [noJobs(), deletedLink(deleted)];
       const list = isOfDeleted ? deletedTable(jobs)
         : expandableTable(headings(sort, address), jobs.map((job) => rowOf(job, outputs)), opened);
@@ -123,6 +124,8 @@ export function jobsView(parameters) {
   };
 }
 
+const keysOfSelected = (filter) => (hasCallbackFilter(filter) ? `${SCOPE_KEYS},stage` : SCOPE_KEYS);
+
 // Older leaders refuse the keys that they do not know. They would ignore a filter for callbacks.
 const readJobs = (pathWith, grouped, filter) => getFirst([
   pathWith({ grouped, fields: `${GROUP_FIELDS},drain,stop,stage,stage_text` }),
@@ -131,7 +134,11 @@ const readJobs = (pathWith, grouped, filter) => getFirst([
     pathWith({ grouped, fields: GROUP_FIELDS }),
     pathWith({ fields: FIELDS }),
   ],
-]);
+]).catch((failure) => {
+  if (failure.status !== 400 || !hasCallbackFilter(filter)) throw failure;
+  // The list of an earlier filter must not stay, where its jobs could be selected.
+  return Object.assign([], { total: 0, mistake: failure.message });
+});
 
 const searchBox = (value, oninput) => h("input.search", {
   type: "search", name: "q", value, oninput, autocomplete: "off", "data-key": "/",

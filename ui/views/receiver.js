@@ -40,13 +40,14 @@ export function receiverView(receiver) {
 function verdict({ stages, queued, oldest }) {
   const behind = queued + stages.retrying;
   const undone = stages.failed + stages.missed;
-  const rest = undone > 0 && ` ${count(undone, "call")} will not be sent without a rerun.`;
+  const lost = undone > 0 && `${count(undone, "call")} ended without being delivered.`;
   if (behind > 0) {
     const age = span(Math.max(0, now() - moment(oldest)), 1);
     const text = `${count(behind, "call")} overdue, the oldest by ${age}.`;
-    return banner("warning", h("b", text), rest);
+    return banner("warning", h("b", text), " ", lost);
   }
-  return banner(undone ? "failed" : "fine", h("b", "No call waits beyond its time."), rest);
+  const calm = "No call waits beyond its time.";
+  return lost ? banner("failed", h("b", lost), " ", calm) : banner("fine", h("b", calm));
 }
 
 function figures({ receiver, stages, queued }) {
@@ -62,8 +63,8 @@ function figures({ receiver, stages, queued }) {
 
 const details = ({ receiver, oldest, next, last_error: error }) => [
   ["Receiver", receiver],
-  ["Oldest call", time(oldest)],
-  ["Next call", time(next)],
+  ["Oldest", time(oldest)],
+  ["Next due", time(next)],
   ["Last error", error && [
     h("a", { href: runPath({ job_name: error.job_name, id: error.execution_id }) },
       sentence(error.reason)),
@@ -73,7 +74,7 @@ const details = ({ receiver, oldest, next, last_error: error }) => [
 
 function responseTable({ receiver, responses }) {
   const row = ({ stage, http_status: status, count: number }) => {
-    const set = { receiver, stage, http_status: status ?? "none" };
+    const set = { receiver, stage, http_status: status ?? "none", count: number };
     const response = status ? `Status ${status}` : "No response";
     return [
       `${stage} ${status}`, mark(stage), h("b", response),

@@ -89,6 +89,8 @@ async function readRun(name, id) {
     getOptional(`${path("jobs", name)}?masked`),
   ]);
   if (failure?.status === 404 && job) return { job, absence: failure.message };
+  // The page of a job that is gone says what has become of it.
+  if (failure?.status === 404) location.replace(`#${path("jobs", name)}`);
   if (failure) throw failure;
   const { resolution } = history.find((other) => other.id === id) ?? {};
   return { run: { usual_ms: history[0]?.usual_ms, resolution, ...run }, history, job };

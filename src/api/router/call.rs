@@ -241,7 +241,7 @@ impl<'a> Call<'a> {
         query.filter_map(|(key, value)| Some((param.name_in(key)?, value.as_str()))).collect()
     }
 
-    fn values(&self, param: &Param) -> impl Iterator<Item = &'a str> + use<'a> {
+    pub(super) fn values(&self, param: &Param) -> impl Iterator<Item = &'a str> + use<'a> {
         self.check(param);
         let wanted = param.key;
         let query = self.request.query.iter().filter(move |(key, _)| key == wanted);

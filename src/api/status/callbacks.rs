@@ -19,7 +19,7 @@ use crate::ApiView;
 use crate::jobs::read::stage;
 use crate::runs::outcomes::reason_of;
 use crate::runs::render::HistoryEntry;
-use crate::types::{CallbackSet, JsonStr, NO_STATUS, RowKind, Stage, TriageRow};
+use crate::types::{ATTENTION, CallbackSet, JsonStr, NO_STATUS, RowKind, Stage, TriageRow};
 
 /// Most callbacks that are examined for one list of rows. Further ones are only counted.
 pub(crate) const EXAMINED_MAX: usize = if cfg!(test) { 500 } else { 10_000 };
@@ -169,7 +169,7 @@ fn answer_of(view: &ApiView<'_>, job: &Job, reason: &str) -> (Answer, String) {
 }
 
 impl Key {
-    /// The filters that select `count` such callbacks.
+    /// The filters that select `count` such callbacks, if they need no attention.
     fn set(&self, count: usize) -> CallbackSet {
         let stage =
             if self.stage == Stage::Retrying { "running,retrying" } else { self.stage.as_str() };
@@ -184,6 +184,7 @@ impl Key {
             stage: stage.into(),
             http_status: http_status.into(),
             state: JsonStr::default(),
+            except_state: ATTENTION.into(),
             can_delete: self.stage != Stage::Waiting,
         }
     }

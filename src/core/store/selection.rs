@@ -56,7 +56,7 @@ pub fn any_node_fits(state: &State, tags: &Texts) -> bool {
 }
 
 /// Whether `member` runs jobs and has all `tags` of a job.
-fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
+pub(crate) fn has_tags(state: &State, member: &Member, tags: &Texts) -> bool {
     member.work
         && tags.iter().all(|(key, text)| {
             let (value, _count) = split_tag(text);

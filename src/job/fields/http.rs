@@ -474,7 +474,13 @@ pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String
         if is_unsearched {
             return Some(OLD_LAUNCHER.to_owned());
         }
-        return stored.map(|_| format!("curl failed with error {code}"));
+        let meaning = match code {
+            6 => ": the host was not found",
+            7 => ": no connection could be made",
+            60 => ": the certificate is not trusted",
+            _ => "",
+        };
+        return stored.map(|_| format!("curl failed with error {code}{meaning}"));
     }
     let Some((_, status)) = status(output) else {
         return stored.map(|_| "the response was not as expected".into());

@@ -105,6 +105,9 @@ json_struct! {
         /// The value for the filter state of the list of jobs.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub state: JsonStr<'static>,
+        /// The same for the jobs that those filters select, although they belong to another row.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub except_state: JsonStr<'static>,
         /// Whether none of them waits for a first attempt, so that deleting them drops no new work.
         #[serde(skip_serializing_if = "is_default")]
         pub can_delete: bool,

@@ -125,7 +125,15 @@ fn two_thousand_callbacks_hide_no_backup_and_are_repaired_by_their_rows() {
     tab.confirm("Delete");
     crowd.wait_for("kind=callback", 25 + 1_655);
 
-    tab.go("#/", "2 problems need attention");
+    for name in ["broken-0", "broken-1"] {
+        crowd.agent.post(&format!("/v1/jobs/{name}/ack"), r#"{"reason": "old"}"#).expect(200);
+    }
+    tab.go("#/", "2 callbacks failed with 500");
+    tab.click("[aria-label^='Actions for 2 callbacks']", "Delete");
+    tab.sees("Delete 2 jobs");
+    tab.confirm("Delete");
+    crowd.wait_for("http_status=500", 23);
+    tab.sees("2 problems need attention");
     tab.click(".problems tbody tr:last-child", "Acknowledge");
     tab.wait("document.activeElement.name === 'reason'");
     tab.write("obsolete");
@@ -138,4 +146,8 @@ fn two_thousand_callbacks_hide_no_backup_and_are_repaired_by_their_rows() {
     tab.wait("document.activeElement.name === 'end'");
     tab.write("2h");
     assert_eq!(tab.eval("document.activeElement.value"), "2h", "it replaces the preset");
+
+    // The browser complains of this refusal, so it comes last.
+    tab.go("#/jobs?q=status%3A41O", "must be statuses such as");
+    assert_eq!(tab.texts("main tbody tr"), [""; 0]);
 }

@@ -153,7 +153,8 @@ fn the_recipes_of_the_manual_work() {
         .replace("-m 640 -g bellwether", "-m 600");
     let blocks = page.split("```").skip(1).step_by(2);
     let blocks = Vec::from_iter(blocks.map(|block| block.split_once('\n').expect("a language").1));
-    let [token, settings, create, rerun, postpone, cancel, why, search] = blocks[..] else {
+    let [token, settings, create, rerun, postpone, cancel, why, search, _, select] = blocks[..]
+    else {
         panic!("{blocks:?}")
     };
     let shell = |script: &str| {
@@ -212,6 +213,16 @@ fn the_recipes_of_the_manual_work() {
     let requests = receiver.take();
     let id = |at: usize| requests[at].lines().find(|line| line.starts_with("webhook-id"));
     assert!(requests.len() == 2 && id(0).is_some() && id(0) == id(1), "{requests:?}");
+
+    send(&patient.replace("+10 minutes", "now").replace("1042", "1044"));
+    wait_for_text(&agent, "why shop-remind-1044", "it is retried at");
+    let (select, _delete) = select.trim_end().rsplit_once('\n').expect("several commands");
+    let select = select.replace("shop.example", receiver.url().trim_end_matches('/'));
+    let said = send(&format!("export BELLWETHER_ADDR={}\n{select}", socket.display()));
+    assert!(said.contains("shop-remind-1044"), "{said}");
+    wait_until(DEADLINE, "the selected call has succeeded", || {
+        (agent.unix().get("/v1/jobs/shop-remind-1044").status == 404).then_some(())
+    });
 }
 
 #[test]

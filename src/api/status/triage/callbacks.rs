@@ -16,7 +16,7 @@ use crate::index::job_lists::ListQuery;
 use crate::jobs::read::state::{problems_of, stage_text};
 use crate::status::callbacks::{Answer, Key, Parts, ROWS_MAX, others_row};
 use crate::status::problems::Problems;
-use crate::types::{ATTENTION, JobGroup, JobStateName, RowKind, Stage, TriageRow};
+use crate::types::{ATTENTION, JobGroup, JobStateName, JsonStr, RowKind, Stage, TriageRow};
 
 /// The rows of `parts`.
 pub(super) fn with_problem(view: &ApiView<'_>, parts: Parts<JobStateName>) -> Vec<TriageRow> {
@@ -28,7 +28,14 @@ pub(super) fn with_problem(view: &ApiView<'_>, parts: Parts<JobStateName>) -> Ve
         first.state = state.as_str().into();
         let mut row = part.row(&key, rows.len(), folded.is_incomplete, first);
         if let Some(callbacks) = &mut row.callbacks {
-            callbacks.state = state.as_str().into();
+            let silenced = JobStateName::Silenced.as_str();
+            if row.until.is_some() {
+                callbacks.state = silenced.into();
+                callbacks.except_state = JsonStr::default();
+            } else {
+                callbacks.state = state.as_str().into();
+                callbacks.except_state = silenced.into();
+            }
             row.can_rerun |= key.stage == Stage::Retrying && view.state.paused().is_none();
             row.remedies.clear();
         }

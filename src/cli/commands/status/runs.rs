@@ -55,9 +55,18 @@ pub(super) fn running(cx: &Context<'_>, receivers: &Receivers) -> Result<String,
                 Some(_) | None => alike.push(vec![run]),
             }
         }
+        let mut texts = Vec::<(String, usize)>::new();
         for runs in alike.iter().take(shown_max(cx, RUNS_SHOWN)) {
-            lines += &cx.wrap(format!("{label}: {}", open_runs(cx, runs)));
+            let text = open_runs(cx, runs);
+            match texts.iter_mut().find(|(known, _)| *known == text) {
+                Some((_, count)) => *count += 1,
+                None => texts.push((text, 1)),
+            }
             shown += runs.len();
+        }
+        for (text, count) in texts {
+            let times = if count > 1 { format!(" ({count} runs)") } else { String::new() };
+            lines += &cx.wrap(format!("{label}: {text}{times}"));
         }
     }
     Ok(lines + &rest_line(cx, count, shown) + &open_calls(cx, receivers))
@@ -69,10 +78,12 @@ fn open_calls(cx: &Context<'_>, receivers: &Receivers) -> String {
     let shown = shown_max(cx, RECEIVERS_SHOWN);
     let mut lines = String::new();
     for item in busy.iter().take(shown) {
-        let open = counted(item.stages.running, "callback");
-        let queued =
-            if item.queued > 0 { format!(", {} queued", item.queued) } else { String::new() };
-        lines += &cx.wrap(format!("Running: {open} to {}{queued}", name_of(item)));
+        for (label, count) in [("Running:", item.stages.running), ("Queued: ", item.queued)] {
+            if count > 0 {
+                let calls = counted(count, "callback");
+                lines += &cx.wrap(format!("{label} {calls} to {}", name_of(item)));
+            }
+        }
     }
     lines + &rest_line(cx, busy.len(), shown)
 }

@@ -25,6 +25,8 @@ struct Line {
     gist: String,
     whole_cause: String,
     advice: String,
+    /// The command that lists the callbacks of its row.
+    list_command: Option<String>,
 }
 
 impl Table {
@@ -35,6 +37,7 @@ impl Table {
             gist: "CAUSE".into(),
             whole_cause: "CAUSE".into(),
             advice: String::new(),
+            list_command: None,
         }];
         lines.extend(rows.iter().map(|row| Line::of(cx, row)));
         Self { lines }
@@ -73,6 +76,10 @@ impl Table {
             text += &cx.painted(lines, 0);
             if !line.advice.is_empty() {
                 text += &cx.wrap(format!("    {}", line.advice));
+            }
+            // It is not wrapped, so that it can be copied.
+            if let Some(command) = &line.list_command {
+                text += &format!("    {command}\n");
             }
         }
         text
@@ -139,12 +146,10 @@ impl Line {
         };
         let state = if row.kind.is(RowKind::Node) { "node".into() } else { row.state.to_string() };
         let cells = [cx.marked(&state), name(row), hosts(row), age.unwrap_or_default(), count];
-        let mut advice = row.advice.to_string();
-        if let Some(set) = row.callbacks.as_ref().filter(|_| cx.line.has("all")) {
-            advice =
-                format!("To list them: bellwether jobs{}{}", label_words(cx), options_for(set));
-        }
-        Self { cells, gist, whole_cause, advice }
+        let set = row.callbacks.as_ref().filter(|_| cx.line.has("all"));
+        let list_command =
+            set.map(|set| format!("bellwether jobs{}{}", label_words(cx), options_for(set)));
+        Self { cells, gist, whole_cause, advice: row.advice.to_string(), list_command }
     }
 }
 

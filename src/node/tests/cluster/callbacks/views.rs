@@ -66,10 +66,17 @@ fn names(fleet: &mut Fleet, query: &str) -> Vec<String> {
 /// The names of the jobs that the filters of `row` select.
 fn names_of_row(fleet: &mut Fleet, row: &Value) -> Vec<String> {
     let mut query = "kind=callback".to_owned();
-    for key in ["receiver", "stage", "http_status", "state"] {
-        query.extend(row["callbacks"][key].as_str().map(|value| format!("&{key}={value}")));
+    let set = &row["callbacks"];
+    for key in ["receiver", "stage", "http_status"] {
+        query.extend(set[key].as_str().map(|value| format!("&{key}={value}")));
     }
-    names(fleet, &query)
+    let mut selected =
+        names(fleet, &format!("{query}&state={}", set["state"].as_str().unwrap_or("")));
+    if let Some(state) = set["except_state"].as_str() {
+        let others = names(fleet, &format!("{query}&state={state}"));
+        selected.retain(|name| !others.contains(name));
+    }
+    selected
 }
 
 fn post_for_each(fleet: &mut Fleet, names: &[String], action: &str, body: &Value) {
@@ -120,6 +127,29 @@ fn callbacks_take_one_row_for_each_receiver_and_status_after_the_other_jobs() {
 }
 
 #[test]
+fn the_filters_of_a_row_select_none_of_the_callbacks_of_another() {
+    let mut fleet = troubled();
+    let keys = json!({"retries": 35, "schedule": schedule(230)});
+    for number in 0..4 {
+        add(&mut fleet, &format!("young-{number}"), "mail", &answers(503), &keys);
+    }
+    fleet.pass_until(250_000);
+    let gone = names(&mut fleet, "http_status=410");
+    post_for_each(&mut fleet, &gone[..5], "ack", &json!({"reason": "gone"}));
+    post_for_each(&mut fleet, &gone[5..8], "silence", &json!({"for": "1h"}));
+    let triage = fleet.get("/v1/summary")["triage"].take();
+    let mut counts = Vec::new();
+    for key in ["open", "retrying", "silenced", "ended"] {
+        for row in items(&triage[key]).iter().filter(|row| row["kind"] == "jobs") {
+            let count = names_of_row(&mut fleet, row).len();
+            assert_eq!(row["callbacks"]["count"], count, "{row}");
+            counts.push(count);
+        }
+    }
+    assert_eq!(counts, [120, 12, 12, 4, 3, 5]);
+}
+
+#[test]
 fn a_rerun_of_a_row_calls_each_of_its_callbacks_once_and_no_other() {
     let mut fleet = troubled();
     fleet.pass_until(1_000 * REPAIRED);
@@ -162,6 +192,10 @@ fn each_filter_selects_its_jobs_in_every_list() {
     assert_eq!(items(&fleet.get("/v1/upcoming?kind=callback")).len(), 5);
     for query in [
         "kind=cron",
+        "kind=",
+        "receiver=",
+        "http_status=",
+        "stage=failed&stage=waiting",
         "stage=sent",
         "http_status=5xx",
         "http_status=99",
