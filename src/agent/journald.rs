@@ -14,6 +14,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use log::Level;
 
+use bellwether_node::COMMAND_STARTED;
 use bellwether_sys::logger::{self, cut};
 use bellwether_sys::service;
 
@@ -29,6 +30,8 @@ const SYSLOG_SOCKET: &str = "/run/systemd/journal/dev-log";
 /// The facilities of syslog(3).
 const DAEMON: &str = "3";
 const CRON: &str = "9";
+/// The keys of the line about the start of a command, which goes where cron logs its own.
+const START_KEYS: [&str; 4] = ["job", "run", "user", "node"];
 /// Most lines of the log that wait for the thread.
 const QUEUED_MAX: usize = 4_096;
 /// Longest value of a field of such a line, in bytes.
@@ -174,7 +177,10 @@ impl JobLines {
             Level::Debug | Level::Trace => 7,
         };
         let message = line.strip_prefix(&format!("<{priority}>")).unwrap_or(line).trim_end();
-        fields.iter().any(|(key, _)| key == "job") && self.push(DAEMON, priority, message, fields)
+        // Other lines may quote an output with these words.
+        let has_only_names = fields.iter().all(|(key, _)| START_KEYS.contains(&key.as_str()));
+        let facility = if has_only_names && line.contains(COMMAND_STARTED) { CRON } else { DAEMON };
+        fields.iter().any(|(key, _)| key == "job") && self.push(facility, priority, message, fields)
     }
 
     fn push(

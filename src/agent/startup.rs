@@ -205,7 +205,12 @@ pub(super) fn peers(
 ) -> Result<Option<PeerSockets>, StartupError> {
     let AgentSettings { peers: Some(peers), node_name, .. } = settings else { return Ok(None) };
     let port = Port::open(peers.bind).map_err(|error| {
-        StartupError::of(format!("listen on {} for other nodes", peers.bind), &error)
+        let mut failure =
+            StartupError::of(format!("listen on {} for other nodes", peers.bind), &error);
+        if error.kind() == io::ErrorKind::AddrNotAvailable {
+            failure.why += "; if the address of this host has changed, change bind-addr";
+        }
+        failure
     })?;
     peers.bind = port.address;
     let ring = secrets::read(&peers.keys, secrets::Reader::Myself)

@@ -70,6 +70,13 @@ pub fn follows_cron(world: &World) -> bool {
     Sum::gather(Vec::new(), world).choose(world).settings.follows_cron
 }
 
+/// The same for `jobs-dir` and `cron-dir`.
+#[doc(hidden)]
+pub fn job_directories(world: &World) -> Vec<PathBuf> {
+    let settings = Sum::gather(Vec::new(), world).choose(world).settings;
+    settings.jobs_dir.into_iter().chain(settings.cron_dir).collect()
+}
+
 /// Like [`load`], for a check: with the path of the configuration file, which need not exist, and
 /// with a warning for each of its lines that a flag overrides.
 pub fn load_with_path(

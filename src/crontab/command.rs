@@ -1,7 +1,7 @@
 //! The command of a line and its standard input.
 
 use bellwether_base::text::{character, quoted};
-use bellwether_job::guard::{conditions, is_test};
+use bellwether_job::guard::{conditions, is_condition};
 use bellwether_job::shell_words::command_words;
 
 use super::names::simple_commands;
@@ -144,7 +144,8 @@ fn programs(script: &str) -> Vec<String> {
 fn is_question(pipeline: &str) -> bool {
     let programs = programs(pipeline);
     let searches = |last: &String| GREPS.contains(&&**last) || LOOKUPS.contains(&&**last);
-    programs.first().is_some_and(|first| is_test(first)) || programs.last().is_some_and(searches)
+    programs.first().is_some_and(|first| is_condition(first))
+        || programs.last().is_some_and(searches)
 }
 
 /// Whether `words` call flock(1) so that it exits with 1 instead of waiting for its lock.
@@ -185,6 +186,7 @@ mod tests {
             ("php cron:run 2>&1 | grep -v 'Ran jobs' >> /tmp/cron.log", "if grep prints"),
             (r"test -x /bin/true -a \! -d /proc && /bin/true renew", "if TEST"),
             ("[ -x /a ] && /a", "if TEST"),
+            (r"expr $(date +\%W) \% 2 > /dev/null && a", "if TEST"),
             (r"! grep -q $(date +\%F) holidays && pay", "if TEST"),
             ("grep -q primary /a && b", "if TEST"),
             ("date | grep -q Mon && a", "if TEST"),

@@ -8,31 +8,50 @@ use super::variables::Keys;
 
 /// Cron catches nothing up. This covers a restart or a failover, and no more.
 const START_DEADLINE: &str = "5m";
-/// The shells whose `if` is that of POSIX.
+/// The shells whose syntax is that of POSIX.
 const POSIX_SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"];
 
 impl ImportedJob {
-    /// Gives the job cron's rule for late lines, unless its crontab has chosen one, and puts its
-    /// guard into an `if`. Its names depend on its keys, so they must be taken first.
+    /// Gives the job cron's rule for late lines, unless its crontab has chosen one, and lets a
+    /// false test skip its run. Its names depend on its keys, so they must be taken first.
     #[doc(hidden)]
     pub fn follow_cron(&mut self) {
-        if self.get("catchup").is_none() {
-            self.keys.extend(without_catchup());
-        }
-        if let Some(wrapped) = self.wrapped_command()
-            && let Some((_, command)) = self.keys.iter_mut().find(|(key, _)| key == "command")
-        {
-            *command = wrapped;
+        self.follow_late_rule();
+        if let Some(script) = self.guarded(guard::with_skip) {
+            self.set_command(script);
+            self.keys.push(("skip_codes".into(), guard::SKIP_CODE.into()));
         }
     }
 
-    /// The command in an `if`, if it is a guard and its shell understands that.
-    pub(super) fn wrapped_command(&self) -> Option<String> {
+    /// The same for servers that would not recognise the line in that job. A false test is then a
+    /// success.
+    #[doc(hidden)]
+    pub fn follow_cron_without_skip(&mut self) {
+        self.follow_late_rule();
+        if let Some(script) = self.guarded(guard::wrapped) {
+            self.set_command(script);
+        }
+    }
+
+    /// The command as `rewrite` makes it, if it has a guard and its shell understands the result.
+    pub(super) fn guarded(&self, rewrite: fn(&str) -> Option<String>) -> Option<String> {
         let shell = self.get("shell")?;
         if shell != "true" && !POSIX_SHELLS.contains(&shell.rsplit('/').next()?) {
             return None;
         }
-        guard::wrapped(self.get("command")?)
+        rewrite(self.get("command")?)
+    }
+
+    fn follow_late_rule(&mut self) {
+        if self.get("catchup").is_none() {
+            self.keys.extend(without_catchup());
+        }
+    }
+
+    fn set_command(&mut self, script: String) {
+        if let Some((_, command)) = self.keys.iter_mut().find(|(key, _)| key == "command") {
+            *command = script;
+        }
     }
 }
 

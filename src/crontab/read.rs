@@ -12,6 +12,8 @@ use bellwether_base::time::Second;
 use bellwether_core::problems::CATCHUP_VARIABLE;
 use bellwether_cron::{Zone, Zones, check_zone_name};
 use bellwether_job::format::file;
+use bellwether_job::guard;
+use bellwether_job::script::about_script;
 use bellwether_job::spec::NOTE_MAX_BYTES;
 use bellwether_job::warnings::about_redirections;
 use bellwether_job::{Context, Draft, Mode, RunOn};
@@ -347,14 +349,16 @@ impl Reader<'_> {
         check(&job).map_err(|why| format!("no job can have it: {why}"))?;
         remarks.extend(command.warnings());
         if let Some(remark) = command.about_exit_code() {
-            if job.wrapped_command().is_none() {
+            if job.guarded(guard::with_skip).is_none() {
                 remarks.push(remark.into());
             } else if !self.follows_cron {
-                remarks.push(format!("{remark}; migrate cron and the setting follow-cron do so"));
+                remarks
+                    .push(format!("{remark}, or let migrate cron or follow-cron skip such a run"));
             }
         }
         let shell = job.get("env.SHELL").unwrap_or(STANDARD_SHELL);
         remarks.extend(about_redirections(&command.script, shell).into_iter().map(str::to_owned));
+        remarks.extend(about_script(&command.script, shell, "SHELL=/bin/bash"));
         Ok(job)
     }
 

@@ -19,6 +19,8 @@ const FILE_MAX_BYTES: u64 = 4 << 20;
 /// Longest value of a variable in `pam_env.conf`, in bytes, as in pam_env(8).
 const VALUE_MAX_BYTES: usize = 8_192;
 
+const ACCESS_FILE: &str = "/etc/security/access.conf";
+const ACCESS_DIR: &str = "/etc/security/access.d";
 /// The file from which PAM takes the variables of all sessions.
 #[doc(hidden)]
 pub const ENVIRONMENT_FILE: &str = "/etc/environment";
@@ -123,6 +125,8 @@ pub struct Session {
     pub personal: BTreeSet<String>,
     /// The lines of limits.conf.
     pub limits: Vec<PamLimit>,
+    /// The file of pam_access(8), if cron asks that, and it bars anybody.
+    pub access_file: Option<String>,
     /// The umask, if PAM sets one.
     umask: Option<u32>,
     /// Whether a user's own group gets the rights of the owner.
@@ -163,6 +167,18 @@ impl Module {
     }
 }
 
+/// The first file of `module` that has a rule which denies access. Many systems load that module
+/// without any.
+fn access_file(root: &Path, module: &Module) -> Option<String> {
+    let mut files = vec![module.value("accessfile=").unwrap_or(ACCESS_FILE).to_owned()];
+    if module.value("accessfile=").is_none() {
+        let entries = fs::read_dir(root.join(&ACCESS_DIR[1..])).into_iter().flatten().flatten();
+        files.extend(entries.map(|it| format!("{ACCESS_DIR}/{}", it.file_name().display())));
+    }
+    let denies = |line: &String| line.trim_start().starts_with('-');
+    files.into_iter().find(|file| logical_lines(&read(root, file)).iter().any(denies))
+}
+
 /// The dates of an account, in days since 1970.
 #[derive(Debug)]
 struct Aging {
@@ -179,6 +195,7 @@ impl Session {
         let mut session = Self::default();
         for module in modules(root, dialect) {
             match module.name.as_str() {
+                "pam_access.so" => session.access_file = access_file(root, &module),
                 "pam_env.so" => session.read_variables(root, &module),
                 "pam_limits.so" => session.limits = limits(root, module.value("conf=")),
                 "pam_umask.so" => session.read_umask(root, &module, dialect),

@@ -33,6 +33,10 @@ impl Gate {
     pub const CALLBACK_FILTERS: Self = Self { schema: 13 };
     /// With `concurrency = replace`, a due time spares the runs of a drained node.
     pub const DRAINED_RUNS: Self = Self { schema: 13 };
+    /// A kill does not excuse a due time, and an acknowledgement remembers its node.
+    pub const UNDONE_WORK: Self = Self { schema: 13 };
+    /// The job of a crontab line is recognised without the exit that follows its test.
+    pub const LINE_SKIPS: Self = Self { schema: 13 };
 
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }

@@ -1,12 +1,46 @@
 //! Crontab lines of the form `TEST && COMMAND`, which exit with 1 whenever there is nothing to do.
 //!
-//! The job of such a line has it in an `if`. Whatever compares a job with a line undoes that. The
-//! state depends on [`unwrapped`], so its results must never change.
+//! The job of such a line exits with [`SKIP_CODE`] if the test is false. Version 0.6.0 has put the
+//! line in an `if` instead. Whatever compares a job with a line undoes both. The state depends on
+//! [`unwrapped`] and [`without_skip`], so their results must never change.
 
 use std::borrow::Cow;
 
 /// A test exits with 1 if it is false, and with more if it is malformed. That remains a failure.
 const ELSE: &str = "else [ $? = 1 ]";
+
+/// The exit code of a job whose test is false.
+#[doc(hidden)]
+pub const SKIP_CODE: &str = "199";
+/// What follows the last test. Unlike an `if`, it lets bash replace itself with the command.
+const SKIP: &str = " || { [ $? = 1 ] && exit 199; exit 2; }";
+
+/// `line` with an exit if a test is false; `None` unless it is some tests and one command, all
+/// joined by `&&`.
+#[doc(hidden)]
+pub fn with_skip(line: &str) -> Option<String> {
+    let list = CommandList::split(line)?;
+    let (command, tests) = list.commands.split_last()?;
+    let is_guard = |test: &&str| {
+        is_whole(test) && test.split_ascii_whitespace().next().is_some_and(is_condition)
+    };
+    if tests.is_empty()
+        || !tests.iter().all(is_guard)
+        || !is_whole(command)
+        || list.operators.iter().any(|operator| *operator != "&&")
+    {
+        return None;
+    }
+    let (before, after) = line.split_at(line[..list.last_operator].trim_ascii_end().len());
+    Some(format!("{before}{SKIP}{after}"))
+}
+
+/// The exact line that [`with_skip`] has turned into `script`; otherwise `script`.
+#[doc(hidden)]
+pub fn without_skip(script: &str) -> Cow<'_, str> {
+    let line = script.replacen(SKIP, "", 1);
+    if with_skip(&line).is_some_and(|own| own == script) { line.into() } else { script.into() }
+}
 
 /// `line` in an `if`; `None` unless it is one test, `&&` and one command.
 pub fn wrapped(line: &str) -> Option<String> {
@@ -48,11 +82,19 @@ pub fn is_test(program: &str) -> bool {
     matches!(program.rsplit('/').next(), Some("test" | "[" | "[[" | "!"))
 }
 
+/// The same with `expr`, which [`unwrapped`] must not know.
+#[doc(hidden)]
+pub fn is_condition(program: &str) -> bool {
+    is_test(program) || program.rsplit('/').next() == Some("expr")
+}
+
 /// The pipelines of a line, and the operators between them.
 #[derive(Default)]
 struct CommandList<'a> {
     commands: Vec<&'a str>,
     operators: Vec<&'a str>,
+    /// Where the last of these begins.
+    last_operator: usize,
     comment: &'a str,
 }
 
@@ -92,6 +134,7 @@ impl<'a> CommandList<'a> {
                     list.commands.push(line[start..at].trim_ascii());
                     start = chars.offset();
                     list.operators.push(&line[at..start]);
+                    list.last_operator = at;
                 }
                 (None, _) => {}
             }
@@ -124,8 +167,6 @@ impl<'a> CommandList<'a> {
 }
 
 fn checked<'a>(test: &'a str, command: &'a str) -> Option<(&'a str, &'a str)> {
-    // The blank after a last backslash was a part of the word.
-    let is_whole = |part: &str| !part.is_empty() && !part.ends_with('\\');
     let program = test.split_ascii_whitespace().next()?;
     if is_test(program) && is_whole(test) && is_whole(command) {
         Some((test, command))
@@ -134,9 +175,37 @@ fn checked<'a>(test: &'a str, command: &'a str) -> Option<(&'a str, &'a str)> {
     }
 }
 
+/// The blank after a last backslash was a part of the word.
+fn is_whole(command: &str) -> bool {
+    !command.is_empty() && !command.ends_with('\\')
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_false_test_has_its_own_exit_code_in_each_shell() {
+        for (line, wanted) in [
+            ("[ a = a ] && exit 1", 1),
+            ("[ a = b ] && exit 1", 199),
+            ("[ a = a ]\t&&true # it's && fine", 0),
+            ("[ a = a ] && test a = b  && exit 1", 199),
+            ("[ a = b ] && [ a = a ] && exit 1", 199),
+            ("[ a = a ] && [ b = b ] && exit 7", 7),
+            ("expr 4 % 2 >/dev/null && exit 1", 199),
+            ("/usr/bin/expr 5 % 2 >/dev/null && exit 1", 1),
+            ("! true && exit 1", 199),
+            ("[ a -gt ] && true", 2),
+        ] {
+            let script = with_skip(line).expect(line);
+            assert_eq!(without_skip(&script), line);
+            for shell in ["sh", "bash"] {
+                let done = std::process::Command::new(shell).args(["-c", &script]).output();
+                assert_eq!(done.unwrap().status.code(), Some(wanted), "{shell}: {script}");
+            }
+        }
+    }
 
     #[test]
     fn one_test_and_one_command_get_an_if_that_can_be_undone() {
@@ -167,6 +236,8 @@ mod tests {
             "[ -x /a ]",
             "cd /a && b",
             "testing && b",
+            "mountpoint -q /a && b",
+            "[ a ] && cd b && c",
             "[ a ] && [ b ] && c",
             "[ a ] && b || c",
             "[ a ] || b",
@@ -186,6 +257,8 @@ mod tests {
             "if [ a ]; then b; else c; fi",
         ] {
             assert_eq!((wrapped(line), &*unwrapped(line)), (None, line));
+            assert_eq!(with_skip(line).is_some(), line == "[ a ] && [ b ] && c", "{line}");
+            assert_eq!(without_skip(line), line);
         }
     }
 }

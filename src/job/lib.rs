@@ -29,6 +29,8 @@ mod lock;
 mod mask;
 mod new;
 pub mod node_files;
+#[doc(hidden)]
+pub mod script;
 pub mod shell_words;
 pub mod spec;
 mod spread;

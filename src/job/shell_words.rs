@@ -93,6 +93,14 @@ impl CommandWords {
         false
     }
 
+    /// Each word, and whether it begins a line. Of a word with quotes, only a last `;` is left.
+    pub(crate) fn unquoted(&self) -> impl Iterator<Item = (&str, bool)> {
+        self.words.iter().map(|word| {
+            let end = if word.is_syntax && word.text.ends_with(';') { ";" } else { "" };
+            (if word.is_plain { &*word.text } else { end }, word.begins_line)
+        })
+    }
+
     /// Whether a word has `&>` outside of quotes.
     pub(crate) fn redirects_like_bash(&self) -> bool {
         self.words.iter().any(|word| word.redirects_like_bash)

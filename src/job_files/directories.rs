@@ -189,6 +189,29 @@ impl Reading {
         paths
     }
 
+    /// The [`warnings`](Self::warnings) without those about a job that has not changed since
+    /// `shown` was last passed here.
+    #[doc(hidden)]
+    pub fn new_warnings(&self, shown: &mut BTreeSet<u64>) -> Vec<&FileProblem> {
+        let before = std::mem::take(shown);
+        let mut new = Vec::new();
+        for warning in &self.warnings {
+            let is_above = |(path, line, _): &(&str, usize, &Spec)| {
+                Some(*line) <= warning.line && escape_control(path) == warning.path
+            };
+            let Some((_, _, spec)) = self.jobs().filter(is_above).last() else {
+                new.push(warning);
+                continue;
+            };
+            let hash = stable_hash(&[&spec.to_bytes(), warning.message.as_bytes()].concat());
+            shown.insert(hash);
+            if !before.contains(&hash) {
+                new.push(warning);
+            }
+        }
+        new
+    }
+
     /// Each job with the path of its file and its line.
     pub fn jobs(&self) -> impl Iterator<Item = (&str, usize, &Spec)> {
         self.jobs.iter().flatten().map(|(job, spec)| (&*spec.source_file, job.line, spec))

@@ -151,7 +151,8 @@ fn following_cron_changes_what_a_line_does_and_not_its_name() {
     let rules = debian();
     let source = Source { node: "n".into(), path: "/d/shop".into() };
     let guard = "@daily root [ -x a ] && a";
-    let wrapped = "if [ -x a ]; then a; else [ $? = 1 ]; fi";
+    let skip = "|| { [ $? = 1 ] && exit 199; exit 2; }";
+    let wrapped = format!("[ -x a ] {skip} && a");
     for (text, released, following) in [
         ("@daily root a", "Latest 60 a", "Skip 300 a"),
         ("BELLWETHER_CATCHUP=all|@daily root a", "All 60 a", "All 60 a"),

@@ -41,6 +41,8 @@ pub use effect::{
 };
 pub use local::NodeSettings;
 pub use recovery::Recovery;
+#[doc(hidden)]
+pub use runner::run_ends::COMMAND_STARTED;
 pub use wire::{CHUNK_BYTES, FrameContent, PART_BYTES};
 
 use core::net::SocketAddr;

@@ -100,13 +100,12 @@ check "a crontab that cannot be read is named" grep 'crontab of admin: .*cron.al
 check "and hides no other" grep 'runs twice' /tmp/found
 rm /etc/cron.d/shop
 
-step "a job takes the backup, as the manual says"
+step "cron takes the backup, as the manual says"
 check "the recipe" sh -ec "$(block data.md 'Take a backup each night')"
-until_true 30 "the agent is ready" bellwether status --quiet
-until_true 10 "the job runs" bellwether run "bellwether-backup.$node" -f
+check "its line works" sh -ec "$(sed 's/^@daily root //' /etc/cron.d/bellwether-backup)"
 before=$(versions)
 check "its restore skips the jobs of files" \
-    prints '4 skipped' bellwether restore --replace --yes /var/backups/jobs/jobs.backup
+    prints '3 skipped' bellwether restore --replace --yes /var/backups/jobs.backup
 check "and changes none" test "$(versions)" = "$before"
 
 step "the playbook removes the jobs"

@@ -2,7 +2,7 @@
 # The same lines in /etc/cron.d, in cron-dir and after a migration, on a host that is off overnight
 # and then loses its cron. Runs in the machine of machine.sh, whose argument is the number of reboots
 # so far. The directory has new.deb.
-# needs: MACHINE_PACKAGES=cron,exim4-daemon-light,logcheck,jq
+# needs: MACHINE_PACKAGES=cron,exim4-daemon-light,logcheck,rsyslog,jq
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
@@ -22,6 +22,10 @@ $soon witness plain $1; echo report of $1
 $soon [ -x /nowhere ] && witness guarded $1
 $soon test -x /bin/sh && witness admitted $1
 $soon ! grep -q root /etc/passwd && witness holiday $1
+$soon [ -x /bin/sh ] && [ -x /nowhere ] && witness second $1
+$soon [ -x /bin/sh ] && test -d / && witness both $1
+$soon expr 4 \\% 2 >/dev/null && witness even $1
+$soon expr 5 \\% 2 >/dev/null && witness odd $1
 $(at $((due + 4 * 3600))) ${2-} witness stop $1
 $(at $((due + 5 * 3600))) ${2-} witness start $1
 @reboot ${2-} witness boot $1
@@ -55,12 +59,12 @@ evening() {
     check "restart" systemctl restart bellwether
     is_ready
     bellwether migrate cron --user ann 2>&1 | tee /root/migration
-    check "all lines but one are moved" grep 'Moved 6 lines' /root/migration
+    check "all lines but one are moved" grep 'Moved 10 lines' /root/migration
     check "no guard gets a remark" fails grep 'exit code is' /root/migration
 
     step "a healthy evening has the same effects, no red job, and one message, about @reboot"
     sleep_until $((due + 75))
-    for who in cron file moved; do check "the lines of $who" has_words $who 'admitted plain'; done
+    for who in cron file moved; do check "the lines of $who" has_words $who 'admitted both odd plain'; done
     stands 10 file_invalid '@reboot runs nowhere'
     check "no job is red" test "$(bellwether api /v1/summary | jq .problem_jobs)" = 0
     check "no alert" test "$(events)" = problem
@@ -68,7 +72,21 @@ evening() {
     check "exim has their sender" test "$(grep -ci '^Return-path: <reports@example.org>' /var/mail/ann)" -ge 2
     runuser -u logcheck -- logcheck -o -t >/run/report
     check "logcheck reads the log" grep 'bellwether\[' /run/report
-    check "it reports no success" fails grep 'run succeeded' /run/report
+    check "it reports no start and no success" \
+        fails grep -e 'command started' -e 'run succeeded' -e 'run skipped' /run/report
+    check "the false tests are skipped" test "$(bellwether runs --state skipped -o name | wc -l)" = 8
+    check "cron's log has the starts" grep 'msg="command started" job=witness-plain.* user=ann' /var/log/cron.log
+    check "and no ends" fails grep 'msg="run ' /var/log/cron.log
+
+    step "files that their readers cannot open are named"
+    install -m 640 -g bellwether /dev/null $etc/ca.pem
+    cp -p $etc/bellwether.conf /root/settings
+    printf '%s\n' 'mail-host = localhost' "mail-ca-file = $etc/ca.pem" >>$etc/bellwether.conf
+    check "the CA of mail" prints 'no mail can be sent' bellwether check-config
+    cp -p /root/settings $etc/bellwether.conf
+    echo '# Nothing yet.' | install -m 640 /dev/stdin $etc/jobs.d/private.conf
+    check "a job file" prints 'cannot open it' bellwether job check $etc/jobs.d
+    rm $etc/jobs.d/private.conf
 
     step "a failed command behind a guard is a failure"
     printf '%s\n' '# Name: broken' '@yearly ann [ -d / ] && false' >$etc/cron.d/broken
@@ -87,9 +105,9 @@ step "nothing is caught up after the night, and that is reported"
 is_ready
 until_true 150 "the misses are reported" prints missed events
 sleep 65
-check "cron" has_words cron 'admitted boot plain'
-check "the migration leaves @reboot to cron" has_words moved 'admitted boot plain'
-check "cron-dir" has_words file 'admitted plain'
+check "cron" has_words cron 'admitted boot both odd plain'
+check "the migration leaves @reboot to cron" has_words moved 'admitted boot both odd plain'
+check "cron-dir" has_words file 'admitted both odd plain'
 
 step "the file of a package is moved against advice, and is not judged when it is passed over"
 rm $etc/cron.d/shop

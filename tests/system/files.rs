@@ -592,6 +592,42 @@ fn a_failure_without_output_of_a_cron_line_reaches_the_recipients_of_the_setting
 }
 
 #[test]
+fn a_warning_reaches_a_job_whichever_way_it_arrives_and_a_reload_says_it_once() {
+    let etc = Etc::new();
+    let agent = etc.agent(Agent::builder()).start();
+    for (keys, wanted) in [
+        (json!({"schedule": "0 9 1-7 * 2"}), "TUE#1"),
+        (json!({"schedule": "@every 336h", "starts_at": "2099-01-04T09:00:00Z"}), "@every counts"),
+        (json!({"command": "dump | gzip"}), "set shell = /bin/bash and begin with"),
+        (json!({"command": "source env.sh; report"}), "does not know source"),
+    ] {
+        let mut job = json!({"schedule": "@yearly", "command": "true", "shell": "true"});
+        let mut text = String::from("[a]\n");
+        for (key, value) in keys.as_object().expect("an object") {
+            job[key] = value.clone();
+        }
+        for (key, value) in job.as_object().expect("an object") {
+            text += &format!("{key} = {}\n", value.as_str().expect("a text"));
+        }
+        etc.write("jobs.d/a.conf", &text);
+        etc.run(None, "bellwether job check jobs.d", 0, &[wanted]);
+        etc.run(Some(&agent), "reload", 0, &[wanted]);
+        etc.run(Some(&agent), &format!("test \"$(reload 2>&1 | grep -c '{wanted}')\" = 0"), 0, &[]);
+        let stored = agent.post("/v1/jobs", json!({ "file": text })).expect(201).text();
+        assert!(stored.contains(wanted), "{stored}");
+        assert!(!agent.get("/v1/jobs/a").text().contains(wanted), "it does not last");
+    }
+    let add = "bellwether add b @yearly -- 'dump | gzip'";
+    etc.run(Some(&agent), add, 0, &["pipefail"]);
+    etc.write("cron.d/c", "@yearly root dump | gzip\n");
+    etc.run(None, "bellwether job check cron.d", 0, &["set SHELL=/bin/bash"]);
+
+    let hidden = "bellwether add c @yearly -- 'false >> /dev/null 2>&1'; ! bellwether run c -f";
+    let why = "redirects its output: >> /dev/null 2>&1";
+    etc.run(Some(&agent), &format!("{hidden}; bellwether why c"), 0, &[why]);
+}
+
+#[test]
 fn files_are_checked_without_an_agent() {
     let etc = Etc::new();
     let good = "[a]\nschedule = @daily\ncommand = true\n";

@@ -52,6 +52,8 @@ pub(super) struct JobFiles {
     changes: Vec<Finding>,
     /// The problems of the jobs on this host, each with the `PATH:LINE` of its job.
     of_jobs: Vec<(String, Finding)>,
+    /// The warnings about jobs at the last reload. The next one does not repeat them.
+    shown_warnings: BTreeSet<u64>,
 }
 
 impl JobFiles {
@@ -68,6 +70,7 @@ impl JobFiles {
             errors: Vec::new(),
             changes: Vec::new(),
             of_jobs: Vec::new(),
+            shown_warnings: BTreeSet::new(),
         }
     }
 
@@ -262,8 +265,9 @@ impl Agent<'_> {
     }
 
     /// `report` with the errors and the warnings of the reading.
-    fn with_reading(&self, mut report: ReloadReport) -> ReloadReport {
-        let Reading { errors, ignored, warnings, traps, .. } = &self.files.reading;
+    fn with_reading(&mut self, mut report: ReloadReport) -> ReloadReport {
+        let warnings = self.files.reading.new_warnings(&mut self.files.shown_warnings);
+        let Reading { errors, ignored, traps, .. } = &self.files.reading;
         report.errors.extend(errors.iter().map(ToString::to_string));
         report.warnings.extend(self.outside_cluster());
         let mut seen = BTreeSet::new();

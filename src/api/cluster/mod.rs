@@ -68,7 +68,8 @@ pub(super) fn status(call: &Call<'_>) -> Handled {
 fn node_status<'a>(view: &ApiView<'a>, role: Option<Role>) -> NodeStatus<'a> {
     let state = view.state;
     let is_drained = view.remaining_runs.is_some() || state.is_drained(view.me);
-    let remaining_runs = view.remaining_runs.map(|count| count.to_string()).unwrap_or_default();
+    let remaining = view.remaining_runs.or_else(|| state.remaining_runs().remove(&view.me));
+    let remaining_runs = remaining.map(|count| count.to_string()).unwrap_or_default();
     let agent = AgentStatus {
         drained: is_drained.to_string().into(),
         epoch: state.epoch().to_string().into(),
@@ -315,7 +316,8 @@ fn problems<'a>(view: &ApiView<'a>, shows_details: bool) -> Vec<Problem<'a>> {
     if view.not_ready.contains(&no_leader) && shows_details && !view.host.sought.is_empty() {
         let is_explained = view.host.problem(ProblemKind::NoMajority).is_some();
         let message = format!(
-            "{}it tries {}; if the servers have other addresses, add one to join and restart",
+            "{}it tries {}; if the servers have other addresses, add one to join and restart; if \
+             its key is outdated, the servers' log says so",
             if is_explained { "" } else { "it reaches no leader; " },
             view.host.sought.join(", ")
         );
@@ -363,7 +365,14 @@ pub(super) fn members_json(view: &ApiView<'_>) -> Vec<u8> {
 }
 
 fn array(view: &ApiView<'_>, members: Vec<&Member>) -> Vec<u8> {
-    let objects = members.into_iter().map(|member| member_object(view, member));
+    let mut remaining = BTreeMap::new();
+    if !view.scope.is_limited() {
+        remaining = view.state.remaining_runs();
+    }
+    let objects = members.into_iter().map(|member| types::Member {
+        remaining_runs: remaining.get(&member.id).copied(),
+        ..member_object(view, member)
+    });
     objects.collect::<Vec<_>>().to_json()
 }
 
@@ -404,6 +413,7 @@ pub(super) fn member_object<'a>(view: &ApiView<'_>, member: &'a Member) -> types
         id: member.id.to_string().into(),
         invalid_files: invalid_files(view, member),
         last_seen: last_seen(view, member),
+        remaining_runs: None,
         role: role.into(),
         status: status.into(),
         tzdata: tzdata.map(Into::into),

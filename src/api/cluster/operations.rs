@@ -9,12 +9,13 @@ use serde_json::{Map, Value};
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::Second;
+use bellwether_core::problems::old_entry;
 use bellwether_core::run::ORDERS_END_AFTER;
 use bellwether_core::run::blocked::replace_command;
 use bellwether_core::run::launch::{execution_id, node_name};
 use bellwether_core::store::{
     Execution, Finished, Impairment, Job, Killed, MemberState, Operation, PAUSE_NOTE_MAX_BYTES,
-    Queue, Reason, RunState,
+    Queue, Reason, RunState, State,
 };
 use bellwether_cron::duration;
 use bellwether_http::Response;
@@ -127,9 +128,24 @@ pub(crate) fn remove_member(call: &Call<'_>) -> Handled {
         let runs: Vec<RunId> = open.filter(|run| run.node == member.id).collect();
         check_gone(call.view, member.id, &member.name, &runs, "stop it first")?;
     }
-    let body = member_object(call.view, member).to_json();
+    let mut object = member_object(call.view, member);
+    object.warnings.extend(lost_jobs_warning(call.view.state, member.id).map(JsonStr::from));
+    let response = Response::json(200, object.to_json());
     let change = Change::Operation(Operation::Remove(member.id));
-    Ok(call.change(ChangeKey::Members, change, OnApplied::Fixed(Response::json(200, body))))
+    Ok(call.change(ChangeKey::Members, change, OnApplied::Fixed(response)))
+}
+
+/// Says which problem the removal of `node` ends, if that is the old entry of a rebuilt host.
+fn lost_jobs_warning(state: &State, node: NodeId) -> Option<String> {
+    let mut problems = state.standing_problems().map(|(_, problem)| problem);
+    let problem = problems.find(|it| old_entry(state, it).is_some_and(|old| old.id == node))?;
+    let job = &problem.finding.job;
+    let others = if problem.finding.has_other_jobs { " and other jobs" } else { "" };
+    let host = state.last_name(node)?;
+    Some(format!(
+        "{job}{others} will not run on {host} any more, and nothing will say so after this \
+         removal; to keep that work, restore the tags and job files of {host}"
+    ))
 }
 
 /// Drains a node: it gets no new runs.

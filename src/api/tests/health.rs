@@ -181,8 +181,9 @@ const CHILD: &str = "POST /v1/jobs\n\n{\"name\":\"b\",\"parent_job\":\"a\",\"com
 
 #[test]
 fn a_job_that_a_dead_node_blocks_names_the_node_and_the_remedy() {
-    let own = "a: run 6-w1-1 is open on w1, which does not respond. If w1 will not return: ";
-    let child = "b: the parent job a waits for w1, which does not respond. If w1 will not return: ";
+    let own = "a: run 6-w1-1 is open on w1, which does not respond.";
+    let child = "b: the parent job a waits for w1, which does not respond.";
+    let repair = "Run bellwether status on w1. If it will neither return nor be rebuilt:";
     let both = "bellwether kill 6-w1-1 --forget, or bellwether node remove w1";
     let remove = "bellwether node remove w1";
     for (run_on, concurrency, nodes, wanted, advice) in [
@@ -197,7 +198,8 @@ fn a_job_that_a_dead_node_blocks_names_the_node_and_the_remedy() {
         let keys = format!(r#""run_on":"{run_on}","concurrency":"{concurrency}""#);
         world.talk(&[(&put("a", &keys), "201"), (CHILD, "201")]);
         assert_eq!(claim(&mut world, "a", nodes), 6);
-        let wanted: Vec<String> = wanted.iter().map(|line| format!("{line}{advice}")).collect();
+        let wanted: Vec<String> =
+            wanted.iter().map(|line| format!("{line} {repair} {advice}")).collect();
         assert_eq!(blocked(&mut world, &["a", "b"]), wanted, "{keys} on {nodes:?}");
         let remedy = if advice == both {
             "POST /v1/jobs/a/executions/6-w1-1/forget"
@@ -211,7 +213,8 @@ fn a_job_that_a_dead_node_blocks_names_the_node_and_the_remedy() {
 
 #[test]
 fn a_job_is_blocked_if_all_holders_of_its_lock_are_on_a_dead_node() {
-    let wanted = "b: its lock db is held on w1, which does not respond. If w1 will not return: \
+    let wanted = "b: its lock db is held on w1, which does not respond. Run bellwether status on \
+                  w1. If it will neither return nor be rebuilt: \
                   bellwether kill 7-w1-1 --forget, or bellwether node remove w1";
     for (nodes, wanted) in [(&[2][..], &[wanted][..]), (&[1], &[]), (&[1, 2], &[])] {
         let mut world = with_a_dead_worker();

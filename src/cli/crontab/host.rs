@@ -169,6 +169,13 @@ impl<'a> Host<'a> {
                  limits in bellwether-job(5)"
             ));
         }
+        if let Some(file) = &self.session.access_file {
+            remarks.push(format!(
+                "cron asks pam_access, but jobs do not; check that {} does not bar {shown}, or a \
+                 blocked line starts to run",
+                quoted(file)
+            ));
+        }
         if !self.session.personal.is_empty() {
             let names = Vec::from_iter(self.session.personal.iter().map(String::as_str));
             let names = abridged(&names, NAMED_MAX);

@@ -481,6 +481,21 @@ fn accounts_and_limits_of_the_host_are_considered() {
 }
 
 #[test]
+fn a_cron_that_asks_pam_access_gets_a_remark_if_that_bars_anybody() {
+    let remark = &["cron asks pam_access"][..];
+    for (stack, file, rules, wanted) in [
+        ("account required pam_access.so\n", "access.conf", "-:ALL:cron\n", remark),
+        ("account required pam_access.so\n", "access.d/a.conf", " - : ann : ALL\n", remark),
+        ("account required pam_access.so\n", "access.conf", "#-:ALL:cron\n", &[]),
+        ("account required pam_unix.so\n", "access.conf", "-:ALL:cron\n", &[]),
+    ] {
+        let file = format!("etc/security/{file}");
+        let root = system(&[("f", "@daily a\n"), ("etc/pam.d/cron", stack), (&file, rules)]);
+        check_run(root.path(), "-u root /f", &["root a"], wanted);
+    }
+}
+
+#[test]
 fn a_line_that_cronie_does_not_run_for_lack_of_a_home_gets_a_remark() {
     for (dialect, text, wanted) in [
         (Dialect::Cronie, "@daily root a\n", &["\"/root\" is missing, so cronie"][..]),

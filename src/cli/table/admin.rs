@@ -27,7 +27,14 @@ pub(super) const CLUSTER: &[Row] = &[
         .remote(nodes::list),
     changes("node drain", "keep new runs from a node")
         .args(&[NODE])
-        .takes(&[FOR, UNTIL])
+        .takes(&[
+            FOR,
+            UNTIL,
+            Opt::flag("wait").help(
+                "Returns when the node has no run or retry left. Fails if the drain ends first, or \
+                 the node stops responding.",
+            ),
+        ])
         .guesses(&["cordon", "node cordon", "node disable"])
         .help(
             "Starts no new runs on a node. Its open runs continue, but a run that is waiting for

@@ -288,7 +288,10 @@ pub fn cron_line_of(spec: &Spec) -> u64 {
 /// A text that is the same for the command of a line of cron, and for that of its job.
 #[doc(hidden)]
 pub fn original_command(command: &str) -> Cow<'_, str> {
-    guard::unwrapped(essence(command))
+    match guard::without_skip(essence(command)) {
+        Cow::Borrowed(line) => guard::unwrapped(line),
+        Cow::Owned(line) => guard::unwrapped(&line).into_owned().into(),
+    }
 }
 
 /// `command` without the umask of cron, and without an end that ignores the exit code.

@@ -10,6 +10,7 @@ use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_job::{RunOn, Spec};
 
 use super::needs::{LiveName, node_count, with_jobs};
+use super::rebuilt::old_entry;
 use crate::schedule::is_node_of;
 use crate::store::{Finding, Member, ProblemCause, ProblemSubject, State};
 
@@ -26,6 +27,7 @@ impl LeftOut {
         let mut jobs = BTreeMap::<NodeId, BTreeSet<JobId>>::new();
         for (_, problem) in state.standing_problems() {
             if problem.finding.cause == ProblemCause::NodeLeftOut
+                && old_entry(state, problem).is_none()
                 && let Some(&node) = problem.nodes.first()
                 && let Some(job) = state.job_named(&problem.finding.job)
             {

@@ -132,6 +132,15 @@ impl NeedIndex {
         self.jobs.get(&id)?.needs.node_count()
     }
 
+    /// The jobs whose tags are wanted.
+    pub(super) fn jobs_with_tags(
+        &self,
+        is_wanted: impl Fn(&Texts) -> bool,
+    ) -> impl Iterator<Item = JobId> {
+        let groups = self.groups.iter().filter(move |(needs, _)| is_wanted(&needs.tags));
+        groups.flat_map(|(_, jobs)| jobs).copied()
+    }
+
     /// The problems that jobs have on any node.
     pub(super) fn of_definitions(&self) -> &BTreeMap<JobId, Finding> {
         &self.of_definitions

@@ -139,6 +139,10 @@ fn a_line_and_its_job_have_the_same_hash() {
     let job = "umask 002; if [ -x a ]; then a; else [ $? = 1 ]; fi";
     assert_eq!(hash("[ -x a ]  && a", &[]), hash(job, &[("BELLWETHER_CATCHUP", "all")]));
     assert_ne!(hash("[ -x b ] && a", &[]), hash(job, &[]));
+    for line in ["[ -x a ]  && a", "[ a ]  && [ b ] &&  c # d", "expr 1 && a"] {
+        let job = format!("umask 002; {}", bellwether_job::guard::with_skip(line).unwrap());
+        assert_eq!(cron_line("a", "@daily", &job, [].into_iter()), hash(line, &[]), "{line}");
+    }
 }
 
 #[test]

@@ -10,12 +10,14 @@ use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
 use bellwether_base::time::{Mono, Now, Wall};
-use bellwether_job::Spec;
+use bellwether_job::fields::recipient::CRONTAB_KEY;
+use bellwether_job::{Spec, SpecReader};
 
 use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::left_out::LeftOut;
 use super::namesakes::{check_namesake, shares_name};
 use super::needs::{LiveName, NeedIndex, with_jobs};
+use super::rebuilt::LostFileJobs;
 use super::words::{is_about, zone_of};
 use crate::schedule::Scheduler;
 use crate::store::{
@@ -48,6 +50,7 @@ pub struct ProblemTracker {
     /// The jobs that the index does not have yet.
     unread: JobCursor,
     left_out: LeftOut,
+    lost_file_jobs: LostFileJobs,
     reports: BTreeMap<NodeId, HostReport>,
     /// The findings of each node that has reported, when it was last examined.
     found: BTreeMap<NodeId, Vec<Finding>>,
@@ -71,6 +74,7 @@ impl ProblemTracker {
             index: NeedIndex::default(),
             unread: JobCursor::START,
             left_out: LeftOut::new(state),
+            lost_file_jobs: LostFileJobs::new(state),
             reports: BTreeMap::new(),
             found: BTreeMap::new(),
             round: None,
@@ -100,6 +104,12 @@ impl ProblemTracker {
         self.begin_soon(now);
     }
 
+    /// Notes that the files of `node` delete `job`, before that record is applied.
+    #[doc(hidden)]
+    pub fn note_deletion(&mut self, state: &State, node: NodeId, job: &Job) {
+        self.lost_file_jobs.note_deletion(state, node, job);
+    }
+
     /// Notes what the last applied record has changed.
     pub fn applied(&mut self, state: &State, change: &StateChange, now: Mono) {
         let has_changed = match change {
@@ -113,7 +123,7 @@ impl ProblemTracker {
                 let is_of_file = state.job_or_deleted(*id).is_some_and(|it| it.source().is_some());
                 was_indexed
                     || is_indexed
-                    || (is_of_file && self.index.groups() > 0)
+                    || (is_of_file && (self.index.groups() > 0 || !self.lost_file_jobs.is_empty()))
                     || state.job(*id).is_some_and(|job| shares_name(state, job))
                     || state.standing_problems().any(|(_, it)| is_about_job(&it.finding))
                     || self.reports.values().any(|it| it.findings.iter().any(is_about_job))
@@ -163,6 +173,7 @@ impl ProblemTracker {
         self.round = None;
         self.compared_at = Some(now.mono);
         self.left_out.prune(state, &live_name);
+        self.lost_file_jobs.prune(state);
         let wanted = self.wanted(state, scheduler, &live_name);
         let review = if !wanted.is_empty() || self.index.has_moved_jobs() {
             Some(now.mono + REVIEW_EVERY)
@@ -237,7 +248,9 @@ impl ProblemTracker {
         }
         for (_, problem) in state.standing_problems() {
             for &node in &problem.nodes {
-                if may_report(state, node) && !self.knows(node, problem.finding.cause) {
+                let is_unknown = !self.knows(node, problem.finding.cause)
+                    || self.hides_crontab(state, node, &problem.finding);
+                if may_report(state, node) && is_unknown {
                     add(&mut wanted, &problem.finding, Some(node));
                 }
             }
@@ -248,6 +261,9 @@ impl ProblemTracker {
             }
         }
         for (node, finding) in self.left_out.findings(state, live_name) {
+            add(&mut wanted, &finding, Some(node));
+        }
+        for (node, finding) in self.lost_file_jobs.findings(state, &self.index, live_name) {
             add(&mut wanted, &finding, Some(node));
         }
         for finding in self.index.check_counts(state, live_name) {
@@ -280,6 +296,19 @@ impl ProblemTracker {
         }
         let has_policy = self.facts(node).is_some_and(|facts| facts.policy.is_some());
         self.found.contains_key(&node) && (has_policy || !needs_policy)
+    }
+
+    /// Whether `finding` is about a moved job, and `node` no longer reports its crontabs, as when
+    /// cron was stopped. That solves nothing.
+    fn hides_crontab(&self, state: &State, node: NodeId, finding: &Finding) -> bool {
+        let policy = self.facts(node).and_then(|facts| facts.policy.as_ref());
+        let is_moved = |job: &Job| {
+            !job.facts.disabled
+                && SpecReader::new(&job.spec).metadata().get().contains_key(CRONTAB_KEY)
+        };
+        finding.cause == ProblemCause::CrontabChanged
+            && policy.is_some_and(|policy| policy.moved_lines.is_none())
+            && state.job_named(&finding.job).is_some_and(is_moved)
     }
 
     /// The voters whose report has another `hash` than that of most voters.

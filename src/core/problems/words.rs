@@ -7,6 +7,7 @@ use bellwether_job::Spec;
 use super::host::{missing_shell, subjects_of};
 use super::left_out::has_left_out;
 use super::needs::{check_count, check_tags, node_count};
+use super::rebuilt::{has_lost_job, old_entry};
 use crate::schedule::is_node_of;
 use crate::store::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem, State};
 
@@ -21,7 +22,10 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
         let mut members = problem.nodes.iter().filter_map(|node| state.member(*node));
         let concerns = match &problem.finding.subject {
             ProblemSubject::Job(name) => *name == spec.name,
-            ProblemSubject::SeveralNodes => members.any(|member| has_left_out(state, spec, member)),
+            ProblemSubject::SeveralNodes => match old_entry(state, problem) {
+                Some(old) => has_lost_job(state, old, spec),
+                None => members.any(|member| has_left_out(state, spec, member)),
+            },
             _ if !is_about(&problem.finding, spec, &subjects) => false,
             ProblemSubject::NodeCount(count) => check_count(state, &spec.tags, *count).is_some(),
             ProblemSubject::Tags => check_tags(state, &spec.tags).is_some(),
@@ -78,6 +82,9 @@ pub fn describe(state: &State, problem: &StandingProblem, job: Option<&str>) -> 
         None if finding.has_other_jobs => format!("{} and other jobs", finding.job),
         None => finding.job.clone(),
     };
+    if old_entry(state, problem).is_some() {
+        return format!("{jobs} will not run on {}: {}", place(state, problem), finding.message);
+    }
     if problem.nodes.is_empty() && !finding.job.is_empty() {
         return format!("{jobs}: {}", finding.message);
     }
@@ -96,8 +103,8 @@ pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
         | ProblemCause::UnitMissing => format!("{jobs} would fail{on}: {message}"),
         // The message is a part of the ID, so another one would end the alert and begin a new one.
         ProblemCause::CrontabChanged => format!(
-            "the crontab of {jobs} has changed{on}: {message}; if you have removed the line to \
-             retire it, delete the job too"
+            "the crontab of {jobs} has changed{on}: {message}; a line that is back runs twice; if \
+             you have removed the line to retire it, delete the job too"
         ),
         ProblemCause::TimerActive | ProblemCause::CronDuplicate => {
             format!("{jobs} would run twice{on}: {message}")
@@ -131,6 +138,7 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
         ProblemSubject::Secret(name, _) => format!("secret {name}"),
         ProblemSubject::CronLine(_) => format!("cron line of {}", problem.finding.job),
         ProblemSubject::Crontab(_) => format!("crontab of {}", problem.finding.job),
+        ProblemSubject::SeveralNodes if old_entry(state, problem).is_some() => "lost jobs".into(),
         ProblemSubject::SeveralNodes => "jobs for several nodes".to_owned(),
         ProblemSubject::NodeCount(count) => format!("jobs for {count} nodes"),
         ProblemSubject::Tags => "jobs without a node".to_owned(),

@@ -7,7 +7,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 
 use super::launch::execution_id;
-use crate::store::{Execution, Job, MemberState, Overlap, State};
+use crate::store::{Execution, Impairment, Job, MemberState, Overlap, State};
 
 /// A function that returns whether a node is registered and does not respond.
 pub type HasFailed<'a> = &'a dyn Fn(NodeId) -> bool;
@@ -93,20 +93,63 @@ pub fn advice(state: &State, node: NodeId, run: Option<RunId>) -> String {
     remedy.unwrap_or_else(|| advice_if_lost(state, node, run))
 }
 
-/// The same if the node does not respond.
+/// The same if the node does not respond. A repair comes before a removal.
 pub fn advice_if_lost(state: &State, node: NodeId, run: Option<RunId>) -> String {
     if let Some(command) = replace_command(state, node) {
         return format!("A new server has its name; to give that its vote: {command}");
     }
     let name = name(state, node);
+    if state.member(node).is_some_and(|member| member.refused > Some(member.boot)) {
+        return format!(
+            "A start of {name} from an older copy of its data was rejected; if that is its only \
+             copy, run there: bellwether cluster join ADDRESS --reset"
+        );
+    }
+    if let Some(advice) = advice_if_cut_off(state, node) {
+        return advice;
+    }
     let forget =
         run.map(|run| format!("bellwether kill {} --forget, or ", execution_id(state, run)));
-    let remove = if state.servers().wanted.contains(&node) {
-        format!("bellwether voters remove {name}, then bellwether node remove {name}")
-    } else {
-        format!("bellwether node remove {name}")
-    };
-    format!("If {name} will not return: {}{remove}", forget.unwrap_or_default())
+    let mut remove = format!("bellwether node remove {name}");
+    if state.servers().wanted.contains(&node) {
+        remove = match spare_server(state) {
+            Some(spare) => format!("bellwether voters replace {name} {spare}, then {remove}"),
+            None => format!("bellwether voters remove {name}, then {remove}"),
+        };
+    }
+    format!(
+        "Run bellwether status on {name}. If it will neither return nor be rebuilt: {}{remove}",
+        forget.unwrap_or_default()
+    )
+}
+
+/// The advice if `node` is a worker, and no worker responds. The fault is then probably on the side
+/// of the leader.
+#[doc(hidden)]
+pub fn advice_if_cut_off(state: &State, node: NodeId) -> Option<String> {
+    if state.member(node)?.server {
+        return None;
+    }
+    let mut unexpected = 0;
+    for worker in state.members().filter(|it| !it.server && it.state == MemberState::Registered) {
+        let silence = state.condition(worker.id).filter(|it| it.cause == Impairment::NoResponse)?;
+        if !state.is_absence_expected(worker.id, silence, state.newest_wall()) {
+            unexpected += 1;
+        }
+    }
+    // The leader is one of them.
+    let working = state.servers().voters.iter().filter(|id| state.condition(**id).is_none());
+    let transfer = if working.count() >= 2 { ", or try: bellwether voters transfer" } else { "" };
+    let advice = format!("No worker responds; check their connection to the leader{transfer}");
+    if unexpected >= 2 { Some(advice) } else { None }
+}
+
+/// The name of a server that works, and does not vote.
+fn spare_server(state: &State) -> Option<&str> {
+    let mut servers = state.members().filter(|it| it.server && it.state == MemberState::Registered);
+    let wanted = &state.servers().wanted;
+    let spare = servers.find(|it| !wanted.contains(&it.id) && state.condition(it.id).is_none())?;
+    Some(&spare.name)
 }
 
 /// The command that gives the vote of `node` to the server that has taken its name, if one has.

@@ -15,7 +15,7 @@ use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
 use crate::store::{
     ANCESTORS_MAX, Closure, DueTime, Ending, Execution, FinalState, Fire, FireKind, FireTrigger,
-    Job, JudgedDueTime, Overlap, Reason, Removed, Role, SkipReason, State, Status,
+    Job, JudgedDueTime, Killed, Overlap, Reason, Removed, Role, SkipReason, State, Status,
 };
 
 /// How many of the last successful runs say how long a run takes.
@@ -70,11 +70,14 @@ pub struct RecentRuns {
     /// before `first_start`.
     is_cut_short: bool,
     /// No success is expected of the due times that had ended by this time. It is the latest of: an
-    /// acknowledgement, the removal of a node with an incident, a kill on request, the end of a run
-    /// that had nothing to do, and the postponement of a missed one-off job.
+    /// acknowledgement, the removal of a node with an incident, the end of a run that had nothing
+    /// to do, the postponement of a missed one-off job, and a kill that is not
+    /// [owed](crate::store::Incidents::is_kill_owed).
     excused: Option<Wall>,
     /// Whether a due time has had nothing to do. No success is then expected of older due times.
     was_idle: bool,
+    /// Whether somebody has killed a run of a due time that is not excused.
+    has_kill: bool,
     /// Set if the history has dropped runs since the last success: the time of that success, or
     /// else of the job's creation. The first due time after it is then computed from the schedule.
     pub(super) dropped_since: Option<Wall>,
@@ -119,7 +122,7 @@ impl RecentRuns {
                 None => {}
             }
             if !recent.was_idle && is_expected_in_time(job, &due) {
-                recent.add_uncovered(&due);
+                recent.add_uncovered(job, &due);
                 uncovered.push(due);
             }
         }
@@ -168,17 +171,27 @@ impl RecentRuns {
     }
 
     /// Adds the next older due time that lacks a success.
-    fn add_uncovered(&mut self, due: &DueTime<'_>) {
-        if let Some((_, ending)) = due.worst()
+    fn add_uncovered(&mut self, job: &Job, due: &DueTime<'_>) {
+        if let Some((run, ending)) = due.worst()
             && ending.is_killed_on_request()
+            && !job.incidents().is_kill_owed(run.end_record())
         {
             self.excused = self.excused.max(Some(ending.finished));
+        }
+        if due.executions().any(|it| is_killed(it) && Some(it.claimed) > self.excused) {
+            self.has_kill = true;
         }
         for ending in due.executions().filter_map(|execution| execution.run.outcome()) {
             if ending.was_tried() && !ending.is_done() && Some(ending.finished) > self.excused {
                 self.first_start = earliest(self.first_start, Some(ending.started));
             }
         }
+    }
+
+    /// Whether the job will become late because a run was killed, or is being killed.
+    #[doc(hidden)]
+    pub fn has_owed_kill(&self) -> bool {
+        self.has_kill && self.uncovered.is_some()
     }
 
     /// The number of failures, unless the history has dropped some.
@@ -304,6 +317,13 @@ fn dismissed_at(job: &Job) -> Option<Wall> {
 fn last_removal(job: &Job, removed: Removed) -> Option<Wall> {
     let mut ends = job.incidents().ended().iter().filter_map(|incident| incident.end.as_ref());
     ends.rfind(|end| end.closure == Closure::Gone(removed)).map(|end| end.at)
+}
+
+fn is_killed(execution: &Execution) -> bool {
+    match execution.run.outcome() {
+        Some(ending) => ending.is_killed_on_request(),
+        None => execution.run.killed == Killed::OnRequest,
+    }
 }
 
 /// Whether the job's counters of successes and errors include the run. They do as soon as the run

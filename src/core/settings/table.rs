@@ -126,7 +126,7 @@ settings! {
     ) => cron_dir: Option<PathBuf>;
     flag("follow-cron").or("false").help(
         "Whether the lines in cron-dir behave as under cron: a line that is over five minutes \
-         late is missed, a false test before && is no failure, and @reboot does not keep the other \
+         late is missed, a false test before && skips the run, and @reboot does not keep the other \
          lines of its file from running. It is then a standing problem if cron is gone and its own \
          lines run nowhere. New installations of the packages set it to true.",
     ) => follows_cron: bool = false;
@@ -254,7 +254,8 @@ settings! {
     duration("remove-after", REMOVE_AFTER_MIN..=DAY.saturating_mul(30))
         .help(
             "Makes a worker transient: it is removed after this much silence, its absence raises \
-             no alert, and its share of the jobs for all nodes is then skipped.",
+             no alert, and its share of the jobs for all nodes is then skipped. The minimum is \
+             one minute.",
         )
         => remove_after: Option<Duration>;
     flag("work").or("true").help(

@@ -3,6 +3,7 @@
 //! An announced absence does not excuse the node from any run. It only gives the node a grace
 //! period, in which the alerts that the absence causes are held back.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -73,6 +74,24 @@ impl State {
     /// Whether `node` is drained without an end, so that jobs with `run_on = all` do not expect it.
     pub fn is_left_out(&self, node: NodeId) -> bool {
         self.is_drained(node) && self.drain_end(node).is_none()
+    }
+
+    /// How many runs and retries each drained node has yet to finish. One that any node can take
+    /// does not count.
+    #[doc(hidden)]
+    pub fn remaining_runs(&self) -> BTreeMap<NodeId, u32> {
+        let mut remaining = BTreeMap::from_iter(self.drained.iter().map(|node| (*node, 0)));
+        if remaining.is_empty() {
+            return remaining;
+        }
+        for (run, _) in self.open_runs().chain(self.owed_retries()) {
+            if let Some(count) = remaining.get_mut(&run.node)
+                && !self.awaits_any_node(run)
+            {
+                *count += 1;
+            }
+        }
+        remaining
     }
 
     /// Whether `node` has announced a stop, and has not started since.

@@ -196,6 +196,7 @@ impl State {
             let skipped = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
             self.end_queued(vec![run], skipped, index, wall);
         } else {
+            self.note_kill(id, wall);
             self.end_retries(id, run, index, wall);
         }
         StateChange::Killed(id, run)

@@ -39,6 +39,13 @@ pub fn about_seconds(expression: &Expression) -> Option<String> {
     traps::stray_star(calendar)
 }
 
+/// A warning if a day needs to match only one of the two day fields of `expression`.
+#[doc(hidden)]
+pub fn about_days(expression: &Expression) -> Option<String> {
+    let ExpressionKind::Calendar(calendar) = &expression.schedule.0 else { return None };
+    traps::either_day(calendar)
+}
+
 /// How Dkron reads `schedule`, if that differs.
 pub fn differs_in_dkron(schedule: &str) -> Option<String> {
     traps::seconds_first(&super::parse(schedule).ok()?).or_else(|| traps::step_of_days(schedule))

@@ -87,7 +87,7 @@ pub(super) fn step_of_days(schedule: &str) -> Option<String> {
     Some(warning.to_owned())
 }
 
-fn either_day(calendar: &Calendar) -> Option<String> {
+pub(super) fn either_day(calendar: &Calendar) -> Option<String> {
     if !calendar.either {
         return None;
     }

@@ -247,6 +247,11 @@ impl Leader {
         cx.effects.log(Level::Info, "the files of a node change jobs", fields);
         for FileChange { name, author, mut record, .. } in changes {
             keep_decided_due_times(cx.view(), &mut record);
+            if let (Some(from), Record::JobDelete { job, .. }) = (*from, &record)
+                && let Some(job) = cx.replica.state().job(*job)
+            {
+                self.problems.note_deletion(cx.replica.state(), from, job);
+            }
             // Without a node, no file has changed.
             let author = if from.is_some() { &author } else { BY_SCHEDULER };
             let index = cx.append(record, author);

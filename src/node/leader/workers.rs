@@ -50,7 +50,7 @@ impl Leader {
     /// Sends each node its [`Briefing`], if that has changed.
     pub(super) fn brief_nodes(&mut self, cx: &mut Context<'_>) {
         let state = cx.replica.state();
-        let remaining = remaining_runs(state);
+        let remaining = state.remaining_runs();
         let mut briefing = briefing(state, &remaining, cx.local.me());
         for member in state.members().filter(|member| member.supports(Feature::OwedWork)) {
             briefing.remaining_runs = remaining.get(&member.id).copied();
@@ -239,7 +239,7 @@ impl Leader {
         if cx.replica.state().member(node).is_some_and(|it| it.supports(Feature::OwedWork)) {
             let state = cx.replica.state();
             let remaining =
-                if state.is_drained(node) { remaining_runs(state) } else { BTreeMap::new() };
+                if state.is_drained(node) { state.remaining_runs() } else { BTreeMap::new() };
             let briefing = briefing(state, &remaining, node);
             cx.effects.send_session(node, self.sessions.brief(node, &briefing));
         }
@@ -259,18 +259,6 @@ impl Leader {
         cx.effects.send_session(node, self.sessions.end(node, why));
         self.dispatch.session_ended(node, cx.now);
     }
-}
-
-/// How many runs each drained worker has yet to finish.
-fn remaining_runs(state: &State) -> BTreeMap<NodeId, u32> {
-    let drained = state.members().filter(|it| !it.server && state.is_drained(it.id));
-    let mut remaining: BTreeMap<NodeId, u32> = drained.map(|member| (member.id, 0)).collect();
-    if !remaining.is_empty() {
-        for (run, _) in state.open_runs().chain(state.owed_retries()) {
-            remaining.entry(run.node).and_modify(|count| *count += 1);
-        }
-    }
-    remaining
 }
 
 fn briefing(state: &State, remaining: &BTreeMap<NodeId, u32>, node: NodeId) -> Briefing {

@@ -1,4 +1,5 @@
-//! Logs the end of each run of this node, when the worker records it in the runs log.
+//! Logs the end of each run of this node, and the start of each command, when the worker records it
+//! in the runs log.
 //!
 //! Only servers have the jobs, so the name of the job and its user are taken from the order. The
 //! runs log does not keep them. After a restart, a server looks them up in its state, and other
@@ -30,6 +31,9 @@ use crate::replication::Replica;
 
 /// Most characters of the last line of output in a log line.
 pub(crate) const LAST_LINE_MAX_CHARS: usize = 200;
+/// The message of the line that cron's log gets.
+#[doc(hidden)]
+pub const COMMAND_STARTED: &str = "command started";
 const UNKNOWN_RESULT: &str =
     "this node has restarted and does not know the result; see the history of the job";
 
@@ -51,6 +55,8 @@ struct RunLabels {
     awaits_user: bool,
     /// Whether the run is an HTTP request.
     is_request: bool,
+    /// Whether it is a command whose start is still to be logged.
+    awaits_start: bool,
     codes: Option<ExitMeanings>,
     /// The result, once it is logged with the name of the job.
     logged: Option<FinalState>,
@@ -74,6 +80,7 @@ impl RunLabels {
             awaits_user: user.is_none() && order.extras.unit.is_empty(),
             user,
             is_request: order.program.sends_request(),
+            awaits_start: !order.program.sends_request(),
             codes: success.zip(skip).map(|(success, skip)| ExitMeanings { success, skip }),
             logged: None,
         }
@@ -133,10 +140,17 @@ impl RunEndLog {
             WorkerTask::Launcher(LauncherCommand::Spawn(order)) => {
                 self.runs.insert(order.run, RunLabels::of_order(order));
             }
-            WorkerTask::Append(RunsRecord::Spawned { run, .. }) => self.note_user(*run, background),
+            WorkerTask::Append(RunsRecord::Spawned { run, .. }) => {
+                self.note_user(*run, background);
+                self.log_start(*run, background, effects);
+            }
             WorkerTask::Append(RunsRecord::Exited { run, ending, tail }) => {
                 // The launcher reports only the end of a short run.
                 self.note_user(*run, background);
+                if ending.end != FinalState::Lost && ending.was_tried() && !is_failed_start(ending)
+                {
+                    self.log_start(*run, background, effects);
+                }
                 if self.runs.contains_key(run) || !background.awaits_state() {
                     self.log_end(*run, ending, tail, background, effects);
                 } else {
@@ -170,6 +184,17 @@ impl RunEndLog {
             labels.user = default_user(policy, &background.local.settings.user).map(str::to_owned);
             labels.awaits_user = false;
         }
+    }
+
+    fn log_start(&mut self, run: RunId, background: Background<'_>, effects: &mut Effects) {
+        let Some(labels) = self.runs.get_mut(&run).filter(|it| it.awaits_start) else { return };
+        labels.awaits_start = false;
+        let mut fields = Vec::from_iter(labels.job.clone().map(|job| ("job", job)));
+        fields.push(("run", labels.execution.clone()));
+        fields.extend(labels.user.clone().map(|user| ("user", user)));
+        fields.push(("node", background.local.settings.name.clone()));
+        let line = LogRecord { level: Level::Info, message: COMMAND_STARTED, fields };
+        effects.push(Effect::LogRunEnd(line));
     }
 
     fn log_end(

@@ -254,7 +254,7 @@ fn send_mail(
     let Some(server) = &settings.mail_server else {
         let mut words = SENDMAIL.to_vec();
         // Every second attempt is for a mail server that refuses the option.
-        if !mail.sender.is_empty() && !message.context.attempt.is_multiple_of(2) {
+        if mail.sender.contains('@') && !message.context.attempt.is_multiple_of(2) {
             words.extend(["-f", &mail.sender]);
         }
         return Delivery {

@@ -232,7 +232,8 @@ impl World {
         let delivery =
             self.compose(&Recipient::Mail("ann@example.org".into()), notifications, dropped);
         let mut words = vec!["sendmail", "-i", "-t"];
-        if let Some(from) = delivery.input.lines().next().and_then(|it| it.strip_prefix("From: ")) {
+        let from = delivery.input.lines().next().and_then(|it| it.strip_prefix("From: "));
+        if let Some(from) = from.filter(|from| from.contains('@')) {
             words.extend(["-f", from.rsplit('<').next().unwrap().trim_end_matches('>')]);
         }
         assert_eq!(delivery.program, Program::of(&words));
@@ -1215,8 +1216,9 @@ fn a_mail_about_output_has_all_that_is_kept_and_says_what_is_missing() {
 fn a_notification_about_a_node_says_how_many_voters_may_fail() {
     use NotificationKind::{Failure, Recovery};
     let lost = "Node db1 has not responded since 11:00 (UTC). 2 of 3 voters respond; if another \
-                fails, nothing is started. If db1 will not return: bellwether voters remove db1, \
-                then bellwether node remove db1.";
+                fails, nothing is started. Run bellwether status on db1. If it will neither \
+                return nor be rebuilt: bellwether voters remove db1, then bellwether node remove \
+                db1.";
     let low = "Node db1 has had a nearly full disk since 11:00 (UTC); its reserve lasts for about \
                5800 more runs. The cluster survives the loss of 1 server. Free space on the disk \
                with the data \
@@ -1264,8 +1266,9 @@ fn a_notification_about_a_blocked_job_names_the_node_and_the_remedy() {
     let job = world.job(Spec { concurrency: Concurrency::Replace, ..named("backup") });
     let run = world.run(job, "03:00", None);
     world.failed.insert(node());
-    let end = "The job is blocked: run 6-db1-1 is open on db1, which does not respond. If db1 will \
-               not return: bellwether kill 6-db1-1 --forget, or bellwether node remove db1.";
+    let end = "The job is blocked: run 6-db1-1 is open on db1, which does not respond. Run \
+               bellwether status on db1. If it will neither return nor be rebuilt: bellwether \
+               kill 6-db1-1 --forget, or bellwether node remove db1.";
     for (kind, run) in [(NotificationKind::Long, Some(run)), (NotificationKind::Late, None)] {
         for dropped in [0, 1] {
             let json = world.json(&[notification(job, kind, "04:00", run)], dropped);

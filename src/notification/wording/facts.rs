@@ -20,6 +20,7 @@ use bellwether_core::store::{
 use bellwether_cron::{self as cron, Zone};
 use bellwether_job::callback::{receiver, short_receiver};
 use bellwether_job::{Gate, NotificationKind, SpecReader};
+use bellwether_report::listed;
 use bellwether_report::reason::{self, Cause};
 
 use super::cluster::{ClusterFacts, node_facts, outage_facts, problem_facts};
@@ -328,6 +329,11 @@ impl<'a> NotificationFacts<'a> {
     /// What the end of an alert leaves open, as sentences after a blank.
     fn still_open(&self) -> String {
         let mut text = String::new();
+        let nodes = self.nodes_without_success();
+        if !nodes.is_empty() {
+            let nodes = escape_control(&listed(&nodes));
+            text += &format!(" It has succeeded without {nodes}, where it had failed.");
+        }
         if !self.left_open.is_empty() {
             text += &format!(" It has still not succeeded with {}.", value_list(&self.left_open));
         }
@@ -335,6 +341,28 @@ impl<'a> NotificationFacts<'a> {
             text += " The alert about its missed runs stays open.";
         }
         text
+    }
+
+    /// The nodes whose incidents this recovery has ended, although the job has not run there.
+    fn nodes_without_success(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        let recovered = self.job.filter(|_| self.alert == NotificationKind::Recovery);
+        let (Some(job), Some(success)) = (recovered, self.execution) else { return names };
+        for incident in job.incidents().ended() {
+            if let Some(node) = incident.node
+                && let Some(end) = &incident.end
+                && matches!(end.closure, Closure::Recovered(run) if run.group == success.group)
+                && job.facts.per_node
+                && !job.executions().any(|it| {
+                    it.group == success.group && self.state.is_same_node(it.run.node, node)
+                })
+            {
+                names.extend(self.state.last_name(node));
+            }
+        }
+        names.sort_unstable();
+        names.dedup();
+        names
     }
 
     /// `on` names the node of the last missed run.

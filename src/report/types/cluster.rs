@@ -162,6 +162,10 @@ json_struct! {
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub last_seen: Option<Wall>,
+        /// In the list: how many runs and retries a drained node has yet to finish. A caller with
+        /// a scope does not get it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub remaining_runs: Option<u32>,
         /// leader, server or worker.
         pub role: Keyword<MemberRole>,
         /// The same as a word: alive, left or failed.

@@ -108,6 +108,9 @@ json_struct! {
         pub late: bool,
         /// Whether it stays late, because the job that it runs after is.
         pub late_by_parent: bool,
+        /// Whether it gives up the work of a killed run.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub killed: bool,
         /// The catch-ups that will not start, oldest first.
         pub cancelled_catchups: Vec<CancelledCatchup>,
         /// The ids of the runs that stay open.

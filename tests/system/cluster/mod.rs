@@ -7,6 +7,7 @@ mod each_node;
 mod full_nodes;
 mod returns;
 mod stops;
+mod undone;
 
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, Builder, DEADLINE, Net, Seed, make_key, pass, wait_until};

@@ -10,7 +10,7 @@ use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
 use super::{check_command, command};
-use crate::common::{Agent, DEADLINE, wait_until, write_program};
+use crate::common::{Agent, DEADLINE, program, wait_until, write_program};
 
 /// Keeps the crontab in a file. If `kill` exists, it kills its caller after it has stored one.
 const CRONTAB_PROGRAM: &str = r#"#!/bin/sh
@@ -56,6 +56,33 @@ impl Host {
 fn own_name() -> String {
     let output = Command::new("id").arg("-un").output().expect("it runs");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+#[test]
+fn the_comparison_names_the_command_that_lets_an_older_job_skip() {
+    if !has(&[Need::NoStoppedCron, Need::TimeZones]) {
+        return;
+    }
+    let host = Host::new();
+    fs::write(host.file("table"), "MAILTO=\"\"\n0 3 1 1 * [ -e '/a b' ] && backup\n")
+        .expect("room");
+    check_command(&mut host.migrate(&[]), 0, &["Moved 1 line"], &[]);
+    let keys = |job: &Value| json!([job["command"], job["skip_codes"]]);
+    let moved = host.jobs().remove(0);
+    let older = "if [ -e '/a b' ]; then backup; else [ $? = 1 ]; fi";
+    let umask = moved["command"].as_str().expect("a text").split('[').next().expect("a start");
+    let edit =
+        json!({"name": moved["name"], "command": format!("{umask}{older}"), "skip_codes": null});
+    host.agent.unix().patch("/v1/jobs", edit).expect(201);
+    let said = host.migrate(&["--check"]).output().expect("it runs");
+    let warning = String::from_utf8_lossy(&said.stderr);
+    assert!(said.status.success(), "{said:?}");
+    let (_, words) = warning.split_once("such runs: bellwether ").expect("a remedy");
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("\"$0\" {words}")]).arg(program());
+    shell.env("BELLWETHER_ADDR", host.agent.data_dir().join("api.sock"));
+    assert!(shell.output().expect("a shell").status.success(), "{words}");
+    assert_eq!(keys(&host.jobs()[0]), keys(&moved));
 }
 
 #[test]
@@ -154,10 +181,10 @@ fn a_moved_guard_fails_only_for_a_failure_and_is_still_known_by_its_line() {
     }
     let host = Host::new();
     let rows = [
-        ("false-test", "[ -x /nowhere ] && exit 3", 0),
+        ("false-test", "[ -x /nowhere ] && exit 3", 199),
         ("failed", "test -x /bin/sh && exit 1 # at night", 1),
-        ("malformed", "[ 1 -lt one ] && true", 1),
-        ("negated", "! grep -q root /etc/passwd && exit 3", 0),
+        ("malformed", "[ 1 -lt one ] && true", 2),
+        ("negated", "! grep -q root /etc/passwd && exit 3", 199),
         ("true-test", "[ -d / ] && (echo a; echo b) | grep -q b", 0),
     ];
     let mut crontab = String::new();

@@ -149,8 +149,9 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
     assert!(commands.contains(&"ack cert-renew --reason TEXT".into()), "{commands:?}");
     // The rest of the test needs that node.
     let removal = "node remove n4";
-    assert_eq!(commands[0], removal, "the first row is advised first");
-    for words in &commands[1..] {
+    assert!(commands[0].starts_with("status on n4."), "the first row is advised first");
+    assert_eq!(commands[1], removal);
+    for words in &commands[2..] {
         let (code, text) = at_terminal(&mut line(server, words), 80);
         println!("$ {words}\n{text}");
         assert_eq!(code, Some(0));

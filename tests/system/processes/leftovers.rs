@@ -142,7 +142,7 @@ fn check_resisting(agent: &mut Agent, job: &Value, pid: &Path, go: &Path) {
     agent.post("/v1/jobs", job).expect(201);
     let started = agent.post(&run, "").expect(200);
     let group = started.header("x-execution-group").expect("a group").to_owned();
-    let line = agent.wait_for_log(&format!("run={group}-"));
+    let line = agent.wait_for_log(&format!("have ended\" run={group}-"));
     assert!(line.contains("cannot end a run"), "{line}");
     assert!(line.contains("Operation not permitted"), "{line}");
     let refused = agent.post(&run, "").expect(409).json();

@@ -46,7 +46,8 @@ fn success_codes_decide_about_retries_children_notifications_and_the_exit_code_o
             ("failed", 2, 0, "failure")
         };
         assert_eq!((found, &runs[0]["exit_code"]), (wanted, &json!(code)), "{name}");
-        let line = agent.wait_for_log(&format!("job={name} run={} ", text(&runs[0], "id")));
+        let end = format!("run {}\" job={name} run={} ", wanted.0, text(&runs[0], "id"));
+        let line = agent.wait_for_log(&end);
         assert!(line.contains(&format!("result={}", wanted.0)), "{line}");
     }
 }

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::json;
 
+use crate::callbacks::receiver::{OK, Receiver};
 use crate::common::{Agent, DEADLINE, wait_until};
 
 /// Each daemon fails to start, because its data directory would be inside a regular file.
@@ -74,6 +75,30 @@ fn a_run_leaves_one_line_and_its_notification_none() {
 }
 
 #[test]
+fn only_a_command_that_has_started_logs_its_start() {
+    let mut agent = Agent::builder().flag("--node-name", "n").start();
+    let request =
+        json!({"executor": "http", "executor_config": {"url": Receiver::always(OK).url()}});
+    for (name, mut job) in [
+        ("short", json!({"command": "echo secret"})),
+        ("long", json!({"command": "sleep 1.5"})),
+        ("missing", json!({"command": "/no/such/program"})),
+        ("request", request),
+    ] {
+        job["name"] = name.into();
+        job["schedule"] = "@manually".into();
+        agent.post("/v1/jobs", job).expect(201);
+        agent.post(&format!("/v1/jobs/{name}/run?wait=20s"), "").expect(200);
+    }
+    run_lines(&mut agent);
+    let log = agent.log();
+    let starts = Vec::from_iter(log.lines().filter_map(|it| it.split_once("command started\" ")));
+    let jobs = Vec::from_iter(starts.iter().filter_map(|(_, keys)| keys.split(' ').next()));
+    assert_eq!(jobs, ["job=short", "job=long"]);
+    assert!(starts.iter().all(|(_, keys)| keys.contains(" user=") && keys.ends_with(" node=n")));
+}
+
+#[test]
 fn a_run_that_ends_while_the_agent_is_stopped_is_logged_with_its_job() {
     let mut agent = Agent::start();
     let [started, go, done] = ["started", "go", "done"].map(|name| agent.home().join(name));
@@ -112,13 +137,15 @@ fn only_a_backup_is_logged_as_restored() {
 fn the_rule_for_logcheck_hides_a_success_and_no_failure() {
     let mut agent = Agent::start();
     let mut lines = String::new();
-    for command in ["true", "false"] {
+    for (command, end) in [("true", "run succeeded"), ("false", "run failed")] {
         let job = json!({"name": command, "schedule": "@manually", "command": command});
         agent.post("/v1/jobs?runoncreate", job).expect(201);
-        let line = agent.wait_for_log(&format!("\" job={command} run="));
-        let (_time, message) = line.split_once(' ').unwrap();
-        for time in ["Jan  2 03:04:05", "2026-01-02T03:04:05.123456+00:00"] {
-            lines += &format!("{time} db1 bellwether[7]: {message}\n");
+        for event in ["command started", end] {
+            let line = agent.wait_for_log(&format!("{event}\" job={command} run="));
+            let (_time, message) = line.split_once(' ').unwrap();
+            for time in ["Jan  2 03:04:05", "2026-01-02T03:04:05.123456+00:00"] {
+                lines += &format!("{time} db1 bellwether[7]: {message}\n");
+            }
         }
     }
     agent.stop();

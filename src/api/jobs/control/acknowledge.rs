@@ -26,7 +26,8 @@ use crate::{ApiError, ApiView, Call, ErrorCode, Handled};
 /// Most items in each list of the response.
 const LISTED_MAX: usize = 100;
 
-/// Ends the open incidents of a job or of one of its nodes, and the lateness of the job.
+/// Ends the open incidents of a job or of one of its nodes, and the lateness of the job. A killed
+/// run then does not make it late either.
 pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     let view = call.view;
     let job = call.job()?;
@@ -42,8 +43,9 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     let mut open = Vec::from_iter(job.incidents().open());
     open.retain(|incident| view.state.is_acknowledged_node(only, incident.node));
     // Naming a node that has no incident must not excuse the whole job.
-    let is_late = (only.is_none() || !open.is_empty())
-        && health(view, job, &RecentRuns::of(job)).late_from.is_some();
+    let is_of_job = only.is_none() || !open.is_empty();
+    let recent = RecentRuns::of(job);
+    let is_late = is_of_job && health(view, job, &recent).late_from.is_some();
     let follows_parent = deadline_source(view.state, job).is_some();
     let mut done = Acknowledgement {
         job_name: job.name.to_string().into(),
@@ -51,6 +53,7 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
         incident_count: open.len(),
         late: is_late && !follows_parent,
         late_by_parent: is_late && follows_parent,
+        killed: is_of_job && recent.has_owed_kill(),
         cancelled_catchups: Vec::new(),
         open_runs: remaining_runs(view, job, only),
     };
@@ -68,7 +71,7 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
         Some(node) => Operation::AcknowledgeNode(id, node, seen, reason),
         None => Operation::Acknowledge(id, seen, reason),
     };
-    if open.is_empty() && !done.late {
+    if open.is_empty() && !done.late && !done.killed {
         return Ok(unchanged(call, job, operation, Response::json(200, done.to_json())));
     }
     done.cancelled_catchups = cancelled_catchups(view, job, only);
@@ -102,6 +105,8 @@ fn node_of(view: &ApiView<'_>, value: Option<Value>) -> Result<Option<NodeId>, A
 fn remaining_runs(view: &ApiView<'_>, job: &Job, only: Option<NodeId>) -> Vec<JsonStr<'static>> {
     let cancelled: BTreeSet<RunId> = job.queued_catchups().map(|run| run.id()).collect();
     let open = view.still_running(job).chain(job.open_runs());
+    let is_ending = |run: RunId| job.execution(run).is_some_and(|it| it.run.killed.ends_process());
+    let open = open.filter(|run| !is_ending(*run));
     let own = open.filter(|run| view.state.is_acknowledged_node(only, Some(run.node)));
     let remaining = own.filter(|run| !cancelled.contains(run)).take(LISTED_MAX);
     remaining.map(|run| execution_id(view.state, run).into()).collect()

@@ -165,6 +165,8 @@ impl WhyQuestion<'_> {
             due: due.at,
             ending,
             node: node_name(state, run.id()).into_owned(),
+            is_partial: parent.facts.per_node
+                && due.results().any(|(_, ending)| ending.end == FinalState::Succeeded),
         };
         let remedy = match remedies::of_due_time(self.view, parent, &due) {
             Some(NextStep::Rerun(command)) => Some(Remedy::RerunParent(command, about_node)),

@@ -72,6 +72,8 @@ pub(super) enum Circumstance {
         due: Second,
         ending: Ending,
         node: String,
+        /// Whether it has succeeded on another node.
+        is_partial: bool,
     },
     /// The parent job has not succeeded since the last run.
     UnsuccessfulParent(ParentEnd),
@@ -93,6 +95,8 @@ pub(super) enum Note {
         at: Second,
         is_manual: bool,
     },
+    /// When a job that has had nothing to do last succeeded, if it ever has.
+    LastSuccess(Option<Second>),
     /// The job has succeeded since, at `success`.
     EarlierDue {
         at: Second,

@@ -66,6 +66,8 @@ impl<'a> WhyQuestion<'a> {
             account.notes.insert(0, Note::EarlierDue { at, is_manual, success });
         } else if !matches!(account.event, Event::Ended(_)) && !due.is_open() {
             account.notes.insert(0, Note::Due { at, is_manual });
+        } else if due.worst().is_some_and(|(_, ending)| ending.is_idle()) {
+            account.notes.push(Note::LastSuccess(self.job.counts().last_success.map(Wall::second)));
         }
         account
     }

@@ -19,6 +19,9 @@ use crate::runs::activity::{Activity, OpenRun};
 use crate::types::Stage;
 use bellwether_report::reason;
 
+const PER_HOST: &str = " To let each host go on by itself, put both jobs into a job file, or both \
+                        commands into one job.";
+
 /// Writes the sentences of an explanation.
 #[derive(Clone)]
 pub(super) struct Wording {
@@ -58,10 +61,11 @@ impl Wording {
         match circumstance {
             Circumstance::Silence(silence, now) => self.silence(silence, *now),
             Circumstance::Stalled(why) => format!("At the moment, {why}."),
-            Circumstance::AwaitedParent { parent, due, ending, node } => format!(
-                "It has not run for the due time {} of {parent}, which {} on {node}.",
+            Circumstance::AwaitedParent { parent, due, ending, node, is_partial } => format!(
+                "It has not run for the due time {} of {parent}, which {} on {node}.{}",
                 self.time(*due),
-                result((*ending).into())
+                result((*ending).into()),
+                if *is_partial { PER_HOST } else { "" }
             ),
             Circumstance::UnsuccessfulParent(end) => self.parent(end),
             Circumstance::DisabledAncestor(name) => {
@@ -98,6 +102,8 @@ impl Wording {
         let was = |is_manual: bool| if is_manual { "was requested" } else { "was due" };
         match note {
             Note::Due { at, is_manual } => format!("It {} at {}.", was(*is_manual), self.time(*at)),
+            Note::LastSuccess(None) => "It has never succeeded.".into(),
+            Note::LastSuccess(Some(at)) => format!("It last succeeded at {}.", self.time(*at)),
             Note::EarlierDue { at, is_manual, success } => format!(
                 "It last succeeded at {}. Before that, it {} at {}.",
                 self.time(*success),

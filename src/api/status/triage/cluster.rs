@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::time::Wall;
 use bellwether_core::problems::title;
-use bellwether_core::run::blocked::advice_if_lost;
+use bellwether_core::run::blocked::{advice_if_cut_off, advice_if_lost};
 use bellwether_core::store::Impairment::{DiskFull, DiskLow, NoLauncher, NoResponse};
 use bellwether_core::store::{Member, MemberState, StandingProblem};
 use bellwether_job::UndeliveredNotification;
@@ -43,7 +43,8 @@ pub(super) fn impaired_nodes(view: &ApiView<'_>) -> Vec<TriageRow> {
             }
         }
         if advice.is_none() && view.can_judge_nodes() {
-            advice = Some(SEVERAL_LOST.into());
+            advice =
+                Some(advice_if_cut_off(view.state, nodes[0].id).unwrap_or(SEVERAL_LOST.into()));
         }
         rows.push(TriageRow {
             cause: text.into(),

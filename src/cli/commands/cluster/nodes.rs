@@ -4,8 +4,11 @@ use std::process::ExitCode;
 
 use serde_json::Map;
 
-use bellwether_api::types::{ConsequenceKind, Member};
+use bellwether_api::ErrorCode;
+use bellwether_api::types::{ConsequenceKind, Execution, Member};
+use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
+use bellwether_core::store::Impairment;
 use bellwether_job::Feature;
 
 use super::voters::status_of;
@@ -15,6 +18,13 @@ use crate::commands::common::changes::{Ending, change};
 use crate::commands::common::times::until;
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, each, names};
+use crate::poll;
+
+/// How many of the runs that it waits for `node drain --wait` names.
+const RUNS_NAMED_MAX: usize = 5;
+/// The errors that pass with an election.
+const WITHOUT_LEADER: [ErrorCode; 3] =
+    [ErrorCode::NoLeader, ErrorCode::Starting, ErrorCode::OutcomeUnknown];
 
 /// Shows the nodes of the cluster.
 pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -69,7 +79,60 @@ pub(crate) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         log::warn!("{warning}");
     }
     cx.report(&format!("{name} gets no new runs{until}"), &format!("drain {name}{until}"))?;
+    if cx.line.has("wait") && !cx.line.is_dry_run() {
+        wait_until_idle(cx, &node)?;
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns when the drained `node` has no run left.
+fn wait_until_idle(cx: &Context<'_>, node: &Member<'_>) -> Result<(), Failure> {
+    let name = &node.name;
+    let mut reported = None;
+    loop {
+        let members: Vec<Member<'_>> = match cx.client.get("/v1/members?cluster&consistent") {
+            Ok(members) => members,
+            Err(failure) if WITHOUT_LEADER.iter().any(|code| failure.is(*code)) => {
+                poll::pause();
+                continue;
+            }
+            Err(failure) => return Err(failure),
+        };
+        let Some(now) = members.iter().find(|it| it.id == node.id && it.drained) else {
+            return Err(Failure::refused(format!("the drain of {name} has ended first")));
+        };
+        let Some(count) = now.remaining_runs else {
+            return Err(Failure::refused(format!(
+                "{name} is drained, but the leader does not tell its runs; --wait needs 0.7.0 \
+                 there, and a role without a scope"
+            )));
+        };
+        if count == 0 {
+            return cx.report(&format!("{name} has no run left"), "");
+        }
+        // A new leader has not heard of any node yet, so only a recorded silence counts.
+        if now.condition.as_ref().is_some_and(|it| it.cause.is(Impairment::NoResponse)) {
+            let runs = counted(count, "run");
+            return Err(Failure::refused(format!("{name} does not respond, and has {runs} left")));
+        }
+        if reported != Some(count) {
+            reported = Some(count);
+            log::info!("waiting for {} on {name}{}", counted(count, "run"), run_names(cx, node));
+        }
+        poll::pause();
+    }
+}
+
+/// The first open runs of `node` after a colon; empty if they cannot be read.
+fn run_names(cx: &Context<'_>, node: &Member<'_>) -> String {
+    let target = format!(
+        "/v1/executions?node={}&state=queued,claimed,starting,running&fields=id,job_name&_end={}",
+        in_path(node.name.raw()),
+        RUNS_NAMED_MAX
+    );
+    let runs: Vec<Execution<'_>> = cx.client.get(&target).unwrap_or_default();
+    let names = Vec::from_iter(runs.iter().map(|run| format!("{} of {}", run.id, run.job_name)));
+    if names.is_empty() { String::new() } else { format!(": {}", names.join(", ")) }
 }
 
 pub(crate) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -90,7 +153,10 @@ fn change_node(
     done: &str,
     planned: &str,
 ) -> Result<ExitCode, Failure> {
-    cx.client.send(request.with_effect())?;
+    let (node, _) = change::<Member<'_>>(cx, request.with_effect())?;
+    for warning in &node.warnings {
+        log::warn!("{warning}");
+    }
     let name = escape_control(cx.line.arg(0));
     cx.report(&format!("{name} {done}"), &format!("{planned} {name}"))?;
     Ok(ExitCode::SUCCESS)

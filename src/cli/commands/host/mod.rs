@@ -3,4 +3,5 @@
 
 pub(crate) mod check_config;
 pub mod keygen;
+pub(crate) mod readers;
 pub mod reload;

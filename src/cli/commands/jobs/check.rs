@@ -17,6 +17,8 @@ use bellwether_sys::clock;
 
 use super::apply::{STDIN, read};
 use crate::command::CommandLine;
+use crate::commands::host::check_config::POLICY_FILE;
+use crate::commands::host::readers;
 use crate::crontab::host::session_remarks;
 use crate::print;
 use bellwether_agent::FileZones;
@@ -38,6 +40,7 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
         context: local_context(&zones, clock::now().wall),
         cron: &cron,
         options: LineOptions { follows_cron: load::follows_cron(world), ..LineOptions::default() },
+        directories: load::job_directories(world),
         chosen: None,
         files: 0,
         jobs: Vec::new(),
@@ -78,6 +81,8 @@ struct Checker<'a> {
     context: Context<'a>,
     cron: &'a ImportRules,
     options: LineOptions,
+    /// Where the agent of this host reads files.
+    directories: Vec<PathBuf>,
     /// What an option says about all files.
     chosen: Option<FileKind<'a>>,
     files: usize,
@@ -124,6 +129,11 @@ impl<'a> Checker<'a> {
         }
     }
 
+    fn is_read_by_agent(&self, path: &Path) -> bool {
+        let parent = std::path::absolute(path).ok().and_then(|it| it.parent()?.canonicalize().ok());
+        parent.is_some() && self.directories.iter().any(|dir| dir.canonicalize().ok() == parent)
+    }
+
     fn add_file(&mut self, path: &Path, kind: Option<FileKind<'a>>) {
         self.files += 1;
         let max_bytes = match kind {
@@ -134,6 +144,11 @@ impl<'a> Checker<'a> {
             Ok(bytes) => bytes,
             Err(error) => return self.errors.push(FileProblem::new(path, error.to_string())),
         };
+        if self.is_read_by_agent(path)
+            && let Some(why) = readers::about_agent(path, Path::new(POLICY_FILE))
+        {
+            log::warn!("{}", FileProblem::new(path, why));
+        }
         let guess = if is_crontab(&bytes) { FileKind::Cron(self.cron) } else { FileKind::Applied };
         let source = Source { node: self.node.into(), path: path.to_string_lossy().into_owned() };
         let kind = kind.unwrap_or(guess);

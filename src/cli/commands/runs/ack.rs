@@ -65,6 +65,7 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 fn report(cx: &Context<'_>, done: &Acknowledgement, on_node: &str) -> Result<(), Failure> {
     let name = &done.job_name;
     let what = match done.incident_count {
+        0 if !done.late => format!("the killed run of {name}"),
         0 => format!("that {name} is late"),
         count => format!("{} of {name}{on_node}", counted(count, "incident")),
     };

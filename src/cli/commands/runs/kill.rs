@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use bellwether_api::types::Job;
+use bellwether_cron::one_off_time;
+
 use super::leftovers;
 use super::lookup::{Execution, is_open, is_run, run_with_id};
 use crate::client::failure::Failure;
@@ -57,6 +60,9 @@ pub(crate) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let fate = if run.still_running { of_process } else { "" };
         let done = format!("{id} of {job}: {}{fate}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;
+        if action == "kill" && is_open(run) && !cx.line.is_dry_run() {
+            advise(cx, run);
+        }
     }
     let mut seen = BTreeSet::new();
     for run in left.iter().filter(|run| seen.insert(&run.id)) {
@@ -64,4 +70,27 @@ pub(crate) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     }
     // A run that has just ended by itself is no reason to let the others continue.
     if idle.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Failure::refused(idle.join("\n"))) }
+}
+
+/// Says what is left to do after the kill of `run`, if its job's schedule has wanted that run.
+fn advise(cx: &Context<'_>, run: &Execution) {
+    if !matches!(run.trigger.raw(), "schedule" | "catchup" | "parent") {
+        return;
+    }
+    // The job may be deleted.
+    let fields = "dependent_jobs,schedule";
+    let target = format!("{}?fields={fields}", job_path(run.job_name.raw()));
+    let Ok(job) = cx.client.get::<Job>(&target) else { return };
+    let Execution { id, job_name, .. } = run;
+    let children =
+        if job.totals.dependent_jobs.is_empty() { "" } else { ", and no child job starts" };
+    log::info!("the work of {id} is undone{children}");
+    log::info!("to repeat it: bellwether rerun {id}");
+    let incidents = format!("/v1/incidents?job={}&state=open&_end=1", in_path(job_name.raw()));
+    // An acknowledgement would end these too.
+    let has_incident = cx.client.open(&incidents).is_ok_and(|list| list.total > Some(0));
+    if run.trigger != "parent" && one_off_time(job.schedule.raw()).is_none() && !has_incident {
+        log::info!("otherwise {job_name} becomes late");
+        log::info!("to give the work up: bellwether ack {job_name} --reason TEXT");
+    }
 }

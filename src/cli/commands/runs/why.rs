@@ -28,6 +28,8 @@ use crate::context::Context;
 use crate::format::report::difference;
 use crate::format::table::{Format, copy, is_unstarted};
 use bellwether_agent::FileZones;
+use bellwether_job::shell_words::command_words;
+use serde_json::Value;
 
 /// Most explanations that are shown for one group.
 const SHOWN_MAX: usize = 10;
@@ -175,7 +177,23 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     for run in started(cx, why) {
         lines += &format!("  Output: bellwether output {run}\n");
     }
+    if let Some(redirections) = redirections_of_failed(cx, why) {
+        lines += &cx.wrap(format!("  The command redirects its output: {redirections}"));
+    }
     lines + &incident_lines(cx, why)
+}
+
+/// Where the output has gone, if the run has failed without any.
+fn redirections_of_failed(cx: &Context<'_>, why: &Explanation<'_>) -> Option<String> {
+    if why.outcome.as_ref()?.outcome != "failed" || !why.last_line.is_empty() {
+        return None;
+    }
+    let path = format!("{}?fields=command,shell", job_path(why.job_name.raw()));
+    let job: Value = cx.client.get(&path).ok()?;
+    let words = command_words(job["command"].as_str()?).ok()?;
+    let redirections = words.redirections().join(" ");
+    let has_effect = job["shell"] != false && redirections.contains('>');
+    if has_effect { Some(escape_control(&redirections)) } else { None }
 }
 
 /// What to know about the definition of the job.

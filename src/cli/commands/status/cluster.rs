@@ -75,7 +75,13 @@ pub(super) fn cluster(
         let command = command.map_or(String::new(), |command| format!("; to add more: {command}"));
         notes.push(format!("{} of {servers} servers {verb}{command}", quorum.voters));
     }
-    let notes: String = notes.iter().map(|note| cx.wrap(format!("  {note}"))).collect();
+    let mut notes: String = notes.iter().map(|note| cx.wrap(format!("  {note}"))).collect();
+    if members.iter().any(|node| node.drained) {
+        let own = cx.client.get::<NodeStatus<'_>>("/v1")?.agent;
+        if own.drained == "true" {
+            notes += &drain_line(&own.name.to_string(), own.remaining_runs.raw().parse().ok());
+        }
+    }
     Ok(cx.cut(format!("Cluster: {server_text}, {leader}{workers}")) + "\n" + &notes)
 }
 
@@ -188,6 +194,15 @@ fn out_of_service(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     notes
 }
 
+/// Whether the drained node `who` can be stopped.
+fn drain_line(who: &str, remaining_runs: Option<u32>) -> String {
+    match remaining_runs {
+        None => format!("Drained: {who} gets no new runs\n"),
+        Some(0) => format!("Drained: {who} gets no new runs, and has none left\n"),
+        Some(count) => format!("Drained: {who} gets no new runs, but has {count} left to finish\n"),
+    }
+}
+
 /// The state of a worker, which knows neither the jobs nor the other workers.
 pub(super) fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
     let AgentStatus { name, drained, leader, processes, remaining_runs, servers, .. } =
@@ -204,11 +219,7 @@ pub(super) fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, 
         _ => format!("Running: {processes} runs on this node\n"),
     };
     if drained == "true" {
-        text += &match remaining_runs.raw() {
-            "" => "Drained: it gets no new runs\n".to_owned(),
-            "0" => "Drained: it gets no new runs, and has none left\n".to_owned(),
-            _ => format!("Drained: it gets no new runs, but has {remaining_runs} left to finish\n"),
-        };
+        text += &drain_line("it", remaining_runs.raw().parse().ok());
     }
     let servers = if servers.is_empty() {
         "none responds".into()

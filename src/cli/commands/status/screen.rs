@@ -144,12 +144,14 @@ fn hints(cx: &Context<'_>, triage: &Triage) -> String {
         row.kind.is(RowKind::Job) || row.kind.is(RowKind::Group) || row.callbacks.is_some()
     };
     let causes = || triage.open.iter().filter(has_jobs).filter(|row| row.depth == 0);
-    if let Some(row) = causes().find(|row| row.can_rerun) {
+    // Both are about the same row: whoever reads them takes them for alternatives.
+    let undone = causes().find(|row| row.can_rerun || row.can_acknowledge);
+    if let Some(row) = undone.filter(|row| row.can_rerun) {
         let (jobs, part) = arguments(cx, triage, row);
         lines += &hint(cx, &format!("To repeat the work{part}"), &format!("rerun {jobs}"));
     }
     lines += &first_remedy_line(triage, RemedyKind::Run);
-    if let Some(row) = causes().find(|row| row.can_acknowledge) {
+    if let Some(row) = undone.filter(|row| row.can_acknowledge) {
         let (jobs, part) = arguments(cx, triage, row);
         let purpose = format!("If nothing is left to do{part}");
         lines += &hint(cx, &purpose, &format!("ack {jobs} --reason TEXT"));
@@ -167,6 +169,8 @@ fn details(cx: &Context<'_>, row: &TriageRow) -> String {
         (Some(RowKind::Job | RowKind::Group), _) => {
             format!("  Details: bellwether why {}; {all}\n", row.name)
         }
+        // Its advice names the next step.
+        (Some(RowKind::Node), _) if !row.advice.is_empty() => String::new(),
         (Some(RowKind::Node), _) => format!("  Details: bellwether nodes; {all}\n"),
         _ => format!("  Details: {all}\n"),
     }

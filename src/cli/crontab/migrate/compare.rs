@@ -6,6 +6,7 @@ use bellwether_base::exec::crontab::{fingerprint, outdated_checksums};
 use bellwether_base::sort::StableSort;
 use bellwether_core::problems::original_command;
 use bellwether_job::fields::value::MASK;
+use bellwether_job::guard;
 
 use super::marker;
 use super::plan::{JobState, MovedJob, RENAMED};
@@ -42,6 +43,14 @@ impl HostJob {
             keys.push("timezone".into());
         }
         keys
+    }
+
+    /// The command that lets a false test skip the run, if the job has the `if` with which version
+    /// 0.6.0 has moved its `line`.
+    pub(super) fn command_with_skip(&self, line: &ImportedJob) -> Option<String> {
+        let original = line.get("command")?;
+        let umask = self.command.strip_suffix(&guard::wrapped(original)?)?;
+        Some(format!("{umask}{}", guard::with_skip(original)?))
     }
 }
 

@@ -24,6 +24,7 @@ use crate::client::failure::Failure;
 use crate::client::{Request, job_path};
 use crate::context::{Context, confirm, named_jobs};
 use crate::datadir::shown;
+use crate::format::shell::shell_word;
 use crate::format::table::each;
 use bellwether_agent::FileZones;
 use bellwether_api::ErrorCode;
@@ -37,6 +38,7 @@ use bellwether_crontab::files::installed_dialect;
 use bellwether_crontab::read::read_lines;
 use bellwether_crontab::session::session_env;
 use bellwether_crontab::{Crontab, Dialect, ImportRules, ImportedJob, read_crontab};
+use bellwether_job::guard::SKIP_CODE;
 use bellwether_sys::user::{self, User};
 use compare::{HostJob, Mismatch, MismatchKind, compare, without_cron};
 use handover::Site;
@@ -304,8 +306,8 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     /// Warns of each of the `moved` jobs to which cron would now give other variables or another
-    /// time zone. That is no mismatch, because somebody may have edited the job on purpose.
-    /// Returns whether there is such a job.
+    /// time zone, or whose false test is a success. That is no mismatch, because somebody may have
+    /// edited the job on purpose. Returns whether there is such a job.
     fn warn_of_copies(&self, site: &RealSite<'_, '_>, crontab: &[u8], moved: &[MovedJob]) -> bool {
         let mut has_warned = false;
         let own = BTreeSet::from_iter(moved.iter().map(|job| &*job.name));
@@ -325,6 +327,20 @@ impl<'a, 'b> Planner<'a, 'b> {
                     line.line,
                     job.name,
                     escape_control(&keys.join(", "))
+                );
+                has_warned = true;
+            }
+            if own.contains(marker.job)
+                && let Some(command) = job.command_with_skip(&line)
+            {
+                let name = &job.name;
+                let keys = serde_json::json!({"command": command, "skip_codes": SKIP_CODE});
+                let keys = escape_control(&shell_word(&keys.to_string()));
+                log::warn!(
+                    "{}, line {}: a false test counts as a success of {name}; to skip such runs: \
+                     bellwether api PATCH /v1/jobs/{name} -d {keys}",
+                    site.source.label(),
+                    line.line,
                 );
                 has_warned = true;
             }

@@ -13,6 +13,7 @@ use bellwether_api::types::{Member, RestoredJob};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Feature;
+use bellwether_job::Gate;
 use bellwether_job::fields::recipient::{BESIDE_CRON, CRONTAB_KEY, LIKE_CRON, LINE_KEY};
 use bellwether_job::node_files::{NODE_TAG, SourceKeys};
 use bellwether_job::spec::split_tag;
@@ -156,10 +157,15 @@ impl<'a, 'b> RealSite<'a, 'b> {
     }
 
     fn creation(&self, jobs: &BTreeMap<String, NewJob>) -> Result<Request, Failure> {
+        let can_skip = self.cx.client.has_feature(Gate::LINE_SKIPS)?;
         let mut file = String::new();
         for (name, NewJob { definition, fingerprint }) in jobs {
             let mut job = definition.clone();
-            job.follow_cron();
+            if can_skip {
+                job.follow_cron();
+            } else {
+                job.follow_cron_without_skip();
+            }
             if job.get("timezone").is_none() {
                 job.keys.push(("timezone".into(), self.host.zone.clone()));
             }

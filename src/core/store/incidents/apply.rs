@@ -289,15 +289,32 @@ impl State {
         cancelled.retain(|run| self.is_acknowledged_node(only, Some(run.node)));
         let mut nodes = BTreeSet::from_iter(job.incidents().open().iter().map(|it| it.node));
         nodes.retain(|node| self.is_acknowledged_node(only, *node));
+        let mut named = Vec::new();
+        if only.is_some() && self.supports(Gate::UNDONE_WORK) {
+            named.extend(nodes.iter().flatten());
+        }
         let closure = Closure::Acknowledged { author: self.events.actor(), reason: reason.into() };
         self.change_incidents(id, wall, |list, cx| {
             let keeps_gaps = cx.has_node_rules && rules::acknowledged_ranges_are_apart();
             let is_meant = |it: &Incident| it.opened <= seen && nodes.contains(&it.node);
-            list.acknowledge(&cx.end(closure), keeps_gaps, is_meant);
+            list.acknowledge(&cx.end(closure), keeps_gaps, named, is_meant);
         });
         let skipped = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
         self.end_queued(cancelled, skipped, self.applying(), wall);
         StateChange::Silenced(id)
+    }
+
+    /// Notes that somebody kills a run of the job. The stage of a one-off job shows that anyway.
+    pub(in crate::store) fn note_kill(&mut self, id: JobId, wall: Wall) {
+        let is_recurring = |job: &Job| one_off_time(&job.timing.schedule).is_none();
+        if self.stores_incidents
+            && self.supports(Gate::UNDONE_WORK)
+            && self.job(id).is_some_and(is_recurring)
+        {
+            self.change_incidents(id, wall, |list, cx| {
+                list.added.first_kill.get_or_insert(cx.record);
+            });
+        }
     }
 
     /// The last step of each record.

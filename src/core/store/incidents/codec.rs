@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 
-use super::list::{Incidents, RANGES_MAX, STREAKS_MAX};
+use super::list::{AddedFacts, Incidents, RANGES_MAX, STREAKS_MAX};
 use super::{
     Cause, Closure, FailureStreak, Incident, IncidentEnd, IncidentKind, JOB_ENDED_INCIDENTS_MAX,
     JOB_OPEN_INCIDENTS_MAX, Occurrence, Removed, WorkValues,
@@ -16,6 +16,7 @@ const FOLDED_MAX: usize = 2 * IncidentKind::ALL.len();
 
 // Each incident has an entry of its own, so that no entry is large.
 fields!(Incidents { streaks, acknowledged, acknowledged_at, ..Self::default() });
+fields!(AddedFacts { first_kill, acknowledged_nodes });
 fields!(Incident {
     kind,
     values,
@@ -98,6 +99,7 @@ impl Incidents {
             && self.ended.len() <= JOB_ENDED_INCIDENTS_MAX
             && self.streaks.len() <= STREAKS_MAX
             && self.acknowledged.len() <= RANGES_MAX
+            && self.added.acknowledged_nodes.len() <= self.acknowledged.len()
             && self.open.is_sorted_by(|one, next| one.key() < next.key())
             && self.all().all(|incident| incident.lacking.len() <= RANGES_MAX)
             && self.streak().is_some() == self.last_failure().is_some()

@@ -32,6 +32,17 @@ pub struct Incidents {
     /// The record of each acknowledgement, and the due times that it covers; oldest first.
     pub(super) acknowledged: Vec<(Index, DueRange)>,
     pub(super) acknowledged_at: Option<Wall>,
+    pub(in crate::store) added: AddedFacts,
+}
+
+/// What is only known with [`Gate::UNDONE_WORK`](bellwether_job::Gate::UNDONE_WORK).
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct AddedFacts {
+    /// The record of the first kill that does not excuse its due time. Older versions have excused
+    /// each one, and their kills must not make a job late at the upgrade.
+    pub(super) first_kill: Option<Index>,
+    /// The records of the acknowledgements that were for one host, with the IDs of that host.
+    pub(super) acknowledged_nodes: Vec<(Index, Vec<NodeId>)>,
 }
 
 /// The incidents of a job that has had any.
@@ -100,6 +111,7 @@ impl Incidents {
         streaks: Vec::new(),
         acknowledged: Vec::new(),
         acknowledged_at: None,
+        added: AddedFacts { first_kill: None, acknowledged_nodes: Vec::new() },
     };
 
     /// The open ones, in order of kind, values and node.
@@ -172,15 +184,25 @@ impl Incidents {
         self.acknowledged.iter().any(|(at, range)| record <= *at && range.contains(due))
     }
 
-    /// Whether that acknowledgement was for the work of `node`. The incidents of that work say so,
-    /// until they are forgotten.
+    /// Whether the kill of a run that has ended with `record` has left its work undone.
+    pub(crate) fn is_kill_owed(&self, record: Index) -> bool {
+        self.added.first_kill.is_some_and(|first| first <= record)
+    }
+
+    /// Whether that acknowledgement was for the work of `node`. Unless it has named a node, the
+    /// incidents of that work say so, until they are forgotten.
     pub(crate) fn is_acknowledged_on(
         &self,
         node: Option<NodeId>,
         due: Second,
         record: Index,
     ) -> bool {
-        if !self.is_acknowledged(due, record) {
+        let is_for_other = |at: Index| {
+            let mut named = self.added.acknowledged_nodes.iter();
+            named.any(|(own, nodes)| *own == at && node.is_none_or(|it| !nodes.contains(&it)))
+        };
+        let mut covering = self.acknowledged.iter().filter(|(_, range)| range.contains(due));
+        if !covering.any(|(at, _)| record <= *at && !is_for_other(*at)) {
             return false;
         }
         let mut has_incident = false;
@@ -279,11 +301,13 @@ impl Incidents {
     }
 
     /// Ends the incidents for which `is_meant` is true, and remembers their due times. Unless
-    /// `keeps_gaps`, the times between them count as acknowledged too.
+    /// `keeps_gaps`, the times between them count as acknowledged too. They do so only for the
+    /// `named` nodes, if there are any.
     pub(super) fn acknowledge(
         &mut self,
         end: &IncidentEnd,
         keeps_gaps: bool,
+        named: Vec<NodeId>,
         is_meant: impl Fn(&Incident) -> bool,
     ) {
         let meant = self.open.iter().filter(|it| is_meant(it) && it.values == WorkValues::Defaults);
@@ -299,10 +323,17 @@ impl Incidents {
                 Some(_) | None => self.acknowledged.push((end.record, range)),
             }
         }
+        if !named.is_empty() && self.acknowledged.last().is_some_and(|(at, _)| *at == end.record) {
+            self.added.acknowledged_nodes.push((end.record, named));
+        }
         while self.acknowledged.len() > RANGES_MAX {
-            let (_, oldest) = self.acknowledged.remove(0);
-            let (_, next) = &mut self.acknowledged[0];
+            let (oldest_at, oldest) = self.acknowledged.remove(0);
+            let (at, next) = &mut self.acknowledged[0];
             *next = next.joined(oldest);
+            if oldest_at != *at {
+                // The joined range may be that of several nodes.
+                self.added.acknowledged_nodes.retain(|(own, _)| own > at);
+            }
         }
         self.acknowledged_at = Some(end.at);
         // Forget the ended streaks, so that the job does not count as unstable at its next failure.

@@ -107,7 +107,9 @@ fn compared_part(mut command: &str, state: &State) -> String {
     if state.supports(Feature::LineUmasks) {
         command = after_umask(command).unwrap_or(command);
     }
-    if state.supports(Gate::LINE_GUARDS) {
+    if state.supports(Gate::LINE_SKIPS) {
+        guard::unwrapped(&guard::without_skip(command)).into()
+    } else if state.supports(Gate::LINE_GUARDS) {
         guard::unwrapped(command).into()
     } else {
         command.into()

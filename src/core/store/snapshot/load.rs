@@ -11,15 +11,15 @@ use bellwether_base::time::Second;
 
 use super::{
     ABSENCES, AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INCIDENT,
-    INCIDENTS, INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, ONE_OFF_RESULT, OPEN_FIRE,
-    ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS, SKIPS,
-    STAGED, STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
+    INCIDENT_FACTS, INCIDENTS, INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, ONE_OFF_RESULT,
+    OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS,
+    SKIPS, STAGED, STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
 };
 use crate::store::absences::Absences;
 use crate::store::audit::AuditCounts;
 use crate::store::audit::entry::AuditEntry;
 use crate::store::idempotency::{RESPONSES_MAX, StoredResponse};
-use crate::store::incidents::list::JobIncidents;
+use crate::store::incidents::list::{AddedFacts, JobIncidents};
 use crate::store::interruptions::{INTERRUPTIONS_MAX, Interruption};
 use crate::store::jobs::controls::Controls;
 use crate::store::jobs::silences::Silence;
@@ -148,6 +148,7 @@ impl SnapshotLoader {
                 RESULTS => self.add_results(input.get()?, input.get()?)?,
                 INPUTS => self.add_inputs(input.get()?, input.get()?)?,
                 INCIDENTS => self.begin_incidents(input.get()?)?,
+                INCIDENT_FACTS => self.add_incident_facts(input.get()?)?,
                 INCIDENT => self.add_incident(input.get()?)?,
                 RESPONSE => {
                     self.begin_last(LoadPosition::StoredResponses)?;
@@ -436,6 +437,16 @@ impl SnapshotLoader {
             return Err(BAD_INCIDENTS);
         }
         self.incidents = Some(incidents);
+        Ok(())
+    }
+
+    fn add_incident_facts(&mut self, added: AddedFacts) -> Result<(), SnapshotError> {
+        let incidents = self.incidents.as_mut().ok_or(BAD_INCIDENTS)?;
+        let is_first = incidents.added == AddedFacts::default() && incidents.all().next().is_none();
+        if !is_first || added == AddedFacts::default() {
+            return Err(BAD_INCIDENTS);
+        }
+        incidents.added = added;
         Ok(())
     }
 

@@ -22,6 +22,7 @@ use std::rc::Rc;
 use super::audit::entry::AuditEntry;
 use super::audit::{AuditCounts, AuditTrail};
 use super::idempotency::StoredResponse;
+use super::incidents::list::AddedFacts;
 use super::jobs::Job;
 use super::jobs::one_offs::ClaimedOneOffs;
 use super::jobs::origins::Origin;
@@ -71,6 +72,7 @@ pub(super) const INCIDENTS: u8 = 28;
 pub(super) const INCIDENT: u8 = 29;
 pub(super) const ABSENCES: u8 = 30;
 pub(super) const ONE_OFF_RESULT: u8 = 31;
+pub(super) const INCIDENT_FACTS: u8 = 32;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -435,6 +437,9 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
     if let Some(incidents) = past.incidents.stored() {
         emit(out.u8(INCIDENTS).put(incidents).take());
+        if incidents.added != AddedFacts::default() {
+            emit(out.u8(INCIDENT_FACTS).put(&incidents.added).take());
+        }
         for incident in incidents.all() {
             emit(out.u8(INCIDENT).put(incident).take());
         }

@@ -288,6 +288,11 @@ fn a_due_time_stays_acknowledged_after_its_incident_is_forgotten() {
 }
 
 #[test]
+fn an_acknowledgement_for_one_node_never_covers_another() {
+    assert_eq!(acknowledged_after("each", "1:FF, 2:-S, ack 1"), [[0; 0]; 2]);
+}
+
+#[test]
 fn the_acknowledged_ranges_are_limited_and_lose_no_due_time() {
     let mut world = after(SCHEMA, "each keep=1000", "1:S");
     let count = 2 * JOB_ENDED_INCIDENTS_MAX;

@@ -32,6 +32,7 @@ use crate::fields::request::check_secrets;
 use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
 use crate::mask::unmask_password;
+use crate::script::about_script;
 use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::valid::ValidJob;
 use crate::warnings::limited;
@@ -244,6 +245,10 @@ impl Draft {
         check_command(&spec, &object)?;
         if spec.executor == Executor::Shell {
             warnings.extend(warnings::about_command(&spec.command, &spec.shell));
+            if let Some(shell) = spec.shell.path() {
+                let found = about_script(&spec.command, shell, "shell = /bin/bash");
+                warnings.extend(found.iter().map(|warning| format!("command: {warning}")));
+            }
         }
         warnings.extend(warnings::about_request(&spec, &object));
         warnings.extend(warnings::about_values(&spec, context.nodes));
@@ -536,8 +541,18 @@ fn about_due_times(
         expression.warnings.iter().map(|warning| format!("schedule: {warning}")).collect();
     warnings.extend(warnings::about_schedule(&spec.schedule));
     warnings.extend(cron::explain::about_seconds(expression).map(|it| format!("schedule: {it}")));
+    if let Some(warning) = cron::explain::about_days(expression) {
+        warnings.push(format!("schedule: {warning}; the first Tuesday of a month is TUE#1"));
+    }
     let traits = JobTraits { zone, name: &spec.name, anchor: context.now };
     let schedule = &expression.schedule;
+    // With a short interval, nobody cares at which minute the runs come.
+    let first = schedule.next_after(context.now, &traits).filter(|_| schedule.is_every());
+    if spec.starts_at.is_some() && first.is_some_and(|first| first - context.now >= 3_600) {
+        let why = "@every counts from the time at which its schedule is stored, not from this one; \
+                   for a certain day or hour, use a schedule with fields";
+        warnings.push(format!("starts_at: {why}"));
+    }
     let after = spec.starts_at.map_or(context.now, |at| context.now.max(at.second().plus(-1)));
     let is_in_time = |due: &Second| spec.expires_at.is_none_or(|expires| *due <= expires.second());
     if !schedule.is_manual() && schedule.next_after(after, &traits).filter(is_in_time).is_none() {

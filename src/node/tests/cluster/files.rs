@@ -236,6 +236,7 @@ fn a_line_that_is_edited_or_moved_stays_suspended_and_another_one_does_not_becom
         ("cd /x && dump -q >/dev/null || true", "cd /x && purge -q >/dev/null || true", false),
         ("if [ -d /x ]; then dump; fi", "if [ -d /x ]; then purge; fi", false),
         ("[ -d /x ] && dump", "@if [ -d /x ]; then dump; else [ $? = 1 ]; fi", true),
+        ("[ -d /x ] && dump", "@[ -d /x ] || { [ $? = 1 ] && exit 199; exit 2; } && dump", true),
         ("umask 077; dump", "umask 077; purge", false),
         ("umask 077; dump", "umask 077; dump -v", true),
         ("dump 2>&1 | logger", "purge 2>&1 | logger", false),

@@ -31,7 +31,12 @@ pub(super) struct Message {
 impl Fleet {
     /// A cluster whose nodes are about to start.
     pub(super) fn new(voters: usize, workers: usize, seed: u64) -> Self {
-        let crew = Crew { voters, spares: 0, workers };
+        Self::with_spares(voters, 0, workers, seed)
+    }
+
+    /// The same with servers that do not vote.
+    pub(super) fn with_spares(voters: usize, spares: usize, workers: usize, seed: u64) -> Self {
+        let crew = Crew { voters, spares, workers };
         let plan = Plan { steps: true, ..Plan::calm(0) };
         let mut world = World::of(crew, plan, Rng::new(seed)).without_clients();
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };

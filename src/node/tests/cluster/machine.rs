@@ -74,6 +74,8 @@ pub(super) struct Machine {
     /// Whether it stores the journal, and whether it runs jobs.
     pub(super) server: bool,
     pub(super) work: bool,
+    /// The value of its tag `role`.
+    pub(super) role: &'static str,
     /// The files that define jobs, and what the node has last said about them.
     pub(super) files: Option<Box<NodeFiles>>,
     /// What the agent finds on the host when it starts.
@@ -143,6 +145,7 @@ impl Machine {
             file_progress: None,
             server: true,
             work: true,
+            role: if number == 4 { "db" } else { "web" },
             disk: Disk::new(id, StoreId(u64::from(number) + 100), first),
             audit: AuditLog::on(SimStorage::new()),
             launcher: Launcher::new(),

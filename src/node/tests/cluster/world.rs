@@ -485,7 +485,7 @@ impl World {
             },
             name: machine.name.clone(),
             user: "agent".into(),
-            tags: vec![("role".into(), if at == 3 { "db" } else { "web" }.into())],
+            tags: vec![("role".into(), machine.role.into())],
             address: machine.address.clone(),
             api_address: None,
             server: machine.server,

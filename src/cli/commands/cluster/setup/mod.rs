@@ -79,7 +79,8 @@ pub(crate) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         node.check_may_join(&servers)?;
     }
     let is_member = node.as_ref().is_some_and(|node| node.members.len() > 1);
-    let key = installation.key_to_store(cx, !is_member)?;
+    let has_joined = node.is_some_and(|node| is_member || node.is_worker && progress::is_ready(cx));
+    let key = installation.key_to_store(cx, !has_joined)?;
     if key.is_none() && !installation.has_key() {
         let why =
             "the key of the cluster is missing; give --key-file FILE, or - for standard input";
@@ -100,7 +101,6 @@ pub(crate) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if resets {
         installation.reset(cx)?;
     }
-    let has_joined = node.is_some_and(|node| is_member || node.is_worker && progress::is_ready(cx));
     installation.apply(cx, key, !has_joined)?;
     log::info!(
         "in a cluster, even this host's own jobs run only while it reaches most of the voters"

@@ -159,7 +159,8 @@ fn wait<T>(step: &mut dyn FnMut() -> Result<Step<T>, Failure>) -> Result<T, Fail
             return Err(Failure::refused(
                 "no leader has accepted this node; the agent keeps trying\ncheck that the key is \
                  that of the cluster, that the port is open for UDP and TCP in both directions, \
-                 and that the cluster has a leader\nsee: journalctl -u bellwether -n 20",
+                 and that the cluster has a leader\nif this node was in another cluster, add \
+                 --reset\nsee: journalctl -u bellwether -n 20",
             ));
         }
         if now.since(since) > STATE_TIMEOUT || now.since(began) > 3 * STATE_TIMEOUT {

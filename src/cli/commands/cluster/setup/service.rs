@@ -85,7 +85,8 @@ impl Installation {
             Some(own) if own.split_whitespace().eq(key.split_whitespace()) => Ok(None),
             _ if may_change => Ok(Some(key)),
             _ => Err(Failure::refused(format!(
-                "{name}: is not the key with which this node is in its cluster"
+                "{name}: is not the key with which this node is in its cluster; to join another \
+                 one, add --reset"
             ))),
         }
     }

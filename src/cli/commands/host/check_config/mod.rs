@@ -19,6 +19,7 @@ use bellwether_launcher::{POLICY_KEYS, PolicyFile, parse_policy};
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 
+use super::readers;
 use crate::datadir::shown;
 use crate::{UsageError, print};
 use bellwether_agent::secrets::{self, Reader};
@@ -76,6 +77,7 @@ pub(crate) fn run_for_agent(
     match load::load_with_path(given, world) {
         Ok((settings, path)) => {
             let name = if path.exists() { shown(&path) } else { "the settings".into() };
+            warn_of_mail_ca(&settings, &path);
             let mut errors = check_settings(&settings, &name, Reader::Myself, world);
             errors.extend(check::host(&settings));
             report.add(&name, errors, "agent");
@@ -161,7 +163,10 @@ impl Report {
     fn configuration(&mut self, path: &Path, unchecked: Unchecked, world: &World) {
         let name = shown(path);
         let errors = match load::load_file(path, world) {
-            Ok(settings) => check_settings(&settings, &name, reader_of(path), world),
+            Ok(settings) => {
+                warn_of_mail_ca(&settings, path);
+                check_settings(&settings, &name, reader_of(path), world)
+            }
             Err(errors) => errors,
         };
         let left_out = "the user, sandbox, options, directories and addresses of the service";
@@ -324,6 +329,16 @@ fn check_settings(
     }
     errors.extend(check::files(settings, reader));
     errors
+}
+
+/// The agent does not read that file itself. The policy is beside the `configuration`.
+fn warn_of_mail_ca(settings: &AgentSettings, configuration: &Path) {
+    let server = settings.notifications.mail_server.as_ref();
+    let Some(file) = server.and_then(|it| it.ca_file.as_deref()).map(Path::new) else { return };
+    if let Some(why) = readers::about_job_user(file, &configuration.with_file_name("launcher.conf"))
+    {
+        warn!("mail-ca-file: no mail can be sent, because {why}");
+    }
 }
 
 /// An error if the service of the agent does not run as the `agent-user` of the policy at `path`.

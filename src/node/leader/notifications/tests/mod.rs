@@ -762,7 +762,8 @@ fn a_job_on_all_nodes_that_misses_a_dead_one_is_told_once_with_its_blocked_child
     }
     office.wait(100);
     let [text] = &office.texts()[..] else { panic!("one message is wanted") };
-    let end = "w0 does not respond, which blocks the child jobs of a. If w0 will not return: \
-               bellwether node remove w0.";
+    // No worker of an office sends heartbeats.
+    let end = "w0 does not respond, which blocks the child jobs of a. No worker responds; check \
+               their connection to the leader.";
     assert!(text.ends_with(end), "{text}");
 }

@@ -269,8 +269,9 @@ impl History {
                 assert_eq!(job, "other");
                 Vec::new()
             }
-            // It only reads.
-            ["nodes"] => Vec::new(),
+            // They only read.
+            ["nodes"] | ["status", "on", _] => Vec::new(),
+            ["voters", "transfer"] => vec![post("/v1/voters/transfer".to_owned())],
             // It only asks a recipient that has failed, and may fail again.
             ["job", "notify-test", job] if JOBS.contains(&job) => Vec::new(),
             ["job", "edit", job] => {

@@ -21,10 +21,10 @@ use crate::tests::witness::{EDITION, ENDS, FAILS_PERCENT, IDLE_CODE, LASTS_MAX_M
 
 const FOR_GOOD: u64 = 100_000;
 /// A schedule that is due at the second 60, and not again.
-const DAILY: &str = "0 1 0 * * *";
+pub(super) const DAILY: &str = "0 1 0 * * *";
 
 /// A server and two workers with the job `a`, which has these `keys`.
-fn with_job(keys: Value) -> Fleet {
+pub(super) fn with_job(keys: Value) -> Fleet {
     let mut fleet = Fleet::new(1, 2, 1);
     if keys["note"] == "transient" {
         // That oracle does not know which runs the state waives.
@@ -36,7 +36,7 @@ fn with_job(keys: Value) -> Fleet {
     fleet
 }
 
-fn add(fleet: &mut Fleet, name: &str, keys: Value) {
+pub(super) fn add(fleet: &mut Fleet, name: &str, keys: Value) {
     let mut job = json!({
         "name": name, "command": "work", "schedule": "@manually", "run_on": "all",
         "skip_codes": [IDLE_CODE], "env": env("SSS", 100),
@@ -55,7 +55,7 @@ fn edit(fleet: &mut Fleet, keys: &Value) {
 }
 
 /// Carries out steps such as `SF` (run `a`, which fails on n2), `drain 2` and `wait 60`.
-fn act(fleet: &mut Fleet, steps: &str) {
+pub(super) fn act(fleet: &mut Fleet, steps: &str) {
     for step in steps.split(", ") {
         let words = Vec::from_iter(step.split(' '));
         let number = |at: usize| words.get(at).map_or(FOR_GOOD, |it| it.parse().expect(step));
@@ -77,6 +77,24 @@ fn act(fleet: &mut Fleet, steps: &str) {
             ["cut", ..] => fleet.world.fault(Fault::Machine(node(), number(2) * SECOND)),
             ["part", ..] => fleet.world.fault(Fault::Part([node()].into(), number(2) * SECOND)),
             ["reinstall", _] => fleet.world.fault(Fault::Replace(node())),
+            ["reinstall", _, role] => {
+                fleet.world.fault(Fault::Replace(node()));
+                let new = fleet.world.machines.last_mut().expect("it was added");
+                new.role = if role == "web" { "web" } else { "other" };
+                new.files = Some(Box::default());
+            }
+            ["role", _, role] => {
+                fleet.world.machines[node()].role = if role == "web" { "web" } else { "other" };
+                fleet.world.fault(Fault::Stop(node(), SECOND));
+            }
+            ["file", _] => reload(&mut fleet.world, node(), &[("f.conf", "[f]|schedule = @daily")]),
+            ["unfile", _] => reload(&mut fleet.world, node(), &[]),
+            [verb @ ("kill" | "rerun"), node] => {
+                let runs = fleet.get(&format!("/v1/executions?job=a&node=n{node}"));
+                let id = text(&runs[0]["id"]);
+                fleet.post(&format!("/v1/jobs/a/executions/{id}/{verb}"), &Value::Null);
+            }
+            ["ack"] => drop(fleet.post("/v1/jobs/a/ack", &json!({ "reason": "done" }))),
             ["remove", _] => {
                 assert_eq!(fleet.request(Method::Delete, &member(), &Value::Null).0, 200);
             }
@@ -94,7 +112,7 @@ fn act(fleet: &mut Fleet, steps: &str) {
     }
 }
 
-fn about_job(fleet: &mut Fleet) -> Vec<Message> {
+pub(super) fn about_job(fleet: &mut Fleet) -> Vec<Message> {
     fleet.deliver_all();
     let mut messages = fleet.messages();
     messages.retain(|message| message.json["job_name"] == "a");
@@ -102,7 +120,7 @@ fn about_job(fleet: &mut Fleet) -> Vec<Message> {
 }
 
 /// The events that have arrived about `a`, and its open incidents.
-fn outcome(fleet: &mut Fleet) -> String {
+pub(super) fn outcome(fleet: &mut Fleet) -> String {
     let messages = about_job(fleet);
     let mut parts = vec![Vec::from_iter(messages.iter().map(Message::event)).join(" ")];
     for incident in fleet.open_incidents().iter().filter(|it| it["job_name"] == "a") {
@@ -112,7 +130,7 @@ fn outcome(fleet: &mut Fleet) -> String {
 }
 
 /// Checks each row, and that `fault` changes the outcome of the first.
-fn check(keys: &Value, fault: Option<InjectedFault>, rows: &[(&str, &str)]) {
+pub(super) fn check(keys: &Value, fault: Option<InjectedFault>, rows: &[(&str, &str)]) {
     let outcome_of = |steps: &str| {
         let mut fleet = with_job(keys.clone());
         act(&mut fleet, steps);

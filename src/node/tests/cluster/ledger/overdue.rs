@@ -26,12 +26,7 @@ pub(super) fn may_be_late(story: &Story, job: usize, works: &[Work], at: i64) ->
         settled = settled.max(ack.at.when.from);
     }
     let is_overdue = |work: &Work| {
-        let mut kills = story.kills.iter().filter(|it| it.job == job && it.at.until < at);
-        let runs = story.runs_for(job, work.due, work.place);
-        let was_killed = kills.any(|it| it.due == work.due)
-            && runs.iter().any(|run| run.last().end == Some(ProcessEnd::Killed));
         !work.is_manual
-            && !was_killed
             && settled < work.due
             && work.due + own.keys.deadline_ms + SPARE_MS <= at + ROUNDING_MS
     };

@@ -1,0 +1,150 @@
+//! The jobs that a host has lost when it was installed anew.
+//!
+//! `dump` runs on all nodes with `role=db`. db2 is rebuilt, and joins without that tag. No run is
+//! missed, since db2 owes none now. But its old entry still has the tag, and so tells what is lost.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bellwether_base::ident::{JobId, NodeId};
+use bellwether_job::fields::value::Texts;
+use bellwether_job::{RunOn, Spec};
+
+use super::needs::{LiveName, NeedIndex, with_jobs};
+use crate::store::selection::has_tags;
+use crate::store::{
+    Finding, Job, Member, MemberState, ProblemCause, ProblemSubject, StandingProblem, State,
+};
+
+/// Most jobs of files that are remembered for one host. These keep its problem standing.
+const JOBS_MAX: usize = 100;
+/// The longest time from the deletion of a job to the record of its problem.
+const RECORDED_WITHIN: Duration = Duration::from_secs(60);
+
+/// For the name of each rebuilt host, the jobs that its files no longer define.
+#[derive(Debug)]
+pub(super) struct LostFileJobs(BTreeMap<String, BTreeMap<String, JobId>>);
+
+impl LostFileJobs {
+    /// For a new leader, which takes them from the recorded problems and the deleted jobs.
+    pub(super) fn new(state: &State) -> Self {
+        let mut lost = Self(BTreeMap::new());
+        for (_, problem) in state.standing_problems() {
+            let Some(host) = old_entry(state, problem).map(|old| &old.name) else { continue };
+            let named = &problem.finding.job;
+            // The deleted jobs may no longer have it.
+            if named.ends_with(&format!(".{host}")) && state.job_named(named).is_none() {
+                lost.add(host, named, JobId(0));
+            }
+            for job in state.deleted_jobs() {
+                if job.deletion().is_some_and(|it| it.until + RECORDED_WITHIN >= problem.since)
+                    && job.source().is_some_and(|source| source.node == *host)
+                {
+                    lost.add(host, &job.name, job.id);
+                }
+            }
+        }
+        lost
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Notes that the files of `node` are about to delete `job`.
+    pub(super) fn note_deletion(&mut self, state: &State, node: NodeId, job: &Job) {
+        let has_started = job.executions().any(|it| {
+            it.run.node == node && it.run.outcome().is_none_or(|it| it.end.may_have_started())
+        });
+        if let Some((old, _)) = rebuilt_hosts(state).find(|(_, new)| new.id == node)
+            && !has_started
+            && !job.facts.disabled
+        {
+            self.add(&old.name, &job.name, job.id);
+        }
+    }
+
+    fn add(&mut self, host: &str, name: &str, id: JobId) {
+        let jobs = self.0.entry(host.to_owned()).or_default();
+        if jobs.len() < JOBS_MAX {
+            jobs.insert(name.to_owned(), id);
+        }
+    }
+
+    /// Forgets the jobs that are back, and the hosts whose old entries were removed.
+    pub(super) fn prune(&mut self, state: &State) {
+        for jobs in self.0.values_mut() {
+            jobs.retain(|name, id| state.job_named(name).is_none_or(|job| job.id == *id));
+        }
+        let is_listed = |host: &str| rebuilt_hosts(state).any(|(old, _)| old.name == host);
+        self.0.retain(|host, jobs| !jobs.is_empty() && is_listed(host));
+    }
+
+    /// One problem for each host that has lost jobs, with the ID that the host has now.
+    pub(super) fn findings(
+        &self,
+        state: &State,
+        index: &NeedIndex,
+        live_name: LiveName<'_>,
+    ) -> BTreeMap<NodeId, Finding> {
+        let mut findings = BTreeMap::new();
+        for (old, new) in rebuilt_hosts(state) {
+            let untagged = index.jobs_with_tags(|tags| has_lost_tags(state, old, new, tags));
+            let of_tags = untagged.filter(|id| {
+                let spec = state.job(*id).and_then(|job| Spec::from_bytes(&job.spec).ok());
+                spec.is_some_and(|spec| is_for_all_nodes(&spec))
+            });
+            let of_files = self.0.get(&old.name).into_iter().flat_map(BTreeMap::keys);
+            let deleted = of_files.map(String::as_str).filter(|it| state.job_named(it).is_none());
+            let mut names: Vec<&str> = of_tags.filter_map(live_name).take(2).collect();
+            names.extend(deleted);
+            if let Some(finding) = with_jobs(finding_of(old), names.into_iter()) {
+                findings.entry(new.id).or_insert(finding);
+            }
+        }
+        findings
+    }
+}
+
+/// Each old entry of a host, with its present one. An autoscaler reuses the names of transient
+/// workers for other roles.
+fn rebuilt_hosts(state: &State) -> impl Iterator<Item = (&Member, &Member)> {
+    let left = state.members().filter(|it| it.state == MemberState::Left);
+    left.filter(|old| old.remove_after().is_none()).filter_map(|old| {
+        let new = state.member(state.successor(old.id))?;
+        if new.id == old.id { None } else { Some((old, new)) }
+    })
+}
+
+fn finding_of(old: &Member) -> Finding {
+    let message = format!(
+        "the host was installed anew, and lacks the tags or job files for that work; restore them, \
+         or confirm the change with \"bellwether node remove {}\"",
+        old.id
+    );
+    Finding::new(ProblemCause::NodeLeftOut, ProblemSubject::SeveralNodes, &message)
+}
+
+/// The old entry of the host, if `problem` is that the host has lost jobs.
+#[doc(hidden)]
+pub fn old_entry<'s>(state: &'s State, problem: &StandingProblem) -> Option<&'s Member> {
+    if problem.finding.cause != ProblemCause::NodeLeftOut {
+        return None;
+    }
+    let id = problem.finding.id();
+    rebuilt_hosts(state).map(|(old, _)| old).find(|old| finding_of(old).id() == id)
+}
+
+/// Whether the job `spec` ran on the host of the entry `old`, and lacks its tags there now.
+pub(super) fn has_lost_job(state: &State, old: &Member, spec: &Spec) -> bool {
+    let Some(new) = state.member(state.successor(old.id)) else { return false };
+    !spec.disabled && is_for_all_nodes(spec) && has_lost_tags(state, old, new, &spec.tags)
+}
+
+fn has_lost_tags(state: &State, old: &Member, new: &Member, tags: &Texts) -> bool {
+    has_tags(state, old, tags) && !has_tags(state, new, tags)
+}
+
+fn is_for_all_nodes(spec: &Spec) -> bool {
+    spec.runs_on_each() && spec.run_on != RunOn::Parent && spec.source_file.is_empty()
+}

@@ -1,0 +1,148 @@
+//! Warnings about a command that a shell reads, and that can succeed although its work has failed.
+//!
+//! They are given when a job is checked or stored, and do not last: the author may know better.
+
+use super::shell_words::{CommandWords, command_words};
+
+/// Programs that store or pass on whatever they get, and so succeed after any failure. `mail` is
+/// not among them, because somebody reads that.
+const SINKS: [&str; 16] = [
+    "aws", "bzip2", "gpg", "gzip", "logger", "lz4", "lzop", "openssl", "pbzip2", "pigz", "rclone",
+    "split", "tee", "ts", "xz", "zstd",
+];
+/// Programs that only produce the input of a pipe, and do not fail.
+const SOURCES: [&str; 4] = ["date", "echo", "printf", "yes"];
+const OPERATORS: [&str; 3] = ["&&", "||", "|"];
+/// The words that may precede a program.
+const KEYWORDS: [&str; 7] = ["!", "{", "(", "if", "then", "else", "do"];
+
+/// The warnings about `script`, which the program at `shell` reads. `to_use_bash` is the line that
+/// would choose bash instead.
+pub fn about_script(script: &str, shell: &str, to_use_bash: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let Ok(words) = command_words(script) else { return warnings };
+    let shell = shell.rsplit('/').next().unwrap_or(shell);
+    let may_be_dash = matches!(shell, "sh" | "dash");
+    let commands = commands_of(&words);
+    let reads_status = script.contains("pipefail") || script.contains("PIPESTATUS");
+    if (may_be_dash || shell == "bash") && !reads_status && hides_failure(&commands) {
+        let set_shell = if may_be_dash { format!("set {to_use_bash} and ") } else { String::new() };
+        warnings.push(format!(
+            "only the last command of a pipe gives the exit code, so a failure before the | counts \
+             as a success; {set_shell}begin with \"set -o pipefail;\""
+        ));
+    }
+    if may_be_dash && let Some(syntax) = commands.iter().find_map(Command::bash_syntax) {
+        let why = format!("dash, the /bin/sh of Debian, does not know {syntax}");
+        warnings.push(format!("{why}; set {to_use_bash}"));
+    }
+    warnings
+}
+
+/// A program with its arguments. A word with quotes is empty.
+#[derive(Default)]
+struct Command<'a> {
+    words: Vec<&'a str>,
+    /// Whether it reads the output of the one before.
+    is_piped: bool,
+}
+
+impl Command<'_> {
+    fn program(&self) -> &str {
+        let mut words = self.words.iter().skip_while(|word| word.contains('='));
+        words.next().and_then(|word| word.rsplit('/').next()).unwrap_or_default()
+    }
+
+    fn bash_syntax(&self) -> Option<&'static str> {
+        let has = |wanted: fn(&str) -> bool| self.words.iter().any(|word| wanted(word));
+        let is_file = |word: &str| !word.starts_with(|c: char| c.is_ascii_digit() || c == '-');
+        let redirects_both = self.words.iter().enumerate().any(|(at, word)| {
+            let file = word.strip_prefix(">&");
+            let file = if file == Some("") { self.words.get(at + 1).copied() } else { file };
+            file.is_some_and(is_file)
+        });
+        match self.program() {
+            "source" => Some("source"),
+            "[[" => Some("[["),
+            "[" | "test" if has(|word| word == "==") => Some("== in a test"),
+            "set" if has(|word| word == "pipefail") => Some("pipefail"),
+            _ if redirects_both => Some(">& with a file"),
+            _ if has(|word| word.starts_with("<<<")) => Some("<<<"),
+            _ if has(|word| word.starts_with("<(") || word.starts_with(">(")) => Some("<( and >("),
+            _ => None,
+        }
+    }
+}
+
+fn commands_of(words: &CommandWords) -> Vec<Command<'_>> {
+    let mut commands = Vec::new();
+    let mut command = Command::default();
+    let mut is_comment = false;
+    for (word, begins_line) in words.unquoted() {
+        if begins_line {
+            is_comment = false;
+            commands.push(std::mem::take(&mut command));
+        }
+        is_comment |= word.starts_with('#');
+        if is_comment {
+            continue;
+        }
+        let is_separator =
+            OPERATORS.contains(&word) || (command.words.is_empty() && KEYWORDS.contains(&word));
+        if !is_separator {
+            command.words.push(word.trim_end_matches(';'));
+        }
+        if is_separator || word.ends_with(';') {
+            commands.push(std::mem::take(&mut command));
+            command.is_piped = word == "|";
+        }
+    }
+    commands.push(command);
+    commands
+}
+
+fn hides_failure(commands: &[Command<'_>]) -> bool {
+    commands.windows(2).any(|pair| {
+        pair[1].is_piped
+            && SINKS.contains(&pair[1].program())
+            && !SOURCES.contains(&pair[0].program())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hidden_failure_and_the_syntax_of_bash_get_a_warning() {
+        for (shell, script, wanted) in [
+            ("sh", "pg_dump a | gzip > a.gz", "set BASH and begin with \"set -o pipefail;\""),
+            ("bash", "cd /a && dump 2>&1 | /usr/bin/logger -t a", "success; begin with"),
+            ("sh", "a\nb | LANG=C tee c", "pipefail"),
+            ("bash", "set -o pipefail; dump | gzip", ""),
+            ("bash", "a | tee b; exit ${PIPESTATUS[0]}", ""),
+            ("sh", "dump 2>&1 | mail -s dump root", ""),
+            ("sh", "echo done | logger", ""),
+            ("sh", "find /a | xargs rm", ""),
+            ("sh", "ssh a 'dump | gzip' # a | gzip", ""),
+            ("sh", "dump || gzip a", ""),
+            ("python3", "a | gzip", ""),
+            ("sh", "source env.sh; report", "know source; set BASH"),
+            ("dash", "cd /a && source b && c", "know source"),
+            ("sh", "[ a == b ] && c", "know =="),
+            ("sh", "if [[ -e a ]]; then b; fi", "know [["),
+            ("sh", "a >& log", "know >&"),
+            ("sh", "a >&/dev/null", "know >&"),
+            ("sh", "a <<< b", "know <<<"),
+            ("sh", "diff <(a) b", "know <("),
+            ("sh", "set -o pipefail; a | gzip", "know pipefail"),
+            ("bash", "source env.sh; [ a == b ] >& log", ""),
+            ("sh", "bash -c 'source a; b'", ""),
+            ("sh", "backup source target >&2 2>&1; awk $1 == 2", ""),
+        ] {
+            let found = about_script(script, &format!("/bin/{shell}"), "BASH");
+            assert_eq!(found.len(), usize::from(!wanted.is_empty()), "{script}: {found:?}");
+            assert!(found.concat().contains(wanted), "{script}: {found:?}");
+        }
+    }
+}
