@@ -68,6 +68,7 @@ impl Command<'_> {
             "set" if has(|word| word == "pipefail") => Some("pipefail"),
             _ if redirects_both => Some(">& with a file"),
             _ if has(|word| word.starts_with("<<<")) => Some("<<<"),
+            _ if has(|word| word.contains("${RANDOM:0")) => Some("${RANDOM:0:N}"),
             _ if has(|word| word.starts_with("<(") || word.starts_with(">(")) => Some("<( and >("),
             _ => None,
         }
@@ -134,6 +135,7 @@ mod tests {
             ("sh", "a >& log", "know >&"),
             ("sh", "a >&/dev/null", "know >&"),
             ("sh", "a <<< b", "know <<<"),
+            ("sh", "sleep ${RANDOM:0:2}m; a", "know ${RANDOM"),
             ("sh", "diff <(a) b", "know <("),
             ("sh", "set -o pipefail; a | gzip", "know pipefail"),
             ("bash", "source env.sh; [ a == b ] >& log", ""),
