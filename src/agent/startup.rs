@@ -24,7 +24,7 @@ use super::disk::datadir;
 use super::disk::datadir::lone::{self, Past};
 use super::disk::datadir::{BootError, OpenDirectory, name};
 use super::net::dns;
-use super::net::listener::Listener;
+use super::net::listener::{Listener, WAITING_MAX};
 use super::net::peers::{PeerSockets, Port};
 use super::recipients::RecipientSettings;
 use super::timezone::FileZones;
@@ -33,8 +33,6 @@ use super::{AgentSettings, KeyFiles, NodeAddress, Peers, StartupError, secrets};
 
 /// The API's Unix socket, in the data directory.
 pub const API_SOCKET: &str = "api.sock";
-/// How many connections may wait at each listener until they are accepted.
-const WAITING_MAX: i32 = 4_096;
 /// How long the start waits for the name of the agent's user.
 const USER_NAME_WAIT: Duration = Duration::from_secs(1);
 /// The first token of a listener.
@@ -203,6 +201,7 @@ pub(super) fn peers(
     registry: &Registry,
     now: Now,
 ) -> Result<Option<PeerSockets>, StartupError> {
+    let refuses_old_handshake = settings.values.refuses_old_handshake;
     let AgentSettings { peers: Some(peers), node_name, .. } = settings else { return Ok(None) };
     let port = Port::open(peers.bind).map_err(|error| {
         let mut failure =
@@ -232,8 +231,11 @@ pub(super) fn peers(
     let join = dns::exact(&peers.join);
     let me = LocalNode { identity, meta, ring, join, agreed };
     let randoms = randoms().map_err(|error| format!("cannot draw random numbers: {error}"))?;
-    let mesh = Mesh::new(me, randoms, now)
+    let mut mesh = Mesh::new(me, randoms, now)
         .map_err(|error| format!("cannot announce this node: its description {error}"))?;
+    if refuses_old_handshake {
+        mesh.refuse_old_handshake();
+    }
     let sockets = PeerSockets::new(port, mesh, node, peers, registry);
     let mut sockets = sockets.map_err(|error| StartupError::of("wait for other nodes", &error))?;
     sockets.set_voters(&datadir::voters::last(&opened.dir, &opened.files.hard), now.mono);

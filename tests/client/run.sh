@@ -1,6 +1,8 @@
 #!/bin/sh
 # Generates two clients from the OpenAPI document of an agent, and uses them. Then lets a library
-# for Standard Webhooks verify the calls during a rotation of the key. Started by `make client-test`.
+# for Standard Webhooks verify the calls during a rotation of the key. Last, a second
+# implementation of the handshake between nodes talks to agents of its own.
+# Started by `make client-test`.
 set -eu
 
 here=$(realpath "$(dirname "$0")")
@@ -30,4 +32,5 @@ fi
 "$PYTHON" "$here/openapi_generator.py" "$url"
 
 "$PYTHON" "$here/rotation.py" "$url" "$dir/data/secrets" "$here/../../docs/secrets.md"
+"$PYTHON" "$here/links.py" "$BELLWETHER"
 echo "client-test: passed"

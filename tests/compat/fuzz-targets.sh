@@ -18,6 +18,6 @@ library() { grep -o "[^\"]*/lib$1-[0-9a-f]*\.rlib" "$dir/messages"; }
 
 "${RUSTC:-rustc}" --edition 2024 --crate-type lib --emit metadata --cap-lints allow \
     --extern "bellwether=$(library bellwether)" --extern "serde_json=$(library serde_json)" \
-    -L "dependency=$(dirname "$(library bellwether)")" \
+    --extern "ring=$(library ring)" -L "dependency=$(dirname "$(library bellwether)")" \
     --out-dir "$dir" "$dir/source/tests/parsers/fuzz/lib.rs"
 echo "compat: the fuzz targets of $1 compile"

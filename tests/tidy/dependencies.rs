@@ -21,16 +21,20 @@ const NOUNS: [(&str, &[&str], &str); 3] = [
 const KNOWS_JOBS: &str = "src/sys/logger.rs";
 
 /// Dependencies that only a part of a crate may name.
-const PLACES: [(&str, &[&str]); 7] = [
+const PLACES: [(&str, &[&str]); 9] = [
     ("flate2", &["src/cli/request/built_in.rs"]),
     ("httparse", &["src/http/request.rs", "src/cli/http/"]),
     ("jiff", &["src/cron/"]),
     ("mio", &["src/agent/", "src/launcher/", "src/cli/http/tcp.rs"]),
     ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustls", &["src/tls/engine/"]),
+    ("snow", &["src/consensus/mesh/seal/noise/"]),
+    ("subtle", &["src/api/auth/token_check.rs"]),
     (
         "ring",
         &[
+            "src/agent/net/peers.rs",
+            "src/consensus/mesh/seal/noise/",
             "src/consensus/mesh/seal/crypto.rs",
             "src/consensus/journal/snapshot.rs",
             "src/core/audit/chain.rs",

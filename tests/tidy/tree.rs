@@ -11,9 +11,9 @@ const ALLOWED_CRATES: &str = "\
     adler2 bitflags cc cfg-if crc32fast crossbeam-channel crossbeam-utils errno fastrand \
     find-msvc-tools flate2 getopts getrandom httparse itoa jiff jiff-core jiff-static libc \
     linux-raw-sys log memchr miniz_oxide mio once_cell portable-atomic portable-atomic-util \
-    proc-macro2 quote regex-lite ring rustix rustls rustls-pki-types rustls-webpki serde \
-    serde_core serde_derive serde_json shlex simd-adler32 simple_logger subtle syn tempfile \
-    unicode-ident untrusted zeroize zmij";
+    proc-macro2 quote regex-lite ring rustc_version rustix rustls rustls-pki-types rustls-webpki \
+    semver serde serde_core serde_derive serde_json shlex simd-adler32 simple_logger snow subtle \
+    syn tempfile unicode-ident untrusted zeroize zmij";
 
 /// The files that are compiled, found by their `mod` lines from the root of each crate;
 /// those behind `#[cfg(test)]` are marked as tests. With complaints about the others.

@@ -50,7 +50,7 @@ use crate::timezone::FileZones;
 use crate::{journald, programs, startup};
 use bellwether_tls::Server;
 
-/// Number of descriptors that are reserved for everything except API connections.
+/// Number of descriptors that are reserved for everything except connections.
 const DESCRIPTORS_KEPT: u64 = 64;
 
 type WatchedServer = (Rc<dyn Server>, CertificateWatch);
@@ -79,6 +79,7 @@ impl<'a> Agent<'a> {
         let alarm = watch_signals_and_clock(&poll, &signals)?;
         if let (Some(sockets), Some(peers)) = (&mut peers, &settings.peers) {
             let names = NameLookup::start(&peers.join, Arc::clone(&waker));
+            sockets.mesh.limit_unproved(unreserved(files_max) / 4);
             sockets.names = names.map_err(failed("start a thread"))?;
         }
         let join_problem = startup::join_problem(settings, &opened);
@@ -223,6 +224,12 @@ fn tls_server(
     Ok(Some((server.into(), watch)))
 }
 
+/// The descriptors for connections. The API may use half of them, and strangers at the port for
+/// nodes a quarter. The rest is for nodes that have proved their identity.
+fn unreserved(descriptors: u64) -> usize {
+    usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT)).unwrap_or(usize::MAX)
+}
+
 /// The connections to the API. Their maximum number is the value in `settings`, but at most half of
 /// the descriptors that are not reserved.
 fn connections(
@@ -231,8 +238,7 @@ fn connections(
     descriptors: u64,
     waker: &Arc<Waker>,
 ) -> Conns {
-    let room = usize::try_from(descriptors.saturating_sub(DESCRIPTORS_KEPT) / 2);
-    let max = settings.values.connections_max.min(room.unwrap_or(usize::MAX)).max(1);
+    let max = settings.values.connections_max.min(unreserved(descriptors) / 2).max(1);
     let http = http::ListenerSettings {
         whom: settings.node_name.clone(),
         ..http::ListenerSettings::default()

@@ -11,14 +11,16 @@ use std::time::Duration;
 
 use mio::net::{TcpListener, TcpStream, UdpSocket};
 use mio::{Interest, Registry, Token};
+use ring::rand::SystemRandom;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Mono, Now};
-use bellwether_consensus::mesh::seal::{DATAGRAM_MAX_BYTES, RANDOM_BYTES};
+use bellwether_consensus::mesh::seal::{DATAGRAM_MAX_BYTES, Ephemeral, RANDOM_BYTES};
 use bellwether_consensus::mesh::{Beginning, LinkId, Mesh};
 use bellwether_sys::{random, tcp};
 
 use super::dns::{self, NameLookup};
+use super::listener::WAITING_MAX;
 use crate::Peers;
 use crate::secrets::KeyFiles;
 
@@ -107,6 +109,7 @@ impl Port {
         loop {
             tries -= 1;
             let listener = TcpListener::bind(address)?;
+            tcp::queue_up_to(WAITING_MAX, &listener)?;
             let bound = listener.local_addr()?;
             match UdpSocket::bind(bound) {
                 Ok(datagrams) => return Ok(Self { datagrams, listener, address: bound }),
@@ -267,8 +270,9 @@ impl PeerSockets {
             }
             match self.listener.accept() {
                 Ok((tcp, from)) => {
-                    let id = fresh().and_then(|random| self.mesh.accepted(from, random, now));
-                    if let Some(id) = id {
+                    if let Some((random, ephemeral)) = fresh()
+                        && let Some(id) = self.mesh.accepted_with(from, random, ephemeral, now)
+                    {
                         self.add(id, tcp, true, registry);
                     }
                 }
@@ -325,7 +329,7 @@ impl PeerSockets {
                 }
             }
             match fresh() {
-                Some(random) => self.mesh.connected(id, random, now.mono),
+                Some((random, key)) => self.mesh.connected_with(id, random, key, now.mono),
                 None => return self.end(id),
             }
         }
@@ -397,10 +401,11 @@ impl Readable {
     }
 }
 
-/// Random bytes for a handshake.
-fn fresh() -> Option<[u8; RANDOM_BYTES]> {
+/// The public random bytes and the private key for a handshake.
+fn fresh() -> Option<([u8; RANDOM_BYTES], Ephemeral)> {
     let mut bytes = [0; RANDOM_BYTES];
-    random::fill(&mut bytes).ok().map(|()| bytes)
+    random::fill(&mut bytes).ok()?;
+    Some((bytes, Ephemeral::generate(&SystemRandom::new())?))
 }
 
 #[cfg(test)]

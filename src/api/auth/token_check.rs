@@ -3,9 +3,10 @@
 //! The agent gives each request to [`TokenCheck::check`] once, which finds its token. Whenever the
 //! rights of the request matter, [`TokenCheck::caller`] says what that token allows at the moment.
 
-use core::hint::black_box;
 use core::net::IpAddr;
 use std::collections::BTreeMap;
+
+use subtle::ConstantTimeEq;
 
 use bellwether_base::text::from_base64;
 use bellwether_base::time::{Mono, Wall};
@@ -195,7 +196,7 @@ fn find_token<'t>(tokens: &'t mut [ApiToken], sent: &Credentials) -> Option<&'t 
     let hash = hash_of(&sent.token);
     let mut found = None;
     for token in tokens {
-        if constant_time_eq(&token.hash, &hash) {
+        if bool::from(token.hash.ct_eq(&hash)) {
             found = Some(token);
         }
     }
@@ -206,14 +207,6 @@ fn find_token<'t>(tokens: &'t mut [ApiToken], sent: &Credentials) -> Option<&'t 
         return None;
     }
     Some(token)
-}
-
-fn constant_time_eq(first: &TokenHash, second: &TokenHash) -> bool {
-    let mut difference = 0;
-    for (a, b) in first.iter().zip(second) {
-        difference |= a ^ b;
-    }
-    black_box(difference) == 0
 }
 
 fn refused(who: Actor, why: TokenError) -> Caller {

@@ -28,7 +28,7 @@ pub(super) enum StreamPurpose {
 pub(super) enum LinkStage {
     /// The socket is not connected yet.
     Connecting,
-    Proving(Handshake),
+    Proving(Box<Handshake>),
     Open(SealedSession),
 }
 

@@ -12,9 +12,9 @@ use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId};
 use bellwether_base::time::{Mono, Now};
 
 use super::link::{LinkStage, PeerLink, StreamPurpose, Taken};
-use super::{Lane, LinkId, Mesh, MeshAction, NodeIdentity, ProvenRole};
+use super::{Lane, LinkId, MET_MAX, Mesh, MeshAction, MeshLogEvent, NodeIdentity, ProvenRole};
 use crate::cluster::wire::FrameHeader;
-use crate::mesh::seal::{Handshake, Proof, RANDOM_BYTES};
+use crate::mesh::seal::{Ephemeral, Handshake, Proof, RANDOM_BYTES};
 
 /// The kinds of frames that this module handles itself. Frames with lower kinds are passed on
 /// unread.
@@ -36,8 +36,11 @@ const REFUSAL_MAX_BYTES: usize = 512;
 /// one.
 const PER_NODE_MAX: usize = 4;
 /// Maximum number of accepted streams whose handshake is not complete. The oldest is closed for a
-/// new one, so half-open streams never block others.
-pub(super) const UNPROVED_MAX: usize = 64;
+/// new one, so half-open streams never block others. All workers connect at once when a server has
+/// restarted, and each handshake takes a round trip.
+pub(super) const UNPROVED_MAX: usize = 1_280;
+/// The same with the fewest descriptors.
+const UNPROVED_MIN: usize = 8;
 /// Maximum total number of streams. This is enough for 1,200 nodes, and for streams that are about
 /// to close.
 pub(super) const LINKS_MAX: usize = 4_096;
@@ -74,31 +77,92 @@ impl Mesh {
         }
     }
 
-    /// Handles a stream that another node has opened. `random` must never have been used before.
-    /// Returns `None` if there are too many streams, or this node is superseded.
+    /// Lets streams whose peers have proved nothing use at most so many descriptors.
+    #[doc(hidden)]
+    pub fn limit_unproved(&mut self, descriptors: usize) {
+        self.unproved_max = descriptors.clamp(UNPROVED_MIN, UNPROVED_MAX);
+    }
+
+    /// Refuses the old handshake on all later streams, whichever node opens them.
+    #[doc(hidden)]
+    pub fn refuse_old_handshake(&mut self) {
+        self.refuses_old_handshake = true;
+    }
+
+    /// The number of open streams that have a key, but do not use Noise.
+    #[doc(hidden)]
+    pub fn old_handshakes(&self) -> usize {
+        let sessions = self.links.values().filter_map(PeerLink::session);
+        sessions.filter(|session| session.has_old_handshake()).count()
+    }
+
+    /// Handles a stream that another node has opened, with the old handshake. `random` must never
+    /// have been used before. Returns `None` if there are too many streams, or this node is
+    /// superseded.
     pub fn accepted(
         &mut self,
         from: SocketAddr,
         random: [u8; RANDOM_BYTES],
         now: Mono,
     ) -> Option<LinkId> {
+        self.add_accepted(from, Handshake::accept(self.me, random), now)
+    }
+
+    /// The same, but with Noise if the other node offers it.
+    #[doc(hidden)]
+    pub fn accepted_with(
+        &mut self,
+        from: SocketAddr,
+        random: [u8; RANDOM_BYTES],
+        ephemeral: Ephemeral,
+        now: Mono,
+    ) -> Option<LinkId> {
+        self.add_accepted(from, Handshake::accept_with(self.me, random, ephemeral), now)
+    }
+
+    fn add_accepted(
+        &mut self,
+        from: SocketAddr,
+        handshake: Handshake,
+        now: Mono,
+    ) -> Option<LinkId> {
         if self.is_superseded || !self.make_room() {
             return None;
         }
         let id = self.add(from, StreamPurpose::Accepted);
-        if let Some(link) = self.links.get_mut(&id) {
-            link.stage = LinkStage::Proving(Handshake::accept(self.me, random));
-        }
+        self.begin_proving(id, handshake);
         self.unproved.push_back((now + OPEN_WITHIN, id));
-        if self.unproved.len() > UNPROVED_MAX {
+        if self.unproved.len() > self.unproved_max {
             self.close(self.unproved[0].1);
         }
         Some(id)
     }
 
-    /// Notes that the stream of [`MeshAction::Connect`] is open. `random` must never have been used
-    /// before.
+    /// Notes that the stream of [`MeshAction::Connect`] is open, and begins the old handshake.
+    /// `random` must never have been used before.
     pub fn connected(&mut self, id: LinkId, random: [u8; RANDOM_BYTES], now: Mono) {
+        self.send_hello(id, random, None, now);
+    }
+
+    /// The same, but offers Noise.
+    #[doc(hidden)]
+    pub fn connected_with(
+        &mut self,
+        id: LinkId,
+        random: [u8; RANDOM_BYTES],
+        ephemeral: Ephemeral,
+        now: Mono,
+    ) {
+        self.send_hello(id, random, Some(ephemeral), now);
+    }
+
+    fn send_hello(
+        &mut self,
+        id: LinkId,
+        random: [u8; RANDOM_BYTES],
+        ephemeral: Option<Ephemeral>,
+        now: Mono,
+    ) {
         let Some(link) = self.links.get_mut(&id) else { return };
         let (expected, proof) = match link.purpose {
             StreamPurpose::Frames(_, node) => (Some(node), self.ring.best(&self.name)),
@@ -108,9 +172,13 @@ impl Mesh {
         };
         let ring = &self.ring;
         let out = link.output.end();
-        match Handshake::initiate(self.me, expected, proof, ring, random, out) {
+        let begun = match ephemeral {
+            Some(key) => Handshake::initiate_with(self.me, expected, proof, ring, random, key, out),
+            None => Handshake::initiate(self.me, expected, proof, ring, random, out),
+        };
+        match begun {
             Ok(handshake) => {
-                link.stage = LinkStage::Proving(handshake);
+                self.begin_proving(id, handshake);
                 self.actions.push_back(MeshAction::Write(id));
             }
             Err(error) => {
@@ -118,6 +186,15 @@ impl Mesh {
                 self.refused(address, format!("a stream to it is {error}"), now);
                 self.close(id);
             }
+        }
+    }
+
+    fn begin_proving(&mut self, id: LinkId, mut handshake: Handshake) {
+        if self.refuses_old_handshake {
+            handshake.refuse_old();
+        }
+        if let Some(link) = self.links.get_mut(&id) {
+            link.stage = LinkStage::Proving(Box::new(handshake));
         }
     }
 
@@ -302,8 +379,20 @@ impl Mesh {
         for oldest in theirs.into_iter().take(too_many) {
             self.close(oldest);
         }
+        self.report_old_handshake(id);
         self.end_detours(id);
         self.met(&peer, &role);
+    }
+
+    /// Names the peer of a stream with the old handshake, once.
+    fn report_old_handshake(&mut self, id: LinkId) {
+        let Some(link) = self.links.get(&id) else { return };
+        let Some(session) = link.session().filter(|it| it.has_old_handshake()) else { return };
+        let node = session.peer.node;
+        let address = link.address.ip();
+        if self.old_peers.len() < MET_MAX && self.old_peers.insert(node) {
+            self.notify(MeshLogEvent::OldHandshake(node, self.name_of(node), address));
+        }
     }
 
     /// Whether frames for a node with the role `wanted` may be sent over a stream. A server may get

@@ -280,6 +280,14 @@ settings! {
         "A file with the key of this worker, as bellwether keygen --worker prints it. Required if \
          the servers have a server-key. Requires encrypt-file.",
     );
+    text("old-handshake", "POLICY", ValueKind::Word(&["accept", "refuse"], &[]))
+        .parsed_by(|word| Some(word == "refuse"))
+        .or("accept")
+        .help(
+            "Whether this node connects with nodes of 0.6.0 or earlier, whose handshake has no \
+             forward secrecy. Set refuse when all nodes are upgraded.",
+        )
+        => refuses_old_handshake: bool = false;
     flag("insecure").or("false").gives_access().help(
         "Communicates with other hosts without a key. Anyone who can reach this node can then run \
          any command on every node.",

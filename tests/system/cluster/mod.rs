@@ -5,6 +5,7 @@ mod absences;
 mod addresses;
 mod each_node;
 mod full_nodes;
+mod links;
 mod returns;
 mod stops;
 mod undone;

@@ -9,6 +9,7 @@ mod agent;
 mod certificate;
 mod client;
 pub(crate) mod commands;
+pub(crate) mod crowd;
 mod executable;
 mod keeper;
 mod log;

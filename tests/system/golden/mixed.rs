@@ -169,6 +169,28 @@ fn servers_of_two_versions_run_each_due_time_once() {
     audit(&unix, &jobs, &seen, Losses::None);
 }
 
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn only_the_connections_with_a_released_node_have_the_old_handshake() {
+    let mut cluster = Cluster::found();
+    let wait_for_servers = |cluster: &Cluster, has_old: bool| {
+        for server in &cluster.agents[..3] {
+            wait_until(AGAIN_WITHIN, "the connections are as wanted", || {
+                let metrics = server.get("/metrics").expect(200).text();
+                let (_, count) = metrics.split_once("\nbellwether_old_handshake_connections ")?;
+                (count.starts_with("0\n") != has_old).then_some(())
+            });
+        }
+    };
+    for server in 0..3 {
+        cluster.replace(server, Version::This, false);
+    }
+    wait_for_servers(&cluster, true);
+    cluster.agents[3].add_flag("--old-handshake", "refuse");
+    cluster.replace(3, Version::This, false);
+    wait_for_servers(&cluster, false);
+}
+
 /// The last release without incidents.
 const BEFORE_INCIDENTS: &str = "f2510e77";
 

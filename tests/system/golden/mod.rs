@@ -22,6 +22,7 @@ mod incidents;
 mod meaning;
 mod mixed;
 mod names;
+mod noise;
 mod notes;
 mod outcomes;
 mod records;

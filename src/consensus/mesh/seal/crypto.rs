@@ -1,5 +1,5 @@
 //! The cryptographic primitives: HKDF-SHA-256 (RFC 5869), ChaCha20-Poly1305 (RFC 8439) and
-//! HMAC-SHA-256 (RFC 2104). Only this file of the module uses the cryptography crate. No code in
+//! HMAC-SHA-256 (RFC 2104). Only this file and `noise` use the cryptography crate. No code in
 //! this file prints a secret.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};

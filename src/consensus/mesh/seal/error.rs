@@ -6,7 +6,7 @@ use bellwether_base::ident::{ClusterId, NodeId};
 
 use super::keys::KeyId;
 
-/// The version of datagrams, of the handshake and of the frames after it.
+/// The version of datagrams, of the hello, and of the old handshake.
 pub(super) const VERSION: u8 = 1;
 
 /// Why a datagram must be ignored or could not be created, or why a stream must be closed. The
@@ -53,6 +53,8 @@ pub enum SealError {
     /// The datagram comes from a new sender, but the list of known senders is full, and all of them
     /// have sent something recently.
     Full,
+    /// The peer has chosen the old handshake, which this node refuses.
+    OldHandshake,
 }
 
 impl fmt::Display for SealError {
@@ -81,6 +83,9 @@ impl fmt::Display for SealError {
             Self::Twin => f.write_str("from a second node with the same number and boot"),
             Self::Replayed => f.write_str("opened before, or too old to know"),
             Self::Full => f.write_str("from one sender more than are remembered"),
+            Self::OldHandshake => f.write_str(
+                "with the handshake of 0.6.0 or earlier, but this node has old-handshake = refuse",
+            ),
         }
     }
 }

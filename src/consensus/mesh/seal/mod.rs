@@ -4,18 +4,19 @@
 //! [`Sealer`] and [`Opener`] handle datagrams. [`Handshake`] begins a stream, and [`SealedSession`]
 //! is the stream after that. All of them are pure: random numbers and the time are arguments.
 //!
-//! The keys are shared in advance, not exchanged. Therefore, there is no forward secrecy: a stolen
-//! key reads what was recorded before. An attacker who has the gossip key can forge gossip messages
-//! of any node. An attacker who has a server key has full control of the cluster.
+//! The keys are shared in advance. Streams use Noise, and have forward secrecy, except with a node
+//! of 0.6.0 or earlier. Datagrams have none. An attacker who has the gossip key can forge gossip
+//! messages of any node. An attacker who has a server key has full control of the cluster.
 //!
-//! `crypto` contains the primitives, `keys` reads the keys files, and `stream` defines which key
-//! proves which role.
+//! `crypto` contains the primitives, `noise` connects `snow` with them, `keys` reads the keys
+//! files, and `stream` defines which key proves which role.
 
 mod crypto;
 mod datagram;
 mod error;
 mod handshake;
 mod keys;
+mod noise;
 mod opener;
 mod session;
 mod stream;
@@ -27,6 +28,9 @@ pub use datagram::{
 pub use error::SealError;
 pub use handshake::{Handshake, RANDOM_BYTES, UNPROVED_MAX_BYTES};
 pub use keys::{KEY_ID_BYTES, KEY_LENGTHS, KEYS_MAX, KeyId, KeyPurpose, Keys, KeysError, generate};
+pub use noise::Ephemeral;
+#[cfg(test)]
+pub(crate) use noise::tests::ephemeral;
 pub use opener::{OpenedDatagram, Opener, PEERS_MAX, WINDOW_COUNTERS};
 pub use session::SealedSession;
 pub use stream::{Keyring, Proof};

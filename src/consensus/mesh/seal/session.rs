@@ -1,14 +1,17 @@
 //! Frames on a stream after its handshake.
 //!
 //! Each direction has its own key and counts its frames. Therefore, the stream ends if a frame is
-//! changed, dropped, repeated, reflected or reordered. The length of a frame is authenticated, but
-//! not encrypted.
+//! changed, dropped, repeated, reflected or reordered. The length of a frame is not hidden.
+//!
+//! A message of Noise is short, so a long frame takes several. A full message means that more
+//! follows; a shorter or empty one ends the frame.
 
 use std::fmt;
 
 use super::crypto::{Cipher, TAG_BYTES};
 use super::error::SealError;
 use super::keys::KeyId;
+use super::noise::{MESSAGE_MAX_BYTES, NoiseTransport, PAYLOAD_MAX_BYTES};
 use super::stream::Proof;
 use crate::cluster::wire::FRAME_MAX_BYTES;
 use crate::mesh::NodeIdentity;
@@ -16,8 +19,8 @@ use crate::mesh::NodeIdentity;
 /// Size of the length field of a frame, in bytes.
 pub(super) const LENGTH_BYTES: usize = 4;
 
-/// One direction of a session.
-struct SessionDirection {
+/// One direction of a session after the old handshake.
+pub(super) struct SessionDirection {
     cipher: Cipher,
     next: Option<u64>,
 }
@@ -32,6 +35,86 @@ impl SessionDirection {
         self.next = counter.checked_add(1);
         Ok(counter)
     }
+
+    fn seal(&mut self, frame: &[u8], out: &mut Vec<u8>) -> Result<(), SealError> {
+        let counter = self.count()?;
+        let start = out.len();
+        let length = (frame.len() + self.cipher.overhead()) as u32;
+        out.extend_from_slice(&length.to_le_bytes());
+        out.extend_from_slice(frame);
+        self.cipher.seal(counter, out, start..start + LENGTH_BYTES);
+        Ok(())
+    }
+
+    fn open(
+        &mut self,
+        partial: &mut Partial,
+        input: &mut &[u8],
+    ) -> Result<Option<Vec<u8>>, SealError> {
+        let max = FRAME_MAX_BYTES + self.cipher.overhead();
+        let Some(SealedFrame { length, mut body }) = partial.take(input, max)? else {
+            return Ok(None);
+        };
+        let counter = self.count()?;
+        let opened = self.cipher.open(counter, &length, &mut body);
+        let length = opened.ok_or(SealError::Forged)?.len();
+        body.truncate(length);
+        Ok(Some(body))
+    }
+}
+
+/// Both directions of a session after the handshake of Noise.
+pub(super) struct NoiseFrames {
+    noise: NoiseTransport,
+    /// The part of the next frame that has arrived.
+    collected: Vec<u8>,
+}
+
+impl NoiseFrames {
+    fn seal(&mut self, mut frame: &[u8], out: &mut Vec<u8>) -> Result<(), SealError> {
+        loop {
+            let (payload, rest) = frame.split_at(frame.len().min(PAYLOAD_MAX_BYTES));
+            out.extend_from_slice(&((payload.len() + TAG_BYTES) as u32).to_le_bytes());
+            self.noise.write(payload, out)?;
+            if payload.len() < PAYLOAD_MAX_BYTES {
+                return Ok(());
+            }
+            frame = rest;
+        }
+    }
+
+    fn open(
+        &mut self,
+        partial: &mut Partial,
+        input: &mut &[u8],
+    ) -> Result<Option<Vec<u8>>, SealError> {
+        while let Some(message) = partial.take(input, MESSAGE_MAX_BYTES)? {
+            self.noise.read(&message.body, &mut self.collected)?;
+            if self.collected.len() > FRAME_MAX_BYTES {
+                return Err(SealError::TooLong(self.collected.len()));
+            }
+            if message.body.len() < MESSAGE_MAX_BYTES {
+                return Ok(Some(std::mem::take(&mut self.collected)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// How the frames of a session are sealed.
+pub(super) enum Transport {
+    Noise(NoiseFrames),
+    Old { sends: SessionDirection, receives: SessionDirection },
+}
+
+impl Transport {
+    pub(super) fn noise(noise: NoiseTransport) -> Self {
+        Self::Noise(NoiseFrames { noise, collected: Vec::new() })
+    }
+
+    pub(super) fn old(sends: Cipher, receives: Cipher) -> Self {
+        Self::Old { sends: SessionDirection::new(sends), receives: SessionDirection::new(receives) }
+    }
 }
 
 /// A stream whose two ends have proved their identity.
@@ -42,8 +125,7 @@ pub struct SealedSession {
     pub proof: Proof,
     /// The id of that key; `None` without keys.
     pub key: Option<KeyId>,
-    sends: SessionDirection,
-    receives: SessionDirection,
+    transport: Transport,
     partial: Partial,
     is_broken: bool,
 }
@@ -53,12 +135,15 @@ impl SealedSession {
         peer: NodeIdentity,
         proof: Proof,
         key: Option<KeyId>,
-        sends: Cipher,
-        receives: Cipher,
+        transport: Transport,
     ) -> Self {
-        let sends = SessionDirection::new(sends);
-        let receives = SessionDirection::new(receives);
-        Self { peer, proof, key, sends, receives, partial: Partial::default(), is_broken: false }
+        Self { peer, proof, key, transport, partial: Partial::default(), is_broken: false }
+    }
+
+    /// Whether the session has a key, but does not use Noise.
+    #[doc(hidden)]
+    pub fn has_old_handshake(&self) -> bool {
+        self.key.is_some() && matches!(self.transport, Transport::Old { .. })
     }
 
     /// Appends the sealed `frame` to `out`.
@@ -70,13 +155,15 @@ impl SealedSession {
         if frame.len() > FRAME_MAX_BYTES {
             return Err(SealError::TooLong(frame.len()));
         }
-        let counter = self.sends.count()?;
         let start = out.len();
-        let length = (frame.len() + self.sends.cipher.overhead()) as u32;
-        out.extend_from_slice(&length.to_le_bytes());
-        out.extend_from_slice(frame);
-        self.sends.cipher.seal(counter, out, start..start + LENGTH_BYTES);
-        Ok(())
+        let sealed = match &mut self.transport {
+            Transport::Noise(frames) => frames.seal(frame, out),
+            Transport::Old { sends, .. } => sends.seal(frame, out),
+        };
+        if sealed.is_err() {
+            out.truncate(start);
+        }
+        sealed
     }
 
     /// Takes bytes from the front of `input`, and returns the next frame. Returns `None` when
@@ -88,28 +175,20 @@ impl SealedSession {
         if self.is_broken {
             return Err(SealError::Broken);
         }
-        let opened = self.open_next(input);
+        let opened = match &mut self.transport {
+            Transport::Noise(frames) => frames.open(&mut self.partial, input),
+            Transport::Old { receives, .. } => receives.open(&mut self.partial, input),
+        };
         self.is_broken = opened.is_err();
         opened
     }
 
-    fn open_next(&mut self, input: &mut &[u8]) -> Result<Option<Vec<u8>>, SealError> {
-        let max = FRAME_MAX_BYTES + self.receives.cipher.overhead();
-        let Some(SealedFrame { length, mut body }) = self.partial.take(input, max)? else {
-            return Ok(None);
-        };
-        let counter = self.receives.count()?;
-        let opened = self.receives.cipher.open(counter, &length, &mut body);
-        let length = opened.ok_or(SealError::Forged)?.len();
-        body.truncate(length);
-        Ok(Some(body))
-    }
-
-    /// Continues with `counter` in both directions.
+    /// Continues with `counter` in both directions of an old session.
     #[cfg(test)]
     pub(super) fn jump_to(&mut self, counter: u64) {
-        self.sends.next = Some(counter);
-        self.receives.next = Some(counter);
+        let Transport::Old { sends, receives } = &mut self.transport else { panic!("it is Noise") };
+        sends.next = Some(counter);
+        receives.next = Some(counter);
     }
 }
 

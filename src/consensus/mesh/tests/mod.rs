@@ -1,6 +1,7 @@
 //! Meshes in one thread, with a network that loses datagrams and breaks streams.
 
 mod stolen_keys;
+mod upgrade;
 
 use bellwether_base::ident::{Boot, Epoch, Index, Lineage, StoreId};
 use bellwether_base::rng::Rng;
@@ -11,7 +12,7 @@ use super::link::UNSENT_MAX_BYTES;
 use super::streams::{LINKS_MAX, OPEN_WITHIN, UNPROVED_MAX};
 use super::*;
 use crate::cluster::wire::FrameHeader;
-use crate::mesh::seal::{KeyPurpose, Keys, generate};
+use crate::mesh::seal::{KeyPurpose, Keys, ephemeral, generate};
 
 const MS: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MS;
@@ -35,6 +36,31 @@ struct Machine {
     dies_until: u64,
     superseded_by: Option<SocketAddr>,
     is_turned_away: bool,
+    /// Whether it knows only the old handshake.
+    is_old: bool,
+}
+
+impl Machine {
+    /// `number` is a random one.
+    fn accept(&mut self, from: SocketAddr, number: u64, now: Mono) -> Option<LinkId> {
+        let mesh = self.mesh.as_mut()?;
+        let random = [number as u8; 32];
+        if self.is_old {
+            mesh.accepted(from, random, now)
+        } else {
+            mesh.accepted_with(from, random, ephemeral(number), now)
+        }
+    }
+
+    fn connected(&mut self, id: LinkId, number: u64, now: Mono) {
+        let Some(mesh) = &mut self.mesh else { return };
+        let random = [number as u8; 32];
+        if self.is_old {
+            mesh.connected(id, random, now);
+        } else {
+            mesh.connected_with(id, random, ephemeral(number), now);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -145,6 +171,7 @@ impl World {
             dies_until: 0,
             superseded_by: None,
             is_turned_away: false,
+            is_old: false,
         });
         self.start(at);
         at
@@ -263,7 +290,7 @@ impl World {
 
     fn happen(&mut self, event: Event) {
         let now = self.now();
-        let random = [self.rng.next_u64() as u8; 32];
+        let random = self.rng.next_u64();
         let at = match event {
             Event::Datagram(to, from, mut bytes) => {
                 let Some(at) = self.at(to) else { return };
@@ -279,21 +306,21 @@ impl World {
                     to = target;
                 }
                 let from = SocketAddr::new(address(at).ip(), 40_000);
-                let there = self.at(to).and_then(|to| Some((to, self.machines[to].mesh.as_mut()?)));
-                let taken =
-                    there.and_then(|(to, mesh)| Some((to, mesh.accepted(from, random, now.mono)?)));
+                let there = self.at(to);
+                let taken = there
+                    .and_then(|to| Some((to, self.machines[to].accept(from, random, now.mono)?)));
                 let dies = self.at(to).is_some_and(|to| self.machines[to].dies_until > self.t);
                 let Some(mesh) = &mut self.machines[at].mesh else { return };
                 match taken {
                     None if dies => {
-                        mesh.connected(id, random, now.mono);
+                        self.machines[at].connected(id, random, now.mono);
                         self.later(MS, Event::Closed(at, id));
                     }
                     None => mesh.connection_refused(id),
                     Some((to, other)) => {
                         self.ends.insert((at, id), (to, other));
                         self.ends.insert((to, other), (at, id));
-                        mesh.connected(id, random.map(|byte| byte ^ 255), now.mono);
+                        self.machines[at].connected(id, !random, now.mono);
                         self.act(to);
                     }
                 }
@@ -645,9 +672,13 @@ fn a_flood_of_streams_closes_the_oldest_and_never_a_new_one() {
         accepted.map(|(&id, _)| id).collect()
     };
     let mut accepted = Vec::new();
-    for _ in 0..2 * LINKS_MAX {
-        accepted.push(mesh.accepted(address(9), [1; 32], now.mono).unwrap());
-        assert_eq!(open(mesh), accepted[accepted.len().saturating_sub(UNPROVED_MAX)..]);
+    for (descriptors, max) in [(0, 8), (240, 240), (16_000, UNPROVED_MAX)] {
+        mesh.limit_unproved(descriptors);
+        let before = open(mesh).len();
+        for count in 1..=LINKS_MAX {
+            accepted.push(mesh.accepted(address(9), [1; 32], now.mono).unwrap());
+            assert_eq!(open(mesh), accepted[accepted.len() - max.min(before + count)..]);
+        }
     }
     let deadline = now.mono + OPEN_WITHIN;
     for (at, left) in [(Mono(deadline.0 - 1), UNPROVED_MAX), (deadline, 0)] {

@@ -103,9 +103,14 @@ fn streams_are_closed_when_their_key_is_removed() {
 fn a_key_is_revoked_at_each_step_of_a_handshake() {
     // Each step takes a millisecond.
     for steps in 0..6 {
-        for revoker in [0, 1] {
+        for (revoker, is_old) in [(0, false), (1, false), (0, true), (1, true)] {
             let thief = 1 - revoker;
-            let mut world = two_servers();
+            let mut world = World::new(8);
+            for at in [0, 1] {
+                world.add(0, true, 5, server_key(7));
+                world.machines[at].is_old = is_old && at == thief;
+            }
+            world.pass(10 * SECOND);
             world.send(0, 1, 0);
             world.pass(steps * MS);
             world.machines[revoker].mesh.as_mut().unwrap().set_ring(server_key(8));

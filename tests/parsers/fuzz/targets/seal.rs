@@ -3,8 +3,8 @@
 use bellwether::cluster::wire::FRAME_MAX_BYTES;
 use bellwether::ident::{Boot, ClusterId, Lineage, NodeId, StoreId};
 use bellwether::mesh::seal::{
-    Cookies, DATAGRAM_MAX_BYTES, Handshake, KEYS_MAX, KeyPurpose, Keyring, Keys, NodeIdentity,
-    Opener, Proof, SealError, SealedSession, Sealer, generate,
+    Cookies, DATAGRAM_MAX_BYTES, Ephemeral, Handshake, KEYS_MAX, KeyPurpose, Keyring, Keys,
+    NodeIdentity, Opener, Proof, SealError, SealedSession, Sealer, generate,
 };
 use bellwether::time::Mono;
 
@@ -16,15 +16,27 @@ const FRAMES: [&[u8]; 2] = [b"first", b""];
 /// understands, and no more of it than is allowed.
 pub(crate) fn seal_open(bytes: &[u8]) {
     let Some((choice, rest)) = bytes.split_first() else { return };
-    match choice % 7 {
+    match choice % 12 {
         0 => any_datagram(rest),
-        1 => any_stream(&sealed_ring(), rest),
-        2 => any_stream(&Keyring::default(), rest),
-        3 => any_frames(rest),
+        1 => any_stream(Offer::Old, &sealed_ring(), rest),
+        2 => any_stream(Offer::Noise, &Keyring::default(), rest),
+        3 => any_frames(Offer::Old, rest),
         4 => changed_datagram(rest),
-        5 => changed_stream(rest),
-        _ => any_keys(&String::from_utf8_lossy(rest)),
+        5 => changed_stream(Offer::Old, rest),
+        6 => any_keys(&String::from_utf8_lossy(rest)),
+        7 => any_stream(Offer::Noise, &sealed_ring(), rest),
+        8 => any_frames(Offer::Noise, rest),
+        9 => changed_stream(Offer::Noise, rest),
+        10 => changed_reply(rest),
+        _ => frames_in_pieces(rest),
     }
+}
+
+/// The handshake that the dialer offers.
+#[derive(Clone, Copy)]
+enum Offer {
+    Old,
+    Noise,
 }
 
 fn any_datagram(bytes: &[u8]) {
@@ -44,9 +56,9 @@ fn any_datagram(bytes: &[u8]) {
 }
 
 /// Each end of a handshake gets the bytes. Without keys they may be a handshake.
-fn any_stream(ring: &Keyring, bytes: &[u8]) {
-    let begun = begin(ring, &mut Vec::new());
-    let waiting = Handshake::accept(identity(2), [2; 32]);
+fn any_stream(offer: Offer, ring: &Keyring, bytes: &[u8]) {
+    let begun = begin(offer, ring, &mut Vec::new());
+    let waiting = accept();
     for (me, mut handshake) in [(node(1), begun), (node(2), waiting)] {
         let mut input = bytes;
         match handshake.take(ring, &mut input, &mut Vec::new()) {
@@ -61,8 +73,8 @@ fn any_stream(ring: &Keyring, bytes: &[u8]) {
     }
 }
 
-fn any_frames(bytes: &[u8]) {
-    let mut session = talk().2;
+fn any_frames(offer: Offer, bytes: &[u8]) {
+    let mut session = talk(offer).acceptor;
     let (frames, _) = read_all(&mut session, bytes);
     assert!(frames.is_empty(), "nobody sealed it");
 }
@@ -84,12 +96,12 @@ fn changed_datagram(edits: &[u8]) {
 }
 
 /// The same with all that an initiator says, two frames included.
-fn changed_stream(edits: &[u8]) {
+fn changed_stream(offer: Offer, edits: &[u8]) {
     let ring = sealed_ring();
-    let (good, said, _) = talk();
+    let Talk { bytes: good, handshake_bytes: said, .. } = talk(offer);
     let bytes = edited(&good, edits);
     let mut input = bytes.as_slice();
-    let mut acceptor = Handshake::accept(identity(2), [2; 32]);
+    let mut acceptor = accept();
     let Ok(Some(mut session)) = acceptor.take(&ring, &mut input, &mut Vec::new()) else {
         assert_ne!(bytes[..said], good[..said]);
         return;
@@ -100,6 +112,39 @@ fn changed_stream(edits: &[u8]) {
     assert!(frames.iter().zip(FRAMES).all(|(got, sent)| got == sent), "{frames:?}");
     let is_whole = frames.len() == FRAMES.len() && error.is_none() && bytes.len() == good.len();
     assert_eq!(is_whole, bytes == good);
+}
+
+/// The same with the acceptor's message of Noise.
+fn changed_reply(edits: &[u8]) {
+    let ring = sealed_ring();
+    let mut hello = Vec::new();
+    let mut dialer = begin(Offer::Noise, &ring, &mut hello);
+    let mut good = Vec::new();
+    assert!(matches!(accept().take(&ring, &mut hello.as_slice(), &mut good), Ok(None)));
+    let bytes = edited(&good, edits);
+    let session = dialer.take(&ring, &mut bytes.as_slice(), &mut Vec::new());
+    assert_eq!(matches!(session, Ok(Some(_))), bytes.starts_with(&good));
+}
+
+/// Each three bytes are a frame near a multiple of what a message holds, and the size of the pieces
+/// in which it arrives.
+fn frames_in_pieces(plan: &[u8]) {
+    let Talk { bytes, handshake_bytes, mut dialer, mut acceptor } = talk(Offer::Noise);
+    assert_eq!(read_all(&mut acceptor, &bytes[handshake_bytes..]).0, FRAMES);
+    for step in plan.chunks_exact(3).take(4) {
+        let &[messages, rest, piece] = step else { continue };
+        let length = usize::from(messages % 3) * 65_519 + usize::from(rest);
+        let frame = vec![piece; length.saturating_sub(2)];
+        let mut sealed = Vec::new();
+        assert_eq!(dialer.seal(&frame, &mut sealed), Ok(()));
+        let mut arrived = Vec::new();
+        for piece in sealed.chunks(1 + 257 * usize::from(piece.max(1))) {
+            let (frames, error) = read_all(&mut acceptor, piece);
+            assert_eq!(error, None);
+            arrived.extend(frames);
+        }
+        assert!(arrived == [frame]);
+    }
 }
 
 fn any_keys(text: &str) {
@@ -114,13 +159,20 @@ fn any_keys(text: &str) {
     }
 }
 
-/// All that an initiator says, how much of it is the handshake, and its acceptor's session before
-/// the frames.
-fn talk() -> (Vec<u8>, usize, SealedSession) {
+struct Talk {
+    /// All that the dialer says, and how much of it is the handshake.
+    bytes: Vec<u8>,
+    handshake_bytes: usize,
+    dialer: SealedSession,
+    /// It has not read the frames yet.
+    acceptor: SealedSession,
+}
+
+fn talk(offer: Offer) -> Talk {
     let ring = sealed_ring();
     let mut said = Vec::new();
-    let mut initiator = begin(&ring, &mut said);
-    let mut acceptor = Handshake::accept(identity(2), [2; 32]);
+    let mut initiator = begin(offer, &ring, &mut said);
+    let mut acceptor = accept();
     let mut reply = Vec::new();
     let first = acceptor.take(&ring, &mut said.as_slice(), &mut reply);
     assert!(matches!(first, Ok(None)));
@@ -133,14 +185,27 @@ fn talk() -> (Vec<u8>, usize, SealedSession) {
     for frame in FRAMES {
         assert_eq!(ours.seal(frame, &mut said), Ok(()));
     }
-    (said, handshake, theirs)
+    Talk { bytes: said, handshake_bytes: handshake, dialer: ours, acceptor: theirs }
 }
 
-fn begin(ring: &Keyring, out: &mut Vec<u8>) -> Handshake {
+fn begin(offer: Offer, ring: &Keyring, out: &mut Vec<u8>) -> Handshake {
     let proof = ring.best("n");
     assert_eq!(proof == Proof::Clear, ring.is_empty());
-    let begun = Handshake::initiate(identity(1), None, proof, ring, [1; 32], out);
+    let me = identity(1);
+    let begun = match offer {
+        Offer::Old => Handshake::initiate(me, None, proof, ring, [1; 32], out),
+        Offer::Noise => Handshake::initiate_with(me, None, proof, ring, [1; 32], key(3), out),
+    };
     begun.expect("the ring has the key")
+}
+
+fn accept() -> Handshake {
+    Handshake::accept_with(identity(2), [2; 32], key(4))
+}
+
+#[allow(deprecated, reason = "ring makes a fixed key in no other way")]
+fn key(byte: u8) -> Ephemeral {
+    Ephemeral::generate(&ring::test::rand::FixedByteRandom { byte }).expect("it does not fail")
 }
 
 fn read_all(session: &mut SealedSession, mut input: &[u8]) -> (Vec<Vec<u8>>, Option<SealError>) {
