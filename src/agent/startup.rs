@@ -69,6 +69,7 @@ pub(super) fn node_settings(
         schema: bellwether_core::store::SCHEMA,
         read_at_once: bellwether_core::schedule::READ_AT_ONCE,
         restored_at_once: bellwether_core::store::RESTORED_AT_ONCE,
+        replayed_at_once: bellwether_node::REPLAYED_AT_ONCE,
         seed: random::u64().map_err(|error| format!("cannot draw a random number: {error}"))?,
         warnings,
         notifications: recipients.in_effect(&settings.node_name),

@@ -677,6 +677,26 @@ mod tests {
     /// it had the record but did not know that it was committed, and answered 404 until it became
     /// leader.
     #[test]
+    fn a_long_journal_is_replayed_in_steps_and_the_node_is_not_ready_meanwhile() {
+        let mut records = records_of(&every_second());
+        let put = records.last().expect("the job").clone();
+        records.extend(std::iter::repeat_n(put, 20));
+        let mut node = node_after(records, 0);
+        node.local.settings.replayed_at_once = 10;
+        node.handle(Input::Tick, at(0));
+        sync(&mut node);
+        for steps in 1..=2 {
+            assert_eq!(node.state().applied().0, steps * 10);
+            assert!(get(&mut node, "/ready").1.contains("starting"));
+            assert_eq!(get(&mut node, "/v1/jobs/a"), (503, "starting".into()));
+            assert_eq!(node.poll_timeout(), Some(at(0).mono), "it goes on at once");
+            node.handle(Input::Tick, at(0));
+        }
+        assert!(node.leads());
+        assert!(!get(&mut node, "/ready").1.contains("starting"));
+    }
+
+    #[test]
     fn a_restarted_node_does_not_contradict_its_earlier_answers() {
         let mut node = node_after(records_of(&every_second()), 0);
         assert_eq!(get(&mut node, "/v1/jobs/a"), (503, "starting".into()));

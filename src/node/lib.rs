@@ -69,6 +69,9 @@ use requests::Requests;
 use runner::Runner;
 use schedule::Schedule;
 
+/// How many records from before its start a server applies in one turn: a few milliseconds of work.
+pub const REPLAYED_AT_ONCE: usize = 1_024;
+
 /// The authors of records that no user has requested.
 const BY_NODE: &str = "node";
 const BY_SCHEDULER: &str = "scheduler";

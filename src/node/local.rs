@@ -52,6 +52,9 @@ pub struct NodeSettings {
     /// How many jobs a restore changes in one turn: [`bellwether_core::store::RESTORED_AT_ONCE`],
     /// except in tests with few jobs.
     pub restored_at_once: usize,
+    /// How many records from before the start are applied in one turn: [`crate::REPLAYED_AT_ONCE`],
+    /// except in tests with short journals.
+    pub replayed_at_once: usize,
     /// A random number, so that different nodes wait for different times.
     pub seed: u64,
     /// The warnings that `/ready` always shows, as codes.

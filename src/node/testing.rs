@@ -121,6 +121,7 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         schema: bellwether_core::store::SCHEMA,
         read_at_once: 2,
         restored_at_once: 2,
+        replayed_at_once: usize::MAX,
         seed: 0x5eed_5eed_5eed_5eed,
         warnings: Vec::new(),
         notifications: bellwether_notification::NotificationSettings::default(),

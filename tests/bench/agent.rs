@@ -5,7 +5,8 @@
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
 //! [burst] [callbacks] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [backlog] [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
-//! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions] [dkron]]`
+//! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions] [restarts]
+//! [dkron]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -27,6 +28,7 @@ mod output;
 mod posts;
 mod probe;
 mod reads;
+mod restarts;
 mod returns;
 mod stalls;
 mod strangers;
@@ -84,6 +86,7 @@ fn main() {
         ("handshakes", &|| tls::stalled(&tools, runs)),
         ("locks", &|| locks::measure(&tools, runs)),
         ("versions", &|| versions::measure(runs)),
+        ("restarts", &|| restarts::measure(runs)),
         ("dkron", &|| dkron::measure(&tools, runs)),
     ];
     let is_named = |name: &str| args.iter().any(|arg| arg == name);

@@ -137,9 +137,9 @@ impl Replica {
         self.batches.flush(effects);
     }
 
-    /// Whether all batches are durable, and no record is half applied.
+    /// Whether all batches are durable, and no committed record waits.
     pub(crate) fn is_at_rest(&self) -> bool {
-        self.batches.pending.is_empty() && !self.state.is_applying()
+        self.batches.pending.is_empty() && !self.is_applying()
     }
 
     /// How long the disk has needed for the batches.

@@ -39,6 +39,8 @@ pub(crate) struct Replica {
     committed: Index,
     /// The last record in the journal when the node started.
     last_found: Index,
+    /// How many of those records may still be applied in this step.
+    replay_left: usize,
     /// Whether this node has learned a commit index since it started.
     has_commit: bool,
     /// The newest record schema that this node can read.
@@ -87,6 +89,7 @@ impl Replica {
             unapplied,
             committed: Index(0),
             last_found,
+            replay_left: local.settings.replayed_at_once,
             has_commit: false,
             schema: local.settings.schema,
             batches: Batches::new(),
@@ -127,6 +130,22 @@ impl Replica {
     /// contain changes that this node has confirmed.
     pub(crate) fn is_starting(&self) -> bool {
         !self.has_commit || self.state.applied() < self.last_found
+    }
+
+    /// Whether committed records wait for further turns.
+    pub(crate) fn is_applying(&self) -> bool {
+        self.state.is_applying() || self.is_replaying()
+    }
+
+    /// Whether committed records from before the start are not applied yet. They are applied in
+    /// steps, because the audit entries of a whole journal would need as much memory as the state.
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.state.applied() < self.committed.min(self.last_found)
+    }
+
+    /// Lets so many more of those `records` be applied.
+    pub(crate) fn continue_replay(&mut self, records: usize) {
+        self.replay_left = records;
     }
 
     /// Handles the timeouts of the consensus. `now` is the time of the node's own clock.
@@ -228,10 +247,16 @@ impl Replica {
     }
 
     /// Takes the next committed record, which the caller must pass to [`Replica::begin_applying`].
-    /// `None` also while the last one is still being applied.
+    /// `None` also while the last one is still being applied, and after a step of the replay.
     pub(crate) fn next_record(&mut self, effects: &mut Effects) -> Result<Option<Entry>, Diverged> {
         if self.state.is_applying() {
             return Ok(None);
+        }
+        if self.is_replaying() {
+            if self.replay_left == 0 {
+                return Ok(None);
+            }
+            self.replay_left -= 1;
         }
         let Some(entry) = self.unapplied.pop(self.committed, &self.state) else {
             return Ok(None);
@@ -270,7 +295,7 @@ impl Replica {
 
     /// Notes that the commit index is that of a leader, if its records are applied.
     pub(crate) fn note_leader(&mut self) {
-        self.has_commit |= !self.state.is_applying();
+        self.has_commit |= !self.is_applying();
     }
 
     /// Tells the archive of the audit log which entries a state from a snapshot has counted.

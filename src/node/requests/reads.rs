@@ -187,7 +187,7 @@ impl Responder<'_> {
 
     fn is_due(&self, read: &WaitingRead) -> bool {
         // A large restore may take longer to apply than a read usually waits.
-        let goes_on = matches!(read.wait, ReadWait::Applied(_)) && self.view.state().is_applying();
+        let goes_on = matches!(read.wait, ReadWait::Applied(_)) && self.view.replica.is_applying();
         let is_late = read.late_at <= self.view.now.mono && !goes_on;
         is_late || self.is_applied(read.wait) || self.has_lost_leader(read.wait)
     }

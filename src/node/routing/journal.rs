@@ -115,10 +115,14 @@ impl Node {
     }
 
     /// Continues with a record that takes more than one turn, and then with the records after it.
+    /// Also takes the next step of the replay after a start.
     pub(super) fn continue_applying(&mut self) {
+        self.replica.continue_replay(self.local.settings.replayed_at_once);
         let jobs = self.local.settings.restored_at_once;
         if let Some(change) = self.replica.continue_applying(jobs, &mut self.effects) {
             self.applied(change);
+            self.apply_committed();
+        } else if self.replica.is_replaying() {
             self.apply_committed();
         }
     }

@@ -109,7 +109,7 @@ impl Node {
 
     /// The latest time of the monotonic clock at which [`Node::handle`] must be called.
     pub fn poll_timeout(&self) -> Option<Mono> {
-        let is_busy = self.state().is_applying() || self.schedule.scheduler().is_behind();
+        let is_busy = self.replica.is_applying() || self.schedule.scheduler().is_behind();
         let of_role = match &self.leader {
             Some(leader) => leader.poll_timeout(self.view()),
             None => self.follow_timeout(),
@@ -270,7 +270,7 @@ impl Node {
         // A server that no longer gets the journal never learns of the last commits.
         let gets_journal = |config: &Config| config.contains(self.local.me());
         let waits = !self.replica.unapplied().is_empty()
-            && !state.is_applying()
+            && !self.replica.is_applying()
             && self.replica.consensus().config().is_some_and(gets_journal)
             && self.view().known_leader().is_some();
         self.health.note_commit(waits.then_some(state.applied()), self.now.mono);

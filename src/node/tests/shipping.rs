@@ -96,6 +96,7 @@ fn server(me: u32, now: Now) -> Server {
         schema: SCHEMA,
         read_at_once: 2,
         restored_at_once: 2,
+        replayed_at_once: crate::REPLAYED_AT_ONCE,
         seed: u64::from(me),
         warnings: Vec::new(),
         notifications: bellwether_notification::NotificationSettings::default(),

@@ -386,6 +386,7 @@ impl World {
             schema: SCHEMA,
             read_at_once: 2,
             restored_at_once: 2,
+            replayed_at_once: 16,
             seed: self.rng.next_u64(),
             warnings: Vec::new(),
             notifications: bellwether_notification::NotificationSettings::default(),

@@ -497,6 +497,7 @@ impl World {
             schema: machine.schema,
             read_at_once: 2,
             restored_at_once: 2,
+            replayed_at_once: 16,
             seed: machine.rng.next_u64(),
             warnings: Vec::new(),
             notifications: self.notifications.clone(),
