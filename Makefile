@@ -47,6 +47,7 @@ compat-library:
 check: lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
+	CARGO="$(CARGO)" sh tests/audit.sh --offline
 
 SCRIPTS = .ci/run $(wildcard examples/*.sh fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh \
           packaging/container/*.sh packaging/deb/post* packaging/deb/pre* packaging/notify/*) \

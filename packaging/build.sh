@@ -83,7 +83,8 @@ program() {
     rustflags="--remap-path-prefix=$root=/bellwether --remap-path-prefix=$target=/target"
     # Crates come from the registry, or from `cargo vendor --versioned-dirs`.
     "${CARGO:-cargo}" fetch --locked >&2
-    cflags=
+    # For the C code of ring.
+    cflags=-fstack-protector-strong
     for crates in "$root/vendor" "$cargo_home"/registry/src/*; do
         rustflags="$rustflags --remap-path-prefix=$crates=/crates"
         cflags="$cflags -ffile-prefix-map=$crates=/crates"

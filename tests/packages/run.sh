@@ -74,10 +74,23 @@ lint() {
 }
 
 launcher() {
-    step "the launcher is small, and has no code for JSON or TLS"
+    step "the launcher is small, and has no code for JSON or cryptography"
     program=$work/old/usr/bin/bellwether-launcher
     [ "$(stat -c %s "$program")" -lt 2000000 ] || fail "it has 2 MB or more"
-    ! grep -aoE '/(serde|rustls|ring)[a-z_-]*-[0-9]+\.[0-9]+' "$program" || fail "it has these crates"
+    ! grep -aoE '/(serde|rustls|ring|snow)[a-z_-]*-[0-9]+\.[0-9]+' "$program" || fail "it has these crates"
+}
+
+hardening() {
+    step "both programs are position-independent, with full RELRO and a stack that cannot be executed"
+    for name in bellwether bellwether-launcher; do
+        readelf --wide --program-headers --dynamic "$work/old/usr/bin/$name" >"$work/elf"
+        grep -q 'FLAGS_1.* PIE' "$work/elf" || fail "$name is not position-independent"
+        grep -q GNU_RELRO "$work/elf" || fail "$name has no RELRO"
+        grep -q 'FLAGS_1.* NOW' "$work/elf" || fail "$name binds its symbols lazily"
+        grep -q 'GNU_STACK.* RW  0x' "$work/elf" || fail "the stack of $name can be executed"
+    done
+    readelf --wide --dyn-syms "$work/old/usr/bin/bellwether" | grep -q __stack_chk_fail ||
+        fail "the C code has no stack protector"
 }
 
 bill_of_materials() {
@@ -189,6 +202,7 @@ manual
 libraries
 lint
 launcher
+hardening
 bill_of_materials
 signatures
 [ "${BARE_DEBIAN-}" = no ] || bare_debian
