@@ -2,11 +2,15 @@
 //!
 //! `dump` runs on all nodes with `role=db`. db2 is rebuilt, and joins without that tag. No run is
 //! missed, since db2 owes none now. But its old entry still has the tag, and so tells what is lost.
+//!
+//! The old entry may stay for years, while the role of the host changes on purpose. So a problem
+//! begins only right after the host has joined.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId};
+use bellwether_base::time::Mono;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{RunOn, Spec};
 
@@ -18,17 +22,25 @@ use crate::store::{
 
 /// Most jobs of files that are remembered for one host. These keep its problem standing.
 const JOBS_MAX: usize = 100;
+/// For how long a host counts as just installed. Its tags and files arrive within seconds.
+const NEW_FOR: Duration = Duration::from_secs(600);
 /// The longest time from the deletion of a job to the record of its problem.
 const RECORDED_WITHIN: Duration = Duration::from_secs(60);
 
-/// For the name of each rebuilt host, the jobs that its files no longer define.
+/// The hosts that are compared with their old entries.
 #[derive(Debug)]
-pub(super) struct LostFileJobs(BTreeMap<String, BTreeMap<String, JobId>>);
+pub(super) struct RebuiltHosts {
+    /// Until when a problem may begin for a node.
+    new_until: BTreeMap<NodeId, Mono>,
+    /// For the name of each rebuilt host, the jobs that its files no longer define.
+    file_jobs: BTreeMap<String, BTreeMap<String, JobId>>,
+}
 
-impl LostFileJobs {
-    /// For a new leader, which takes them from the recorded problems and the deleted jobs.
-    pub(super) fn new(state: &State) -> Self {
-        let mut lost = Self(BTreeMap::new());
+impl RebuiltHosts {
+    /// For a new leader, which goes on with the recorded problems, and reads the deleted jobs.
+    pub(super) fn new(state: &State, now: Mono) -> Self {
+        let new_until = state.members().map(|member| (member.id, now)).collect();
+        let mut lost = Self { new_until, file_jobs: BTreeMap::new() };
         for (_, problem) in state.standing_problems() {
             let Some(host) = old_entry(state, problem).map(|old| &old.name) else { continue };
             let named = &problem.finding.job;
@@ -47,8 +59,8 @@ impl LostFileJobs {
         lost
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    pub(super) fn has_lost_file_jobs(&self) -> bool {
+        !self.file_jobs.is_empty()
     }
 
     /// Notes that the files of `node` are about to delete `job`.
@@ -65,19 +77,34 @@ impl LostFileJobs {
     }
 
     fn add(&mut self, host: &str, name: &str, id: JobId) {
-        let jobs = self.0.entry(host.to_owned()).or_default();
+        let jobs = self.file_jobs.entry(host.to_owned()).or_default();
         if jobs.len() < JOBS_MAX {
             jobs.insert(name.to_owned(), id);
         }
     }
 
-    /// Forgets the jobs that are back, and the hosts whose old entries were removed.
-    pub(super) fn prune(&mut self, state: &State) {
-        for jobs in self.0.values_mut() {
+    /// Notes new hosts. Forgets the jobs that are back, and the hosts that are no longer compared.
+    pub(super) fn update(&mut self, state: &State, now: Mono) {
+        self.new_until.retain(|node, _| state.member(*node).is_some());
+        for member in state.members() {
+            self.new_until.entry(member.id).or_insert(now + NEW_FOR);
+        }
+        for jobs in self.file_jobs.values_mut() {
             jobs.retain(|name, id| state.job_named(name).is_none_or(|job| job.id == *id));
         }
-        let is_listed = |host: &str| rebuilt_hosts(state).any(|(old, _)| old.name == host);
-        self.0.retain(|host, jobs| !jobs.is_empty() && is_listed(host));
+        let compared = self.compared(state, now);
+        let is_compared = |host: &str| compared.iter().any(|(old, _)| old.name == host);
+        self.file_jobs.retain(|host, jobs| !jobs.is_empty() && is_compared(host));
+    }
+
+    /// The old and the present entries of the hosts that are new, or have a problem already.
+    fn compared<'s>(&self, state: &'s State, now: Mono) -> Vec<(&'s Member, &'s Member)> {
+        let recorded = state.standing_problems().filter_map(|(_, it)| old_entry(state, it));
+        let with_problem: Vec<&str> = recorded.map(|old| old.name.as_str()).collect();
+        let is_new = |node: NodeId| self.new_until.get(&node).is_some_and(|until| now < *until);
+        rebuilt_hosts(state)
+            .filter(|(old, new)| is_new(new.id) || with_problem.contains(&old.name.as_str()))
+            .collect()
     }
 
     /// One problem for each host that has lost jobs, with the ID that the host has now.
@@ -86,15 +113,16 @@ impl LostFileJobs {
         state: &State,
         index: &NeedIndex,
         live_name: LiveName<'_>,
+        now: Mono,
     ) -> BTreeMap<NodeId, Finding> {
         let mut findings = BTreeMap::new();
-        for (old, new) in rebuilt_hosts(state) {
+        for (old, new) in self.compared(state, now) {
             let untagged = index.jobs_with_tags(|tags| has_lost_tags(state, old, new, tags));
             let of_tags = untagged.filter(|id| {
                 let spec = state.job(*id).and_then(|job| Spec::from_bytes(&job.spec).ok());
                 spec.is_some_and(|spec| is_for_all_nodes(&spec))
             });
-            let of_files = self.0.get(&old.name).into_iter().flat_map(BTreeMap::keys);
+            let of_files = self.file_jobs.get(&old.name).into_iter().flat_map(BTreeMap::keys);
             let deleted = of_files.map(String::as_str).filter(|it| state.job_named(it).is_none());
             let mut names: Vec<&str> = of_tags.filter_map(live_name).take(2).collect();
             names.extend(deleted);

@@ -17,7 +17,7 @@ use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::left_out::LeftOut;
 use super::namesakes::{check_namesake, shares_name};
 use super::needs::{LiveName, NeedIndex, with_jobs};
-use super::rebuilt::LostFileJobs;
+use super::rebuilt::RebuiltHosts;
 use super::words::{is_about, zone_of};
 use crate::schedule::Scheduler;
 use crate::store::{
@@ -50,7 +50,7 @@ pub struct ProblemTracker {
     /// The jobs that the index does not have yet.
     unread: JobCursor,
     left_out: LeftOut,
-    lost_file_jobs: LostFileJobs,
+    rebuilt: RebuiltHosts,
     reports: BTreeMap<NodeId, HostReport>,
     /// The findings of each node that has reported, when it was last examined.
     found: BTreeMap<NodeId, Vec<Finding>>,
@@ -74,7 +74,7 @@ impl ProblemTracker {
             index: NeedIndex::default(),
             unread: JobCursor::START,
             left_out: LeftOut::new(state),
-            lost_file_jobs: LostFileJobs::new(state),
+            rebuilt: RebuiltHosts::new(state, now),
             reports: BTreeMap::new(),
             found: BTreeMap::new(),
             round: None,
@@ -107,7 +107,7 @@ impl ProblemTracker {
     /// Notes that the files of `node` delete `job`, before that record is applied.
     #[doc(hidden)]
     pub fn note_deletion(&mut self, state: &State, node: NodeId, job: &Job) {
-        self.lost_file_jobs.note_deletion(state, node, job);
+        self.rebuilt.note_deletion(state, node, job);
     }
 
     /// Notes what the last applied record has changed.
@@ -123,7 +123,8 @@ impl ProblemTracker {
                 let is_of_file = state.job_or_deleted(*id).is_some_and(|it| it.source().is_some());
                 was_indexed
                     || is_indexed
-                    || (is_of_file && (self.index.groups() > 0 || !self.lost_file_jobs.is_empty()))
+                    || (is_of_file
+                        && (self.index.groups() > 0 || self.rebuilt.has_lost_file_jobs()))
                     || state.job(*id).is_some_and(|job| shares_name(state, job))
                     || state.standing_problems().any(|(_, it)| is_about_job(&it.finding))
                     || self.reports.values().any(|it| it.findings.iter().any(is_about_job))
@@ -173,8 +174,8 @@ impl ProblemTracker {
         self.round = None;
         self.compared_at = Some(now.mono);
         self.left_out.prune(state, &live_name);
-        self.lost_file_jobs.prune(state);
-        let wanted = self.wanted(state, scheduler, &live_name);
+        self.rebuilt.update(state, now.mono);
+        let wanted = self.wanted(state, scheduler, &live_name, now.mono);
         let review = if !wanted.is_empty() || self.index.has_moved_jobs() {
             Some(now.mono + REVIEW_EVERY)
         } else if state.kept_problems().len() > 0 {
@@ -232,6 +233,7 @@ impl ProblemTracker {
         state: &State,
         scheduler: &Scheduler,
         live_name: LiveName<'_>,
+        now: Mono,
     ) -> BTreeMap<ProblemId, Wanted> {
         let mut wanted = BTreeMap::new();
         for node in self.differing_voters(state, |report| report.recipients) {
@@ -263,7 +265,7 @@ impl ProblemTracker {
         for (node, finding) in self.left_out.findings(state, live_name) {
             add(&mut wanted, &finding, Some(node));
         }
-        for (node, finding) in self.lost_file_jobs.findings(state, &self.index, live_name) {
+        for (node, finding) in self.rebuilt.findings(state, &self.index, live_name, now) {
             add(&mut wanted, &finding, Some(node));
         }
         for finding in self.index.check_counts(state, live_name) {

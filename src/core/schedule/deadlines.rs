@@ -74,7 +74,8 @@ pub struct RecentRuns {
     /// to do, the postponement of a missed one-off job, and a kill that is not
     /// [owed](crate::store::Incidents::is_kill_owed).
     excused: Option<Wall>,
-    /// Whether a due time has had nothing to do. No success is then expected of older due times.
+    /// Whether a due time has had nothing to do. No success is then expected of older due times,
+    /// except of killed ones.
     was_idle: bool,
     /// Whether somebody has killed a run of a due time that is not excused.
     has_kill: bool,
@@ -101,6 +102,8 @@ impl RecentRuns {
         let mut counted_runs = 0;
         let mut uncovered = Vec::new();
         let mut success_is_rerun = false;
+        // A later run with nothing to do has not done the work of a killed one.
+        let mut killed = None;
         for JudgedDueTime { due, verdict } in job.verdicts() {
             if searched_runs >= SEARCHED_MAX {
                 break;
@@ -124,6 +127,8 @@ impl RecentRuns {
             if !recent.was_idle && is_expected_in_time(job, &due) {
                 recent.add_uncovered(job, &due);
                 uncovered.push(due);
+            } else if is_expected_in_time(job, &due) && has_owed_kill(job, &due, excused) {
+                killed = Some(due.at);
             }
         }
         recent.is_cut_short =
@@ -133,7 +138,9 @@ impl RecentRuns {
             recent.add_dropped(job, ran.map(|due| due.at.wall()).min());
         }
         recent.add_overtaken(job);
-        recent.uncovered = recent.first_uncovered(&uncovered, success_is_rerun);
+        let killed = killed.filter(|at| Some(at.wall()) > recent.last_success);
+        recent.has_kill |= killed.is_some();
+        recent.uncovered = earliest(recent.first_uncovered(&uncovered, success_is_rerun), killed);
         for fire in job.open_fires() {
             if fire.kind == FireKind::CaughtUp && fire.due == recent.uncovered {
                 recent.caught_up = Some(fire.claimed.second());
@@ -317,6 +324,14 @@ fn dismissed_at(job: &Job) -> Option<Wall> {
 fn last_removal(job: &Job, removed: Removed) -> Option<Wall> {
     let mut ends = job.incidents().ended().iter().filter_map(|incident| incident.end.as_ref());
     ends.rfind(|end| end.closure == Closure::Gone(removed)).map(|end| end.at)
+}
+
+/// Whether a kill has left the work of `due` undone, and that was not `dismissed` since.
+fn has_owed_kill(job: &Job, due: &DueTime<'_>, dismissed: Option<Wall>) -> bool {
+    let is_owed = |(run, ending): (&Execution, Ending)| {
+        ending.is_killed_on_request() && job.incidents().is_kill_owed(run.end_record())
+    };
+    Some(due.at.wall()) > dismissed && due.results().any(is_owed)
 }
 
 fn is_killed(execution: &Execution) -> bool {

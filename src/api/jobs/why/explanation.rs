@@ -327,7 +327,11 @@ pub(super) enum Remedy {
     UnpauseAndRun(String),
     /// The command.
     Rerun(String),
-    /// The same for the parent job, perhaps with advice about a node that does not respond.
+    RerunOrAcknowledge {
+        run: String,
+        job: String,
+    },
+    /// A rerun of the parent job, perhaps with advice about a node that does not respond.
     RerunParent(String, Option<String>),
     /// Sentences about a node that does not work, which the notifications have too.
     AboutNode(String),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::run::blocked::{advice, is_stuck};
 use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::schedule::{AwaitedCatchup, NO_END, awaited_catchup, is_node_of};
+use bellwether_core::schedule::{AwaitedCatchup, NO_END, RecentRuns, awaited_catchup, is_node_of};
 use bellwether_core::store::{
     Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
     Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
@@ -234,7 +234,7 @@ impl<'a> WhyQuestion<'a> {
         } else if let Some(catchup) = self.awaited_catchup(due) {
             self.add_catchup(&mut account, &catchup);
         } else if account.remedy.is_none() {
-            account.remedy = self.remedy_after_miss(due);
+            account.remedy = self.remedy_after_miss(due).or_else(|| self.remedy_after_kill(due));
         }
         account.outcome = outcomes::object(self.view, self.job, due);
         account
@@ -284,6 +284,21 @@ impl<'a> WhyQuestion<'a> {
             NextStep::Rerun(command) => Some(Remedy::Rerun(command)),
             NextStep::Undrain(node) => Some(Remedy::Undrain(node)),
         }
+    }
+
+    /// How the work of `due` still gets done, if its kill makes the job late.
+    fn remedy_after_kill(&self, due: &DueTime<'_>) -> Option<Remedy> {
+        let (run, _) = due.worst().filter(|(_, ending)| ending.is_killed_on_request())?;
+        let is_undone = !due.is_open()
+            && due.trigger() != FireTrigger::Manual
+            && RecentRuns::of(self.job).has_owed_kill();
+        if !is_undone || !remedies::can_rerun(self.view, self.job, run) {
+            return None;
+        }
+        Some(Remedy::RerunOrAcknowledge {
+            run: execution_id(self.view.state, run.id()),
+            job: self.job.name.to_string(),
+        })
     }
 
     /// Explains `run`. `all` are the newest runs on all nodes of its due time.

@@ -409,6 +409,9 @@ pub(super) fn remedy(remedy: &Remedy) -> String {
             format!("To run it now, end the pause, and then: {command}")
         }
         Remedy::Rerun(command) => format!("To repeat it: {command}"),
+        Remedy::RerunOrAcknowledge { run, job } => format!(
+            "To repeat it: bellwether rerun {run}. To give it up: bellwether ack {job} --reason TEXT"
+        ),
         Remedy::RerunParent(command, None) => format!("To start it: {command}"),
         Remedy::RerunParent(command, Some(more)) => format!("To start it: {command}. {more}"),
         Remedy::AboutNode(advice) => advice.clone(),

@@ -28,6 +28,9 @@ fn a_killed_due_time_makes_its_job_late_until_it_is_done_or_given_up() {
         (format!("{KILLED}, wait 5, rerun 2, until 600"), ""),
         (format!("{KILLED}, ack, until 600"), ""),
         (format!("{KILLED}, crash 1 5, until 600"), "late"),
+        (format!("{KILLED}, III, until 600"), "late"),
+        (format!("{KILLED}, until 600, III, wait 70"), "late"),
+        (format!("{KILLED}, III, ack, until 600"), ""),
         ("until 70, next SSS 600, post /v1/jobs/a/run, kill 2, until 900".into(), ""),
     ];
     check(&daily_on_n2(), None, &rows.each_ref().map(|(steps, wanted)| (&**steps, *wanted)));
@@ -39,8 +42,18 @@ fn a_killed_due_time_makes_its_job_late_until_it_is_done_or_given_up() {
     assert!(events.starts_with("long") && !events.contains("resolved"), "{events}");
     assert_eq!(fleet.get("/v1/jobs/a?fields=state")["state"], "late");
 
+    let why = fleet.get("/v1/jobs/a/why");
+    let advice = text(&why["advice"]);
+    assert!(advice.contains("bellwether rerun ") && advice.contains("bellwether ack a "), "{why}");
+
     let frequent = json!({ "schedule": "0 * * * * *", "tags": { "node": "n2" } });
-    check(&frequent, None, &[(&format!("{KILLED}, until 600"), "")]);
+    let idle = format!("{KILLED}, next III, until 600");
+    let rows = [
+        (format!("{KILLED}, until 600"), ""),
+        (idle.clone(), "late"),
+        (format!("{idle}, next SSS, wait 130"), "late recovery"),
+    ];
+    check(&frequent, None, &rows.each_ref().map(|(steps, wanted)| (&**steps, *wanted)));
 }
 
 #[test]
@@ -84,6 +97,9 @@ fn a_host_that_returns_without_its_jobs_is_a_standing_problem() {
         ("file 2, reinstall 2 web, file 4, wait 200", "", ""),
         ("file 2, reinstall 2 web, file 4, wait 200, post /v1/jobs/f.n2/run, unfile 4", "", ""),
         ("file 2, unfile 2, role 2 other", "", ""),
+        ("file 2, reinstall 2 web, file 4, wait 700, unfile 4, role 4 other", "", ""),
+        ("reinstall 2 web, wait 700, role 4 other, wait 20, crash 1 5", "", ""),
+        ("file 2, reinstall 2 other, wait 900, crash 1 5, wait 900", both, "problem"),
         (r#"edit {"run_on":"any"}, reinstall 2 other, wait 200"#, "", ""),
         ("transient, file 2, reinstall 2 other, wait 200", "", ""),
     ] {

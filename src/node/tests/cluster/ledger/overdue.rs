@@ -16,16 +16,24 @@ const ROUNDING_MS: i64 = 1_000 + SLACK_MS;
 pub(super) fn may_be_late(story: &Story, job: usize, works: &[Work], at: i64) -> bool {
     let own = &story.jobs[job];
     let mut settled = -FOREVER;
+    // Runs with nothing to do settle no kill.
+    let mut kills_settled = -FOREVER;
     for work in works.iter().filter(|work| !work.is_manual) {
         let mut whole = works.iter().filter(|it| it.due == work.due && !it.is_left_out);
-        if whole.all(|it| is_known_done(story, it, at)) {
+        if whole.clone().all(|it| is_known_done(story, it, at)) {
             settled = settled.max(work.due);
+            if whole.any(|it| has_end(story, it, ProcessEnd::Succeeded)) {
+                kills_settled = kills_settled.max(work.due);
+            }
         }
     }
     for ack in own.acks.iter().filter(|ack| ack.at.when.until < at) {
         settled = settled.max(ack.at.when.from);
+        kills_settled = kills_settled.max(ack.at.when.from);
     }
     let is_overdue = |work: &Work| {
+        let was_killed = story.kills.iter().any(|it| it.job == job && it.due == work.due);
+        let settled = if was_killed { kills_settled } else { settled };
         !work.is_manual
             && settled < work.due
             && work.due + own.keys.deadline_ms + SPARE_MS <= at + ROUNDING_MS
@@ -74,6 +82,10 @@ pub(super) fn certain_times(story: &Story, job: usize, lasts_ms: i64) -> Vec<i64
 fn processes(story: &Story, job: usize) -> impl Iterator<Item = (&Run, &Process)> {
     let runs = story.runs.iter().filter(move |run| run.job == job && !run.is_former);
     runs.flat_map(|run| run.processes.iter().map(move |process| (run, process)))
+}
+
+fn has_end(story: &Story, work: &Work, end: ProcessEnd) -> bool {
+    story.runs_for(work.job, work.due, work.place).iter().any(|run| run.last().end == Some(end))
 }
 
 /// Whether the leader knows of a success of `work`, or only has to ask a node that works.
