@@ -30,6 +30,7 @@ mod import;
 mod import_timer;
 mod incidents;
 mod journal_tools;
+mod manual;
 mod metrics;
 mod next;
 mod notify;

@@ -1,0 +1,6 @@
+# shellcheck shell=bash
+# A first agent without jobs.
+
+start() {
+    alone db1
+}
