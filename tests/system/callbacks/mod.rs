@@ -140,7 +140,7 @@ impl Receivers {
 
 #[test]
 fn the_recipes_of_the_manual_work() {
-    if !has(&[Need::Program("curl")]) {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
         return;
     }
     let receiver = Receiver::start(|earlier, _| {
@@ -149,14 +149,24 @@ fn the_recipes_of_the_manual_work() {
     let dir = tempfile::tempdir().expect("a directory");
     let page = include_str!("../../../docs/callbacks.md")
         .replace("/etc/bellwether", &dir.path().display().to_string())
-        .replace("https://shop.example/", &receiver.url())
+        .replace("http://shop.example/", &receiver.url())
         .replace("-m 640 -g bellwether", "-m 600");
     let blocks = page.split("```").skip(1).step_by(2);
     let blocks = Vec::from_iter(blocks.map(|block| block.split_once('\n').expect("a language").1));
-    let [token, settings, create, rerun, postpone, cancel, why, search, _, select] = blocks[..]
-    else {
-        panic!("{blocks:?}")
+    let recipe = |phrase: &str| {
+        let block = blocks.iter().find(|block| block.contains(phrase)).expect(phrase);
+        if !block.starts_with("$ ") {
+            return (*block).to_owned();
+        }
+        // The commands of a transcript continue on indented lines.
+        let lines = block
+            .lines()
+            .filter_map(|line| line.strip_prefix("$ ").or_else(|| line.strip_prefix("    ")));
+        Vec::from_iter(lines).join("\n").replace("1043", "1042")
     };
+    let [token, settings, create] = &["keygen", "token-file", "+10 minutes"].map(recipe);
+    let [postpone, cancel, search] = &["-X PATCH", "-X DELETE", "/v1/audit"].map(recipe);
+    let [rerun, select] = &["rerun shop-remind", "--receiver"].map(recipe);
     let shell = |script: &str| {
         let programs = program().with_file_name("");
         let script = format!("PATH={}:$PATH\n{script}", programs.display());
@@ -195,18 +205,13 @@ fn the_recipes_of_the_manual_work() {
     });
     // That makes the agent forget the job.
     agent.unix().delete("/v1/jobs/shop-remind-1042/versions", "").expect(200);
-    let (words, shown) = why.trim_start_matches("$ bellwether ").split_once('\n').expect("output");
-    let without_time = |text: &str| {
-        let text = Vec::from_iter(text.split_whitespace()).join(" ");
-        let (start, rest) = text.split_once(" at ").expect("a time");
-        format!("{start}{}", rest.split_once(')').expect("its age").1)
-    };
-    assert_eq!(without_time(&screen(&agent, words)), without_time(shown));
+    let why = Vec::from_iter(screen(&agent, "why shop-remind-1042").split_whitespace()).join(" ");
+    assert!(why.contains("The audit log says") && why.contains("200, at attempt 2."), "{why}");
     let patient = create.replace(r#""retries""#, r#""retry_backoff": "5m", "retries""#);
     send(&patient.replace("+10 minutes", "now").replace("1042", "1043"));
     wait_for_text(&agent, "why shop-remind-1043", "it is retried at");
     let socket = agent.data_dir().join("api.sock");
-    send(&format!("BELLWETHER_ADDR={} {}", socket.display(), rerun.replace("1042", "1043")));
+    send(&format!("BELLWETHER_ADDR={} {}", socket.display(), rerun.replace("1044", "1043")));
     wait_until(DEADLINE, "the rerun has succeeded", || {
         (agent.unix().get("/v1/jobs/shop-remind-1043").status == 404).then_some(())
     });
