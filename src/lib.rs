@@ -1,4 +1,4 @@
-//! bellwether: a distributed cron daemon that neither loses a scheduled run nor starts one twice.
+//! bellwether: a distributed cron daemon that reports failed and missed runs.
 //!
 //! # Use as a library
 //! The parsers are what is meant for outside use: [`cron`] for schedules, [`job`] for definitions,

@@ -2,7 +2,7 @@
 Name: bellwether
 Version: %{version}
 Release: 1
-Summary: Distributed cron daemon that neither loses nor repeats a run
+Summary: Distributed cron daemon that reports failed and missed runs
 License: MIT
 Packager: %{maintainer}
 Requires: systemd, tzdata

@@ -346,8 +346,8 @@ more, it starts the oldest and exits with 1. See SELECTION OF RERUNS in bellweth
         .guesses(&["acknowledge", "dismiss", "resolve", "reset-failed"])
         .help(
             "Ends the open incidents of jobs, and their alerts. That work is not caught up, no
-longer makes the job late, and starts no child job. Open runs continue, and the next failure is a
-new incident, which alerts again unless the job is silenced:
+longer makes the job late, and starts no dependent job. Open runs continue, and the next failure
+is a new incident, which alerts again unless the job is silenced:
   bellwether ack backup --reason 'copied by hand'
 
 Several jobs can be selected as for the command silence.",
@@ -649,7 +649,7 @@ unless its file has the key disabled.",
         .aliases(&["job rm", "job remove"])
         .guesses(&["rm", "del", "remove", "job del"])
         .help(
-            "Deletes jobs. A parent job can only be deleted together with its child jobs:
+            "Deletes jobs. A parent job can only be deleted together with its dependent jobs:
   bellwether job delete --set shop --dry-run
   bellwether job delete old-report
 

@@ -24,7 +24,7 @@ pub(super) const SETUP: &[Row] = &[
         ])
         .guesses(&["cluster create", "init"])
         .help(
-            "Prepares the service on this host for other nodes. Creates the key of the cluster in
+            "Prepares the service on this host for other nodes. Creates the cluster key in
 cluster.key beside the configuration file, sets bind-addr and encrypt-file, and restarts the agent.
 Jobs, their history and open runs are kept. Lists the jobs that would also run on other nodes, and
 offers to pin them to this one. Needs root, and can be repeated:
@@ -35,7 +35,7 @@ offers to pin them to this one. Needs root, and can be repeated:
         .args(&[Arg::new("ADDRESS", Kind::Text).repeated()])
         .takes(&[
             KEY_FILE.help(
-                "Reads the key of the cluster from FILE, or from standard input if FILE is -. \
+                "Reads the cluster key from FILE, or from standard input if FILE is -. \
                  Required unless the node has the key already.",
             ),
             BIND_ADDR,

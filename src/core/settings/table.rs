@@ -118,7 +118,7 @@ settings! {
     path("jobs-dir", "DIR").help(
         "Defines the jobs of the files DIR/*.conf for this node: at the start, at each reload, \
          and as watch-files says. The jobs of a file that is removed are deleted, and so are all \
-         if this setting is. Only root or the user of the agent may write to DIR and its files. \
+         if this setting is. Only root or the agent's user may write to DIR and its files. \
          See bellwether-job(5).",
     ) => jobs_dir: Option<PathBuf>;
     path("cron-dir", "DIR").help(
@@ -147,8 +147,8 @@ settings! {
         "The role of a user or of the members of a group at the Unix sockets, as in \
          \"user:alice write\" or \"group:ops run\". Of several, a request uses the best. The \
          roles are those of anonymous, audit and own. audit is read with the audit log. own may \
-         see and change only the jobs that run as the caller on this node. root and the user of \
-         the agent always have the role admin. A name may contain spaces. Names are looked up \
+         see and change only the jobs that run as the caller on this node. root and the \
+         agent's user always have the role admin. A name may contain spaces. Names are looked up \
          every 30 seconds; one that is not found has no role. \"user:NAME proxy\" names the user \
          of a sign-on proxy, which has no role of its own; see proxy-role.",
     );
@@ -171,7 +171,7 @@ settings! {
     path("token-file", "FILE").help(
         "Lets only clients with a token use the TCP addresses of the API. Each line of FILE has a \
          name, a role, and the SHA-256 of a token, as bellwether keygen token prints it; jobs=, \
-         user=, urls= and expires= may follow. Only the user of the agent or root may have access \
+         user=, urls= and expires= may follow. Only the agent's user or root may have access \
          to the file, but a group of the agent may read a file of root. SIGHUP reads it again.",
     ) => token_file: Option<PathBuf>;
     path("cert-file", "FILE").help(
@@ -181,8 +181,8 @@ settings! {
          without that.",
     );
     path("key-file", "FILE").help(
-        "The private key for cert-file, in the PEM format and without a passphrase. Only the user \
-         of the agent or root may have access to the file, but a group of the agent may read a \
+        "The private key for cert-file, in the PEM format and without a passphrase. Only the \
+         agent's user or root may have access to the file, but a group of the agent may read a \
          file of root.",
     );
     path("trusted-ca-file", "FILE").help(
@@ -203,7 +203,7 @@ settings! {
     .help(
         "The role of everyone who can reach a TCP address of the API. read can view everything, \
          run can also start existing jobs, write can also change jobs, admin can also change the \
-         cluster. With none, only root and the user of the agent have access, or clients with a \
+         cluster. With none, only root and the agent's user have access, or clients with a \
          token if token-file is set.",
     );
     text("bind-addr", "ADDRESS:PORT", ValueKind::Peer(PEERS_PORT))
@@ -265,7 +265,7 @@ settings! {
     path("encrypt-file", "FILE").help(
         "A file with the keys that all nodes of the cluster share, one per line, as bellwether \
          keygen prints them. This node encrypts with the first key and accepts all of them. Only \
-         the user of the agent or root may have access to the file, but a group of the agent may \
+         the agent's user or root may have access to the file, but a group of the agent may \
          read a file of root. SIGHUP reads it again.",
     );
     text("encrypt", "KEY", ValueKind::Text).help(
@@ -327,7 +327,7 @@ settings! {
     count::<usize>("max-running", "COUNT", 1..=10_000)
         .or("4096")
         .help(
-            "Runs at most COUNT jobs at once on this node. Further ones move to a node that has \
+            "Runs at most COUNT jobs at once on this node. More runs move to a node that has \
              room, or wait in the order in which they were due, at most for their start_deadline.",
         )
         => running_max: usize = 4_096;
@@ -335,7 +335,7 @@ settings! {
         .or("0")
         .help(
             "Keeps at most COUNT callbacks open to each scheme, host and port, in the whole \
-             cluster; 0 means no limit. A callback is an HTTP job with @at or @after. Further ones \
+             cluster; 0 means no limit. A callback is an HTTP job with @at or @after. More calls \
              wait in order, at most for their lock_timeout. Should be the same on all servers. A \
              new installation of the package sets 32 in /etc/bellwether/defaults.conf.",
         )
@@ -456,7 +456,7 @@ settings! {
         => leave_timeout: Option<Duration>;
     flag("own-launcher").or("true").help(
         "Whether the agent starts a launcher if none is running. Set it to false if the launcher \
-         is a service of its own, so that jobs never run as the user of the agent.",
+         is a service of its own, so that jobs never run as the agent's user.",
     ) => has_own_launcher: bool = true;
     flag("stop-jobs")
         .or_else("true if the agent is the first process of a container, else false")
@@ -483,7 +483,7 @@ settings! {
          the host can read it on the command line.",
     );
     path("mail-password-file", "FILE").help(
-        "A file with that password. Only the user of the agent or root may have access to the \
+        "A file with that password. Only the agent's user or root may have access to the \
          file, but a group of the agent may read a file of root. SIGHUP reads it again.",
     );
     path("mail-ca-file", "FILE").help(
@@ -499,7 +499,7 @@ settings! {
     text("mail-payload", "TEMPLATE", ValueKind::Notification(NotificationValue::Template))
         .help(
             "The text of mails, in which names such as {{ .JobName }} and {{ .Output }} stand for \
-             values. docs/notices.md lists them.",
+             values. docs/delivery.md lists them.",
         );
     text("webhook-endpoint", "URL", ValueKind::Notification(NotificationValue::Url)).help(
         "Sends a request to this URL when a run has ended, in the format of the next two \

@@ -382,7 +382,7 @@ job_fields! {
         OptionalDuration { range: SECOND..=YEAR, zero_is_none: false }, EMPTY, example = r#""2h""#;
     /// How many missed due times run at most with `"catchup": "all"`.
     catchup_max: u64 = 100, 1..=10_000, "100", example = "10";
-    /// The wait before the first retry; it doubles with each further retry.
+    /// The wait before the first retry; it doubles with each later retry.
     retry_backoff: Duration = SECOND, Duration::from_millis(100)..=RETRY_WAIT_MAX, "\"1s\"",
         example = r#""30s""#;
     /// On how many of the matching nodes the job runs; `parent` means those on which its parent
@@ -453,7 +453,7 @@ job_fields! {
     /// agree.
     lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,
         example = r#""node""#, is_ignorable = true;
-    /// How long a run may wait for the lock, or a callback for a node or a slot at its receiver;
+    /// How long a run may wait for the lock, or a callback for a node or its turn at its receiver;
     /// after that it is recorded as missed.
     lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
         example = r#""2h""#, is_ignorable = true;

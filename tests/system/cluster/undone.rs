@@ -46,9 +46,11 @@ fn a_kill_names_both_remedies_and_its_job_becomes_late_unless_it_is_acknowledged
         .post("/v1/jobs", json!({"name": "up", "parent_job": "dump", "command": "true"}))
         .expect(201);
     let said = succeed(&agent, "kill dump");
-    for part in
-        ["no child job starts", "to repeat it: bellwether rerun ", "bellwether ack dump --reason"]
-    {
+    for part in [
+        "no dependent job starts",
+        "to repeat it: bellwether rerun ",
+        "bellwether ack dump --reason",
+    ] {
         assert!(said.contains(part), "{said}");
     }
     succeed(&agent, "kill given-up");

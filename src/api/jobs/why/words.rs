@@ -410,7 +410,8 @@ pub(super) fn remedy(remedy: &Remedy) -> String {
         }
         Remedy::Rerun(command) => format!("To repeat it: {command}"),
         Remedy::RerunOrAcknowledge { run, job } => format!(
-            "To repeat it: bellwether rerun {run}. To give it up: bellwether ack {job} --reason TEXT"
+            "To repeat it: bellwether rerun {run}. \
+             To give it up: bellwether ack {job} --reason TEXT"
         ),
         Remedy::RerunParent(command, None) => format!("To start it: {command}"),
         Remedy::RerunParent(command, Some(more)) => format!("To start it: {command}. {more}"),

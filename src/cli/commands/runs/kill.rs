@@ -83,8 +83,8 @@ fn advise(cx: &Context<'_>, run: &Execution) {
     let Ok(job) = cx.client.get::<Job>(&target) else { return };
     let Execution { id, job_name, .. } = run;
     let children =
-        if job.totals.dependent_jobs.is_empty() { "" } else { ", and no child job starts" };
-    log::info!("the work of {id} is undone{children}");
+        if job.totals.dependent_jobs.is_empty() { "" } else { ", and no dependent job starts" };
+    log::info!("the work of {id} is not done{children}");
     log::info!("to repeat it: bellwether rerun {id}");
     let incidents = format!("/v1/incidents?job={}&state=open&_end=1", in_path(job_name.raw()));
     // An acknowledgement would end these too.
