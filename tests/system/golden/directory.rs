@@ -110,9 +110,10 @@ fn check_agent(baseline: &Baseline, dir: &TempDir) {
         assert_eq!(without(&changed), without(&job));
         assert_eq!(changed["owner"], "nobody");
     }
-    // The recorded job has the niceness 1, and only root can raise a priority.
+    // Only root can raise a priority. The recorded job of 8a78954 has none.
     let nice = niceness();
-    if nice > 1 {
+    let recorded = client.get("/v1/jobs/ends-well").json()["limits"]["nice"].as_i64();
+    if recorded.is_some_and(|recorded| recorded < i64::from(nice)) {
         let limits = json!({"limits": {"nice": nice, "open_files": 64}});
         client.patch("/v1/jobs/ends-well", limits).expect(201);
     }
