@@ -17,9 +17,10 @@ browser=browser::
 # Ten tabs need a processor for 20 seconds, and starve beside the rest.
 tabs=browser::much::ten_pages
 # These wait up to a minute for a timer of the monotonic clock, which no test can step. They need
-# hardly any processor time, so they wait beside the trials.
+# hardly any processor time, so they wait beside the trials. So do the transcripts of the manual,
+# which mostly wait for due times.
 timers="files::changed_files_take_effect service::cron::a_line_gets_the_new_variables
-    processes::callers::a_caller_ends_after tls::files::a_renewal_needs_no_reload"
+    processes::callers::a_caller_ends_after tls::files::a_renewal_needs_no_reload manual::the_pages"
 
 # A pipeline, because a shell lets commands in the background ignore SIGINT. Two programs compute at
 # once, so that no core is idle during the last test of one.
@@ -27,7 +28,7 @@ timers="files::changed_files_take_effect service::cron::a_line_gets_the_new_vari
 {
     {
         run system-trials 0 system --test-threads $((cores * 2)) $trials |
-            run system-timers 0 system --test-threads 4 $timers
+            run system-timers 0 system --test-threads 5 $timers
         run system-tabs 0 system $tabs
         # Three browsers run. A test passes its browser on only if another one waits for it.
         run system-browser 0 system --test-threads 5 $browser $(skip $trials $tabs) |

@@ -1,6 +1,6 @@
 #!/bin/bash
 # What a new installation does without any setting, beside Debian's cron and exim. Runs in the
-# machine of machine.sh. The directory has new.deb, README.md and jobs.md.
+# machine of machine.sh. The directory has new.deb, security.md and jobs.md.
 # needs: MACHINE_PACKAGES=cron,exim4-daemon-light
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
@@ -57,10 +57,10 @@ until_true 30 "root has the mail" has_mail admin early
 check "purge" dpkg -P bellwether
 rm /var/mail/admin
 
-step "with sendmail, the job of the README runs as root"
+step "with sendmail, the job of the manual runs as root"
 install_package
 check "the installation does not warn" fails says_nobody cat /root/installed
-check "the commands" sh -ec "$(block README.md 'A job that runs as root')"
+check "the commands" sh -ec "$(block security.md 'A job that runs as root')"
 check "the archive" tar tzf /root/etc.tgz etc/shadow
 check "it is secret" test "$(stat -c %a /root/etc.tgz)" = 600
 check "status does not warn" fails says_nobody bellwether status

@@ -181,15 +181,13 @@ fn the_examples_of_the_manual_do_what_it_says_at_a_terminal() {
 #[test]
 fn the_first_steps_of_the_readme_succeed() {
     let readme = include_str!("../../../README.md");
-    let (start, steps) = readme.split_once("## First steps\n\n```sh\n").expect("the section");
-    // That job needs the package, so tests/guests/defaults.sh runs it.
-    let (start, _) = start.split_once("### A job that runs as root").expect("the section");
-    let start = start.lines().filter_map(|line| line.strip_prefix("sudo "));
-    let start = start.filter(|line| line.starts_with("bellwether "));
-    let lines: Vec<_> = start.chain(steps.lines().take_while(|line| *line != "```")).collect();
+    let (_, steps) = readme.split_once("## First steps\n\n```sh\n").expect("the section");
+    let lines: Vec<_> = steps.lines().take_while(|line| *line != "```").collect();
     assert!(lines.len() >= 10, "{lines:?}");
     for reader in [Reader::Person, Reader::Pipe] {
         let stage = Stage::new();
+        stage.start("report");
+        stage.wait_until_idle();
         for line in &lines {
             let text = stage.run(line, reader);
             assert!(text.ends_with("[0]\n\n") && !text.contains("bellwether: warning"), "{text}");

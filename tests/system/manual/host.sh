@@ -32,7 +32,7 @@ for suffix in '' -launcher; do
     mount --bind "$2$suffix" "usr/local/bin/bellwether$suffix"
 done
 
-cp -R "$here/steps.sh" "$here/setups" stage
+cp -R "$here/steps.sh" "$here/setups" "$source/examples/run.sh" stage
 cp "$source/packaging/defaults.conf" etc/bellwether
 echo 'root:x:0:0::/root:/bin/sh' >etc/passwd
 echo 'root:x:0:' >etc/group

@@ -124,7 +124,7 @@ fn play(story: &Story) -> Result<Vec<Difference>, String> {
         for example in &transcript.commands {
             let Err(printed) = check(&stage, example) else { continue };
             let message = format!(
-                "{}: $ {}\nThe page shows:\n{}It prints, and TRANSCRIPTS_REWRITE=1 writes:\n{printed}",
+                "{}: $ {}\nThe page shows:\n{}TRANSCRIPTS_REWRITE=1 would write:\n{printed}",
                 place(transcript),
                 example.command.trim_end(),
                 example.output,

@@ -8,13 +8,12 @@ use std::sync::LazyLock;
 const GAP: &str = "...";
 
 /// What differs from run to run, and what is compared instead.
-const VARIES: [(&str, &str); 12] = [
-    (r"\x1b\[\d+m", ""),
+const VARIES: [(&str, &str); 11] = [
     (r"(\d{4}-\d\d-\d\d[T ])\d\d:\d\d:\d\d(\.\d+)?", "${1}TIME"),
     (r"\b\d\d:\d\d(:\d\d(\.\d+)?)?\b", "TIME"),
     (r"[<+]?\b(\d+(\.\d+)?(ms|s|m|h|d))+\b", "DURATION"),
     (r"\b\d+-([a-z][a-z0-9]*-\d+)\b", "N-$1"),
-    (r"\b[0-9a-f]{16,}\b", "HEX"),
+    (r"[0-9a-f]{16,}\b", "HEX"),
     (r"\bv1,[A-Za-z0-9+/=]{44}", "SIGNATURE"),
     (r"\b\d{10,}\b", "N"),
     (r#""(version|index|id|pid|epoch|[a-z_]+_(ms|bytes|seconds))": ?[\d.]+"#, "\"$1\": N"),

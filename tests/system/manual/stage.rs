@@ -1,6 +1,7 @@
 //! A host of its own for the examples of a page, with the paths, names and ports of the manual.
 
 use crate::common::{at_terminal, program};
+use regex_lite::Regex;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -52,9 +53,10 @@ impl Stage {
         self.output_of(&self.with_setup(step))
     }
 
-    /// What a command prints at a terminal.
+    /// What a command prints at a terminal, without colours.
     pub(super) fn output_of(&self, command: &str) -> String {
-        at_terminal(&mut self.shell(command), COLUMNS).1
+        let (_, text) = at_terminal(&mut self.shell(command), COLUMNS);
+        Regex::new(r"\x1b\[[\d;]*m").expect("a pattern").replace_all(&text, "").into_owned()
     }
 
     /// The warnings and errors of all agents.

@@ -3,8 +3,6 @@
 
 start() {
     echo '127.0.0.1 shop.example mail.example' >>/etc/hosts
-    # jq 1.6 ignores NO_COLOR.
-    program /usr/local/bin/jq "exec $(command -v jq) -M \"\$@\""
     answer 200
     receiver
     (
@@ -56,9 +54,8 @@ ten_minutes_later() {
     until_prints "Stage: succeeded" bellwether why shop-remind-1042
 }
 
-# The ID differs on each stage, and the comparison does not mask it.
 request() {
-    sed -E 's/msg_[0-9a-f]{32}$/msg_fa84cb8fc120b85979762819ed609a78/' /stage/request
+    cat /stage/request
 }
 
 # callback NAME URL [JQ]: stores the job of the page for this second, as the filter changes it.

@@ -1,6 +1,8 @@
 # shellcheck shell=bash
-# A first agent without jobs.
+# What `make run` starts.
 
 start() {
-    alone db1
+    hostname db1
+    setsid sh /stage/run.sh </dev/null >/stage/run.log 2>&1 &
+    until_prints Dashboard cat /stage/run.log
 }
