@@ -10,7 +10,7 @@ CARGO_TARGET_DIR ?= target
 .PHONY: all build release test test-quick test-as-user compat compat-library check lint audit run \
         bench fuzz fuzz-api client-test sim soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
-        image-full arm64-test sign-on-test screenshot bench-dashboard clean
+        image-full arm64-test sign-on-test screenshot bench-dashboard manual clean
 
 all: build
 
@@ -89,6 +89,11 @@ bench-dashboard:
 # The picture of the dashboard in the README. It looks best with Debian's package fonts-inter.
 screenshot: build
 	sh tests/screenshot/run.sh "$(CARGO_TARGET_DIR)/debug/bellwether" docs/dashboard.png
+
+# The guides and the man pages as a site that works offline. Needs mdBook and mandoc.
+manual:
+	sh packaging/manual.sh "$(CARGO_TARGET_DIR)/manual"
+	@echo "open $(abspath $(CARGO_TARGET_DIR))/manual/index.html"
 
 # Longer hunts than `make test` has time for. How long each may take, in seconds, and how far.
 FUZZ_SECONDS ?= 60
@@ -219,7 +224,7 @@ deb rpm tar dist:
 	sh packaging/build.sh $@
 
 # Installs, upgrades and removes the packages in a bare Debian. Needs root, Debian's packages
-# mmdebstrap, lintian, rpm, rpmlint, gpg and jq, syft, and a mirror of Debian.
+# mmdebstrap, lintian, rpm, rpmlint, gpg, jq and mandoc, syft, mdBook, and a mirror of Debian.
 package-test:
 	sh tests/packages/run.sh
 

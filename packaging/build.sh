@@ -185,10 +185,27 @@ make_tar() {
     stage "$1"
     install -m 644 LICENSE "$doc"
     name=bellwether-$version-linux-$1
-    tar --create --file "$target/$name.tar" --directory "$stage/usr" --transform "s|^|$name/|" \
-        --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 \
-        --numeric-owner bin share
-    gzip -9nf "$target/$name.tar"
+    archive "$name" --directory "$stage/usr" --transform "s|^|$name/|" bin share
+}
+
+# make_manual: the site of the manual. No package has it, so that hosts get no more JavaScript.
+make_manual() {
+    if ! command -v mdbook >/dev/null || ! command -v mandoc >/dev/null; then
+        warn "the site of the manual is left out; it needs mdBook and mandoc"
+        return
+    fi
+    name=bellwether-$version-manual
+    sh packaging/manual.sh "$target/$name"
+    archive "$name" --directory "$target" "$name"
+}
+
+# archive NAME ARGUMENT...: makes NAME.tar.gz with these arguments of tar.
+archive() {
+    archive=$target/$1.tar
+    shift
+    tar --create --file "$archive" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
+        --owner=0 --group=0 --numeric-owner "$@"
+    gzip -9nf "$archive"
 }
 
 # make_dist: the packages of a release and their checksums, in the directory $dist.
@@ -208,6 +225,7 @@ make_dist() {
         make_rpm "$arch"
         make_tar "$arch"
     done
+    make_manual
     mv "$target"/*.deb "$target"/*.rpm "$target"/*.tar.gz "$dist"
     (cd "$dist" && sha256sum -- *.deb *.rpm *.tar.gz >SHA256SUMS)
     if [ -n "${SIGN_KEY-}" ]; then

@@ -149,10 +149,17 @@ signatures() {
 0 release rm ./*.deb
 2 stranger :
 1 release echo >>"$(echo ./*.deb)"
-1 release echo >>"$(echo ./*.tar.gz)" && sha256sum ./*.tar.gz >SHA256SUMS
+1 release echo >>"$(echo ./*-linux-*.tar.gz)" && sha256sum ./*.tar.gz >SHA256SUMS
 2 release printf changed | dd of="$(echo ./*.rpm)" bs=1 seek=200000 conv=notrunc status=none
 2 release cp ../*.rpm .
 END
+}
+
+# After `signatures`, which has made the release.
+site() {
+    step "the release has the site of the manual, whose links resolve"
+    tar -xzf "$work"/dist/*-manual.tar.gz -C "$work"
+    sh tests/packages/site.sh "$work"/bellwether-*-manual || fail "the site has these faults"
 }
 
 # From another directory, at another time, with another umask, and without a network.
@@ -188,7 +195,7 @@ bare_debian() {
 }
 
 [ "${BARE_DEBIAN-}" = no ] || command -v mmdebstrap >/dev/null || fail "mmdebstrap is not installed"
-for tool in rpmbuild rpmsign rpmlint lintian gpg gpgv syft jq; do
+for tool in rpmbuild rpmsign rpmlint lintian gpg gpgv syft jq mdbook mandoc; do
     command -v $tool >/dev/null || fail "$tool is not installed"
 done
 work=$(mktemp -d)
@@ -205,6 +212,7 @@ launcher
 hardening
 bill_of_materials
 signatures
+site
 [ "${BARE_DEBIAN-}" = no ] || bare_debian
 [ "${BUILD_TWICE-}" = no ] || second_build
 step "passed"
