@@ -31,15 +31,19 @@ fn workers() -> std::ops::Range<u32> {
 
 /// Stores the jobs that `file` defines with `section` on these workers.
 pub(super) fn deploy(world: &mut World, file: &str, section: &str, hosts: std::ops::Range<u32>) {
+    let spec = Spec {
+        name: section.into(),
+        schedule: "0 3 * * *".into(),
+        command: "true".into(),
+        timezone: "UTC".into(),
+        ..Spec::default()
+    };
+    deploy_spec(world, file, &spec, hosts);
+}
+
+pub(super) fn deploy_spec(world: &mut World, file: &str, spec: &Spec, hosts: std::ops::Range<u32>) {
     for number in hosts {
         let source = Source { node: format!("w{number}"), path: format!("/etc/jobs.d/{file}") };
-        let spec = Spec {
-            name: section.into(),
-            schedule: "0 3 * * *".into(),
-            command: "true".into(),
-            timezone: "UTC".into(),
-            ..Spec::default()
-        };
         let draft = Draft::parse(&spec.to_bytes()).unwrap();
         let job: ValidJob = source.define(draft, &context(&world.view())).unwrap();
         let put = put_of(&world.view(), &job, Times { mark: None, anchor: None });

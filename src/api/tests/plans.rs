@@ -1,8 +1,9 @@
 //! Tests of what is said about the future of jobs: their nodes, their chains, and what stops them.
 
+use bellwether_job::Spec;
 use serde_json::{Value, json};
 
-use super::groups::{deploy, exit, fleet};
+use super::groups::{deploy, deploy_spec, exit, fleet};
 use super::why::{define, pass};
 use super::*;
 use crate::status::plan::STEPS_MAX;
@@ -170,6 +171,13 @@ fn a_job_names_a_drain_only_if_that_stops_its_next_run() {
 fn a_plan_shows_what_a_dead_node_stops() {
     let mut world = with_chain();
     deploy(&mut world, "logs.conf", "logs", 2..6);
+    let ship = Spec {
+        name: "ship".into(),
+        parent_job: "logs".into(),
+        command: "true".into(),
+        ..Spec::default()
+    };
+    deploy_spec(&mut world, "logs.conf", &ship, 2..6);
     lose(&mut world, 3);
     let wanted = [
         "dump 1/1 w2",
@@ -177,6 +185,7 @@ fn a_plan_shows_what_a_dead_node_stops() {
         ">upload 1/1 w3 no_response",
         ">>verify 1/1 w3 no_response no_response",
         "logs 4/4 w2 no_response in part",
+        ">ship 4/4 w2 no_response in part no_response in part",
     ];
     check_plans(&mut world, "", &wanted);
     let group = &world.body("GET /v1/jobs?grouped&q=logs&fields=group", 200)[0]["group"];

@@ -1224,6 +1224,7 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
                with the data \
                directory of db1.";
     let back = "Node db1 works again, after 1h. The cluster survives the loss of 1 server.";
+    let reinstalled = "Node db1 was reinstalled, and has joined again.";
     let removed = "Node db1 has left the cluster, or was removed or replaced.";
     for (kind, responding, label, event, text) in [
         (Failure, 2, "unreachable", "node_failure", lost),
@@ -1231,6 +1232,7 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
         (Recovery, 3, "recovered", "node_recovery", back),
         (Recovery, 2, "recovered", "node_recovery", "Node db1 works again, after 1h."),
         (Recovery, 3, "removed", "node_recovery", removed),
+        (Recovery, 3, "reinstalled", "node_recovery", reinstalled),
     ] {
         let mut world = World::new();
         world.quorum = Quorum { voters: 3, responding, full: 0, has_leader: true };
@@ -1238,10 +1240,11 @@ fn a_notification_about_a_node_says_how_many_voters_may_fail() {
         if responding == 2 {
             world.failed.insert(node());
         }
-        if text == removed {
+        if text == removed || text == reinstalled {
+            let name = if text == removed { "db2" } else { "db1" };
             let other = vec![NodeId::new(2).unwrap()];
             let member = Member { id: other[0], ..world.state.member(node()).unwrap().clone() };
-            world.apply("11:30", Record::Node(Member { name: "db2".into(), ..member }));
+            world.apply("11:30", Record::Node(Member { name: name.into(), ..member }));
             world.apply("11:30", Record::Config(Servers::of(ClusterId(5), other)));
             world.apply("11:30", Record::Operation(Operation::Remove(node())));
         }

@@ -93,7 +93,8 @@ pub(super) fn node_facts(
         let text = format!("Node {name} works again, after {time}.{voters}");
         ("node_recovery", "recovered", text)
     } else if state.successor(node) != node {
-        ("node_recovery", "removed", format!("Node {name} was reinstalled, and has joined again."))
+        let text = format!("Node {name} was reinstalled, and has joined again.");
+        ("node_recovery", "reinstalled", text)
     } else {
         let text = format!("Node {name} has left the cluster, or was removed or replaced.");
         ("node_recovery", "removed", text)

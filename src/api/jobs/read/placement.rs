@@ -23,6 +23,8 @@ pub(crate) struct Placement<'a> {
     pub(crate) wanted: usize,
     /// Whether each of them has its own run, which no other one can do.
     per_node: bool,
+    /// Whether each of them has a job of its own, whose dependent jobs wait for no other node.
+    is_group: bool,
 }
 
 /// What counts as keeping a node from running jobs.
@@ -100,13 +102,14 @@ impl<'a> Placement<'a> {
         }
         let mut nodes = Vec::from_iter(state.members());
         nodes.retain(|it| it.state == MemberState::Registered && names.contains(&*it.name));
-        Self { wanted: nodes.len(), nodes, per_node: true }
+        Self { wanted: nodes.len(), nodes, per_node: true, is_group: true }
     }
 
     fn by_tags(state: &'a State, job: &Job) -> Self {
         let Ok(spec) = stored_spec(job) else { return Self::default() };
         let nodes = Vec::from_iter(state.members().filter(|it| is_node_of(state, it, &spec)));
-        Self { wanted: wanted_nodes(&spec).min(nodes.len()), nodes, per_node: job.facts.per_node }
+        let wanted = wanted_nodes(&spec).min(nodes.len());
+        Self { wanted, nodes, per_node: job.facts.per_node, is_group: false }
     }
 
     /// The one of the `obstacles` that leaves too few nodes.
@@ -188,7 +191,7 @@ impl<'a> Placement<'a> {
             return None;
         }
         let effect = format!("it waits for a success of {parent}").into();
-        Some(Stop { effect, partial: false, ..stop.clone() })
+        Some(Stop { effect, partial: stop.partial && self.is_group, ..stop.clone() })
     }
 }
 
