@@ -40,7 +40,7 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
         context: local_context(&zones, clock::now().wall),
         cron: &cron,
         options: LineOptions { follows_cron: load::follows_cron(world), ..LineOptions::default() },
-        directories: load::job_directories(world),
+        directories: agent_directories(world),
         chosen: None,
         files: 0,
         jobs: Vec::new(),
@@ -65,6 +65,16 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
     ExitCode::FAILURE
 }
 
+/// Where the agent of this host reads files. The package names its directories in the unit of the
+/// service, and not in the settings.
+fn agent_directories(world: &World) -> Vec<PathBuf> {
+    let mut directories = load::job_directories(world);
+    for name in ["jobs.d", "cron.d"] {
+        directories.push(Path::new(POLICY_FILE).with_file_name(name));
+    }
+    directories
+}
+
 /// The user or the working directory of a job, if it does not exist. The agent can't tell this at
 /// a reload, because its sandbox hides directories.
 fn missing_on_host(spec: &Spec) -> Option<String> {
@@ -81,7 +91,6 @@ struct Checker<'a> {
     context: Context<'a>,
     cron: &'a ImportRules,
     options: LineOptions,
-    /// Where the agent of this host reads files.
     directories: Vec<PathBuf>,
     /// What an option says about all files.
     chosen: Option<FileKind<'a>>,
