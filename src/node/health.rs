@@ -673,9 +673,6 @@ mod tests {
         assert_eq!(get(&mut leader, "/ready").0, 200);
     }
 
-    /// An agent was killed after it had answered 201 to the creation of a job. After the restart,
-    /// it had the record but did not know that it was committed, and answered 404 until it became
-    /// leader.
     #[test]
     fn a_long_journal_is_replayed_in_steps_and_the_node_is_not_ready_meanwhile() {
         let mut records = records_of(&every_second());
@@ -696,6 +693,9 @@ mod tests {
         assert!(!get(&mut node, "/ready").1.contains("starting"));
     }
 
+    /// An agent was killed after it had answered 201 to the creation of a job. After the restart,
+    /// it had the record but did not know that it was committed, and answered 404 until it became
+    /// leader.
     #[test]
     fn a_restarted_node_does_not_contradict_its_earlier_answers() {
         let mut node = node_after(records_of(&every_second()), 0);

@@ -140,12 +140,15 @@ impl Unapplied {
         self.records.front().filter(|entry| entry.index <= committed)?;
         let entry = self.records.pop_front()?;
         self.runs -= entry.record.due_runs();
+        // At a start of the node, the queue holds all records since the snapshot. The state needs
+        // that memory as it grows.
+        if self.records.len() < self.records.capacity() / 4 {
+            self.records.shrink_to(KEPT_ROOM);
+        }
         if self.records.is_empty() {
             self.jobs = BTreeMap::new();
             self.completed = BTreeMap::new();
             self.members = BTreeMap::new();
-            // At a start of the node, the queue grows to hold all records since the snapshot.
-            self.records.shrink_to(KEPT_ROOM);
             return Some(entry);
         }
         if let Some(job) = job_affected(&entry.record, state)
