@@ -51,7 +51,7 @@ check: lint
 
 SCRIPTS = .ci/run $(wildcard examples/*.sh fuzz/*.sh tests/*.sh tests/*/*.sh packaging/*.sh \
           packaging/container/*.sh packaging/deb/post* packaging/deb/pre* packaging/notify/*) \
-          tests/screenshot/work
+          tests/screenshot/work $(wildcard tests/system/manual/*.sh tests/system/manual/setups/*.sh)
 
 # The configuration is for ESLint 6, which Debian has, to 8. Elsewhere, set ESLINT='npx eslint@8'.
 # Only Debian's own node finds the modules of Debian's eslint without NODE_PATH.

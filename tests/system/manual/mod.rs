@@ -7,7 +7,7 @@ mod stage;
 use crate::common::{DEADLINE, pass};
 use bellwether::cli::command::Effect;
 use bellwether::cli::commands;
-use bellwether_needs::{Need, has};
+use bellwether_needs::{Need, has, skip};
 use page::{Example, Transcript, is_shown_by, transcripts};
 use stage::Stage;
 use std::ops::Range;
@@ -38,9 +38,12 @@ struct Difference {
 #[test]
 fn the_pages_show_what_the_program_prints() {
     let stories = Mutex::new(stories());
-    let programs = ["nsenter", "ip", "curl", "jq", "openssl"].map(Need::Program);
+    let programs = ["bash", "curl", "hostname", "ip", "jq", "nsenter", "perl"].map(Need::Program);
     if !has(&[Need::UserNamespaces, Need::TimeZones]) || !has(&programs) {
         return;
+    }
+    if !Stage::is_possible() {
+        return skip("a PID namespace with its own /proc");
     }
     let results = Mutex::new(Vec::new());
     let next_story = || stories.lock().expect("no holder panics").pop();

@@ -22,6 +22,13 @@ pub(super) struct Stage {
 }
 
 impl Stage {
+    /// A container that hides parts of `/proc` forbids a new one.
+    pub(super) fn is_possible() -> bool {
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--map-root-user", "--pid", "--fork", "--mount-proc", "true"]);
+        unshare.output().is_ok_and(|output| output.status.success())
+    }
+
     /// Boots a host, and calls the function `start` of `setup`.
     pub(super) fn start(setup: &str) -> Result<Self, String> {
         let dir = tempfile::Builder::new().prefix("bellwether-test-").tempdir().expect("room");
