@@ -241,7 +241,7 @@ impl History {
         }
         self.absent_until[at] = until;
         if kind == POWER_LOSSES && until > begin + PERIOD_MS {
-            self.last_prolonged = begin;
+            self.last_prolonged = until - RETURN_MS - PERIOD_MS;
         }
         self.count(kind);
         self.say(&format!("{kind}: {} until {until} ms", node_name(at)));
