@@ -37,6 +37,8 @@ impl Gate {
     pub const UNDONE_WORK: Self = Self { schema: 13 };
     /// The job of a crontab line is recognised without the exit that follows its test.
     pub const LINE_SKIPS: Self = Self { schema: 13 };
+    /// Dependent jobs follow a backfill also if a later rerun has to complete it.
+    pub const SPLIT_BACKFILLS: Self = Self { schema: 13 };
 
     pub(crate) const fn from_schema(schema: u16) -> Self {
         Self { schema }

@@ -23,6 +23,8 @@
 //! a rerun of 13:00 succeeds there, `upload` runs only on db2. For this purpose, a *follow-up*
 //! ([`FollowUp`]) holds the origin together with the facts that are needed to leave out db1.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -92,7 +94,8 @@ pub(in crate::store) struct FollowUp {
     /// after this journal index. It is set in two cases:
     ///
     /// - A rerun has given a node its first success. The child may have run while that node was
-    ///   removed. The index is that of the first claim of the due time.
+    ///   removed. The index is that of the first claim of the due time, or of the last backfill,
+    ///   whose results the child still has to follow.
     /// - A lost run turns out to have succeeded. The index is that of the claim of this run.
     completed_since: Option<Index>,
     /// Whether the due time is complete because a lost run turns out to have succeeded. Such a late
@@ -270,7 +273,10 @@ impl State {
         // to either run. That fire then does not prove that the child has followed this run, so
         // `completed_since` stays unset.
         if job.facts.per_node && is_first_success && !job.has_followed_twice(follow_up.origin.due) {
-            follow_up.completed_since = earlier.first_execution().map(|first| first.group);
+            let first = earlier.first_execution().map(|first| first.group);
+            let repeated = last_repeated_success(&earlier);
+            follow_up.completed_since =
+                repeated.filter(|_| self.supports(Gate::SPLIT_BACKFILLS)).or(first);
         }
         Some(follow_up)
     }
@@ -390,6 +396,19 @@ impl State {
         let successor = self.successor(node);
         successor != node && !self.is_transient(successor) && self.supports(Gate::NODE_INCIDENTS)
     }
+}
+
+/// The claim of the last fire of `due` that has succeeded on a node which had a success already.
+fn last_repeated_success(due: &DueTime<'_>) -> Option<Index> {
+    let mut succeeded = BTreeSet::new();
+    let mut last = None;
+    for execution in due.executions() {
+        let is_success = execution.run.outcome().is_some_and(|it| it.end == FinalState::Succeeded);
+        if is_success && !succeeded.insert(execution.run.node) {
+            last = Some(execution.group);
+        }
+    }
+    last
 }
 
 /// Whether a run was skipped or replaced on purpose. Its work was not done, but no incident reports

@@ -194,6 +194,20 @@ fn a_child_waits_for_a_reinstalled_node_even_if_the_old_entry_is_removed() {
 }
 
 #[test]
+fn a_child_follows_a_backfill_that_a_rerun_has_completed() {
+    let rerun = "post /v1/jobs/a/rerun?at=2026-06-01T00:01:00Z";
+    for steps in ["until 65", "drain 2, until 65, undrain 2"] {
+        let mut fleet = with_job(json!({ "schedule": DAILY }));
+        add(&mut fleet, "child", json!({ "parent_job": "a", "run_on": "any" }));
+        let runs = |fleet: &Fleet| fleet.processes().filter(|it| it.job == "child").count();
+        act(&mut fleet, &format!("{steps}, next SFS, {rerun}&all, wait 5"));
+        assert_eq!(runs(&fleet), 1, "{steps}");
+        act(&mut fleet, &format!("next SSS, {rerun}, wait 5"));
+        assert_eq!(runs(&fleet), 2, "{steps}");
+    }
+}
+
+#[test]
 fn a_job_that_ran_on_a_node_before_its_reinstallation_has_not_left_it_out() {
     let mut fleet = with_job(json!({ "schedule": DAILY }));
     for name in ["b", "c"] {
