@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_base::ident::{JobId, RecipientId, RunId};
+use bellwether_base::ident::{Index, JobId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_core::schedule::{
     JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start, is_job_held,
@@ -103,12 +103,14 @@ struct Examined<'a> {
 }
 
 /// The notifications that are due about the job `id` at `wall`, according to `rules`. `defaults`
-/// are the rules in the settings.
+/// are the rules in the settings. No recipient knows of the incidents that the records from
+/// `unexamined` on have opened.
 pub(super) fn examine(
     state: &State,
     scheduler: &Scheduler,
     starts: RunStarts<'_>,
     id: JobId,
+    unexamined: Option<Index>,
     [rules, defaults]: [&[NotificationRule]; 2],
     wall: Wall,
 ) -> Examination {
@@ -120,7 +122,7 @@ pub(super) fn examine(
         .collect();
     let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
     let job = notifying_job(state, id);
-    let mut findings = misses::examine(state, id, job, rules, wall);
+    let mut findings = misses::examine(state, id, job, unexamined, rules, wall);
     // The alerts depend on these, but are sent first.
     let miss_count = findings.notifications.len();
     if !rules.is_empty()

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_base::ident::{JobId, RecipientId};
+use bellwether_base::ident::{Index, JobId, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_core::schedule::is_miss_held;
 use bellwether_core::store::{Incident, Job, Notification, NotifiedAlert, Reason, State, Subject};
@@ -21,6 +21,7 @@ pub(super) fn examine(
     state: &State,
     id: JobId,
     job: Option<&Job>,
+    unexamined: Option<Index>,
     rules: &[NotificationRule],
     now: Wall,
 ) -> Examination {
@@ -40,10 +41,15 @@ pub(super) fn examine(
     if job.facts.disabled || job.silence_at(now).is_some() {
         return findings;
     }
+    // Times cannot order an incident and a message of the same millisecond.
+    let is_unexamined =
+        |it: &Incident| !it.is_inherited && unexamined.is_some_and(|from| from <= it.opened);
     for (to, remind) in wanted {
         let mut new = misses.clone();
         match known.get(&to) {
-            Some((_, alert)) => new.retain(|incident| is_new(job, incident, alert, remind, now)),
+            Some((_, alert)) => {
+                new.retain(|it| is_unexamined(it) || is_new(job, it, alert, remind, now));
+            }
             None => new.retain(|incident| !was_decided(state, job, incident, now)),
         }
         // One message stands for all, so those that are held back go with any other.

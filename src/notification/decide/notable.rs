@@ -154,7 +154,7 @@ pub(super) fn notifications(
             }
         }
     }
-    let named_fires: BTreeSet<_> = named.iter().map(|(to, run)| (*to, run.group)).collect();
+    let mut named_fires: BTreeSet<_> = named.iter().map(|(to, run)| (*to, run.group)).collect();
     runs.retain(|run| is_due(state, job, run));
     runs.sort_unstable_by_key(|run| (run.why, run.record, run.execution.id()));
     let mut notifications = Vec::new();
@@ -162,8 +162,7 @@ pub(super) fn notifications(
         for rule in rules.iter().filter(|rule| wants(rule, job, run.why)) {
             for to in recipients(rule).map(|recipient| recipient.id()) {
                 let id = run.execution.id();
-                let is_known =
-                    run.why == Notability::Values && named_fires.contains(&(to, id.group));
+                let is_known = run.why == Notability::Values && !named_fires.insert((to, id.group));
                 if !is_known && named.insert((to, id)) {
                     notifications.push(notification(state, job, run, to, alerts));
                 }

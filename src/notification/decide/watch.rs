@@ -44,6 +44,8 @@ pub struct Watch {
     has_caught_up: bool,
     runs: RunEvents,
     changed: BTreeMap<JobId, Vec<NotableRun>>,
+    /// For the `changed` jobs, the first record that has changed their incidents.
+    unexamined: BTreeMap<JobId, Index>,
     /// The jobs whose notable runs a silence may have hidden, with the start of that silence.
     silenced: BTreeMap<JobId, Wall>,
     /// When jobs must be examined again, in order of time and by job.
@@ -60,6 +62,7 @@ impl Watch {
             has_caught_up: false,
             runs: RunEvents::new(state, defaults),
             changed: BTreeMap::new(),
+            unexamined: BTreeMap::new(),
             silenced: silenced_jobs(state),
             deadlines: BTreeSet::new(),
             deadline_of: BTreeMap::new(),
@@ -104,6 +107,9 @@ impl Watch {
         }
         for job in state.changed_incidents().filter_map(|id| state.job_or_deleted(id)) {
             self.note(state, job.id);
+            if self.changed.contains_key(&job.id) {
+                self.unexamined.entry(job.id).or_insert(record);
+            }
             if self.concerns(state, job.id) {
                 self.runs.note_incidents(job, &(record..=record));
             }
@@ -177,7 +183,9 @@ impl Watch {
             let rules = state.job_or_deleted(id).map(|job| rules(&job.spec, defaults));
             let rules = rules.unwrap_or(defaults.into());
             self.runs.see(&rules);
-            let findings = examine(state, scheduler, starts, id, [&rules, defaults], now);
+            let unexamined = self.unexamined.remove(&id);
+            let findings =
+                examine(state, scheduler, starts, id, unexamined, [&rules, defaults], now);
             self.watch(id, findings.again);
             let mut new = Vec::new();
             let silenced_since = self.silenced.remove(&id);
@@ -196,8 +204,10 @@ impl Watch {
         if self.has_caught_up {
             changes.position = self.runs.position(state);
         }
-        if self.cursor.is_done() && self.changed.is_empty() {
-            changes.until = state.newest_wall();
+        let is_behind = self.next_deadline().is_some_and(|at| at <= now.second());
+        if self.cursor.is_done() && self.changed.is_empty() && !is_behind {
+            // The end of a silence is an event without a record.
+            changes.until = state.newest_wall().max(now.second().wall());
         }
         changes
     }

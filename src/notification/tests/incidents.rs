@@ -1,6 +1,6 @@
 //! Tests of messages that are worded after their incidents have changed.
 
-use bellwether_core::store::{Interruption, InterruptionCause};
+use bellwether_core::store::{Interruption, InterruptionCause, StateChange};
 use bellwether_job::fields::params::{Param, Params};
 
 use super::*;
@@ -139,4 +139,36 @@ fn a_failure_that_nothing_will_end_is_standalone() {
         assert_eq!(json["event"], "failure", "{steps}");
         assert_eq!(json["standalone"], wanted, "{steps}");
     }
+}
+
+#[test]
+fn a_miss_in_the_millisecond_of_the_last_message_is_sent() {
+    let (mut world, _) = decided(100, "wait");
+    let job = world.state.job_named("a").unwrap().id;
+    let mut watch = Watch::new(&world.state, &[]);
+    for value in ["x", "y"] {
+        let record = end_of_run(&mut world, job, "04:00", value, FinalState::Missed);
+        world.apply("04:00", record);
+        watch.applied(&world.state, &StateChange::Members);
+        let changes =
+            watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at("04:00"));
+        let kinds = Vec::from_iter(changes.decided.iter().map(|it| it.kind));
+        assert_eq!(kinds, [NotificationKind::Missed], "{value}");
+        world.apply("04:00", Record::Notifications(Box::new(changes)));
+    }
+}
+
+#[test]
+fn a_new_leader_does_not_repeat_what_the_end_of_a_silence_has_sent() {
+    let (mut world, _) = decided(100, "wait");
+    let job = world.state.job_named("a").unwrap().id;
+    let silence = Operation::Silence(job, at("05:00").second(), String::new());
+    world.apply("04:00", Record::Operation(silence));
+    for (time, value) in [("04:01", "x"), ("04:02", "y"), ("04:03", "z")] {
+        let record = end_of_run(&mut world, job, time, value, FinalState::Failed);
+        world.apply(time, record);
+        assert_eq!(world.decide(time), []);
+    }
+    assert_eq!(world.decide("05:00").len(), 3);
+    assert_eq!(world.decide("05:01"), []);
 }

@@ -118,9 +118,13 @@ fn the_books_balance_in_rare_cases() {
 #[test]
 fn the_books_balance_in_rare_cases_with_an_operator() {
     for (seed, case) in [
+        (879, "a leader restarts after the end of a silence, which has no record"),
         (1_052, "a miss is sent while the clock is ahead, beside an older one"),
         (1_175, "the misses of a clock that was ahead are acknowledged, and then missed again"),
+        (1_316, "a rerun completes a backfill on a node that was drained at the due time"),
         (1_617, "a backfill moves to another node, and has nothing to do there"),
+        (1_691, "a silence ends, and the incidents of two nodes have the same last fire"),
+        (1_728, "a miss with other values has the same millisecond as the message before it"),
     ] {
         let audit = Audit::of(Trial::new(seed));
         audit.print_complaints(seed);
