@@ -41,14 +41,14 @@ pub(super) fn examine(
     if job.facts.disabled || job.silence_at(now).is_some() {
         return findings;
     }
-    // Times cannot order an incident and a message of the same millisecond.
-    let is_unexamined =
-        |it: &Incident| !it.is_inherited && unexamined.is_some_and(|from| from <= it.opened);
     for (to, remind) in wanted {
         let mut new = misses.clone();
         match known.get(&to) {
             Some((_, alert)) => {
-                new.retain(|it| is_unexamined(it) || is_new(job, it, alert, remind, now));
+                new.retain(|incident| {
+                    unexamined.is_some_and(|from| is_unnamed(incident, &misses, from))
+                        || is_new(job, incident, alert, remind, now)
+                });
             }
             None => new.retain(|incident| !was_decided(state, job, incident, now)),
         }
@@ -85,6 +85,17 @@ fn reminders(rules: &[NotificationRule]) -> BTreeMap<RecipientId, Option<Duratio
         }
     }
     wanted
+}
+
+/// Whether no message can stand for `incident`, as none knows the records from `unexamined` on.
+/// Times cannot tell that within one millisecond. A message does stand for the other nodes that
+/// miss the same work at the same time.
+fn is_unnamed(incident: &Incident, misses: &[&Incident], unexamined: Index) -> bool {
+    if incident.is_inherited || incident.opened < unexamined {
+        return false;
+    }
+    let mut examined = misses.iter().filter(|other| other.opened < unexamined);
+    !examined.any(|other| other.since == incident.since && other.values == incident.values)
 }
 
 /// Whether `incident` says more than the `alert` that a recipient has got.
