@@ -3,10 +3,10 @@
 
 use super::large;
 use super::numbers::{Sample, Spread};
-use crate::common::{Agent, Certificate, Connection, Pid, wait_until};
+use crate::common::{Agent, Certificate, Connection, Pid, free_address, wait_until};
 use serde_json::json;
 use std::fs;
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -154,9 +154,7 @@ impl Nginx {
         let root = home.join("nginx");
         fs::create_dir_all(root.join("v1/jobs")).expect("directories can be made");
         fs::write(root.join("v1/jobs/a"), body).expect("the file is written");
-        // The port is free again when the listener is dropped.
-        let address = TcpListener::bind("127.0.0.1:0").and_then(|one| one.local_addr());
-        let address = address.expect("a free port");
+        let address = free_address();
         let dir = root.display();
         let tls = tls.map_or(String::new(), |Certificate { file, key }| {
             format!(

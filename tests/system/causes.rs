@@ -1,7 +1,7 @@
 //! The cause of a failed run appears wherever the run does.
 
 use crate::common::server::read_request;
-use crate::common::{Agent, DEADLINE, wait_until};
+use crate::common::{Agent, DEADLINE, free_address, wait_until};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
@@ -84,9 +84,8 @@ fn a_command_that_fails_has_its_cause_everywhere() {
 
 #[test]
 fn a_request_that_fails_has_its_cause_everywhere() {
-    let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
     for (mut config, cause) in [
-        (json!({"url": format!("http://{}/", closed.expect("a port"))}), "Connection refused"),
+        (json!({"url": format!("http://{}/", free_address())}), "Connection refused"),
         (json!({"url": serve(400)}), "the response has the status 400, not 200-299"),
         (json!({"url": serve(200), "expectCode": "201"}), "has the status 200, not 201"),
         (json!({"url": serve(200), "expectBody": "yes"}), "expectBody does not match"),

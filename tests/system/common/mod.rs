@@ -26,7 +26,7 @@ pub(crate) use client::{Client, Connection, Reply};
 pub(crate) use executable::{copy_program, write_program};
 pub(crate) use keeper::Keeper;
 pub(crate) use moment::{Seed, pass, wait_for_a_file_beside};
-pub(crate) use net::{Net, leader_of, make_key};
+pub(crate) use net::{Net, free_address, leader_of, make_key};
 pub(crate) use process::{Pid, alive, leftovers, raise_descriptors, send};
 pub(crate) use terminal::{at_terminal, typing_at_terminal};
 pub(crate) use user::{NOBODY, OPEN_HOME_OF_ROOT, as_user};

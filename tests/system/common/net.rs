@@ -3,6 +3,7 @@
 use super::{Agent, Builder, DEADLINE, Seed, program, wait_until};
 use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write};
+use std::net::{TcpListener, TcpStream};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -89,4 +90,18 @@ pub(crate) fn make_key(program: &Path, path: &Path) {
     assert!(made.status.success(), "{made:?}");
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     file.and_then(|mut file| file.write_all(&made.stdout)).expect("a key can be written");
+}
+
+/// An address on which nothing listens, also for a server that cannot choose a port and tell it.
+pub(crate) fn free_address() -> std::net::SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("it is bound");
+    // The side that closes first stays in TIME_WAIT, so no other test gets its port for a minute.
+    let client = TcpStream::connect(address).expect("it listens");
+    drop(listener.accept().expect("a client is waiting"));
+    drop(client);
+    drop(listener);
+    // A child of another test has a copy of the listener until it executes its program.
+    wait_until(DEADLINE, "the port is closed", || TcpStream::connect(address).err());
+    address
 }

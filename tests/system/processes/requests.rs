@@ -2,8 +2,8 @@
 
 use super::demands::run_with;
 use super::text;
-use crate::common::Agent;
 use crate::common::server::read_request;
+use crate::common::{Agent, free_address};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
@@ -79,8 +79,7 @@ fn processes_with(text: &str) -> usize {
 fn a_job_sends_a_request_and_checks_the_response() {
     let agent = Agent::start();
     let server = serve();
-    let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
-    let refused = closed.expect("a port").to_string();
+    let refused = free_address().to_string();
     let secret = json!([format!("Authorization: Basic {SECRET}")]).to_string();
     let emptied = "a 303 redirect to 127.0.0.1 made the request an empty GET";
     for (path, more, state, output, reason) in [
@@ -217,8 +216,7 @@ fn a_request_is_redirected_as_in_dkron() {
 fn the_whole_body_is_searched_and_a_failure_keeps_its_reason() {
     let agent = Agent::start();
     let server = serve();
-    let closed = TcpListener::bind("127.0.0.1:0").and_then(|unused| unused.local_addr());
-    let closed = closed.expect("a port");
+    let closed = free_address();
     for (address, expected, path, reason) in [
         (server, "title.{0,100}UP", "/usr/bin:/bin", ""),
         (server, "^x", "/usr/bin:/bin", "expectBody does not match the response"),

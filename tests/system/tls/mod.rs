@@ -10,12 +10,11 @@ mod requests;
 mod server;
 
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::common::{Agent, Builder, Certificate, LOCAL, program};
+use crate::common::{Agent, Builder, Certificate, LOCAL, free_address, program};
 use bellwether::api::{Role, token_line};
 use bellwether_needs::{Need, has};
 use tempfile::TempDir;
@@ -87,9 +86,4 @@ impl Site {
 /// The command line that reloads `agent`.
 fn reload(agent: &Agent) -> String {
     format!("bellwether reload --data-dir {}", agent.data_dir().display())
-}
-
-/// An address for a server that cannot choose a port itself and tell it.
-fn free_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port")
 }
