@@ -17,15 +17,16 @@ use super::load::pass;
 use super::numbers::Spread;
 use super::{posts, probe};
 use crate::common::{
-    Agent, Certificate, DEADLINE, Keeper, LOCAL, Net, leader_of, program, raise_descriptors,
-    wait_until,
+    Agent, Certificate, DEADLINE, Keeper, LOCAL, Net, free_address, leader_of, program,
+    raise_descriptors, wait_until,
 };
 
 const CALLS: usize = 1_000;
 const MANY_CALLS: usize = 10_000;
 /// How many times as many calls the long backlog has.
 const BACKLOG_FACTOR: usize = 10;
-const SLOW_SYNC_US: &str = "10000";
+/// The time of a sync on a fast and on a slow disk, in microseconds.
+const SYNCS_US: [&str; 2] = ["1000", "10000"];
 const OPEN_CALLS: usize = 300;
 /// With more, curl does not finish its handshakes in time.
 const CURL_RUNNING_MAX: &str = "--max-running=300";
@@ -59,8 +60,8 @@ pub(crate) fn measure(runs: usize) {
     println!("ratio           {}", Spread::of(pairs.iter().map(|[few, many]| many / few)));
 }
 
-/// Whether a long queue for one receiver slows the calls or the API down, and how many calls a
-/// cluster with slow disks makes. Each figure stands beside that of `BENCH_BASE`, if that is set.
+/// Whether a long queue for one receiver slows the calls or the API down, and how many calls fast
+/// and slow disks allow. Each figure stands beside that of `BENCH_BASE`, if that is set.
 pub(crate) fn measure_backlog(dir: &Path, runs: usize) {
     if !has_nginx() {
         return println!("\nbacklog: needs nginx");
@@ -83,10 +84,14 @@ pub(crate) fn measure_backlog(dir: &Path, runs: usize) {
     let trials = in_turns(&programs, runs, |it| processor_ms_per_call(it, few));
     print_figure("processor ms for each", &trials, |ms| *ms);
 
-    println!("\n{few} such calls, {SERVERS} servers, syncs of {SLOW_SYNC_US} µs");
     let shim = posts::compile(dir);
-    let trials = in_turns(&programs, runs, |it| rate_with_slow_syncs(it, &shim, few));
-    print_figure("calls a second", &trials, |rate| *rate);
+    for servers in [1, SERVERS] {
+        for sync_us in SYNCS_US {
+            println!("\n{few} such calls, servers: {servers}, syncs of {sync_us} µs");
+            let trials = in_turns(&programs, runs, |it| rate(it, servers, &shim, sync_us, few));
+            print_figure("calls a second", &trials, |rate| *rate);
+        }
+    }
 }
 
 /// The results of each program. They take turns, so that other load on the machine hits all alike.
@@ -154,15 +159,15 @@ fn processor_ms(agent: &Agent) -> f64 {
 }
 
 /// Calls a second, from the due time to the last call.
-fn rate_with_slow_syncs(program: &Path, shim: &Path, count: usize) -> f64 {
+fn rate(program: &Path, servers: usize, shim: &Path, sync_us: &str, count: usize) -> f64 {
     let receiver = Receiver::start("http", "return 200 ok");
     // On tmpfs, a sync takes only the time that the shim adds.
     let home = tempfile::tempdir_in("/dev/shm").expect("a directory on tmpfs");
-    let agents = Net::draw().found(SERVERS, home.path(), |agent| {
+    let agents = Net::draw().found(servers, home.path(), |agent| {
         let data_dir = tempfile::tempdir_in(home.path()).expect("a directory").keep();
         let agent = agent.program(program).data_dir(data_dir).args([LIMIT]);
         let agent = agent.env("LD_PRELOAD", shim.to_str().expect("a plain path"));
-        agent.env("SLOW_SYNC_US", SLOW_SYNC_US)
+        agent.env("SLOW_SYNC_US", sync_us)
     });
     let leader = &agents[leader_of(&agents)];
     let due = receiver.schedule(leader, count, "");
@@ -232,8 +237,7 @@ impl Receiver {
         Certificate::new(dir.path(), "own", &format!("{LOCAL} {}", ca.issues()));
         let roots = [SYSTEM_ROOTS, &ca.file].map(|path| fs::read(path).expect(path));
         fs::write(dir.path().join("roots.pem"), roots.concat()).expect("room");
-        let address: SocketAddr =
-            TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a free port");
+        let address: SocketAddr = free_address();
         let ssl = if scheme == "https" { "ssl" } else { "" };
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|name| format!("{name}_temp_path temp;"))

@@ -32,6 +32,7 @@ sleep 180
 of_agent=$(($(wakes "$agent") - of_agent)) of_launcher=$(($(wakes "$launcher") - of_launcher))
 step "$(awk -v agent=$of_agent -v launcher=$of_launcher \
     'BEGIN { printf "wakes in a minute: the agent %.1f, the launcher %.1f", agent / 3, launcher / 3 }')"
+step "memory of the agent and the launcher: $(memory VmRSS) MB"
 check "at most 10 in a minute" test $((of_agent + of_launcher)) -le 30
 
 step "50 jobs print more than the disk holds"
