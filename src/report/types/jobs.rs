@@ -11,7 +11,7 @@ use bellwether_json::rfc3339;
 
 use super::{
     ChangeSinceSuccess, DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword, Stage,
-    StandingProblemItem,
+    StandingProblemItem, Stop,
 };
 use crate::NAMED_MAX;
 
@@ -72,6 +72,8 @@ json_struct! {
         pub next_run: Option<Wall>,
         /// The standing problems that concern it, if they were requested.
         pub standing_problems: Vec<StandingProblemItem>,
+        /// The drain or the broken node that stops its next run, if that was requested.
+        pub stop: Option<Stop>,
         /// The group that it stands for in a grouped list.
         pub group: Option<JobGroup>,
     }

@@ -167,6 +167,36 @@ fn at_a_terminal_a_group_is_one_line_and_its_name_works() {
 }
 
 #[test]
+fn at_a_terminal_a_job_names_its_dead_host_before_it_misses_a_run() {
+    let mut fleet = Fleet::new(|server| server);
+    fleet.write_file("backup.conf", &format!("[backup]\n{}\ncommand = true\n", nightly()));
+    for _ in 0..2 {
+        fleet.add_worker(Agent::builder());
+    }
+    fleet.wait_for_jobs("", 2);
+    for words in ["jobs", "jobs backup", "why backup", "why backup.n5"] {
+        shows(fleet.follower(), words, &["backup", "!next run stopped", "!fewer hosts"]);
+    }
+
+    fleet.workers[1].kill9();
+    let server = fleet.follower();
+    wait_until(SETTLES_WITHIN, "the death is noticed", || {
+        command(server, "status").1.contains("does not respond").then_some(())
+    });
+    let partly = "next run on fewer hosts: n5 does not respond";
+    let wholly = "next run stopped: n5 does not respond";
+    for (words, texts) in [
+        ("jobs", &["backup", partly][..]),
+        ("jobs backup", &["backup.n4", "backup.n5", wholly]),
+        ("why backup", &[partly]),
+        ("why backup.n5", &[wholly]),
+        ("why backup.n4", &["backup.n4", "!does not respond"]),
+    ] {
+        shows(server, words, texts);
+    }
+}
+
+#[test]
 fn in_the_browser_all_problems_are_on_the_first_screen_and_a_group_has_one_button() {
     let Some(browser) = Browser::start() else { return };
     let Some(disk) = SmallDisk::new(DISK_KIB) else { return };

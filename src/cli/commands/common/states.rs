@@ -1,10 +1,11 @@
 //! Puts the states of a job into words, for `status`, `jobs` and `job show`. The agent has decided
 //! them.
 
-use bellwether_api::types::{Execution, ExecutionState, Explanation, JobState, JobStateName};
+use bellwether_api::types::{Execution, ExecutionState, Explanation, JobState, JobStateName, Stop};
 use bellwether_core::run::last_line::{quotable, with_last_line};
 use bellwether_cron::civil::parse_rfc3339;
 
+use super::times::until;
 use crate::client::{in_path, job_path};
 use crate::context::Context;
 
@@ -218,4 +219,10 @@ pub(crate) fn user_of(cx: &Context<'_>, name: &str) -> Option<String> {
 
 pub(crate) fn users(why: &Explanation<'_>) -> String {
     Vec::from_iter(why.users.iter().map(ToString::to_string)).join(" or ")
+}
+
+/// What `stop` means for a due time, and its cause.
+pub(crate) fn stop_clause(cx: &Context<'_>, stop: &Stop) -> String {
+    let word = if stop.partial { "on fewer hosts" } else { "stopped" };
+    format!("{word}: {}{}", stop.reason, until(cx, stop.until))
 }

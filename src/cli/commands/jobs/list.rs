@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use bellwether_api::types::{
-    ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED, Stage,
+    ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED, Stage, Stop,
 };
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
@@ -19,7 +19,7 @@ use crate::client::{in_path, read_json};
 use crate::commands;
 use crate::commands::common::groups;
 use crate::commands::common::selection::{self, Selector, user_to_send};
-use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, word};
+use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, stop_clause, word};
 use crate::commands::common::times::{foreign_zone, zone_name};
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, each, length, names};
@@ -81,7 +81,8 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             if cx.is_fitted() && cx.line.args.is_empty() && is_overview {
                 queries.insert(0, format!("grouped&{with_states},standing_problems,group"));
             }
-            queries.insert(0, format!("{},{STAGE_FIELDS}", queries[0]));
+            let stop = if cx.is_fitted() { ",stop" } else { "" };
+            queries.insert(0, format!("{},{STAGE_FIELDS}{stop}", queries[0]));
             let targets = queries.iter().map(|query| format!("/v1/jobs?{filters}{query}"));
             job_table(cx, cx.client.open_first(targets)?)?;
         }
@@ -294,6 +295,7 @@ fn push_group(
             clauses.push(groups::clause(cx, part, detail));
         }
     }
+    clauses.extend(group.stop.iter().map(|stop| next_run_clause(cx, stop)));
     row.extend([
         cx.time(group.last_finished_at),
         last_duration(group.last_duration_ms),
@@ -457,11 +459,16 @@ fn job_remark(cx: &Context<'_>, job: &Job, detail: Detail) -> String {
     } else if is_at_rest && !is_shown && !outcome.is_empty() {
         clauses.insert(0, outcome);
     }
+    clauses.extend(job.stop.iter().map(|stop| next_run_clause(cx, stop)));
     if !job.totals.planned_silences.is_empty() {
         clauses.push("silence planned".into());
     }
     clauses.extend(job.standing_problems.iter().map(|problem| problem.message.to_string()));
     clauses.join("; ")
+}
+
+fn next_run_clause(cx: &Context<'_>, stop: &Stop) -> String {
+    format!("next run {}", stop_clause(cx, stop))
 }
 
 /// The [`outcome_word`] with its reason.

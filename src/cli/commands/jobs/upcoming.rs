@@ -12,6 +12,7 @@ use crate::client::failure::Failure;
 use crate::client::read_json;
 use crate::commands::common::receivers::{Receivers, name_of};
 use crate::commands::common::selection::{check_selectors, narrowed, user_to_send, with_parameter};
+use crate::commands::common::states::stop_clause;
 use crate::commands::common::times::{until, with_times};
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, names};
@@ -159,8 +160,7 @@ fn with_stop(cx: &Context<'_>, remark: String, step: Option<&PlanStep>, at: Wall
     let Some(stop) = stops.find(|stop| stop.until.is_none_or(|until| at < until)) else {
         return remark;
     };
-    let word = if stop.partial { "on fewer hosts" } else { "stopped" };
-    format!("{word}: {}{}; {remark}", stop.reason, until(cx, stop.until))
+    format!("{}; {remark}", stop_clause(cx, stop))
 }
 
 /// On which nodes `job` is due at `at`.

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    ChangeSinceSuccess, ExecutionState, Explanation, JobGroup, JsonStr, Offsets, RemedyKind,
-    RerunPreview,
+    ChangeSinceSuccess, ExecutionState, Explanation, Job, JobGroup, JsonStr, Offsets, RemedyKind,
+    RerunPreview, Stop,
 };
 use bellwether_base::text::escape_control;
 use bellwether_core::audit::LogEntry;
@@ -21,7 +21,7 @@ use super::lookup::{run_with_id, runs_of};
 use crate::client::failure::Failure;
 use crate::client::{FileJob, in_path, job_path};
 use crate::commands::audit::{Deletion, last_deletion};
-use crate::commands::common::states::{users, word_of_run};
+use crate::commands::common::states::{stop_clause, users, word_of_run};
 use crate::commands::common::times::is_foreign;
 use crate::commands::common::{groups, incidents};
 use crate::context::Context;
@@ -174,6 +174,11 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
             lines += &cx.wrap(format!("  {label}: {value}"));
         }
     }
+    // An older agent refuses the field, and a deleted job has no next run.
+    let job = cx.client.get::<Job>(&format!("{}?fields=stop", job_path(why.job_name.raw())));
+    if let Some(stop) = job.ok().and_then(|job| job.stop) {
+        lines += &stop_line(cx, &stop);
+    }
     for run in started(cx, why) {
         lines += &format!("  Output: bellwether output {run}\n");
     }
@@ -181,6 +186,10 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
         lines += &cx.wrap(format!("  The command redirects its output: {redirections}"));
     }
     lines + &incident_lines(cx, why)
+}
+
+fn stop_line(cx: &Context<'_>, stop: &Stop) -> String {
+    cx.wrap(format!("  Warning: next run {}", stop_clause(cx, stop)))
 }
 
 /// Where the output has gone, if the run has failed without any.
@@ -267,6 +276,9 @@ fn of_group(cx: &Context<'_>, group: &JobGroup, query: &str) -> Result<String, F
     let is_about_present = cx.line.args.len() == 1;
     let causes = shared_causes(cx, group, query, is_about_present)?;
     let mut lines = cx.wrap(format!("{} ({}): {}", group.name, group.file, group.text));
+    if let Some(stop) = &group.stop {
+        lines += &stop_line(cx, stop);
+    }
     for SharedCause { state, hosts, why, .. } in causes.iter().take(SHOWN_MAX) {
         let hosts = groups::hosts(cx, hosts);
         let head = if is_about_present { cx.marked(&format!("{state} on")) } else { "On".into() };
