@@ -76,10 +76,11 @@ fn a_cluster_keeps_its_promises_whatever_dies_with_offsets_and_bound_children() 
 }
 
 /// In the first world, one record loses a run and calls off the retry of an older loss. In the
-/// second, the catch-ups of a clock that was ahead end out of order.
+/// second, the catch-ups of a clock that was ahead end out of order. In the third, a rerun
+/// replaces a retry, and is then missed.
 #[test]
-fn somebody_hears_of_each_failure_in_two_rare_worlds() {
-    for mut world in [with_recipient(596), with_starts(472)] {
+fn somebody_hears_of_each_failure_in_rare_worlds() {
+    for mut world in [with_recipient(596), with_starts(472), with_recipient(878)] {
         if let Err(panic) = live(&mut world) {
             resume_unwind(panic);
         }

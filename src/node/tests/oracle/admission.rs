@@ -31,7 +31,7 @@ impl Oracle {
     }
 
     /// Checks that only the rerun of a user ends a retry that waits, and only one of its due time.
-    pub(super) fn replace_retries(&mut self, claim: &Claim, wall: Wall) {
+    pub(super) fn replace_retries(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
         if claim.trigger != FireTrigger::Rerun {
             return;
         }
@@ -41,6 +41,9 @@ impl Oracle {
             assert!(self.were_waiting.contains(&run) && !claim.is_node_catchup(), "{run} is ended");
             assert_eq!(Some(ended.execution.due_second()), claim.due, "{run} is ended");
             self.ended.insert(run, ended.ending);
+            if let Some(failed) = self.attempt_before(run) {
+                self.failures.retry_replaced(failed, index);
+            }
             has_replaced = true;
         }
         if has_replaced {

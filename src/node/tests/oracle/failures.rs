@@ -33,6 +33,8 @@ struct Failure {
     at: Wall,
     /// Whether no other node can do its work, because its job runs on each.
     is_of_node: bool,
+    /// The rerun that has taken the place of its retry.
+    rerun: Option<Index>,
 }
 
 impl Failures {
@@ -68,14 +70,22 @@ impl Failures {
         }
     }
 
-    /// A lost run may get a message of its own instead of an alert.
+    /// A lost run may get a message of its own instead of an alert. So may a missed rerun, which
+    /// stands for the failure whose retry it has replaced.
     pub(super) fn notified(&mut self, notifications: &[Notification]) {
         for notification in notifications {
             if notification.kind == NotificationKind::Missed
                 && let Some(run) = notification.run
             {
                 self.open.remove(&run);
+                self.open.retain(|_, failure| failure.rerun != Some(run.group));
             }
+        }
+    }
+
+    pub(super) fn retry_replaced(&mut self, failed: RunId, rerun: Index) {
+        if let Some(failure) = self.open.get_mut(&failed) {
+            failure.rerun = Some(rerun);
         }
     }
 
@@ -136,7 +146,8 @@ impl Oracle {
         match ending.end {
             FinalState::Succeeded => self.failures.succeeded(run),
             FinalState::Failed | FinalState::TimedOut | FinalState::Lost => {
-                self.failures.open.insert(run, Failure { at: ending.finished, is_of_node });
+                let failure = Failure { at: ending.finished, is_of_node, rerun: None };
+                self.failures.open.insert(run, failure);
             }
             FinalState::Skipped if has_started => self.failures.was_idle(run),
             FinalState::Killed | FinalState::Skipped | FinalState::Missed => {}

@@ -232,7 +232,7 @@ impl Oracle {
                 let mut spec = Spec::from_bytes(&job.spec).unwrap();
                 spec.retries = spec.retries.saturating_sub(self.attempts_before(claim, &spec));
                 self.claimed.insert(index, spec);
-                self.replace_retries(claim, wall);
+                self.replace_retries(claim, (index, wall));
                 self.fires.insert(index, (job.id, claim.targets.clone()));
                 if claim.trigger == FireTrigger::Rerun && actor == "scheduler" {
                     self.catch_ups.insert(index);
