@@ -108,7 +108,8 @@ check "its restore skips the jobs of files" \
     prints '3 skipped' bellwether restore --replace --yes /var/backups/jobs.backup
 check "and changes none" test "$(versions)" = "$before"
 
-step "the playbook removes the jobs"
+step "the playbook removes its jobs, and no others"
+printf '%s\n' '[other]' 'schedule = @daily' 'command = true' >/etc/bellwether/jobs.d/other.conf
 cat >remove.yml <<'YAML'
 - hosts: all
   tasks:
@@ -117,7 +118,7 @@ cat >remove.yml <<'YAML'
         { cron_file: /etc/bellwether/cron.d/shop, name: clean cache, user: www-data, state: absent }
 YAML
 changes 2 remove.yml
-until_true 70 "they are gone" jobs_are "bellwether-backup.$node"
+until_true 70 "they are gone" jobs_are "other.$node"
 changes 0 remove.yml
 
 step "removing the package names what no longer runs, and a purge keeps the files"
@@ -125,8 +126,8 @@ echo '#bellwether a 2026-01-01T00:00:15Z @daily root true' >/opt/moved
 ln -s /opt/moved /etc/cron.d/moved
 dpkg -r bellwether >/tmp/removed 2>&1
 check "the crontab" grep -Fx /etc/cron.d/moved /tmp/removed
-check "the file" grep -Fx /etc/bellwether/jobs.d/bellwether-backup.conf /tmp/removed
+check "the file" grep -Fx /etc/bellwether/jobs.d/other.conf /tmp/removed
 check "purge" dpkg --purge bellwether
 check "only the file is left" \
-    test "$(find /etc/bellwether -type f)" = /etc/bellwether/jobs.d/bellwether-backup.conf
+    test "$(find /etc/bellwether -type f)" = /etc/bellwether/jobs.d/other.conf
 step "passed"
