@@ -85,12 +85,10 @@ pub(crate) fn measure_backlog(dir: &Path, runs: usize) {
     print_figure("processor ms for each", &trials, |ms| *ms);
 
     let shim = posts::compile(dir);
-    for servers in [1, SERVERS] {
-        for sync_us in SYNCS_US {
-            println!("\n{few} such calls, servers: {servers}, syncs of {sync_us} µs");
-            let trials = in_turns(&programs, runs, |it| rate(it, servers, &shim, sync_us, few));
-            print_figure("calls a second", &trials, |rate| *rate);
-        }
+    for sync_us in SYNCS_US {
+        println!("\n{few} such calls, {SERVERS} servers, syncs of {sync_us} µs");
+        let trials = in_turns(&programs, runs, |it| rate(it, &shim, sync_us, few));
+        print_figure("calls a second", &trials, |rate| *rate);
     }
 }
 
@@ -159,11 +157,11 @@ fn processor_ms(agent: &Agent) -> f64 {
 }
 
 /// Calls a second, from the due time to the last call.
-fn rate(program: &Path, servers: usize, shim: &Path, sync_us: &str, count: usize) -> f64 {
+fn rate(program: &Path, shim: &Path, sync_us: &str, count: usize) -> f64 {
     let receiver = Receiver::start("http", "return 200 ok");
     // On tmpfs, a sync takes only the time that the shim adds.
     let home = tempfile::tempdir_in("/dev/shm").expect("a directory on tmpfs");
-    let agents = Net::draw().found(servers, home.path(), |agent| {
+    let agents = Net::draw().found(SERVERS, home.path(), |agent| {
         let data_dir = tempfile::tempdir_in(home.path()).expect("a directory").keep();
         let agent = agent.program(program).data_dir(data_dir).args([LIMIT]);
         let agent = agent.env("LD_PRELOAD", shim.to_str().expect("a plain path"));
