@@ -42,8 +42,6 @@ fn cluster(voters: usize, workers: usize, prepare: impl Fn(&mut World)) -> World
     let mut world = World::of(crew, Plan::calm(0), Rng::new(1)).without_clients();
     let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
     world.notifications.rules = vec![rule];
-    world.told = std::env::var_os("CLUSTER_TELL").is_some();
-    world.watch.told = world.told;
     for machine in &mut world.machines {
         machine.running_max = 100;
         machine.launcher.quick = true;

@@ -42,8 +42,6 @@ impl Fleet {
         let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
         world.notifications.rules = vec![rule];
         world.clients.keeps_bodies = true;
-        world.told = std::env::var_os("CLUSTER_TELL").is_some();
-        world.watch.told = world.told;
         for machine in &mut world.machines {
             machine.running_max = 100;
         }

@@ -96,9 +96,6 @@ fn simulate(fixed_count: u64, fresh_count: u64, world_of: fn(u64) -> World) -> O
     let mut seen = Seen::default();
     for seed in seeds.iter() {
         let mut world = world_of(seed);
-        world.told = std::env::var_os("CLUSTER_TELL").is_some();
-        world.watch.told = world.told;
-        world.words = std::env::var("CLUSTER_TELL").is_ok_and(|what| what == "words");
         if let Err(panic) = live(&mut world) {
             println!("CLUSTER_SEED={seed} fails at step {}, {} ns", world.step, world.t);
             if std::env::var_os("CLUSTER_LESS").is_some() {

@@ -28,8 +28,6 @@ pub(super) fn calm(count: usize, seed: u64) -> World {
 pub(super) fn calm_with(crew: Crew, seed: u64) -> World {
     let mut world = World::of(crew, Plan::calm(0), Rng::new(seed)).without_clients();
     world.machines.iter_mut().for_each(|machine| machine.launcher.quick = true);
-    world.told = std::env::var_os("CLUSTER_TELL").is_some();
-    world.words = std::env::var("CLUSTER_TELL").is_ok_and(|what| what == "words");
     world.pass(5 * SECOND);
     assert!(world.leader().is_some(), "there is no leader");
     world

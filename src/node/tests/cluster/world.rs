@@ -155,12 +155,15 @@ impl World {
         };
         let machines = (1..=crew.count()).map(&mut machine).collect();
         let snapshot_bytes = if rng.chance(2, 3) { 30_000 } else { u64::MAX };
+        let tell = std::env::var_os("CLUSTER_TELL");
+        let mut watch = Watch::new(plan.steps);
+        watch.told = tell.is_some();
         Self {
             t: 0,
             step: 0,
             machines,
             net: Network::new(Rng::new(rng.next_u64()), plan.weather),
-            watch: Watch::new(plan.steps),
+            watch,
             clients: Clients::new(Rng::new(rng.next_u64())),
             plan,
             next_item: 0,
@@ -175,9 +178,9 @@ impl World {
             touched: Vec::new(),
             trace: 0,
             notifications: NotificationSettings::default(),
-            told: false,
+            told: tell.is_some(),
             tale: None,
-            words: false,
+            words: tell.is_some_and(|what| what == "words"),
         }
     }
 

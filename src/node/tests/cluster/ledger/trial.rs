@@ -119,8 +119,6 @@ impl Trial {
         world.notifications.rules = vec![rule];
         world.clients.keeps_bodies = true;
         world.watch.corrects = world.watch.steps;
-        world.told = std::env::var_os("CLUSTER_TELL").is_some();
-        world.watch.told = world.told;
         for machine in &mut world.machines {
             machine.running_max = 100;
             // Their next restart is an upgrade.

@@ -72,8 +72,6 @@ impl Trial {
         world.notifications.rules = vec![rule];
         world.clients.keeps_bodies = true;
         world.metrics_jobs = 100;
-        world.told = std::env::var_os("CLUSTER_TELL").is_some();
-        world.watch.told = world.told;
         for machine in &mut world.machines {
             machine.running_max = 100;
         }
