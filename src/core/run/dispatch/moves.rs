@@ -57,7 +57,7 @@ impl PendingMoves {
     }
 
     /// Whether a run of the fire `group` is moving to `node`.
-    pub(super) fn has_chosen(&self, group: Index, node: NodeId) -> bool {
+    fn has_chosen(&self, group: Index, node: NodeId) -> bool {
         let first = RunId { group, node: NodeId::MIN, attempt: 0 };
         let mut of_fire = self.decided.range(first..).take_while(|(run, _)| run.group == group);
         of_fire.any(|(_, &chosen)| chosen == node)
@@ -317,15 +317,34 @@ impl Dispatch {
         if fire.is_rerun() && wanted_nodes(&spec) > 1 {
             return None;
         }
+        let groups = conflicting_groups(state, job, run);
         let is_free = |node| {
             is_wanted(node)
                 && self.can_start(node)
                 && state.may_move_to(run, node)
-                && !self.moves.has_chosen(run.group, node)
-                && !self.retries.has_chosen(job, run.group, node)
+                && !self.is_chosen(job, &groups, node)
         };
         choose_other(state, &spec, job, run.group.0 as i64, &is_free)
     }
+
+    /// Whether a move or a retry that is not applied yet takes a run of these `groups` to `node`.
+    pub(super) fn is_chosen(&self, job: JobId, groups: &BTreeSet<Index>, node: NodeId) -> bool {
+        groups.iter().any(|&group| {
+            self.moves.has_chosen(group, node) || self.retries.has_chosen(job, group, node)
+        })
+    }
+}
+
+/// The fires with which `run` must not share a node: its own, and each that has its place if runs
+/// of the job must not overlap. After an edit of the job, several fires can have theirs.
+pub(super) fn conflicting_groups(state: &State, job: JobId, run: RunId) -> BTreeSet<Index> {
+    let mut groups = BTreeSet::from([run.group]);
+    if let Some(job) = state.job(job)
+        && job.facts.overlap != Overlap::Allow
+    {
+        groups.extend(job.open_fires().filter(|fire| fire.has_place()).map(|fire| fire.group));
+    }
+    groups
 }
 
 /// Whether a run of `fire` may move to any node with its tags. If it finds none, neither does

@@ -7,6 +7,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
 
 use super::contacts::is_manual;
+use super::moves::conflicting_groups;
 use super::{Dispatch, RunContact, SESSIONS_WITHIN, Tracked, not_before};
 use crate::run::{backoff, launch};
 use crate::schedule::Scheduler;
@@ -118,11 +119,8 @@ impl Dispatch {
             self.checks.arm(by, run);
             return;
         }
-        let is_free = |node| {
-            self.can_start(node)
-                && !self.retries.has_chosen(job, run.group, node)
-                && !self.moves.has_chosen(run.group, node)
-        };
+        let groups = conflicting_groups(state, job, run);
+        let is_free = |node| self.can_start(node) && !self.is_chosen(job, &groups, node);
         let may_stay = self.can_start(run.node);
         let node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
         let retry_after = self.retries.retry_after.remove(&run);

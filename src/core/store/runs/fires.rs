@@ -312,7 +312,7 @@ impl Fire {
     }
 
     /// Whether an unfinished run has its place in the job.
-    pub(super) fn has_place(&self) -> bool {
+    pub(crate) fn has_place(&self) -> bool {
         self.unfinished().any(Run::has_place)
     }
 

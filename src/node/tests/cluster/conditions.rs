@@ -243,6 +243,27 @@ fn an_ordered_run_moves_only_if_its_node_gives_the_order_back() {
 }
 
 #[test]
+fn runs_that_leave_together_share_a_node_only_if_they_may_overlap() {
+    for (concurrency, wanted) in [("allow", 2), ("forbid", 1), ("queue", 1)] {
+        let mut world = with_two_workers(2);
+        world.machines[OTHER_WORKER].launcher.lasts = Some(Duration::from_secs(60));
+        for at in [0, 1, 2, OTHER_WORKER] {
+            set_drained(&mut world, at, true);
+        }
+        add(&mut world, "a", json!({ "run_on": "any" }));
+        begin(&mut world, WORKER, Trouble::NoLauncher);
+        start(&mut world, "a");
+        start(&mut world, "a");
+        add(&mut world, "a", json!({ "run_on": "any", "concurrency": concurrency }));
+        set_drained(&mut world, OTHER_WORKER, false);
+        world.pass(5 * SECOND);
+        let running = world.machines[OTHER_WORKER].launcher.running();
+        assert_eq!(running.count(), wanted, "{concurrency}");
+        world.heal();
+    }
+}
+
+#[test]
 fn a_run_that_is_bound_to_a_full_disk_is_missed_at_its_deadline() {
     let mut world = with_two_workers(3);
     add(&mut world, "a", json!({ "tags": { "node": "n4" }, "start_deadline": "5s" }));
