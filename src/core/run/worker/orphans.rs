@@ -22,8 +22,8 @@ pub(super) struct Orphan {
     owed: Option<RunEvent>,
     /// Whether a launcher has ended all processes that it could find.
     is_cleared: bool,
-    /// Whether its timeout was still ahead when the connection to the launcher ended.
-    was_in_time: bool,
+    /// Whether the launcher had no reason to end it when the connection ended.
+    was_unsignalled: bool,
 }
 
 impl Worker {
@@ -33,13 +33,14 @@ impl Worker {
         let Some(held) = self.runs.get_mut(run) else { return };
         if let RunPhase::Running(..) = held.phase {
             // If its launcher is alive, it knows more, and says so when it is connected again.
-            let has_succeeded = end.as_ref().is_some_and(|it| it.status == ExitStatus::Code(0));
-            // An agent that has stood still learns late of a success that nobody has cut short.
-            let is_late = is_overdue(held, now) && !(has_succeeded && held.orphan.was_in_time);
             if held.orphan.end.is_none() {
-                held.orphan.owed = if held.killed {
+                let has_exited = matches!(end, Some(OrphanEnd { status: ExitStatus::Code(_), .. }));
+                held.orphan.owed = if has_exited && held.orphan.was_unsignalled {
+                    // Nobody has cut it short, whatever kill or timeout has come meanwhile.
+                    None
+                } else if held.killed {
                     Some(RunEvent::Killed)
-                } else if is_late {
+                } else if is_overdue(held, now) {
                     Some(RunEvent::TimedOut)
                 } else {
                     None
@@ -81,7 +82,7 @@ impl Worker {
         for (run, process) in running.collect::<Vec<_>>() {
             self.tasks.push_back(WorkerTask::Watch(run, process));
             if let Some(held) = self.runs.get_mut(run) {
-                held.orphan.was_in_time = !is_overdue(held, now);
+                held.orphan.was_unsignalled = !held.killed && !is_overdue(held, now);
             }
         }
     }

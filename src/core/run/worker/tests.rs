@@ -463,6 +463,34 @@ fn the_next_launcher_ends_the_other_processes_of_a_run_that_was_to_end() {
 }
 
 #[test]
+fn an_exit_is_the_result_of_a_run_that_no_launcher_can_have_signalled() {
+    for (steps, status, wanted) in [
+        ("gone kill", ExitStatus::Code(0), FinalState::Succeeded),
+        ("gone kill", ExitStatus::Code(1), FinalState::Failed),
+        ("gone kill", ExitStatus::Signal(15), FinalState::Killed),
+        ("kill gone", ExitStatus::Code(0), FinalState::Killed),
+        ("gone timeout", ExitStatus::Code(0), FinalState::Succeeded),
+        ("gone timeout", ExitStatus::Code(1), FinalState::Failed),
+        ("gone timeout", ExitStatus::Signal(15), FinalState::TimedOut),
+        ("timeout gone", ExitStatus::Code(0), FinalState::TimedOut),
+    ] {
+        let mut node = running(50);
+        for step in steps.split(' ') {
+            match step {
+                "gone" => drop(node.launcher(LauncherEvent::Gone)),
+                "kill" => node.worker.receive(SessionBody::Kill(run(7)), node.now),
+                _ => node.now = Now { mono: Mono(60_000_000), ..node.now },
+            }
+        }
+        let end = OrphanEnd { status, output_bytes: 0, tail: Vec::new() };
+        node.worker.process_gone(run(7), Some(end), node.now);
+        node.welcome(B);
+        node.launcher(LauncherEvent::OrphanEnded(run(7)));
+        assert_eq!(node.ending().0, wanted, "{steps}, {status:?}");
+    }
+}
+
+#[test]
 fn a_restarted_node_learns_from_a_repeated_order_when_an_orphaned_process_must_end() {
     let mut node = running(50).restart(3);
     node.welcome(B);
