@@ -195,8 +195,7 @@ impl History {
         let commands = BTreeSet::from_iter(texts.iter().flat_map(|text| commands_in(text)));
         for command in &commands {
             for Request { method, path, body } in self.requests_of(command) {
-                let separator = if path.contains('?') { '&' } else { '?' };
-                let dry_run = format!("{path}{separator}dry-run");
+                let dry_run = with_parameter(&path, "dry-run");
                 let (status, response) = self.fleet.request(method, &dry_run, &body);
                 assert!(status < 300, "{WORKS}: {command}: {response}");
             }
@@ -302,22 +301,17 @@ impl History {
         let preview = self.fleet.get(&format!("/v1/jobs/{job}/rerun"));
         let due_times = items(&preview["undone"]["due_times"]);
         assert!(!due_times.is_empty(), "{WORKS}: rerun {job} finds nothing: {preview}");
-        let by_time =
-            |due: &Value| format!("/v1/jobs/{job}/rerun?at={}", text(&due["scheduled_for"]));
+        let path_of = |due: &Value| match text(&due["execution_id"]) {
+            "" => format!("/v1/jobs/{job}/rerun?at={}", text(&due["scheduled_for"])),
+            run => format!("/v1/jobs/{job}/executions/{run}/rerun"),
+        };
         if let Some(due) = due_times.iter().rfind(|due| due["state"] == "missed") {
-            let path = format!("{}&dry-run=effect", by_time(due));
+            let path = with_parameter(&path_of(due), "dry-run=effect");
             let effect = self.fleet.request(Method::Post, &path, &Value::Null).1["effect"].clone();
             let may_be_done = effect.to_string().contains(r#""kind":"repeat""#);
             assert!(!may_be_done, "{WORKS}: rerun {job} wants a time: {effect}");
         }
-        let mut paths = Vec::new();
-        for due in due_times {
-            match text(&due["execution_id"]) {
-                "" => paths.push(by_time(due)),
-                run => paths.push(format!("/v1/jobs/{job}/executions/{run}/rerun")),
-            }
-        }
-        paths.into_iter()
+        Vec::from_iter(due_times.iter().map(path_of)).into_iter()
     }
 
     fn path_of(&mut self, run: &str) -> String {
@@ -333,6 +327,11 @@ impl History {
     fn pick<T: Clone>(&mut self, values: &[T]) -> T {
         values[self.rng.below(values.len() as u64) as usize].clone()
     }
+}
+
+fn with_parameter(path: &str, parameter: &str) -> String {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{separator}{parameter}")
 }
 
 fn time_at(ms: u64) -> String {
