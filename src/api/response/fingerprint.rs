@@ -76,7 +76,7 @@ pub(crate) fn of_jobs(
             out.u64(job.open_runs().count() as u64);
         }
         if fields.names_state() {
-            budget.read_state(view.scheduler, job);
+            state::spend_on_keys(view, job, |key| fields.names(key), budget);
             out.bytes(&state::keys(view, job, |key| fields.names(key)).to_json());
         }
         if has_many_children(view, job) {

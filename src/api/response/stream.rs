@@ -21,6 +21,7 @@ use crate::index::order::Snapshot;
 use crate::jobs::read::dependents::ParentObject;
 use crate::jobs::read::render;
 use crate::jobs::read::render::JobStyle;
+use crate::jobs::read::state;
 use crate::jobs::why::reply::WhyReply;
 use crate::runs::render::{HistoryEntry, Style};
 use crate::types::{BackupFooter, BackupHeader, JobGroup};
@@ -305,7 +306,7 @@ impl ResponseStream {
                     }
                     budget.read_job(view.scheduler, job);
                     if self.fields.names_state() {
-                        budget.read_state(view.scheduler, job);
+                        state::spend_on_keys(view, job, |key| self.fields.names(key), budget);
                     }
                     budget.spend(totals.dependent_jobs.len());
                     render(&style.definition(job), &totals, piece);

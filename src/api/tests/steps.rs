@@ -161,6 +161,18 @@ fn expensive_jobs_take_more_turns() {
 }
 
 #[test]
+fn what_stops_the_jobs_of_many_nodes_is_read_in_steps() {
+    let mut world = world_of(200, |_| scheduled("@daily"));
+    for number in 2..1_200 {
+        let worker = Member { server: false, ..member(number, &format!("n{number}")) };
+        apply_fast(&mut world, Record::Node(worker));
+    }
+    for target in ["jobs?fields=stop", "jobs?fields=drain"] {
+        assert_eq!(check(&mut world, target, 20).as_array().unwrap().len(), 200);
+    }
+}
+
+#[test]
 fn long_histories_are_read_in_steps_also_from_a_cached_list() {
     let mut world = world_of(70, |_| scheduled("@manually"));
     for _ in 0..1_000 {

@@ -11,7 +11,7 @@ use bellwether_base::time::Second;
 use bellwether_core::run::blocked::advice_if_lost;
 use bellwether_core::run::launch::execution_id;
 use bellwether_core::schedule::{
-    JobHealth, RecentRuns, deadline_source, departed_nodes, is_job_held, is_node_of,
+    Budget, JobHealth, RecentRuns, deadline_source, departed_nodes, is_job_held, is_node_of,
     replaced_in_a_row,
 };
 use bellwether_core::store::{
@@ -50,6 +50,20 @@ pub(crate) fn keys(view: &ApiView<'_>, job: &Job, wants: impl Fn(&str) -> bool) 
         standing_problems: standing::of_job(view, job),
         drain: if wants("drain") { placement::stop_of(view, job, Obstacles::Drains) } else { None },
         stop: if wants("stop") { placement::stop_of(view, job, Obstacles::All) } else { None },
+    }
+}
+
+/// Accounts for the work of [`keys`].
+pub(crate) fn spend_on_keys(
+    view: &ApiView<'_>,
+    job: &Job,
+    wants: impl Fn(&str) -> bool,
+    budget: &mut Budget,
+) {
+    budget.read_state(view.scheduler, job);
+    if wants("drain") || wants("stop") {
+        let jobs = 1 + view.state.ancestors(job).count();
+        budget.scan_entries(4 * jobs * view.state.members().len());
     }
 }
 
