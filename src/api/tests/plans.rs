@@ -219,6 +219,13 @@ fn a_job_names_a_dead_node_only_if_that_stops_its_next_run() {
             let reason = job[key]["reason"].as_str().unwrap_or_default();
             assert_eq!(reason, wanted, "{key} of {name} with {keys}");
         }
+        for (name, wanted) in [("b", of_child), ("a", of_job)] {
+            let why = format!("GET /v1/jobs/{name}/why");
+            let stop = world.body(&why, 200)["stop"].take();
+            assert_eq!(stop["reason"].as_str().unwrap_or_default(), wanted, "{name} with {keys}");
+            world.body(&format!("DELETE /v1/jobs/{name}"), 200);
+            assert_eq!(world.body(&why, 200)["stop"], Value::Null, "deleted {name} with {keys}");
+        }
     }
 }
 

@@ -327,7 +327,9 @@ fn the_summary_has_no_blocked_job_and_no_notification_from_outside_the_scope() {
     let mut world = plain();
     world.apply(Record::Node(Member { server: false, ..member(2, "w1") }));
     let keys = r#""concurrency":"forbid","run_on":"any","notify":{"mail":"hidden"}"#;
-    world.talk(&[(&put("hidden", keys), "201"), (&put("c", r#""parent_job":"hidden""#), "201")]);
+    // The child has another node, so only its parent can bring w1 into a response.
+    let child = r#""parent_job":"hidden","tags":{"node":"n1"}"#;
+    world.talk(&[(&put("hidden", keys), "201"), (&put("c", child), "201")]);
     let job = world.state.job_named("hidden").unwrap();
     let version = job.version;
     let job = job.id;

@@ -117,7 +117,8 @@ those with this label in their metadata, and tags.KEY=VALUE those with this tag:
   bellwether jobs backup team=shop
   bellwether jobs --failing -o name | xargs -r bellwether run
 
-At a terminal and without a filter, problems come first, and a group is one row.",
+At a terminal and without a filter, problems come first, and a group is one row. At a
+terminal, a row also says if a dead or drained node stops the next run.",
         )
         .remote(jobs::list::jobs),
     reads("runs", "list the runs of a job, or of all jobs")
@@ -192,8 +193,9 @@ without a success. JOB may be a group or a deleted job:
   bellwether why invoices '2026-12-17 02:00'
   bellwether why 8123-db1-1
 
-For a job that is no longer kept, it quotes the audit log. All times are in the time
-zone of the job. See TIMES in bellwether(1).",
+It warns if a dead or drained node stops the next run. For a job that is no longer
+kept, it quotes the audit log. All times are in the time zone of the job. See TIMES
+in bellwether(1).",
         )
         .remote(runs::why::why),
     reads("upcoming", "list what is due next")

@@ -130,6 +130,9 @@ json_struct! {
         /// The next due time that will run, because no suspension covers it.
         #[serde(with = "rfc3339")]
         pub next_run: Option<Wall>,
+        /// The drain or the broken node that stops its next run.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub stop: Option<Stop>,
         /// What has become of the due time, if the history has it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub outcome: Option<DueTimeOutcome>,

@@ -16,6 +16,7 @@ mod words;
 
 use crate::jobs::edit::versions;
 use crate::jobs::read::offsets;
+use crate::jobs::read::placement::{self, Obstacles};
 use crate::jobs::read::stage::{Basis, OneOff};
 use crate::jobs::read::state::problems_of;
 use crate::jobs::stored::zone_of;
@@ -231,6 +232,10 @@ impl WhyQuestion<'_> {
         let ApiView { scheduler, state, now, .. } = *self.view;
         let one_off = OneOff::of(self.view, self.job);
         let stage_text = one_off.as_ref().map(|it| it.text(self.view, &|at| wording.time(at)));
+        let mut stop = None;
+        if !self.is_deleted() {
+            stop = placement::stop_of(self.view, self.job, Obstacles::All);
+        }
         WhyReply {
             stage: one_off.map(|it| it.stage()),
             stage_text: stage_text.unwrap_or_default(),
@@ -241,6 +246,7 @@ impl WhyQuestion<'_> {
             schedule: self.in_force().map(|valid| valid.timing.schedule.clone()),
             next: scheduler.next_due(self.job, now).map(Second::wall),
             next_run: scheduler.next_run(state, self.job, now).map(Second::wall),
+            stop,
             offsets: offsets::of(self.view, self.job, usize::MAX),
             incidents: Vec::new(),
             further_incidents: 0,

@@ -11,6 +11,7 @@ use super::explanation::Explained;
 use super::words::{self, Wording};
 use crate::types::{
     ChangeSinceSuccess, Explanation, IncidentItem, JsonStr, Offsets, Stage, StandingProblemItem,
+    Stop,
 };
 
 /// The response to a question.
@@ -23,6 +24,7 @@ pub(crate) struct WhyReply {
     pub(super) schedule: Option<String>,
     pub(super) next: Option<Wall>,
     pub(super) next_run: Option<Wall>,
+    pub(super) stop: Option<Stop>,
     pub(super) offsets: Option<Offsets>,
     pub(super) standing_problems: Vec<StandingProblemItem>,
     pub(super) incidents: Vec<IncidentItem>,
@@ -54,6 +56,7 @@ impl WhyReply {
             executions: JsonStr::all(account.executions),
             next: self.next,
             next_run: self.next_run,
+            stop: self.stop,
             outcome: account.outcome,
             offsets: self.offsets,
             standing_problems: self.standing_problems,

@@ -226,3 +226,8 @@ pub(crate) fn stop_clause(cx: &Context<'_>, stop: &Stop) -> String {
     let word = if stop.partial { "on fewer hosts" } else { "stopped" };
     format!("{word}: {}{}", stop.reason, until(cx, stop.until))
 }
+
+/// The same for the next run of a job.
+pub(crate) fn next_run_clause(cx: &Context<'_>, stop: &Stop) -> String {
+    format!("next run {}", stop_clause(cx, stop))
+}

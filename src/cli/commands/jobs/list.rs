@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use bellwether_api::types::{
-    ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED, Stage, Stop,
+    ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED, Stage,
 };
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
@@ -19,7 +19,7 @@ use crate::client::{in_path, read_json};
 use crate::commands;
 use crate::commands::common::groups;
 use crate::commands::common::selection::{self, Selector, user_to_send};
-use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, stop_clause, word};
+use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, next_run_clause, word};
 use crate::commands::common::times::{foreign_zone, zone_name};
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, each, length, names};
@@ -465,10 +465,6 @@ fn job_remark(cx: &Context<'_>, job: &Job, detail: Detail) -> String {
     }
     clauses.extend(job.standing_problems.iter().map(|problem| problem.message.to_string()));
     clauses.join("; ")
-}
-
-fn next_run_clause(cx: &Context<'_>, stop: &Stop) -> String {
-    format!("next run {}", stop_clause(cx, stop))
 }
 
 /// The [`outcome_word`] with its reason.

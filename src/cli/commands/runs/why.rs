@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
 use bellwether_api::types::{
-    ChangeSinceSuccess, ExecutionState, Explanation, Job, JobGroup, JsonStr, Offsets, RemedyKind,
+    ChangeSinceSuccess, ExecutionState, Explanation, JobGroup, JsonStr, Offsets, RemedyKind,
     RerunPreview, Stop,
 };
 use bellwether_base::text::escape_control;
@@ -21,7 +21,7 @@ use super::lookup::{run_with_id, runs_of};
 use crate::client::failure::Failure;
 use crate::client::{FileJob, in_path, job_path};
 use crate::commands::audit::{Deletion, last_deletion};
-use crate::commands::common::states::{stop_clause, users, word_of_run};
+use crate::commands::common::states::{next_run_clause, users, word_of_run};
 use crate::commands::common::times::is_foreign;
 use crate::commands::common::{groups, incidents};
 use crate::context::Context;
@@ -174,10 +174,8 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
             lines += &cx.wrap(format!("  {label}: {value}"));
         }
     }
-    // An older agent refuses the field, and a deleted job has no next run.
-    let job = cx.client.get::<Job>(&format!("{}?fields=stop", job_path(why.job_name.raw())));
-    if let Some(stop) = job.ok().and_then(|job| job.stop) {
-        lines += &stop_line(cx, &stop);
+    if let Some(stop) = &why.stop {
+        lines += &stop_line(cx, stop);
     }
     for run in started(cx, why) {
         lines += &format!("  Output: bellwether output {run}\n");
@@ -189,7 +187,7 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
 }
 
 fn stop_line(cx: &Context<'_>, stop: &Stop) -> String {
-    cx.wrap(format!("  Warning: next run {}", stop_clause(cx, stop)))
+    cx.wrap(format!("  Warning: {}", next_run_clause(cx, stop)))
 }
 
 /// Where the output has gone, if the run has failed without any.
