@@ -48,10 +48,16 @@ measure() {
 # per_run COLUMN NAME
 per_run() { awk -v column="$1" '{ printf "%.2f\n", $column / $1 }' "/run/$2"; }
 
-# ratios NAME: the bytes of each minute of this version to those of each minute of NAME, ascending.
+# ratios NAME OTHER: the bytes of each minute of NAME to those of each minute of OTHER, ascending.
 ratios() {
     awk 'NR == FNR { ours[NR] = $3 / $1; next } { for (n in ours) printf "%.3f\n", ours[n] / ($3 / $1) }' \
-        /run/this "/run/$1" | sort -n
+        "/run/$1" "/run/$2" | sort -n
+}
+
+# show_ratios NAME OTHER
+show_ratios() {
+    step "bytes on the device, $1 to $2: $(ratios "$1" "$2" | sed -n '1p; 5p; $p' | xargs)" \
+        "(least, median, most)"
 }
 
 leave_200_mb
@@ -81,6 +87,8 @@ measure timers 1 logged_lines of-timer
 check "stop the timers" systemctl stop job{1..50}.timer
 rm $units/job*
 
+# That version did not log the start of a command, so the two are compared without the system log.
+check "keep the system log in memory" journalctl --relinquish-var
 step "the released version: each in its own second"
 install_package released.deb
 define "echo done"
@@ -92,6 +100,8 @@ step "50 jobs print a line each minute"
 leave_200_mb
 install_package new.deb
 define "echo done"
+measure unlogged "$agent $launcher" successes
+check "write the system log again" journalctl --flush
 measure this "$agent $launcher" successes
 read -r runs syncs < <(awk '{ runs += $1; syncs += $2 } END { print runs, syncs }' /run/this)
 # A run that the first edge cuts is counted when it ends. One that the last edge cuts is added here.
@@ -100,9 +110,8 @@ step "$(awk -v runs="$runs" -v data="<$data/" '
     /write(v|64)?\(/ { is_file[$1] = index($0, data) }
     /write/ && is_file[$1] { bytes += $NF }
     END { printf "each run writes %d bytes", bytes / runs }' /run/calls); memory: $(memory VmRSS) MB"
-for other in released cron timers; do
-    step "bytes on the device, as a ratio to $other: $(ratios $other | sed -n '1p; 5p; $p' | xargs)" \
-        "(least, median, most)"
-done
+show_ratios this cron
+show_ratios this timers
+show_ratios unlogged released
 check "a third fewer bytes than the released version" \
-    awk -v ratio="$(ratios released | sed -n 5p)" 'BEGIN { exit ratio > 2 / 3 }'
+    awk -v ratio="$(ratios unlogged released | sed -n 5p)" 'BEGIN { exit ratio > 2 / 3 }'
