@@ -261,6 +261,10 @@ impl<'a> Import<'a> {
             job.remarks
                 .push("the agent warns of a * in the schedule; the timer is due as often".into());
         }
+        if cron::explain::about_days(&expression).is_some() {
+            let why = "the timer is due on each day that matches either field";
+            job.remarks.push(format!("the agent warns of the two fields of days, but {why}"));
+        }
         let Expression { schedule, warnings, .. } = expression;
         if !warnings.is_empty() {
             let why = "only with the * must a day match both fields of days";

@@ -88,7 +88,6 @@ fn a_calendar_becomes_a_schedule_with_the_same_times() {
         ("6:00 + 18:00", "0 6,18 * * *"),
         ("6:00 + 18:30 + 6:30 + 18:00", "0,30 6,18 * * *"),
         ("Mon 6:00 + 6,7:00", "0 6,7 * * *"),
-        ("weekly + monthly", "0 0 1 * MON"),
     ] {
         check_calendars(calendar, values, "");
     }
@@ -100,6 +99,7 @@ fn a_calendar_becomes_a_schedule_with_the_same_times() {
     ] {
         check_calendars(calendar, values, "it is meant");
     }
+    check_calendars("weekly + monthly", "0 0 1 * MON", "each day that matches either field");
     check_calendars("22:42:*", "* 42 22 * * *", "the timer is due as often");
     check_calendars("Mon..Fri 8:00 + Sat 10:30", "0 8 * * MON-FRI; 30 10 * * SAT", "has 2 jobs");
 }
