@@ -7,7 +7,7 @@ INSTALL ?= install
 # Where cargo puts what it builds; the same variable that cargo reads.
 CARGO_TARGET_DIR ?= target
 
-.PHONY: all build release test test-quick test-as-user compat compat-library check lint audit run \
+.PHONY: all build release test test-quick test-as-user compat check lint audit run \
         bench fuzz fuzz-api client-test sim soak install \
         install-files install-service deb rpm tar dist package-test vm-test vm-bench static image image-test setup \
         image-full arm64-test sign-on-test screenshot bench-dashboard manual clean
@@ -35,13 +35,8 @@ test-as-user:
 # The released versions beside this one. Each is a row in tests/system/golden/baselines.rs.
 NEWEST_RELEASE = b76bd521
 RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 4e9bcdd8 $(NEWEST_RELEASE)
-compat: compat-library
-	CARGO="$(CARGO)" sh tests/compat/fuzz-targets.sh $(NEWEST_RELEASE)
+compat:
 	CARGO="$(CARGO)" sh tests/compat/programs.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
-
-# A Rust program for the newest release still compiles. The first run installs cargo-semver-checks.
-compat-library:
-	CARGO="$(CARGO)" sh tests/compat/library.sh "$(abspath $(CARGO_TARGET_DIR))/library" $(NEWEST_RELEASE)
 
 # The linters. The rest of the code style is a test: tests/tidy.
 check: lint

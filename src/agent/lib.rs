@@ -64,11 +64,9 @@ pub const RELOAD_SOCKET: &str = "agent.reload";
 pub type ChangedSettings<'a> = &'a dyn Fn() -> Result<Vec<&'static str>, Vec<String>>;
 
 /// Reads the configuration again, or returns all its errors.
-#[doc(hidden)]
 pub type SettingsReader<'a> = &'a dyn Fn() -> Result<RereadSettings, Vec<String>>;
 
 /// What a running agent takes from its configuration.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct RereadSettings {
     recipients: RecipientSettings,
@@ -172,7 +170,6 @@ pub fn run(settings: &AgentSettings, changed: ChangedSettings<'_>) -> ExitCode {
 }
 
 /// Like [`run`], with recipients that a reload can change.
-#[doc(hidden)]
 pub fn serve(settings: &AgentSettings, reread: SettingsReader<'_>) -> ExitCode {
     // Best effort: on older kernels jobs start later while the machine is busy.
     let _ = process::ask_for_short_slices();

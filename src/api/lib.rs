@@ -52,8 +52,6 @@ pub use cluster::health::{
 pub use cluster::members_by_status;
 pub use cluster::voters::why_no_journal;
 pub use compat::for_older_leader;
-#[allow(deprecated, reason = "it was released")]
-pub use compat::{CallerName, Principal};
 pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
@@ -68,10 +66,8 @@ pub use jobs::read::render::undelivered;
 pub use response::group::group_of;
 pub use response::incremental::IncrementalRead;
 pub use response::stream::{ResponseStream, StreamProgress};
-#[doc(hidden)]
 pub use router::flags::remove_false_flags;
 pub use router::idempotency::{add_key, key_text};
-#[doc(hidden)]
 pub use router::ignored::IgnoredInput;
 pub use router::params::ACTIONS as AUDIT_ACTIONS;
 pub use router::source::{LEADER_WAIT, STALE_FIELD};

@@ -4,8 +4,6 @@
 //! quotes. A key that accepts several values may be repeated. Reading continues after an error, so
 //! that all errors are reported at once.
 
-#[allow(deprecated, reason = "it was released")]
-pub use crate::compat::Entry;
 use crate::text::{self, quoted};
 
 /// Maximum size of a file, in bytes.

@@ -4,19 +4,15 @@
 
 pub mod buffer;
 pub mod codec;
-mod compat;
 pub mod english;
 pub mod exec;
 pub mod fault;
 pub mod ident;
 pub mod key_value;
-#[doc(hidden)]
 pub mod mask;
 pub mod rng;
 #[cfg(any(test, feature = "testing"))]
-#[doc(hidden)]
 pub mod seeds;
-#[doc(hidden)]
 pub mod sort;
 pub mod text;
 pub mod time;

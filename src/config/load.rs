@@ -65,13 +65,11 @@ pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Ve
 }
 
 /// The setting `follow-cron` of this host, as far as the caller may read its files.
-#[doc(hidden)]
 pub fn follows_cron(world: &World) -> bool {
     Sum::gather(Vec::new(), world).choose(world).settings.follows_cron
 }
 
 /// The same for `jobs-dir` and `cron-dir`.
-#[doc(hidden)]
 pub fn job_directories(world: &World) -> Vec<PathBuf> {
     let settings = Sum::gather(Vec::new(), world).choose(world).settings;
     settings.jobs_dir.into_iter().chain(settings.cron_dir).collect()

@@ -2,12 +2,6 @@
 //! only those above it.
 #![forbid(unsafe_code)]
 
-// The paths of version 0.4.0.
-pub use {
-    bellwether_cron as cron, bellwether_job as job, bellwether_json as json,
-    bellwether_json::json_struct,
-};
-
 // The replicated state, and the records that change it.
 pub mod store;
 
@@ -28,6 +22,3 @@ pub mod metrics;
 
 // The table of settings, and their values.
 pub mod settings;
-
-// Released names that the program no longer uses.
-mod compat;

@@ -14,7 +14,6 @@ const POSIX_SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "mksh", "zs
 impl ImportedJob {
     /// Gives the job cron's rule for late lines, unless its crontab has chosen one, and lets a
     /// false test skip its run. Its names depend on its keys, so they must be taken first.
-    #[doc(hidden)]
     pub fn follow_cron(&mut self) {
         self.follow_late_rule();
         if let Some(script) = self.guarded(guard::with_skip) {
@@ -25,7 +24,6 @@ impl ImportedJob {
 
     /// The same for servers that would not recognise the line in that job. A false test is then a
     /// success.
-    #[doc(hidden)]
     pub fn follow_cron_without_skip(&mut self) {
         self.follow_late_rule();
         if let Some(script) = self.guarded(guard::wrapped) {

@@ -59,7 +59,6 @@ pub fn read_crontab(bytes: &[u8], rules: &ImportRules) -> Crontab {
 
 /// Like [`read_crontab`]. `follows_cron` says that the jobs will get [`ImportedJob::follow_cron`],
 /// and need no remark on what that mends.
-#[doc(hidden)]
 pub fn read_lines(bytes: &[u8], rules: &ImportRules, follows_cron: bool) -> Crontab {
     let mut reader = Reader {
         rules,

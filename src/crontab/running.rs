@@ -33,7 +33,6 @@ pub fn running_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
 }
 
 /// Like [`running_lines`], whether cron runs or not.
-#[doc(hidden)]
 pub fn system_lines(root: &Path, copies: Option<&Path>) -> Vec<(u64, String)> {
     let mut lines = Vec::new();
     let dialect = installed_dialect(root);
@@ -79,7 +78,6 @@ pub fn is_running(root: &Path) -> bool {
 }
 
 /// Whether it is certain that nothing runs the crontabs of the system below `root`.
-#[doc(hidden)]
 pub fn is_gone(root: &Path, has_crontab_program: bool) -> bool {
     // With the mount option hidepid, only root sees the processes of others.
     let may_be_hidden = !root.join("proc/1").exists() && recorded_pids(root).next().is_some();

@@ -22,7 +22,6 @@ const VALUE_MAX_BYTES: usize = 8_192;
 const ACCESS_FILE: &str = "/etc/security/access.conf";
 const ACCESS_DIR: &str = "/etc/security/access.d";
 /// The file from which PAM takes the variables of all sessions.
-#[doc(hidden)]
 pub const ENVIRONMENT_FILE: &str = "/etc/environment";
 
 /// The `PATH` of a service of systemd.
@@ -65,7 +64,6 @@ fn inherits_path(root: &Path, dialect: Dialect) -> bool {
 }
 
 /// The umasks of cron, as far as they withhold more than that of jobs.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StricterUmasks {
     usual: Option<u32>,

@@ -90,7 +90,6 @@ impl ImportedJob {
     }
 
     /// The keys and their values, with a command that sets the umask.
-    #[doc(hidden)]
     pub fn entries(&self) -> impl Iterator<Item = (&str, String)> {
         self.keys.iter().map(|(key, value)| match self.umask {
             Some(mask) if key == "command" => (key.as_str(), format!("umask {mask:03o}; {value}")),
@@ -100,7 +99,6 @@ impl ImportedJob {
 
     /// Whether PAM sets the umask of the line, and its command can do so too. A crontab may name
     /// any interpreter.
-    #[doc(hidden)]
     pub fn takes_umask(&self, rules: &ImportRules) -> bool {
         let has_shell = self.get("shell").is_some_and(|it| it == "true" || it.ends_with("sh"));
         has_shell && has_session(rules, &self.user)

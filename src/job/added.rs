@@ -7,7 +7,6 @@
 /// Something that older nodes do not know: a [`Feature`](crate::Feature), or one of the constants
 /// here.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Gate {
     schema: u16,
 }

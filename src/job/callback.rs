@@ -21,7 +21,6 @@ pub fn receiver(stored: &[u8]) -> Option<String> {
 }
 
 /// A receiver for people: without its scheme.
-#[doc(hidden)]
 pub fn short_receiver(receiver: &str) -> &str {
     receiver.split_once("://").map_or(receiver, |(_, server)| server)
 }
@@ -36,9 +35,7 @@ fn url_of(stored: &[u8]) -> Option<String> {
 }
 
 /// Where a callback is sent.
-#[doc(hidden)]
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Endpoint {
     /// The scheme, the host and the port.
     pub receiver: String,

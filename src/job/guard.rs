@@ -10,14 +10,12 @@ use std::borrow::Cow;
 const ELSE: &str = "else [ $? = 1 ]";
 
 /// The exit code of a job whose test is false.
-#[doc(hidden)]
 pub const SKIP_CODE: &str = "199";
 /// What follows the last test. Unlike an `if`, it lets bash replace itself with the command.
 const SKIP: &str = " || { [ $? = 1 ] && exit 199; exit 2; }";
 
 /// `line` with an exit if a test is false; `None` unless it is some tests and one command, all
 /// joined by `&&`.
-#[doc(hidden)]
 pub fn with_skip(line: &str) -> Option<String> {
     let list = CommandList::split(line)?;
     let (command, tests) = list.commands.split_last()?;
@@ -36,7 +34,6 @@ pub fn with_skip(line: &str) -> Option<String> {
 }
 
 /// The exact line that [`with_skip`] has turned into `script`; otherwise `script`.
-#[doc(hidden)]
 pub fn without_skip(script: &str) -> Cow<'_, str> {
     let line = script.replacen(SKIP, "", 1);
     if with_skip(&line).is_some_and(|own| own == script) { line.into() } else { script.into() }
@@ -83,7 +80,6 @@ pub fn is_test(program: &str) -> bool {
 }
 
 /// The same with `expr`, which [`unwrapped`] must not know.
-#[doc(hidden)]
 pub fn is_condition(program: &str) -> bool {
     is_test(program) || program.rsplit('/').next() == Some("expr")
 }

@@ -10,26 +10,21 @@
 //!
 //! [`spec`] has the table of fields, [`fields`] their types, [`format`](mod@format) the forms of a
 //! whole job, and `dkron` the spellings of Dkron's clients. [`node_files`] has the rules for the
-//! jobs that a file on a node defines. The released types never grow: [`Gate`] and [`AddedKeys`]
-//! take what is added.
+//! jobs that a file on a node defines.
 #![forbid(unsafe_code)]
 
 mod added;
-#[doc(hidden)]
 pub mod callback;
-mod compat;
 mod dkron;
 mod error;
 mod feature;
 pub mod fields;
 pub mod format;
-#[doc(hidden)]
 pub mod guard;
 mod lock;
 mod mask;
 mod new;
 pub mod node_files;
-#[doc(hidden)]
 pub mod script;
 pub mod shell_words;
 pub mod spec;
@@ -41,8 +36,6 @@ pub mod warnings;
 pub mod testing;
 
 pub use added::Gate;
-#[allow(deprecated, reason = "it was released")]
-pub use compat::FIELDS;
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
 pub use feature::Feature;
@@ -61,12 +54,10 @@ pub use format::schema::{definition_schema, job_schema};
 pub use lock::Lock;
 pub use mask::MaskRules;
 pub use mask::command::masked as masked_command;
-#[doc(hidden)]
 pub use mask::masked_url;
-#[doc(hidden)]
 pub use mask::response::response_mask;
 pub use new::script;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};
-pub use spec::{ALL_FIELDS, AddedKeys, JobField, Spec};
+pub use spec::{ALL_FIELDS, JobField, Spec};
 pub use spread::Spread;
 pub use valid::ValidJob;

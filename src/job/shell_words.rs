@@ -350,7 +350,6 @@ fn unclosed(opened: usize, quote: char) -> Diagnostic {
 }
 
 /// The rest of a `command` that begins like `umask 002; `.
-#[doc(hidden)]
 pub fn after_umask(command: &str) -> Option<&str> {
     let (mask, rest) = command.strip_prefix("umask ")?.split_once("; ")?;
     let is_mask = mask.len() == 3 && mask.bytes().all(|byte| matches!(byte, b'0'..=b'7'));

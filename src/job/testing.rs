@@ -18,7 +18,7 @@ use super::fields::params::{Param, Params};
 use super::fields::process::Executor;
 use super::fields::secrets::{SecretUse, Secrets};
 use super::fields::value::{TIME_MAX, Word};
-use super::spec::{ALL_FIELDS, FIELDS_COUNT, JobField, SentValues};
+use super::spec::SentValues;
 use super::{
     Catchup, Concurrency, Context, Counts, Processors, RunOn, RunTotals, Shell, Spec, Status,
 };
@@ -38,16 +38,6 @@ pub fn context() -> Context<'static> {
     }
 }
 
-/// The rows of [`AddedKeys`](super::AddedKeys).
-pub fn added_fields() -> &'static [JobField] {
-    &ALL_FIELDS[FIELDS_COUNT..]
-}
-
-/// What a job object has of these keys by default, each after a comma.
-pub fn added_defaults() -> String {
-    String::from_iter(added_fields().iter().map(|it| format!(",{}{}", it.label, it.stored_default)))
-}
-
 /// A random text with characters that need escaping in JSON, headers, shells or `K=V,K=V`.
 pub(super) fn random_text(rng: &mut Rng, max_chars: u64) -> String {
     let alphabet = [
@@ -57,8 +47,7 @@ pub(super) fn random_text(rng: &mut Rng, max_chars: u64) -> String {
     (0..rng.below(max_chars + 1)).map(|_| alphabet[rng.below(16) as usize]).collect()
 }
 
-/// A random definition that is valid under [`context`]. An added key has its default or
-/// its example.
+/// A random definition that is valid under [`context`].
 #[expect(clippy::too_many_lines, reason = "one line for each key")]
 pub fn random_spec(rng: &mut Rng) -> Spec {
     let texts = |rng: &mut Rng, name: &str| {
@@ -166,13 +155,6 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         let starts = Wall(rng.below(TIME_MAX.0 as u64 / 2) as i64);
         spec.starts_at = Some(starts);
         spec.expires_at = Some(Wall(starts.0 + 1 + rng.below(TIME_MAX.0 as u64 / 2) as i64));
-    }
-    for field in added_fields() {
-        if rng.chance(1, 2)
-            && let Ok(example) = serde_json::from_str(field.example)
-        {
-            assert_eq!((field.read)(&mut spec, field.key, &example), Ok(()));
-        }
     }
     add_random_starts(&mut spec, rng);
     spec

@@ -19,7 +19,6 @@ pub struct ValidJob {
     /// Whether `limits.total_memory` was given as Dkron's `mem_limit`.
     pub(super) has_mem_limit: bool,
     /// Whether no client has chosen `run_on`; `None` if that stays as it is in the stored job.
-    #[doc(hidden)]
     pub has_default_run_on: Option<bool>,
     /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
     /// header. They have only visible ASCII characters and no commas.

@@ -29,7 +29,6 @@ pub const WARNINGS_MAX: usize = 32;
 pub const WARNING_MAX_CHARS: usize = 400;
 
 /// The warning about a schedule without a future due time.
-#[doc(hidden)]
 pub const NEVER_FIRES: &str = "schedule: it never fires from now on";
 
 /// What other schedulers call a key, in lower case and without signs, and the key of a job.
@@ -169,7 +168,6 @@ pub(super) fn about_command(command: &str, shell: &Shell) -> Vec<String> {
 }
 
 /// The warnings about redirections that go wrong in `script`, which the program at `shell` reads.
-#[doc(hidden)]
 pub fn about_redirections(script: &str, shell: &str) -> Vec<&'static str> {
     let mut warnings = Vec::new();
     let may_be_dash = matches!(shell.rsplit('/').next(), Some("sh" | "dash"));

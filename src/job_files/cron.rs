@@ -18,7 +18,6 @@ const AT_BOOT: &str =
     "@reboot runs nowhere, though the other lines do; move this line to cron or to systemd";
 
 /// What a node adds to the lines of its crontabs.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct LineOptions {
     /// The umasks that cron would give them.

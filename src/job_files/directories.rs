@@ -29,7 +29,7 @@ use bellwether_sys::user;
 use super::cron::umasks_of_host;
 use super::misnamed::{has_jobs, is_set_aside};
 use super::watch::Fingerprint;
-use super::{CheckedFile, FileKind, IS_EMPTY, LineOptions, check_with, located, rules_of_host};
+use super::{CheckedFile, FileKind, IS_EMPTY, LineOptions, check, located, rules_of_host};
 use bellwether_crontab::CrontabKind;
 use bellwether_crontab::files::ignored_name;
 
@@ -191,7 +191,6 @@ impl Reading {
 
     /// The [`warnings`](Self::warnings) without those about a job that has not changed since
     /// `shown` was last passed here.
-    #[doc(hidden)]
     pub fn new_warnings(&self, shown: &mut BTreeSet<u64>) -> Vec<&FileProblem> {
         let before = std::mem::take(shown);
         let mut new = Vec::new();
@@ -245,11 +244,7 @@ impl Reading {
                 self.keep(&path, None, why.into());
             } else {
                 let source = Source { node: node.into(), path: text };
-                self.add_file(
-                    &path,
-                    check_with(&bytes, &source, kind, &self.options, context),
-                    source,
-                );
+                self.add_file(&path, check(&bytes, &source, kind, &self.options, context), source);
             }
             if self.errors.len() > known_errors && kind == FileKind::Jobs {
                 self.keep_sections(&bytes);

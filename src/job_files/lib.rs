@@ -67,19 +67,8 @@ pub fn local_context(zones: &dyn Zones, now: Wall) -> Context<'_> {
     Context { zones, default_zone: "UTC", default_run_on: RunOn::All, now: now.second(), nodes: 0 }
 }
 
-/// Checks the content of the file `source`.
+/// Checks the content of the file `source`. The `options` apply to the lines of a crontab.
 pub fn check(
-    bytes: &[u8],
-    source: &Source,
-    kind: FileKind<'_>,
-    context: &Context<'_>,
-) -> CheckedFile {
-    check_with(bytes, source, kind, &LineOptions::default(), context)
-}
-
-/// Like [`check`], with the `options` for the lines of a crontab.
-#[doc(hidden)]
-pub fn check_with(
     bytes: &[u8],
     source: &Source,
     kind: FileKind<'_>,
@@ -154,7 +143,6 @@ pub fn check_with(
 }
 
 /// A `warning` of the API, with the advice that a job file can follow.
-#[doc(hidden)]
 pub fn in_file_syntax(warning: &str) -> String {
     warning.replace("set \"shell\": true", "set shell = true")
 }

@@ -17,7 +17,7 @@ fn debian() -> ImportRules {
 /// Checks `text`, in which `|` ends a line.
 fn checked(text: &str, kind: FileKind<'_>) -> CheckedFile {
     let source = Source { node: "n".into(), path: "/d/shop".into() };
-    check(text.replace('|', "\n").as_bytes(), &source, kind, &context())
+    check(text.replace('|', "\n").as_bytes(), &source, kind, &LineOptions::default(), &context())
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_check_without_a_cluster_has_no_warnings_about_the_number_of_its_nodes() {
     let source = Source { node: "n".into(), path: "/d/shop".into() };
     let local = local_context(context().zones, Wall(0));
     let text = b"[a]\nschedule = @daily\ncommand = x\nrun_on = 3\n";
-    let checked = check(text, &source, FileKind::Applied, &local);
+    let checked = check(text, &source, FileKind::Applied, &LineOptions::default(), &local);
     assert_eq!((checked.jobs.len(), checked.warnings), (1, Vec::new()));
 }
 
@@ -179,7 +179,7 @@ fn following_cron_changes_what_a_line_does_and_not_its_name() {
         let mut names = Vec::new();
         for (follows_cron, wanted) in [(false, released), (true, following)] {
             let options = LineOptions { follows_cron, ..LineOptions::default() };
-            let found = check_with(&bytes, &source, FileKind::Cron(&rules), &options, &context());
+            let found = check(&bytes, &source, FileKind::Cron(&rules), &options, &context());
             let mut parts = vec!["error".to_owned(); found.errors.len()];
             parts.extend(vec!["trap".to_owned(); found.traps.len()]);
             parts.extend(vec!["remark".to_owned(); found.warnings.len()]);
@@ -204,7 +204,8 @@ fn the_source_of_a_job_says_whether_its_file_is_a_crontab() {
         ("/d/a.conf", FileKind::Jobs, "[a]\nschedule = @daily\ncommand = a\n", Some(false)),
     ] {
         let source = Source { node: "n".into(), path: path.into() };
-        let CheckedFile { jobs, errors, .. } = check(text.as_bytes(), &source, kind, &context());
+        let CheckedFile { jobs, errors, .. } =
+            check(text.as_bytes(), &source, kind, &LineOptions::default(), &context());
         let stored = jobs.first().and_then(|(_, spec)| Source::of(&spec.to_bytes()));
         assert_eq!(stored.map(|it| it.is_crontab()), wanted, "{path}");
         assert_eq!(errors.is_empty(), wanted.is_some(), "{path}: {errors:?}");
@@ -286,7 +287,7 @@ fn a_line_gets_the_umask_of_cron_where_that_is_stricter_and_keeps_its_name() {
         write("etc/login.defs", &format!("UMASK {mask}\nUSERGROUPS_ENAB yes\n"));
         let umasks = StricterUmasks::read(root.path(), Dialect::Debian);
         let options = LineOptions { umasks, follows_cron: false };
-        let (_, spec) = &check_with(text.as_bytes(), &source, kind, &options, &context()).jobs[0];
+        let (_, spec) = &check(text.as_bytes(), &source, kind, &options, &context()).jobs[0];
         assert_eq!(spec.command, wanted, "{mask}: {text}");
         assert_eq!(spec.name, checked(text, kind).jobs[0].1.name, "{mask}: {text}");
     }

@@ -2,7 +2,6 @@
 
 /// A compact object. Its values are found and copied without parsing them.
 #[derive(Clone, Copy)]
-#[doc(hidden)]
 pub struct CompactObject<'s>(pub &'s [u8]);
 
 impl<'s> CompactObject<'s> {
@@ -32,7 +31,6 @@ pub fn pairs(object: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
 }
 
 /// Length of the value at the start of `json`, which may hold others.
-#[doc(hidden)]
 pub fn value_len(json: &[u8]) -> usize {
     let mut at = 0;
     let mut depth = 0_usize;
@@ -51,7 +49,6 @@ pub fn value_len(json: &[u8]) -> usize {
 
 /// Finds the closing quote of the text that begins at `open`. It skips long texts in blocks because
 /// the compiler can compare all bytes of a block at once.
-#[doc(hidden)]
 pub fn text_end(json: &[u8], open: usize) -> usize {
     const BLOCK_BYTES: usize = 16;
     let is_plain = |byte: &u8| !matches!(byte, b'"' | b'\\');

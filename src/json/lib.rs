@@ -127,7 +127,6 @@ pub fn kind(value: &Value) -> &'static str {
 }
 
 /// A short description of `value` for error messages.
-#[doc(hidden)]
 pub fn shown(value: &Value) -> String {
     match value {
         Value::Number(number) => number.to_string(),

@@ -94,7 +94,6 @@ pub fn push_texts<'t>(
 }
 
 /// Writes a time in UTC as a JSON string.
-#[doc(hidden)]
 pub fn push_time(out: &mut Vec<u8>, at: Wall) {
     out.push(b'"');
     out.extend_from_slice(civil::utc_in(at, &mut [0; civil::UTC_MAX_BYTES]));

@@ -89,7 +89,6 @@ pub enum Input {
     /// The password of the mail server has changed to this one.
     MailPassword(String),
     /// The settings for notifications have changed to these.
-    #[doc(hidden)]
     Notifications(Box<NotificationSettings>),
     /// The launcher has reported the state of its policy.
     Policy(Box<PolicyStatus>),

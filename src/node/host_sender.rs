@@ -31,7 +31,7 @@ impl HostSender {
                 chosen.flat_map(recipients).map(|to| to.id()).collect();
             report.recipients = Some(stable_hash(&ids.to_bytes()));
             let settings = &local.settings.values;
-            for why in local.delivery_tools().warnings_with(settings, rules, "this server") {
+            for why in local.delivery_tools().warnings(settings, rules, "this server") {
                 let cause = ProblemCause::RecipientUnreachable;
                 report.findings.insert(0, Finding::new(cause, ProblemSubject::Settings, &why));
             }

@@ -41,7 +41,6 @@ pub use effect::{
 };
 pub use local::NodeSettings;
 pub use recovery::Recovery;
-#[doc(hidden)]
 pub use runner::run_ends::COMMAND_STARTED;
 pub use wire::{CHUNK_BYTES, FrameContent, PART_BYTES};
 
@@ -205,7 +204,7 @@ impl Node {
         let is_sender = settings.server || settings.values.notifies_no_leader;
         let rules: &[_] = if is_sender { &settings.notifications.rules } else { &[] };
         let tools = self.local.delivery_tools();
-        for reason in tools.warnings_with(&settings.values, rules, &settings.name) {
+        for reason in tools.warnings(&settings.values, rules, &settings.name) {
             let fields = vec![("reason", reason)];
             self.effects.log(Level::Warn, "a recipient cannot be notified", fields);
         }

@@ -1,19 +1,8 @@
-//! What serves only released names, and the data of older versions.
+//! What serves only the data of older versions.
 
-use bellwether_base::ident::NotificationId;
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Incident, Job, Notification, State};
+use bellwether_core::store::{Incident, Job, State};
 use bellwether_job::Feature;
-
-use crate::deliver::outbox::OpenMessage;
-
-impl OpenMessage {
-    /// The notifications that it shows, and how many more it counts.
-    #[deprecated(since = "0.4.0", note = "use `shown` and `only_counted`")]
-    pub fn content<'s>(&self, state: &'s State) -> (Vec<(NotificationId, &'s Notification)>, u32) {
-        (self.shown(state), self.only_counted())
-    }
-}
 
 /// Whether a leader has dealt with `incident` before the incidents were stored. An upgrade must not
 /// raise it again.

@@ -19,8 +19,6 @@ use rustix::pipe::PipeFlags;
 
 use super::path::PathHandle;
 use super::{check, invalid};
-#[allow(deprecated, reason = "it was released")]
-pub use crate::compat::{check_of_root, lock_exclusive, read_of_root};
 
 /// Permissions of the files made here.
 pub const FILE_MODE: u32 = 0o600;

@@ -10,7 +10,6 @@ compile_error!("bellwether needs Linux on a 64-bit processor");
 
 pub mod cgroup;
 pub mod clock;
-mod compat;
 mod direct;
 pub mod file;
 pub mod limits;

@@ -22,9 +22,6 @@ use bellwether_base::time::Mono;
 
 use crate::{clock, file, service};
 
-#[allow(deprecated, reason = "it was released")]
-pub use crate::compat::tell_left_out;
-
 /// The target of lines with the output of runs, whose number the caller limits.
 pub const OUTPUT: &str = "output";
 /// The target of lines about the ends of runs, whose limit is [`RUN_ENDS_MAX`].

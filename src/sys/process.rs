@@ -318,7 +318,6 @@ pub fn resident_bytes() -> io::Result<u64> {
 }
 
 /// The largest resident set that this process has had, in KiB.
-#[doc(hidden)]
 pub fn peak_resident_kib() -> u32 {
     // SAFETY: a rusage contains only numbers, so all-zero bytes are a valid value.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };

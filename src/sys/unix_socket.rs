@@ -79,7 +79,6 @@ pub fn connect(dir: &Dir, name: &str) -> io::Result<UnixStream> {
 ///
 /// # Errors
 /// Those of socketpair(2).
-#[doc(hidden)]
 pub fn packet_pair() -> io::Result<[UnixDatagram; 2]> {
     let mut fds = [-1; 2];
     let kind = libc::SOCK_SEQPACKET | libc::SOCK_CLOEXEC;

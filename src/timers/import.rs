@@ -18,7 +18,7 @@ use super::schedule::{self, Times};
 use super::span;
 use super::timer::{Rhythm, Timer, check_service};
 use super::unit::Unit;
-use bellwether_job_files::{FileKind, check};
+use bellwether_job_files::{FileKind, LineOptions, check};
 
 /// Most jobs for one timer.
 const JOBS_MAX: usize = 8;
@@ -311,7 +311,8 @@ impl<'a> Import<'a> {
         let source = Source { node: "node".into(), path: "/timers.conf".into() };
         let kind = if self.host.node.is_some() { FileKind::Applied } else { FileKind::Jobs };
         let context = Context { default_zone: self.host.zone.name(), ..self.host.context };
-        let mut checked = check(job.text().as_bytes(), &source, kind, &context);
+        let mut checked =
+            check(job.text().as_bytes(), &source, kind, &LineOptions::default(), &context);
         match (checked.errors.pop(), checked.jobs.pop()) {
             (None, Some((_, spec))) => Ok(spec),
             (error, _) => Err(format!("its job is not valid: {}", error.unwrap_or_default().1)),

@@ -7,7 +7,6 @@ use bellwether_base::time::Wall;
 use super::{Client, HandshakeError, Identity, NOT_BUILT, Pem, Server, Stream, Trusted};
 
 /// Certificates that no handshake will use.
-#[doc(hidden)]
 pub struct Roots;
 
 impl Roots {
@@ -50,7 +49,6 @@ pub fn handshake(
 ///
 /// # Errors
 /// Always.
-#[doc(hidden)]
 pub fn shared_handshake(
     _: &str,
     _: Box<dyn Stream + Send>,

@@ -1,8 +1,7 @@
 //! No circle of files: a reader can take them one after another, each after those that it uses.
 //!
 //! A module may use the modules that contain it. All other uses count, also those of a module's own
-//! submodules: a circle may lead through them. Only `pub use crate::compat::…` is no use: it keeps
-//! a released path, and a reader can pass it by.
+//! submodules: a circle may lead through them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,8 +49,7 @@ fn uses(files: &[Source]) -> Uses {
         .map(|(file, own)| {
             // A name alone is a variable, or comes from a `use` line that has the whole path.
             let whole = paths(&file.product).into_iter().filter(|(_, path)| path.len() > 1);
-            let used = whole.filter(|(line, path)| !keeps_released_path(file, *line, path));
-            used.map(|(_, path)| absolute(own, &path)).collect()
+            whole.map(|(_, path)| absolute(own, &path)).collect()
         })
         .collect();
     let given_on: Vec<GivenOn<'_>> =
@@ -62,11 +60,6 @@ fn uses(files: &[Source]) -> Uses {
         targets.filter(|&other| !own.starts_with(&modules[other])).collect()
     };
     (0..files.len()).map(of_file).collect()
-}
-
-fn keeps_released_path(file: &Source, line: usize, path: &[&str]) -> bool {
-    path.starts_with(&["crate", "compat"])
-        && file.product.lines().nth(line - 1).is_some_and(|text| text.starts_with("pub use "))
 }
 
 /// The names in the `use` declarations of `file`, which is the module `own`. Other paths, such as
@@ -123,8 +116,6 @@ mod tests {
         for (rows, complaints) in [
             (vec![("src/a/x.rs", "use super::y::Y;"), ("src/a/y.rs", "use super::x::X;")], 1),
             (vec![("src/a/x.rs", "use super::y::Y;"), ("src/a/y.rs", "struct Y;")], 0),
-            (vec![("src/a.rs", "pub use crate::compat::B;"), ("src/compat.rs", "crate::a::A")], 0),
-            (vec![("src/a.rs", "use crate::compat::B;"), ("src/compat.rs", "crate::a::A")], 1),
             (
                 vec![
                     ("src/a/mod.rs", "mod x; mod y; pub use x::X;"),

@@ -7,7 +7,7 @@ use crate::{Complaint, complain};
 /// The modules of the crates that have several layers. A module uses only those before it.
 const ORDERS: [&[&str]; 2] = [
     &["journal", "cluster", "mesh"],
-    &["store", "audit", "schedule", "run", "metrics", "settings", "compat"],
+    &["store", "audit", "schedule", "run", "metrics", "settings"],
 ];
 
 /// Nouns that must not appear in the names of a module.

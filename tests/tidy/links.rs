@@ -1,19 +1,15 @@
-//! Each link leads to a file and a heading that exist, in the source and in the packages. So do
-//! the links that others have made to a released version.
+//! Each link leads to a file and a heading that exist, in the source and in the packages.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
-use std::{env, fs};
 
 use regex_lite::Regex;
 
 use crate::markdown::{Page, anchor_of, regex};
 use crate::{Complaint, root};
-
-/// Each line is `PAGE#ANCHOR`.
-const RELEASED: &str = "tests/testdata/released-anchors.txt";
 
 /// The directories of the source. Others hold builds, vendored crates or data.
 const DIRECTORIES: [&str; 9] =
@@ -52,22 +48,6 @@ fn the_links_in_the_packages_resolve() {
 }
 
 #[test]
-fn the_released_anchors_stay() {
-    let released = crate::read(RELEASED);
-    assert_none(&lost_anchors(&SOURCE, &released));
-    if env::var_os("ANCHORS_RELEASE").is_some() {
-        let mut lines: BTreeSet<String> = released.lines().map(str::to_owned).collect();
-        for (path, page) in SOURCE.iter() {
-            for anchor in &page.anchors {
-                lines.insert(format!("{path}#{anchor}"));
-            }
-        }
-        let text = Vec::from_iter(lines).join("\n") + "\n";
-        fs::write(root().join(RELEASED), text).expect("the list can be written");
-    }
-}
-
-#[test]
 fn the_pages_and_sections_that_other_files_cite_exist() {
     let mut complaints = Vec::new();
     for path in SOURCE.keys() {
@@ -92,16 +72,6 @@ fn broken_links(tree: &Tree) -> Vec<Complaint> {
         errors.sort();
         for (line, what) in errors {
             complaints.push(format!("{path}:{line}: {what}"));
-        }
-    }
-    complaints
-}
-
-fn lost_anchors(tree: &Tree, released: &str) -> Vec<Complaint> {
-    let mut complaints = Vec::new();
-    for (index, target) in released.lines().enumerate() {
-        if let Err(what) = resolve(tree, "README.md", target) {
-            complaints.push(format!("{RELEASED}:{}: {what}, but a release had it", index + 1));
         }
     }
     complaints
@@ -251,12 +221,6 @@ mod tests {
         for (text, lines) in rows {
             check(&broken_links(&tree(text)), "docs/a.md", lines, text);
         }
-    }
-
-    #[test]
-    fn a_lost_anchor_is_seen() {
-        let released = "README.md#top\ndocs/b.md#two\ndocs/b.md#one\ndocs/x.md#one";
-        check(&lost_anchors(&tree(""), released), RELEASED, &[2, 4], released);
     }
 
     #[test]

@@ -113,7 +113,6 @@ impl Scope {
     ///
     /// # Errors
     /// A clause without the text, if a prefix is invalid or if there are too many.
-    #[doc(hidden)]
     pub fn with_urls(self, prefixes: &str) -> Result<Self, String> {
         Ok(Self::limited_to(Limits { urls: parse_prefixes(prefixes)?, ..self.into_limits() }))
     }
@@ -179,13 +178,11 @@ impl Scope {
     }
 
     /// The prefixes of the URLs that the jobs call; empty if that is not limited.
-    #[doc(hidden)]
     pub fn urls(&self) -> Vec<&str> {
         self.prefixes().iter().map(|prefix| &*prefix.text).collect()
     }
 
     /// Whether the jobs may only call some URLs.
-    #[doc(hidden)]
     pub fn has_urls(&self) -> bool {
         !self.prefixes().is_empty()
     }

@@ -167,7 +167,6 @@ pub struct StoredJobResponse {
     /// Whether the job also runs once immediately.
     pub run_once: RunOnce,
     /// Whether the job gets a due time that has passed, and is known not to have run.
-    #[doc(hidden)]
     pub is_overdue: bool,
     /// The version that a rollback stores again.
     pub rolled_back_to: Option<u64>,

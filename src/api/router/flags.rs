@@ -7,7 +7,6 @@ use super::table;
 
 /// Removes each flag that is off from the query. Do this when a request arrives: an older leader
 /// would take the flag for on, and the hash of an idempotency key must not depend on it.
-#[doc(hidden)]
 pub fn remove_false_flags(request: &mut Request) {
     if !has_false_value(request) {
         return;

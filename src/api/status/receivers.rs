@@ -44,7 +44,6 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
 
 impl Overview {
     /// Takes a step to count the callbacks in the scope of `view`. The last one returns them.
-    #[doc(hidden)]
     pub fn count_callbacks(&mut self, view: &ApiView<'_>) -> Option<Vec<Receiver>> {
         if !self.lists.fill(view, &ListQuery::Callbacks, &mut Budget::step()) {
             return None;

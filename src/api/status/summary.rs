@@ -145,7 +145,7 @@ fn brief<'a>(view: &ApiView<'a>, runs: &[(JobId, ExecutionItem)]) -> BriefExecut
 /// `problems` that have no recipient. A caller with a scope gets only the latter.
 fn notify_warnings(view: &ApiView<'_>, problems: &[JobProblems]) -> Vec<JsonStr<'static>> {
     let rules = if view.scope.keeps_secrets() { &[] } else { view.notification_rules };
-    let mut warnings = view.delivery.warnings_with(view.settings, rules, view.node_name);
+    let mut warnings = view.delivery.warnings(view.settings, rules, view.node_name);
     let jobs = problems.iter().filter_map(|it| view.job_named(it.job_name.raw()));
     warnings.extend(without_recipient(view, jobs));
     JsonStr::all(warnings)

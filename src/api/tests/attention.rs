@@ -239,7 +239,7 @@ fn a_webhook_lacks_curl_only_if_the_settings_prefer_it() {
     for (prefers_curl, wanted) in [(None, 0), (Some(false), 0), (Some(true), 1)] {
         let settings = Settings { prefers_curl, ..Settings::default() };
         let tools = DeliveryTools { has_mail_server: false, is_missing: &|_| true };
-        assert_eq!(tools.warnings_with(&settings, &rules, "n1").len(), wanted);
+        assert_eq!(tools.warnings(&settings, &rules, "n1").len(), wanted);
     }
 }
 

@@ -3,7 +3,6 @@
 use super::*;
 use bellwether_core::schedule::NODES_WITHIN;
 use bellwether_core::store::Inputs;
-use bellwether_job::testing::added_fields;
 use serde_json::Value;
 
 #[test]
@@ -24,7 +23,6 @@ fn the_job_object_has_all_keys_of_both_dkron_versions() {
                source_disabled unit spread skip_codes params";
     let mut wanted: Vec<&str> =
         [seed, later, own].iter().flat_map(|words| words.split_whitespace()).collect();
-    wanted.extend(added_fields().iter().map(|field| field.key));
     wanted.sort_unstable();
     let mut keys: Vec<&str> = job.as_object().unwrap().keys().map(String::as_str).collect();
     keys.sort_unstable();

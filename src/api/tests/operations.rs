@@ -336,7 +336,7 @@ fn a_lost_run_that_is_still_alive_is_listed_and_can_be_killed() {
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200"),
         ("GET /v1/busy", "200 | X-Total-Count: 2 | ! \"state\":\"lost\""),
     ]);
-    world.dispatch = Dispatch::new(Epoch(1), &world.state, &world.scheduler, world.now);
+    world.dispatch = Dispatch::new(Epoch(1), &world.state, &world.scheduler, 0, world.now);
     world.dispatch.session_began(&world.state, node(2), world.now);
     world.dispatch.report(&world.state, run, RunReport::Running(NOON), world.now);
     let found = "200 | X-Total-Count: 3 | ~ \"state\":\"lost\" | ~ but is still running";
@@ -359,7 +359,7 @@ fn no_view_takes_a_run_that_may_be_alive_for_unstarted_or_ended() {
     let run = RunId { group: Index(6), node: node(2), attempt: 1 };
     world.end(6, 1, FinalState::Succeeded, b"");
     world.end(6, 3, FinalState::Succeeded, b"");
-    world.dispatch = Dispatch::new(Epoch(2), &world.state, &world.scheduler, world.now);
+    world.dispatch = Dispatch::new(Epoch(2), &world.state, &world.scheduler, 0, world.now);
     world.now.mono = world.now.mono + Duration::from_secs(60);
     world.talk(&[
         ("GET /v1/jobs/a/why", "200 | ~ It may be running | ! waits"),
@@ -367,7 +367,7 @@ fn no_view_takes_a_run_that_may_be_alive_for_unstarted_or_ended() {
         ("POST /v1/jobs/a/run?dry-run=effect", "200 | ~ 1 lost run may go on beside it"),
         ("PATCH /v1/jobs/a\n\n{\"concurrency\":\"forbid\"}", "201"),
     ]);
-    world.dispatch = Dispatch::new(Epoch(3), &world.state, &world.scheduler, world.now);
+    world.dispatch = Dispatch::new(Epoch(3), &world.state, &world.scheduler, 0, world.now);
     world.dispatch.session_began(&world.state, node(2), world.now);
     world.dispatch.report(&world.state, run, RunReport::Running(NOON), world.now);
     world.talk(&[

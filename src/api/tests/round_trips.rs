@@ -24,9 +24,7 @@ fn post(world: &mut World, job: &Value) -> Spec {
     world.body(&format!("POST /v1/jobs\n\n{job}"), 201);
     let stored = world.state.job_named(job["name"].as_str().unwrap()).unwrap();
     let mut spec = Spec::from_bytes(&stored.spec).unwrap();
-    let added = spec.added().clone();
     spec.sent = Spec::default().sent;
-    *spec.added_mut() = added;
     spec
 }
 

@@ -2,7 +2,6 @@
 
 /// Gives a struct with one unnamed field the format of that field. A function after the name
 /// defines how `journal dump` prints the struct, if not like the field.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! codec_newtype {
     ($name:ident) => {
@@ -26,7 +25,6 @@ macro_rules! codec_newtype {
 }
 
 /// Defines the format of a struct. The syntax is described in [`super`].
-#[doc(hidden)]
 #[macro_export]
 macro_rules! codec_fields {
     ($name:ident {
@@ -58,7 +56,6 @@ macro_rules! codec_fields {
 }
 
 /// Defines the format of an enum. The syntax is described in [`super`].
-#[doc(hidden)]
 #[macro_export]
 macro_rules! codec_variants {
     ($name:ident $what:literal {$(
@@ -145,7 +142,6 @@ macro_rules! codec_variants {
 }
 
 /// Handles one field in the lists of [`fields`] and [`variants`].
-#[doc(hidden)]
 #[macro_export]
 macro_rules! codec_field {
     (encode $field:ident, $out:ident) => { $crate::codec::Codec::encode($field, $out) };

@@ -179,7 +179,6 @@ impl<T: Codec + Ord> Codec for BTreeSet<T> {
 }
 
 /// The format of a set in a message between nodes, which must have only one encoding.
-#[doc(hidden)]
 pub enum SortedSet {}
 
 impl SortedSet {

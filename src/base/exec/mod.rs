@@ -27,24 +27,18 @@ pub const CURL: [&str; 4] = ["curl", "-q", "-K", "-"];
 /// `bellwether-launcher` passes this on to `bellwether`.
 pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
 /// The same program as a *caller*: a resident process that sends the requests of many runs.
-#[doc(hidden)]
 pub const CALLER: [&str; 2] = ["/proc/self/exe", "job-caller"];
 /// The variable that marks an order for [`REQUEST`] which a caller may carry out. The variables
 /// before it are those of the node. Older launchers ignore it.
-#[doc(hidden)]
 pub const CALL_MARK: &str = "BELLWETHER_CALL";
 /// The value of [`CALL_MARK`] for a call that may share a connection.
-#[doc(hidden)]
 pub const KEEP_ALIVE: &str = "keep-alive";
 /// Begins an input of [`REQUEST`] that must be signed, or must not be redirected. An older client
 /// would ignore that, so it gets no such order.
-#[doc(hidden)]
 pub const STRICT_REQUEST: &str = "#strict\n";
 /// The variable and its value with which [`REQUEST`] leaves all to curl, as older versions do.
-#[doc(hidden)]
 pub const PREFERS_CURL: (&str, &str) = ("BELLWETHER_HTTP_CLIENT", "curl");
 /// The variables from which curl takes a proxy.
-#[doc(hidden)]
 pub const PROXY_VARIABLES: [&str; 5] =
     ["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 /// Commands that only a shell has. On some systems a few of them are also programs, but these can't

@@ -21,7 +21,6 @@ pub const VARIABLES_MAX: usize = 4_096;
 /// Most bytes of [`SpawnExtras::input`] that every launcher accepts.
 pub const INPUT_MAX_BYTES: usize = 64 * 1024;
 /// The same for a delivery, and the launchers from version 0.5.0 on.
-#[doc(hidden)]
 pub const DELIVERY_INPUT_MAX_BYTES: usize = 900 * 1024;
 /// How many bytes of the output of a run stay on its node, unless the order says another number.
 pub const OUTPUT_KEPT_BYTES: u64 = 16 * 1024 * 1024;
@@ -117,13 +116,11 @@ pub struct SpawnExtras {
 
 impl SpawnOrder {
     /// Whether it is a [`STRICT_REQUEST`](super::STRICT_REQUEST).
-    #[doc(hidden)]
     pub fn is_strict_request(&self) -> bool {
         self.program.wraps_curl() && self.extras.input.starts_with(super::STRICT_REQUEST)
     }
 
     /// Where [`CALL_MARK`](super::CALL_MARK) is in `env`, if a caller may carry out the order.
-    #[doc(hidden)]
     pub fn call_mark(&self) -> Option<usize> {
         if !self.program.wraps_curl() {
             return None;

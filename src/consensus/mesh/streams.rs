@@ -78,19 +78,16 @@ impl Mesh {
     }
 
     /// Lets streams whose peers have proved nothing use at most so many descriptors.
-    #[doc(hidden)]
     pub fn limit_unproved(&mut self, descriptors: usize) {
         self.unproved_max = descriptors.clamp(UNPROVED_MIN, UNPROVED_MAX);
     }
 
     /// Refuses the old handshake on all later streams, whichever node opens them.
-    #[doc(hidden)]
     pub fn refuse_old_handshake(&mut self) {
         self.refuses_old_handshake = true;
     }
 
     /// The number of open streams that have a key, but do not use Noise.
-    #[doc(hidden)]
     pub fn old_handshakes(&self) -> usize {
         let sessions = self.links.values().filter_map(PeerLink::session);
         sessions.filter(|session| session.has_old_handshake()).count()
@@ -109,7 +106,6 @@ impl Mesh {
     }
 
     /// The same, but with Noise if the other node offers it.
-    #[doc(hidden)]
     pub fn accepted_with(
         &mut self,
         from: SocketAddr,
@@ -145,7 +141,6 @@ impl Mesh {
     }
 
     /// The same, but offers Noise.
-    #[doc(hidden)]
     pub fn connected_with(
         &mut self,
         id: LinkId,

@@ -144,7 +144,6 @@ pub struct AuditedChange {
     /// The newest masks that all servers had.
     pub masks: MaskRules,
     /// Whether all servers knew that `finalCode` and `redirects` are no secrets.
-    #[doc(hidden)]
     pub shows_callback_keys: bool,
 }
 

@@ -76,7 +76,6 @@ pub struct AuditFilter {
     pub until: Option<Wall>,
     /// Whether the caller has a scope. It gets only entries about jobs, and of these only the
     /// time, the action and the note.
-    #[doc(hidden)]
     pub is_scoped: bool,
 }
 

@@ -34,7 +34,6 @@ const COMMON_VARIABLES: [&str; 10] = [
     "USER",
 ];
 /// The variable of a crontab that sets `catchup` for the lines below it.
-#[doc(hidden)]
 pub const CATCHUP_VARIABLE: &str = "BELLWETHER_CATCHUP";
 /// In [`HostFacts::cron_lines`], it marks a line that runs nowhere. An older leader takes it for
 /// the hash of a line that no job has.
@@ -286,7 +285,6 @@ pub fn cron_line_of(spec: &Spec) -> u64 {
 }
 
 /// A text that is the same for the command of a line of cron, and for that of its job.
-#[doc(hidden)]
 pub fn original_command(command: &str) -> Cow<'_, str> {
     match guard::without_skip(essence(command)) {
         Cow::Borrowed(line) => guard::unwrapped(line),

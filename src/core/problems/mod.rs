@@ -20,7 +20,6 @@ pub use host::{
     CATCHUP_VARIABLE, CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES,
     UnitFiles, cron_line, cron_line_of, essence, missing_shell, original_command, subjects_of,
 };
-#[doc(hidden)]
 pub use rebuilt::old_entry;
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};
 pub use words::{describe, node_names, problems_of, title, warning};

@@ -154,7 +154,6 @@ fn finding_of(old: &Member) -> Finding {
 }
 
 /// The old entry of the host, if `problem` is that the host has lost jobs.
-#[doc(hidden)]
 pub fn old_entry<'s>(state: &'s State, problem: &StandingProblem) -> Option<&'s Member> {
     if problem.finding.cause != ProblemCause::NodeLeftOut {
         return None;

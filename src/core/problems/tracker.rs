@@ -105,7 +105,6 @@ impl ProblemTracker {
     }
 
     /// Notes that the files of `node` delete `job`, before that record is applied.
-    #[doc(hidden)]
     pub fn note_deletion(&mut self, state: &State, node: NodeId, job: &Job) {
         self.rebuilt.note_deletion(state, node, job);
     }

@@ -82,7 +82,6 @@ impl Blockage {
 
 /// Whether `node` has failed or is unable. A node that was replaced is neither, because its host
 /// works under a new ID.
-#[doc(hidden)]
 pub fn is_stuck(state: &State, node: NodeId, has_failed: HasFailed<'_>) -> bool {
     (has_failed(node) || state.is_unable(node)) && !state.is_replaced(node)
 }
@@ -125,7 +124,6 @@ pub fn advice_if_lost(state: &State, node: NodeId, run: Option<RunId>) -> String
 
 /// The advice if `node` is a worker, and no worker responds. The fault is then probably on the side
 /// of the leader.
-#[doc(hidden)]
 pub fn advice_if_cut_off(state: &State, node: NodeId) -> Option<String> {
     if state.member(node)?.server {
         return None;

@@ -24,7 +24,6 @@ pub fn last_line(output: &[u8]) -> String {
 }
 
 /// `tail`, the end of an output of `total_bytes`, without a response's body whose start is missing.
-#[doc(hidden)]
 pub fn quotable(tail: &[u8], total_bytes: u64) -> &[u8] {
     let response = Response::read(tail);
     let is_cut = (tail.len() as u64) < total_bytes;

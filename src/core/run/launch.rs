@@ -21,8 +21,6 @@ use bellwether_job::fields::process::RUN_VARIABLES;
 use bellwether_job::fields::request::{self, secret_options};
 use bellwether_job::{Concurrency, Executor, Feature, Gate, Lock, Shell, Spec, SpecReader, Spread};
 
-#[allow(deprecated, reason = "it was released")]
-pub use super::compat::wait_left;
 use super::{backoff, rules};
 use crate::schedule::{Scheduler, choose_other};
 use crate::store::{Fire, Job, Original, Queue, Run, RunState, SCHEMA, Skip, State};
@@ -282,13 +280,11 @@ pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
 
 /// Whether a retry or a rerun of `spec` should avoid the node on which it has failed. Other
 /// commands may resume from the files of their failed attempt.
-#[doc(hidden)]
 pub fn prefers_other_node(spec: &Spec) -> bool {
     (spec.executor == Executor::Http || spec.idempotent) && !spec.runs_on_each()
 }
 
 /// Whether the version of `node` can read the orders of `spec`.
-#[doc(hidden)]
 pub fn reads_orders(state: &State, node: NodeId, spec: &Spec) -> bool {
     let run = RunId { group: Index(0), node, attempt: 1 };
     schema_of(state, node) >= SCHEMA

@@ -7,14 +7,12 @@
 
 mod backoff;
 pub mod blocked;
-mod compat;
 pub mod dispatch;
 pub mod judge;
 pub mod last_line;
 pub mod launch;
 mod reported_end;
 mod rules;
-#[doc(hidden)]
 pub mod running_max;
 pub mod runs_log;
 pub mod session;

@@ -196,7 +196,6 @@ impl RecentRuns {
     }
 
     /// Whether the job will become late because a run was killed, or is being killed.
-    #[doc(hidden)]
     pub fn has_owed_kill(&self) -> bool {
         self.has_kill && self.uncovered.is_some()
     }
@@ -455,7 +454,6 @@ impl Scheduler {
 
     /// Whether `job`, which is late, would no longer be so if it were acknowledged `now`. That
     /// excuses neither an ancestor nor a due time that is still open.
-    #[doc(hidden)]
     pub fn acknowledgement_ends_lateness(
         &self,
         state: &State,

@@ -22,7 +22,6 @@ impl Scheduler {
     }
 
     /// Like [`Scheduler::coming_runs`], with the due times that a pause covers.
-    #[doc(hidden)]
     pub fn planned_runs<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
         let mut times = self.timeline_of(job)?;
         let mut first = job.decided_until.plus(1);

@@ -72,7 +72,6 @@ impl Rerun {
     }
 
     /// The nodes on which the repeated runs have failed.
-    #[doc(hidden)]
     pub fn failed_nodes(&self) -> &BTreeSet<NodeId> {
         &self.failed
     }

@@ -78,7 +78,6 @@ impl State {
 
     /// How many runs and retries each drained node has yet to finish. One that any node can take
     /// does not count.
-    #[doc(hidden)]
     pub fn remaining_runs(&self) -> BTreeMap<NodeId, u32> {
         let mut remaining = BTreeMap::from_iter(self.drained.iter().map(|node| (*node, 0)));
         if remaining.is_empty() {
@@ -129,7 +128,6 @@ impl State {
     }
 
     /// Whether `now` is in a grace period of any node.
-    #[doc(hidden)]
     pub fn has_any_grace(&self, now: Wall) -> bool {
         self.absences.keys().any(|node| self.has_grace(*node, now))
     }
@@ -137,7 +135,6 @@ impl State {
     /// Whether the alert for `problem` is held back at `now`: a job has left out some nodes, but
     /// all of them were away as announced and are still in a grace period. The next run may include
     /// them.
-    #[doc(hidden)]
     pub fn is_problem_held(&self, problem: &StandingProblem, now: Wall) -> bool {
         let is_expected = |node: &NodeId| {
             self.has_grace(*node, problem.since)

@@ -76,14 +76,12 @@ impl State {
     }
 
     /// The nodes whose [last name](State::last_name) is `name`, members first. One may be repeated.
-    #[doc(hidden)]
     pub fn nodes_named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = NodeId> + 'a {
         let nodes = self.members.keys().chain(self.former.keys().map(|(node, _)| node));
         nodes.copied().filter(move |node| self.last_name(*node) == Some(name))
     }
 
     /// Whether users take both for one node: they are, or one has had the name of the other.
-    #[doc(hidden)]
     pub fn is_same_node(&self, one: NodeId, other: NodeId) -> bool {
         one == other || self.last_name(one).is_some_and(|name| self.last_name(other) == Some(name))
     }

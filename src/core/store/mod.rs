@@ -7,7 +7,7 @@
 //! committed record at a time.
 //!
 //! `record` defines what the journal contains, `jobs` and `runs` apply most of it, and `snapshot`
-//! saves and loads the state. `compat` serves old data and old names. The other files each hold one
+//! saves and loads the state. `compat` serves old data. The other files each hold one
 //! smaller part of the state.
 
 mod absences;
@@ -36,11 +36,6 @@ pub use absences::ABSENCE_GRACE;
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
 pub use audit::{AUDIT_MAX, AuditCounts};
 pub use clock::RELEASE;
-#[allow(deprecated, reason = "it was released")]
-pub use compat::deprecated::SkipEntry;
-pub use compat::subjects::{
-    is_about_cluster, node_subject, problem_subject, subject_node, subject_problem,
-};
 pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
 pub use incidents::list::Incidents;
 pub use incidents::{

@@ -27,7 +27,6 @@ impl State {
 
     /// The due time of the ephemeral one-off `job`, if it has passed during the current pause.
     /// Unlike other due times, it is caught up when the pause ends.
-    #[doc(hidden)]
     pub fn owed_after_pause(&self, job: &Job, now: Second) -> Option<Second> {
         let paused = self.paused()?;
         let at = job.ephemeral_time()?;

@@ -33,14 +33,12 @@ pub fn explain(expression: &Expression, zone: &Zone, from: Second) -> Explanatio
 
 /// A warning if `expression` is due in each second of some minutes, or in each minute of single
 /// hours. That is seldom meant.
-#[doc(hidden)]
 pub fn about_seconds(expression: &Expression) -> Option<String> {
     let ExpressionKind::Calendar(calendar) = &expression.schedule.0 else { return None };
     traps::stray_star(calendar)
 }
 
 /// A warning if a day needs to match only one of the two day fields of `expression`.
-#[doc(hidden)]
 pub fn about_days(expression: &Expression) -> Option<String> {
     let ExpressionKind::Calendar(calendar) = &expression.schedule.0 else { return None };
     traps::either_day(calendar)

@@ -74,7 +74,6 @@ events! {
 }
 
 /// The properties of an event.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct EventTraits {
     /// The oldest schema of records that has it.
@@ -90,7 +89,6 @@ pub struct EventTraits {
 }
 
 /// What an event does to the alert that a recipient knows of.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EventRole {
     /// It begins the alert, or changes its cause.
@@ -111,7 +109,6 @@ pub enum EventRole {
 
 impl NotificationKind {
     /// Its row in the table of events.
-    #[doc(hidden)]
     pub fn traits(self) -> EventTraits {
         TRAITS[self as usize]
     }

@@ -16,8 +16,6 @@ use super::process::Executor;
 use super::url::{Url, is_url};
 use super::value;
 use crate::Gate;
-#[allow(deprecated, reason = "it was released")]
-pub use crate::compat::needs_more_than_curl;
 use crate::error::DefinitionError;
 use crate::spec::Spec;
 use crate::spec::reader::SpecReader;
@@ -38,12 +36,10 @@ pub const REDIRECTIONS_MAX: u32 = 10;
 /// The exit code of a run with an unexpected response. With its option `--fail`, curl has the same.
 pub const UNEXPECTED: i32 = 22;
 /// The statuses that a response can have.
-#[doc(hidden)]
 pub const STATUSES: RangeInclusive<u16> = 100..=999;
 /// The exit code of curl when nobody reads its output.
 pub const WRITE_FAILED: i32 = 23;
 /// The exit code of a request that has timed out.
-#[doc(hidden)]
 pub const TIMED_OUT: i32 = 28;
 /// The exit code of a run whose body nobody has searched. curl has it for a missing feature.
 const NOT_SEARCHED: i32 = 4;
@@ -58,10 +54,8 @@ pub const BODY_MATCHES: &str = "expectBody matches\n";
 pub const BODY_DIFFERS: &str = "expectBody does not match\n";
 
 /// The variable whose secret signs a request.
-#[doc(hidden)]
 pub const SIGNING_KEY: &str = "WEBHOOK_SIGNING_KEY";
 /// How the line before the status begins that has the wait of `Retry-After`, in seconds.
-#[doc(hidden)]
 pub const RETRY_AFTER: &str = "Retry-After: ";
 /// How the line begins that has the target of a redirect which was not followed.
 pub(super) const LOCATION: &str = "Location: ";
@@ -100,7 +94,6 @@ pub type CurlOption = (&'static str, Option<String>);
 
 /// The options with which curl trusts only the CAs in `file` and in `directories`. By default it
 /// adds a directory of the system.
-#[doc(hidden)]
 pub fn trust_only(file: &str, directories: &str) -> [CurlOption; 2] {
     let directories = if directories.is_empty() { "/dev/null" } else { directories };
     [("cacert", Some(file.into())), ("capath", Some(directories.into()))]
@@ -234,13 +227,11 @@ pub fn header(line: &str) -> Option<String> {
 }
 
 /// The name of a header in lower case. The `line` may be `Name;`, as curl wants an empty one.
-#[doc(hidden)]
 pub fn header_name(line: &str) -> String {
     written_name(line).to_ascii_lowercase()
 }
 
 /// Whether `line` is the header `name`, in any case.
-#[doc(hidden)]
 pub fn is_header(line: &str, name: &str) -> bool {
     written_name(line).eq_ignore_ascii_case(name)
 }
@@ -348,7 +339,6 @@ pub(super) fn statuses(spec: &Spec, key: &str) -> Result<Vec<u16>, DefinitionErr
 }
 
 /// Whether `finalCode` lists the status in `output`.
-#[doc(hidden)]
 pub fn has_final_status(spec: &Spec, output: &[u8]) -> bool {
     let Some((_, status)) = status(output) else { return false };
     statuses(spec, FINAL_CODE).is_ok_and(|codes| codes.contains(&status))
@@ -370,13 +360,11 @@ pub(super) fn stops_at_redirect(spec: &Spec) -> bool {
 }
 
 /// How long the server has asked the client to wait before it tries again.
-#[doc(hidden)]
 pub fn retry_after(output: &[u8]) -> Option<Duration> {
     split_wait(status(output)?.0).1
 }
 
 /// What is `before` the line with the status, without the line [`RETRY_AFTER`]; and its wait.
-#[doc(hidden)]
 pub fn split_wait(before: &[u8]) -> (&[u8], Option<Duration>) {
     if let Some((rest, line)) = split_line(before)
         && let Some(Ok(seconds)) = line.strip_prefix(RETRY_AFTER).map(str::parse)
@@ -489,7 +477,6 @@ pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String
 }
 
 /// Like [`failure`], for a run that has exited with [`UNEXPECTED`] after this `status`.
-#[doc(hidden)]
 pub fn unexpected_response(stored: Option<&[u8]>, status: u16) -> String {
     match stored.and_then(|stored| Spec::from_bytes(stored).ok()) {
         // The search in the body takes too long for a list of runs.

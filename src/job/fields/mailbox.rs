@@ -45,7 +45,6 @@ pub fn has_assignment(addresses: &str) -> bool {
 }
 
 /// The sender in cron's variable `MAILFROM`, if that is an address without a variable.
-#[doc(hidden)]
 pub fn sender(value: &str) -> Option<Mailbox<'_>> {
     if value.len() > SENDER_MAX_BYTES || value.contains('$') || has_assignment(value) {
         return None;
@@ -54,7 +53,6 @@ pub fn sender(value: &str) -> Option<Mailbox<'_>> {
 }
 
 /// Whether cron's variable `CONTENT_TYPE` asks for HTML.
-#[doc(hidden)]
 pub fn is_html(value: &str) -> bool {
     value.split(';').next().is_some_and(|kind| kind.trim().eq_ignore_ascii_case("text/html"))
 }

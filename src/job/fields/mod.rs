@@ -19,7 +19,6 @@ pub mod process;
 pub mod processors;
 pub mod recipient;
 pub mod request;
-#[doc(hidden)]
 pub mod response;
 pub mod secrets;
 mod unicode;

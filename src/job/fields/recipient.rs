@@ -87,13 +87,11 @@ const FALLBACK: &str = "<>";
 
 impl NotificationRule {
     /// This rule of the agent for `addresses` that nobody has chosen.
-    #[doc(hidden)]
     pub fn into_fallback(self, addresses: &str) -> Self {
         Self { mail: format!("{FALLBACK}, {addresses}"), ..self }
     }
 
     /// Whether it is a result of [`NotificationRule::into_fallback`].
-    #[doc(hidden)]
     pub fn is_fallback(&self) -> bool {
         self.addresses().len() < self.mail.len()
     }
@@ -116,7 +114,6 @@ pub const LINE_KEY: &str = "crontab_line";
 pub const LIKE_CRON: (&str, &str) = ("crontab_alerts", "settings");
 /// The entry that says that the other lines of its host rely on cron. Jobs that were moved before
 /// 0.6.0 lack it.
-#[doc(hidden)]
 pub const BESIDE_CRON: (&str, &str) = ("crontab_beside", "cron");
 
 /// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for

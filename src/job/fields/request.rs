@@ -28,7 +28,6 @@ const SIGNING_SECRET: &str = "#signing-secret";
 /// The option with which a redirect is the response.
 const NO_REDIRECTS: &str = "#no-redirects";
 /// The header that is the same in all attempts of a call.
-#[doc(hidden)]
 pub const ID_HEADER: &str = "webhook-id";
 const ATTEMPT_HEADER: &str = "bellwether-attempt";
 /// Stands for the number of redirects that curl has followed itself.
@@ -105,19 +104,16 @@ impl HttpRequest {
     }
 
     /// The values that [`Self::add_secrets`] has put into headers.
-    #[doc(hidden)]
     pub fn secret_values(&self) -> &[String] {
         &self.secret_values
     }
 
     /// The name of the secret that must sign the request.
-    #[doc(hidden)]
     pub fn signing_secret(&self) -> Option<&str> {
         self.get(SIGNING_SECRET)
     }
 
     /// Replaces the header `name`, in lower case, by one that no other server gets.
-    #[doc(hidden)]
     pub fn set_secret_header(&mut self, name: &str, value: &str) {
         self.remove_headers(|line| is_header(line, name));
         self.secret_headers.push(format!("{name}: {value}"));
@@ -125,7 +121,6 @@ impl HttpRequest {
 
     /// Corrects what a user may have copied from another request, or written without escapes. The
     /// server is asked to close the connection, unless it `is_kept`.
-    #[doc(hidden)]
     pub fn make_well_formed(&mut self, is_kept: bool) {
         let has_body = self.has("data-raw");
         self.remove_headers(|line| match &*line.to_ascii_lowercase() {
@@ -162,7 +157,6 @@ impl HttpRequest {
     }
 
     /// Lets the caller follow the redirects that curl would follow. Returns whether it would.
-    #[doc(hidden)]
     pub fn follow_in_place_of_curl(&mut self) -> bool {
         self.is_like_curl = self.has("location");
         self.options.retain(|(name, _)| name != "location");
@@ -246,19 +240,16 @@ impl HttpRequest {
     }
 
     /// How many redirects the caller has followed.
-    #[doc(hidden)]
     pub fn redirects(&self) -> u32 {
         self.redirects
     }
 
     /// The names of all options.
-    #[doc(hidden)]
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.options.iter().map(|(name, _)| name.as_str())
     }
 
     /// The headers as curl wants them, including those with secrets.
-    #[doc(hidden)]
     pub fn headers(&self) -> impl Iterator<Item = &str> {
         let options = self.options.iter().filter(|(name, _)| name == "header");
         let lines = options.filter_map(|(_, line)| line.as_ref()).chain(&self.secret_headers);
@@ -266,13 +257,11 @@ impl HttpRequest {
     }
 
     /// Whether there is the option `name`.
-    #[doc(hidden)]
     pub fn has(&self, name: &str) -> bool {
         self.names().any(|known| known == name)
     }
 
     /// The value of the option `name`. Of several, the last applies.
-    #[doc(hidden)]
     pub fn get(&self, name: &str) -> Option<&str> {
         self.options.iter().rfind(|(known, _)| known == name)?.1.as_deref()
     }
@@ -294,7 +283,6 @@ impl<'a> CurlReport<'a> {
 ///
 /// # Errors
 /// If a value is invalid, or there is no room for what the job demands.
-#[doc(hidden)]
 pub fn input(spec: &Spec, id: u128, attempt: u32) -> Result<String, DefinitionError> {
     let own = http::options(spec)? + &secret_options(&spec.secrets);
     let mut added = Vec::new();
@@ -326,7 +314,6 @@ pub fn input(spec: &Spec, id: u128, attempt: u32) -> Result<String, DefinitionEr
 }
 
 /// Whether the request needs nothing that only a process of its own has.
-#[doc(hidden)]
 pub fn can_share_process(spec: &Spec) -> bool {
     let signing_keys = usize::from(spec.secrets.has_variable(http::SIGNING_KEY));
     spec.env.is_empty()
@@ -340,7 +327,6 @@ pub fn can_share_process(spec: &Spec) -> bool {
 }
 
 /// Whether the job accepts a used connection, and would retry each response that this can cause.
-#[doc(hidden)]
 pub fn can_share_connection(spec: &Spec) -> bool {
     let mut unretried = http::statuses(spec, FINAL_CODE).unwrap_or_default();
     unretried.extend(http::expected_status(spec).unwrap_or_default());

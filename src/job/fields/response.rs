@@ -94,14 +94,12 @@ impl<'a> Response<'a> {
     }
 
     /// The target of a redirect that was not followed.
-    #[doc(hidden)]
     pub fn location(&self) -> Option<&'a str> {
         self.location
     }
 }
 
 /// Like [`lines`], after a redirect to `url` that was not followed.
-#[doc(hidden)]
 pub fn lines_with_location(body_end: &str, url: &str, wait_seconds: Option<u32>) -> String {
     let shown = shortened(url, LOCATION_MAX_BYTES);
     let rest = if shown.len() < url.len() { "…" } else { "" };

@@ -59,7 +59,6 @@ impl<'a> Url<'a> {
     }
 
     /// The scheme, the host and the port, in one spelling for all URLs that have the same.
-    #[doc(hidden)]
     pub fn receiver(&self) -> String {
         let host = self.host().to_ascii_lowercase();
         match (self.is_https(), self.port()) {
@@ -93,7 +92,6 @@ impl<'a> Url<'a> {
     }
 
     /// `USER:PASSWORD`, as the header `Authorization` encodes it.
-    #[doc(hidden)]
     pub fn basic_credentials(&self) -> Option<Vec<u8>> {
         match self.credentials {
             "" => None,
@@ -110,7 +108,6 @@ impl<'a> Url<'a> {
 
     /// [`Self::path`], with the bytes percent-encoded that Go allows in no path, and those of the
     /// query that are not ASCII.
-    #[doc(hidden)]
     pub fn escaped_path(&self) -> String {
         let path_bytes = self.path.find(['?', '#']).unwrap_or(self.path.len());
         let mut text = String::new();

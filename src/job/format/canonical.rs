@@ -313,7 +313,7 @@ fn push_pairs(texts: &[u8], out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{added_defaults, random_spec, random_totals};
+    use crate::testing::{random_spec, random_totals};
     use crate::{RunOn, Shell, render};
     use bellwether_base::rng::Rng;
     use std::time::Duration;
@@ -406,10 +406,7 @@ mod tests {
     fn a_changed_default_of_new_jobs_does_not_change_stored_jobs() {
         let mut shown = Vec::new();
         show(br#"{"name":"a"}"#, &mut shown);
-        assert_eq!(
-            String::from_utf8(shown).unwrap(),
-            STORED_DEFAULTS.to_owned() + &added_defaults()
-        );
+        assert_eq!(String::from_utf8(shown).unwrap(), STORED_DEFAULTS);
         let stored = Spec::from_bytes(br#"{"name":"a"}"#).unwrap();
         for field in ALL_FIELDS.iter().filter(|field| field.key != "name") {
             let json = field.json(&stored);

@@ -216,7 +216,7 @@ mod tests {
     use super::*;
     use crate::Spec;
     use crate::dkron::env_text;
-    use crate::testing::{added_defaults, random_spec, random_totals};
+    use crate::testing::{random_spec, random_totals};
     use bellwether_json as json;
     use bellwether_json::pretty::{Pretty, pretty};
 
@@ -264,7 +264,7 @@ mod tests {
             r#""created_at":"1970-01-01T00:00:00Z","updated_at":"1970-01-01T00:00:00Z","#,
             r#""recent":"","failures_in_a_row":0}"#,
         );
-        assert_eq!(String::from_utf8(out).unwrap(), format!("{keys}{}{totals}", added_defaults()));
+        assert_eq!(String::from_utf8(out).unwrap(), format!("{keys}{totals}"));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Hides the secrets of a definition from clients that may only read it.
 
 pub(super) mod command;
+mod former;
 mod harmless;
 mod names;
 mod passwords;
@@ -8,7 +9,6 @@ pub(super) mod response;
 
 use serde_json::{Map, Value};
 
-use super::compat;
 use super::error::DefinitionError;
 use super::fields::config::{CALLBACK_KEYS, URL};
 use super::fields::http::get;
@@ -32,7 +32,6 @@ pub enum MaskRules {
 
 impl MaskRules {
     /// Like [`shown_part`], by these rules.
-    #[doc(hidden)]
     pub fn shown_part<'n>(self, key: &str, name: &'n str, value: &str) -> &'n str {
         match self {
             Self::ByExecutor | Self::ByKey => name,
@@ -67,11 +66,10 @@ impl Spec {
     }
 
     /// The definition as servers with these `rules` mask it.
-    #[doc(hidden)]
     pub fn masked_by(&self, rules: MaskRules) -> Self {
         match rules {
-            MaskRules::ByExecutor => compat::masks::by_executor(self),
-            MaskRules::ByKey => compat::masks::by_key(self),
+            MaskRules::ByExecutor => former::by_executor(self),
+            MaskRules::ByKey => former::by_key(self),
             MaskRules::ByType | MaskRules::Narrow => self.masked_by_type(rules),
         }
     }
@@ -101,7 +99,6 @@ fn query(url: &str) -> &str {
 }
 
 /// The URL `text` without its password and the secrets in its query.
-#[doc(hidden)]
 pub fn masked_url(text: &str) -> String {
     masked_url_by(text, MaskRules::Narrow)
 }

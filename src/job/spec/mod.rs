@@ -31,8 +31,6 @@ use super::fields::value;
 use super::fields::value::{FieldType, MASK, OptionalDuration, Texts, TextsLimits};
 use super::shell_words::command_words;
 use crate::Feature;
-#[allow(deprecated, reason = "they were released")]
-pub use crate::compat::{FIELDS, FIELDS_COUNT};
 use reader::{SpecReader, StoredValue};
 
 /// Largest stored form of a definition without `note` and the keys that disable it, in bytes.
@@ -60,7 +58,6 @@ pub const SOURCE_MAX_BYTES: usize = 512;
 /// The longest wait before a retry of a job with at most ten retries.
 pub const RETRY_WAIT_MAX: Duration = Duration::from_secs(300);
 /// A job with more retries than this may wait longer than [`RETRY_WAIT_MAX`].
-#[doc(hidden)]
 pub const FEW_RETRIES_MAX: u64 = 10;
 
 const LABELS: TextsLimits = TextsLimits {
@@ -78,14 +75,12 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = Duration::from_secs(86_400);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
-/// The part of a [`Spec`] whose fields no other crate can see, and which can therefore grow.
+/// Values of a job that are kept as the client has sent them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct SentValues {
     /// Values as a client sent them, by the key of the job object. `executor_config` has only the
     /// keys that stand for a field of the job, with null for a value in canonical form.
     pub(crate) values: Map<String, Value>,
-    pub(crate) added: AddedKeys,
 }
 
 /// One field of a job: a row of the table.
@@ -107,14 +102,11 @@ pub struct JobField {
     /// Whether no client and no file may set the field.
     pub is_set_by_node: bool,
     /// Whether disabling or enabling a job sets the field.
-    #[doc(hidden)]
     pub is_suspension: bool,
     /// Whether the field has no effect on a run that starts, so that it cannot make one fail.
-    #[doc(hidden)]
     pub is_descriptive: bool,
     /// Whether the field may keep its value when the job gets another user: it neither changes what
     /// a run does, nor sends its output anywhere.
-    #[doc(hidden)]
     pub is_inheritable: bool,
     /// Whether a request with the field may reach a server that does not know it, and ignores it.
     pub(super) is_ignorable: bool,
@@ -147,14 +139,13 @@ pub struct JobField {
     pub(super) describe: fn() -> String,
 }
 
-/// Generates the types [`Spec`] and [`AddedKeys`], the table [`ALL_FIELDS`] and the accessors of
+/// Generates the type [`Spec`], the table [`ALL_FIELDS`] and the accessors of
 /// [`SpecReader`] from the same rows. A row is:
 ///
 /// `key: type = default of new jobs, bounds, JSON omitted from stored bytes, more columns;`
 ///
 /// "More columns" are the fields `dkron`, `example`, `schema` and the flags of [`JobField`], if
-/// they differ from `None`, an empty string, 1 and `false`. The rows after `[added]` are the fields
-/// of [`AddedKeys`].
+/// they differ from `None`, an empty string, 1 and `false`.
 macro_rules! job_fields {
     (
         $(
@@ -162,28 +153,14 @@ macro_rules! job_fields {
             $key:ident: $type:ty = $default:expr, $bounds:expr, $stored:expr
             $(, $column:ident = $value:expr)*;
         )+
-        [added]
-        $(
-            $(#[doc = $added_meaning:literal])+
-            $added_key:ident: $added_type:ty = $added_default:expr, $added_bounds:expr,
-            $added_stored:expr $(, $added_column:ident = $added_value:expr)*;
-        )*
     ) => {
         /// The definition of a job: everything that a user can set. Two definitions are equal
         /// exactly when their stored bytes are equal.
         #[derive(Clone, PartialEq, Eq, Debug)]
         pub struct Spec {
             $($(#[doc = $meaning])+ pub $key: $type,)+
-            /// The values of the keys as the client sent them, where that differs. It also holds
-            /// the [added keys](Spec::added).
+            /// The values of the keys as the client sent them, where that differs.
             pub sent: SentValues,
-        }
-
-        /// The keys of a job that are not fields of [`Spec`], which never gets another field.
-        #[derive(Clone, PartialEq, Eq, Debug)]
-        #[non_exhaustive]
-        pub struct AddedKeys {
-            $($(#[doc = $added_meaning])+ pub $added_key: $added_type,)*
         }
 
         impl Default for Spec {
@@ -193,33 +170,13 @@ macro_rules! job_fields {
             }
         }
 
-        impl Default for AddedKeys {
-            /// The defaults of a new job.
-            fn default() -> Self {
-                Self { $($added_key: $added_default,)* }
-            }
-        }
-
         impl Spec {
             /// A definition with empty values instead of the defaults of new jobs.
             fn blank() -> Self {
-                let added = AddedKeys { $($added_key: Default::default(),)* };
-                let sent = SentValues { values: Map::new(), added };
-                Self { $($key: Default::default(),)+ sent }
+                Self { $($key: Default::default(),)+ sent: SentValues::default() }
             }
         }
 
-        job_fields!(@table
-            $([$key] $key, $type, $default, $bounds, $stored, [$($meaning)+] $($column $value),*;)+
-            $([sent.added.$added_key] $added_key, $added_type, $added_default, $added_bounds,
-                $added_stored, [$($added_meaning)+] $($added_column $added_value),*;)*
-        );
-    };
-    // Each row now begins with the place of its value in a `Spec`.
-    (@table $(
-        [$($place:ident).+] $key:ident, $type:ty, $default:expr, $bounds:expr, $stored:expr,
-        [$($meaning:literal)+] $($column:ident $value:expr),*;
-    )+) => {
         /// The position of each field in [`ALL_FIELDS`].
         #[expect(non_camel_case_types, reason = "the variants are the keys")]
         enum Position {
@@ -257,12 +214,12 @@ macro_rules! job_fields {
                 is_strict: false,
                 schema: |_| 1,
                 label: concat!("\"", stringify!($key), "\":"),
-                write: |spec, out| spec.$($place).+.write(out),
-                reset: |spec| spec.$($place).+ = $default,
-                is_same: |spec, other| spec.$($place).+ == other.$($place).+,
-                swap: |spec, other| std::mem::swap(&mut spec.$($place).+, &mut other.$($place).+),
-                read: |spec, key, json| value::read(&mut spec.$($place).+, key, json, &$bounds),
-                texts: |spec| spec.$($place).+.texts(),
+                write: |spec, out| spec.$key.write(out),
+                reset: |spec| spec.$key = $default,
+                is_same: |spec, other| spec.$key == other.$key,
+                swap: |spec, other| std::mem::swap(&mut spec.$key, &mut other.$key),
+                read: |spec, key, json| value::read(&mut spec.$key, key, json, &$bounds),
+                texts: |spec| spec.$key.texts(),
                 describe: || <$type as FieldType>::describe(&$bounds),
                 json_schema: || <$type as FieldType>::json_schema(&$bounds),
             };
@@ -493,7 +450,6 @@ job_fields! {
         example = r#"{"DAY": {"default": "yesterday", "pattern": "[0-9a-z-]+"}}"#;
 
     // A new row goes to the end.
-    [added]
 }
 
 /// The meaning of a stored definition without any keys. It does not depend on the defaults of new
@@ -569,16 +525,6 @@ impl JobField {
 }
 
 impl Spec {
-    /// The keys that are not fields of this type.
-    pub fn added(&self) -> &AddedKeys {
-        &self.sent.added
-    }
-
-    /// The same, to change them.
-    pub fn added_mut(&mut self) -> &mut AddedKeys {
-        &mut self.sent.added
-    }
-
     /// Checks the rules that go beyond the type of a single field and depend only on the
     /// definition.
     ///

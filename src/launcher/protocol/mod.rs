@@ -6,7 +6,6 @@
 //! answers with a mismatch message instead. Neither side trusts the other: a frame that is too
 //! long, malformed or out of order ends the connection.
 
-#[doc(hidden)]
 pub mod caller;
 
 use std::fmt;

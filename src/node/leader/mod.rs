@@ -117,7 +117,7 @@ impl Leader {
         let others = cx.replica.state().members().filter(|member| !is_sent_records(member.id));
         let mut leader = Self {
             epoch,
-            dispatch: Dispatch::with_callback_limit(
+            dispatch: Dispatch::new(
                 epoch,
                 cx.replica.state(),
                 cx.scheduler,

@@ -32,7 +32,6 @@ use crate::replication::Replica;
 /// Most characters of the last line of output in a log line.
 pub(crate) const LAST_LINE_MAX_CHARS: usize = 200;
 /// The message of the line that cron's log gets.
-#[doc(hidden)]
 pub const COMMAND_STARTED: &str = "command started";
 const UNKNOWN_RESULT: &str =
     "this node has restarted and does not know the result; see the history of the job";

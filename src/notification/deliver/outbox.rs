@@ -254,7 +254,6 @@ impl OpenMessage {
     }
 
     /// Delays the next attempt as long as the webhook has asked in its response to `process`.
-    #[doc(hidden)]
     pub fn obey_retry_after(&mut self, process: &ListedRun, now: Mono) {
         if let Recipient::Webhook(_) = self.recipient
             && let ListedRun::Ended(exit) = process
@@ -622,7 +621,6 @@ impl Outbox {
     }
 
     /// Stops trying to deliver the message to `id`. It begins again if a rule still names `id`.
-    #[doc(hidden)]
     pub fn withdraw(&mut self, id: RecipientId) {
         if let Some(mailbox) = self.mailboxes.get_mut(&id) {
             mailbox.message.take_if(|message| !matches!(message.step, DeliveryStep::Ended { .. }));

@@ -10,11 +10,9 @@ use super::incidents::execution_of;
 use super::readable::visible;
 
 /// Most bytes of an output in a mail.
-#[doc(hidden)]
 pub const MAILED_OUTPUT_MAX_BYTES: usize = 512 * 1024;
 
 /// The run whose output is the text of the message to `recipient`, if it is such a mail.
-#[doc(hidden)]
 pub fn mailed_run(
     state: &State,
     recipient: &Recipient,

@@ -151,7 +151,6 @@ pub fn run_object<'a>(
 }
 
 /// The values of a run that only an incident keeps.
-#[doc(hidden)]
 pub fn values_of_dropped<'a>(job: &'a Job, execution: &Execution) -> Option<&'a WorkValues> {
     if !execution.trigger.is_requested() || job.inputs(execution.group).is_some() {
         return None;
@@ -161,7 +160,6 @@ pub fn values_of_dropped<'a>(job: &'a Job, execution: &Execution) -> Option<&'a 
 }
 
 /// The values of a run in the history, or of one that only an incident keeps.
-#[doc(hidden)]
 pub fn work_values(job: &Job, execution: &Execution) -> WorkValues {
     match values_of_dropped(job, execution) {
         Some(values) => values.clone(),
@@ -170,7 +168,6 @@ pub fn work_values(job: &Job, execution: &Execution) -> WorkValues {
 }
 
 /// The values of a run that differ from the defaults.
-#[doc(hidden)]
 pub fn other_values(job: &Job, execution: &Execution) -> ParamValues {
     match work_values(job, execution) {
         WorkValues::Other(values) => ParamValues((*values).clone()),

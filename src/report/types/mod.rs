@@ -44,7 +44,6 @@ pub use incidents::{
     Acknowledgement, CancelledCatchup, IncidentItem, IncidentKindName, IncidentState,
 };
 pub use jobs::{Explanation, Job, JobName, NodeOffset, NotifyResult, Offsets, SchedulePreview};
-#[doc(hidden)]
 pub use jobs::{JobRecipient, RecipientKeys};
 pub use keyword::Keyword;
 pub use leftovers::{LeftoverList, LeftoverRun, UnknownNode};
@@ -52,20 +51,16 @@ pub use outcomes::{
     ATTENTION, BlockingRun, DueTimeOutcome, JobProblems, JobState, JobStateKeys, JobStateName,
     MISCONFIGURED, StandingProblemItem,
 };
-#[doc(hidden)]
 pub use plans::{DrainedNode, JobPlan, PlanStep, Stop};
-#[doc(hidden)]
 pub use receivers::{
     CallbackError, CallbackSet, NO_STATUS, Receiver, ReceiverStep, ResponseCount, StageCounts,
 };
-#[doc(hidden)]
 pub use remedies::{JobRemedy, RemedyKind};
 pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};
 pub use runs::{
     ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, Resolution,
     SkippedCount,
 };
-#[doc(hidden)]
 pub use stages::{Stage, StageKeys};
 pub use status::{
     AttentionItem, BlockedJob, MetadataKey, MetadataSummary, MetadataValue, NextJob, Summary,

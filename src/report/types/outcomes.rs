@@ -42,7 +42,6 @@ keywords! {
 pub const ATTENTION: &str = "attention";
 
 /// The word for a job that would be fine without its standing problem.
-#[doc(hidden)]
 pub const MISCONFIGURED: &str = "misconfigured";
 
 impl JobStateName {
@@ -246,7 +245,6 @@ json_struct! {
 
 impl JobProblems {
     /// Whether nobody has to act on them now.
-    #[doc(hidden)]
     pub fn is_muted(&self) -> bool {
         self.silenced_until.is_some() || self.alerts_held
     }

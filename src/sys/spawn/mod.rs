@@ -19,8 +19,6 @@ use std::ptr::NonNull;
 
 use super::process::Pid;
 use super::{check, direct, file, retry, signal};
-#[allow(deprecated, reason = "it was released")]
-pub use crate::compat::OrRoot;
 pub(crate) use child::close_above;
 use child::{ChildFds, ChildPlan, REPORT_BYTES, child, decode_report};
 pub use image::{DirFallback, FAILED_CODE, Image, SHELL, SpawnStep, StartError};

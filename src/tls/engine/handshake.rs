@@ -31,7 +31,6 @@ pub fn handshake(
 ///
 /// # Errors
 /// Those of [`handshake`].
-#[doc(hidden)]
 pub fn shared_handshake(
     host: &str,
     socket: Box<dyn Stream + Send>,

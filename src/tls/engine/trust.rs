@@ -29,7 +29,6 @@ pub(super) struct TrustedServers {
 }
 
 /// Trusted certificates that handshakes can share.
-#[doc(hidden)]
 pub struct Roots {
     trusted: Trusted,
     /// Searching the files is a quarter of a handshake, and a burst brings the same chain again.

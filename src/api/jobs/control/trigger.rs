@@ -39,7 +39,6 @@ use crate::{ApiView, Call, Handled, Scope, conflict};
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 /// What a warning begins with if a manual run takes the place of a due time.
-#[doc(hidden)]
 pub const EPHEMERAL_WARNING: &str = "ephemeral: ";
 
 const QUEUE_FULL: &str =

@@ -59,7 +59,7 @@ pub struct DeliveryTools<'a> {
 
 impl DeliveryTools<'_> {
     /// A message for each recipient in `rules` that the node `node` cannot reach.
-    pub fn warnings_with(
+    pub fn warnings(
         &self,
         settings: &Settings,
         rules: &[NotificationRule],
@@ -110,7 +110,7 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job, sees_secrets: bool) -> Vec<J
 
 /// The warnings about the recipients of the job `spec`.
 pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
-    let mut warnings = view.delivery.warnings_with(view.settings, &spec.notify, view.node_name);
+    let mut warnings = view.delivery.warnings(view.settings, &spec.notify, view.node_name);
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
     }

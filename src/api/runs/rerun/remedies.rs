@@ -131,7 +131,6 @@ pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> O
 }
 
 /// Whether a rerun that names `run` would be accepted, and has a node that works.
-#[doc(hidden)]
 pub fn can_rerun(view: &ApiView<'_>, job: &Job, run: &Execution) -> bool {
     starts_again(view, job, run, false)
 }

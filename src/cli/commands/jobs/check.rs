@@ -27,7 +27,7 @@ use bellwether_crontab::ImportRules;
 use bellwether_crontab::files::account;
 use bellwether_job_files::directories::{self, FileProblem, NOT_REGULAR, list};
 use bellwether_job_files::{
-    FileKind, LineOptions, check_with, is_crontab, local_context, located, rules_of_host,
+    FileKind, LineOptions, check, is_crontab, local_context, located, rules_of_host,
 };
 
 /// Prints the errors of the files on the command line.
@@ -161,7 +161,7 @@ impl<'a> Checker<'a> {
         let guess = if is_crontab(&bytes) { FileKind::Cron(self.cron) } else { FileKind::Applied };
         let source = Source { node: self.node.into(), path: path.to_string_lossy().into_owned() };
         let kind = kind.unwrap_or(guess);
-        let mut checked = check_with(&bytes, &source, kind, &self.options, &self.context);
+        let mut checked = check(&bytes, &source, kind, &self.options, &self.context);
         for warning in checked.warnings {
             log::warn!("{}", FileProblem::at(path, warning));
         }

@@ -141,7 +141,6 @@ impl SealedSession {
     }
 
     /// Whether the session has a key, but does not use Noise.
-    #[doc(hidden)]
     pub fn has_old_handshake(&self) -> bool {
         self.key.is_some() && matches!(self.transport, Transport::Old { .. })
     }

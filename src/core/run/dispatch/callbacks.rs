@@ -24,7 +24,6 @@ const SUCCESS_WITHIN: Duration = Duration::from_secs(60);
 
 impl Dispatch {
     /// The receiver at which `run` waits for a slot.
-    #[doc(hidden)]
     pub fn awaited_receiver(&self, run: RunId) -> Option<&str> {
         if self.awaits_slot(run) { self.receivers.name(run) } else { None }
     }

@@ -46,7 +46,6 @@ const CLAIMED_AT_ONCE: usize = 64;
 /// towards [`WAITING_PER_NODE`] and `WAITING_MAX`, so that users cannot crowd out scheduled runs.
 pub const BY_HAND_MAX: usize = 4_096;
 /// While this many callbacks are in progress or waiting, users can start no more runs.
-#[doc(hidden)]
 pub const CALLS_MAX: usize = 1_000_000;
 
 /// How long a node needs after its return to ask its launcher which runs have ended, and to record
@@ -192,14 +191,12 @@ impl Dispatch {
     }
 
     /// Returns the `max-running` of `node` if that limit makes orders wait on the node.
-    #[doc(hidden)]
     pub fn exceeded_limit(&self, node: NodeId) -> Option<u16> {
         let load = self.loads.of(node);
         if load.excess() > 0 { Some(load.limit) } else { None }
     }
 
     /// Whether `node` has said in its session that it is stopping.
-    #[doc(hidden)]
     pub fn is_retired(&self, node: NodeId) -> bool {
         self.retired.contains(&node)
     }

@@ -37,7 +37,6 @@ impl Dispatch {
     }
 
     /// Takes over further runs: the open ones, and then the oldest. Call this once in each turn.
-    #[doc(hidden)]
     pub fn adopt_callbacks(&mut self, state: &State, scheduler: &Scheduler, now: Now) {
         let mut nodes = Vec::from_iter(self.untracked.keys().copied());
         nodes.retain(|node| self.adoption_time(*node) <= now.mono);

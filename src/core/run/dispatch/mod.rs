@@ -202,26 +202,10 @@ pub struct Dispatch {
 }
 
 impl Dispatch {
-    /// What a new leader of `epoch` knows. It asks about every run that may be alive.
-    pub fn new(epoch: Epoch, state: &State, scheduler: &Scheduler, now: Now) -> Self {
-        let mut new = Self::with_callback_limit(epoch, state, scheduler, 0, now);
-        let open = std::mem::take(&mut new.untracked).into_values().flatten();
-        for run in open.chain(std::mem::take(&mut new.untracked_waiting)) {
-            new.adopt(state, scheduler, run, now);
-        }
-        new
-    }
-
-    /// Like [`Dispatch::new`], with `max-callbacks`. It leaves callbacks and waiting retries to
+    /// What a new leader of `epoch` knows, whose `max-callbacks` is `limit`. It asks about every
+    /// run that may be alive, but leaves callbacks and waiting retries to
     /// [`Dispatch::adopt_callbacks`].
-    #[doc(hidden)]
-    pub fn with_callback_limit(
-        epoch: Epoch,
-        state: &State,
-        scheduler: &Scheduler,
-        limit: usize,
-        now: Now,
-    ) -> Self {
+    pub fn new(epoch: Epoch, state: &State, scheduler: &Scheduler, limit: usize, now: Now) -> Self {
         let mut new =
             Self { epoch, began: now.mono, inherited: state.applied(), ..Self::default() };
         new.receivers.limit = limit;

@@ -172,7 +172,6 @@ impl Dispatch {
     }
 
     /// Whether `node` has yet to say if it gives an order back.
-    #[doc(hidden)]
     pub fn awaits_withdrawal(&self, node: NodeId) -> bool {
         self.tracked_on(node).any(|(_, tracked)| tracked.is_withdrawing)
     }

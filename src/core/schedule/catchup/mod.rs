@@ -325,7 +325,6 @@ pub fn awaited_catchup(
 }
 
 /// Like [`awaited_catchup`], for all due times of `job`, oldest first.
-#[doc(hidden)]
 pub fn awaited_catchups<'a>(
     past: PastTimes<'a>,
     scheduler: &Scheduler,

@@ -41,7 +41,6 @@ pub struct AuditEvent {
     /// The newest rules for masking secrets that all servers supported.
     pub masks: bellwether_job::MaskRules,
     /// Whether all servers knew that `finalCode` and `redirects` are no secrets.
-    #[doc(hidden)]
     pub shows_callback_keys: bool,
 }
 

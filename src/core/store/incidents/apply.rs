@@ -126,7 +126,6 @@ impl State {
     }
 
     /// The runs that were lost earlier, and whose retry the newest record has called off.
-    #[doc(hidden)]
     pub fn unretried_losses(&self) -> &[(JobId, Execution)] {
         &self.events.unretried_losses
     }
@@ -267,7 +266,6 @@ impl State {
     }
 
     /// Whether an acknowledgement for the node `only`, or else for all, concerns `node`.
-    #[doc(hidden)]
     pub fn is_acknowledged_node(&self, only: Option<NodeId>, node: Option<NodeId>) -> bool {
         only.is_none_or(|only| node.is_some_and(|node| self.is_same_node(node, only)))
     }

@@ -151,7 +151,6 @@ impl State {
     }
 
     /// The parent of `job` and the jobs above that, the nearest first; at most `ANCESTORS_MAX`.
-    #[doc(hidden)]
     pub fn ancestors<'a>(&'a self, job: &Job) -> impl Iterator<Item = &'a Job> + use<'a> {
         let parent_of = |job: &Job| match &*job.timing.parent {
             "" => None,
@@ -373,7 +372,6 @@ impl State {
     }
 
     /// The skip of the fire of a child for `end`.
-    #[doc(hidden)]
     pub fn child_skip(&self, job: JobId, reason: SkipReason, end: Index, wall: Wall) -> Skip {
         Skip { parent: Some(end), ..self.single_skip(job, wall.second(), reason) }
     }

@@ -65,13 +65,11 @@ impl EndRules {
     }
 
     /// Whether it is known that no client has chosen `run_on`. The definition does not say that.
-    #[doc(hidden)]
     pub fn has_default_run_on(self) -> bool {
         self.0 & Self::DEFAULT_RUN_ON != 0
     }
 
     /// Sets [`EndRules::has_default_run_on`].
-    #[doc(hidden)]
     pub fn with_default_run_on(self, is_default: bool) -> Self {
         let others = self.0 & !Self::DEFAULT_RUN_ON;
         Self(if is_default { others | Self::DEFAULT_RUN_ON } else { others })

@@ -27,7 +27,6 @@ const KEPT_SECONDS: i64 = 86_400;
 type OneOff = (Second, u64);
 
 /// What the cluster remembers of the jobs with one name and one one-off time.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OneOffResult {
     /// It may have forgotten them.
@@ -92,14 +91,12 @@ impl ClaimedOneOffs {
 
 /// Whether the one-off time `at` is at most a day old. The cluster forgets an older one, and does
 /// not report it: that is probably an old definition, which a tool has stored again.
-#[doc(hidden)]
 pub fn is_recent_one_off(at: Second, now: Second) -> bool {
     now <= at.plus(KEPT_SECONDS)
 }
 
 impl Job {
     /// The attempt that has ended last, of the newest fire that has one.
-    #[doc(hidden)]
     pub fn last_attempt(&self) -> Option<Execution> {
         let was_tried = |it: &Execution| it.run.outcome().is_some_and(|ending| ending.was_tried());
         let mut attempts = self.newest_executions().filter(was_tried).peekable();
@@ -108,7 +105,6 @@ impl Job {
     }
 
     /// The status of the response to the [last attempt](Self::last_attempt).
-    #[doc(hidden)]
     pub fn last_http_status(&self) -> Option<u16> {
         self.last_attempt()?.run.outcome()?.http_status
     }
@@ -121,7 +117,6 @@ impl Job {
 
 impl State {
     /// What has become of the jobs of this name since their one-off time `at`.
-    #[doc(hidden)]
     pub fn one_off_result(&self, name: &str, at: Second) -> OneOffResult {
         if self.supports(Feature::OneOffs) {
             self.one_offs.result(name, at)

@@ -31,7 +31,6 @@ impl Job {
     /// Returns the runs to withdraw when `spec` becomes the definition of the job. Runs that
     /// already have this definition are spared. Otherwise, a request that is sent twice would
     /// withdraw the call that it asked for the first time.
-    #[doc(hidden)]
     pub fn runs_to_withdraw(&self, spec: &[u8]) -> Vec<RunId> {
         let mut runs = Vec::new();
         for fire in self.open_fires().filter(|it| *it.spec != *spec && is_callback(&it.spec)) {
@@ -45,7 +44,6 @@ impl Job {
     }
 
     /// Whether the job is a callback that was moved from `due` to a later time.
-    #[doc(hidden)]
     pub fn is_postponed_from(&self, due: Second) -> bool {
         is_callback(&self.spec) && one_off_time(&self.timing.schedule) > Some(due)
     }

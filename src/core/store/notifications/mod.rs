@@ -121,14 +121,12 @@ pub struct RunPosition {
 
 impl Notification {
     /// A notification of an event `at` this time, without a run, a count or an earlier alert.
-    #[doc(hidden)]
     pub fn new(subject: Subject, recipient: RecipientId, kind: NotificationKind, at: Wall) -> Self {
         let job = subject.stored();
         Self { job, recipient, kind, at, since: at, count: 0, run: None, report: None, first: None }
     }
 
     /// What it is about.
-    #[doc(hidden)]
     pub fn subject(&self) -> Subject {
         Subject::from_stored(self.job)
     }
@@ -217,7 +215,6 @@ impl Notifications {
     }
 
     /// The alert about `subject` that `to` knows of, other than one about missed due times.
-    #[doc(hidden)]
     pub fn alert(&self, subject: Subject, to: RecipientId) -> Option<&NotifiedAlert> {
         self.notified.get(&subject.key(to)).filter(|alert| alert.kind != NotificationKind::Missed)
     }

@@ -12,7 +12,6 @@ const NODE: u64 = 1 << 62;
 const PROBLEM: u64 = NODE | 1 << 60;
 
 /// What a notification or an alert is about. The stored ids are in the order of the variants.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Subject {
     /// A job, which may have been deleted.

@@ -340,7 +340,6 @@ pub struct JobReturn {
 
 /// A job that has missed its one-off time. One record has both, so that no failover separates them.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct LatePut {
     /// Whether it is also a [`Record::Withdrawal`].
     pub withdraws: bool,

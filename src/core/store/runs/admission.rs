@@ -301,7 +301,6 @@ impl State {
 
     /// The runs that a current fire of `job` on `targets` replaces. A drained node gets no run that
     /// could take the place of its open one, so it keeps that.
-    #[doc(hidden)]
     pub fn replaced_runs(&self, job: &Job, own: Option<Index>, targets: &[NodeId]) -> ReplacedRuns {
         let mut nodes = targets.to_vec();
         if self.supports(Gate::DRAINED_RUNS) {

@@ -83,7 +83,6 @@ impl<'a> DueTime<'a> {
     }
 
     /// How its open fire has ended on the nodes whose last attempt is over.
-    #[doc(hidden)]
     pub fn pending_endings(&self) -> impl Iterator<Item = Ending> {
         let pending = self.runs.iter().filter(|run| run.role == Role::Pending);
         pending.filter_map(|run| run.execution.run.outcome())
@@ -455,7 +454,6 @@ fn is_retried_on_own_node(runs: &FireRuns, at: usize) -> bool {
 impl Job {
     /// The attempt that `retry` follows. `None` for a first attempt, or if the history has dropped
     /// the fire.
-    #[doc(hidden)]
     pub fn attempt_before(&self, retry: RunId) -> Option<Execution> {
         let mut runs = FireRuns::new();
         for execution in self.past.as_ref()?.history.executions_of(retry.group) {

@@ -113,7 +113,6 @@ pub enum Killed {
 
 impl Killed {
     /// Whether a process of the run must be ended.
-    #[doc(hidden)]
     pub fn ends_process(self) -> bool {
         matches!(self, Self::OnRequest | Self::Replaced)
     }
@@ -161,7 +160,6 @@ pub enum Queue {
 
 impl RunState {
     /// Whether the run has its place and its lock, and has not ended.
-    #[doc(hidden)]
     pub fn is_admitted(self) -> bool {
         matches!(self, Self::Open | Self::Queued(Queue::Start))
     }
@@ -197,13 +195,11 @@ impl Run {
     }
 
     /// Whether the run waits only for its release.
-    #[doc(hidden)]
     pub fn awaits_release(&self) -> bool {
         self.state == RunState::Queued(Queue::Start)
     }
 
     /// Whether the run is a retry that a rerun can replace.
-    #[doc(hidden)]
     pub fn is_waiting_retry(&self) -> bool {
         self.is_retry() && self.awaits_release()
     }
@@ -290,7 +286,6 @@ impl Fire {
     }
 
     /// The open runs that have their place and their lock.
-    #[doc(hidden)]
     pub fn admitted_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.runs.iter().filter(|run| run.state.is_admitted()).map(|run| self.run_id(run))
     }

@@ -49,14 +49,12 @@ impl State {
     }
 
     /// Whether `run` waits for its release, and may move. It then outlasts its node.
-    #[doc(hidden)]
     pub fn awaits_any_node(&self, run: RunId) -> bool {
         self.queue_of(run) == Some(Queue::Start) && self.is_movable(run)
     }
 
     /// Why the open `run` must not start any more; `None` if it is still wanted. The first attempt
     /// of a command outlasts the deletion of its job.
-    #[doc(hidden)]
     pub fn why_unwanted(&self, run: RunId) -> Option<Reason> {
         let id = self.open_run(run)?;
         let fire = self.fire(id, run.group)?;
@@ -109,7 +107,6 @@ impl Job {
 
     /// `due` as a rerun at `now` finds it, after it has skipped the waiting retries. `None` if
     /// `due` has no such retry, or has another run that is not over.
-    #[doc(hidden)]
     pub fn without_waiting_retries<'a>(&self, due: &DueTime<'a>, now: Wall) -> Option<DueTime<'a>> {
         if !due.is_open() {
             return None;
@@ -132,7 +129,6 @@ impl Job {
 
 impl Fire {
     /// Whether all that is left of the fire are retries that wait for their release.
-    #[doc(hidden)]
     pub fn has_only_waiting_retries(&self) -> bool {
         !self.is_over() && self.unfinished().all(Run::is_waiting_retry)
     }

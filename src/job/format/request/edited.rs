@@ -39,14 +39,12 @@ impl Shown {
 
 impl Draft {
     /// The `id` and the `version` of the job object that the body is a copy of, if it names them.
-    #[doc(hidden)]
     pub fn origin(&self) -> (Option<&str>, Option<u64>) {
         let id = self.object.get("id").and_then(Value::as_str);
         (id, self.object.get("version").and_then(Value::as_u64))
     }
 
     /// Removes the other copy of each value that the client has edited in the definition `read`.
-    #[doc(hidden)]
     pub fn drop_stale_copies(&mut self, read: &Spec, mode: Mode) {
         let Some(Value::Object(config)) = self.object.get(CONFIG) else { return };
         // A client that leaves out one of the two forms has not removed its values.
@@ -82,20 +80,17 @@ impl Draft {
     }
 
     /// Whether the body has a `run_on` that is not just that of the definition `read`.
-    #[doc(hidden)]
     pub fn chooses_run_on(&self, read: Option<&Spec>) -> bool {
         let Some(sent) = unless_empty(self.object.get("run_on")) else { return false };
         read.is_none_or(|read| Shown::of(read).0[0]["run_on"] != *sent)
     }
 
     /// Whether the body has any tags.
-    #[doc(hidden)]
     pub fn has_tags(&self) -> bool {
         unless_empty(self.object.get("tags")).is_some()
     }
 
     /// Whether a tag in the body says how many nodes run the job.
-    #[doc(hidden)]
     pub fn has_counted_tag(&self) -> bool {
         let tags = self.object.get("tags").and_then(Value::as_object);
         let mut values = tags.into_iter().flatten().filter_map(|(_, value)| value.as_str());
@@ -103,7 +98,6 @@ impl Draft {
     }
 
     /// Leaves `run_on` to the default.
-    #[doc(hidden)]
     pub fn reset_run_on(&mut self) {
         self.object.insert("run_on".into(), Value::Null);
     }

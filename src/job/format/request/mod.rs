@@ -642,7 +642,6 @@ fn check_targets(spec: &mut Spec, run_on_given: bool, anew: bool) -> Result<(), 
 }
 
 /// The first keys of `unknown`, as a response lists them.
-#[doc(hidden)]
 pub fn listed_keys(unknown: &Map<String, Value>) -> Vec<String> {
     unknown.keys().take(IGNORED_MAX).map(|key| header_text(key)).collect()
 }

@@ -6,8 +6,8 @@ use bellwether_json::pretty::{Pretty, pretty};
 use super::*;
 use crate::fields::process::Shell;
 use crate::fields::processors::Processors;
-use crate::spec::{FIELDS_COUNT, SPEC_MAX_BYTES};
-use crate::testing::{added_fields, context, random_spec, random_text, random_totals};
+use crate::spec::SPEC_MAX_BYTES;
+use crate::testing::{context, random_spec, random_text, random_totals};
 use crate::{RunTotals, render, spec};
 
 /// Reads and checks a definition in one step.
@@ -63,7 +63,7 @@ fn shown(spec: &Spec) -> Map<String, Value> {
 fn a_key_that_an_older_server_must_not_ignore_is_found() {
     let of_schema_8 = ["disabled_until", "lock"];
     let of_schema_9 = ["kill_leftovers", "unit", "spread", "skip_codes", "params"];
-    for field in &ALL_FIELDS[..FIELDS_COUNT] {
+    for field in ALL_FIELDS {
         let key = field.key;
         let draft = Draft::parse(format!(r#"{{"{key}":{}}}"#, field.example).as_bytes()).unwrap();
         for (schema, wanted) in [
@@ -74,9 +74,6 @@ fn a_key_that_an_older_server_must_not_ignore_is_found() {
         ] {
             assert_eq!(draft.key_beyond(schema), wanted.then_some(key), "{key} in {schema}");
         }
-    }
-    for field in added_fields() {
-        assert!((field.schema)(b"") > 11, "{} needs the column schema", field.key);
     }
 }
 

@@ -108,7 +108,6 @@ impl Handshake {
     ///
     /// # Errors
     /// Those of [`Handshake::initiate`].
-    #[doc(hidden)]
     pub fn initiate_with(
         me: NodeIdentity,
         expected: Option<NodeId>,
@@ -133,7 +132,6 @@ impl Handshake {
     }
 
     /// The same, but with Noise if the other node offers it.
-    #[doc(hidden)]
     pub fn accept_with(me: NodeIdentity, random: [u8; RANDOM_BYTES], ephemeral: Ephemeral) -> Self {
         Self { ephemeral: Some(ephemeral), ..Self::accept(me, random) }
     }

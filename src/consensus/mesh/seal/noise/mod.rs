@@ -25,7 +25,6 @@ pub(super) const MESSAGE_MAX_BYTES: usize = 65_535;
 pub(super) const PAYLOAD_MAX_BYTES: usize = MESSAGE_MAX_BYTES - TAG_BYTES;
 
 /// The private key of one end for one handshake. It can be neither read nor copied.
-#[doc(hidden)]
 pub struct Ephemeral(EphemeralPrivateKey);
 
 impl Ephemeral {

@@ -51,6 +51,16 @@ fn spec() -> Spec {
     }
 }
 
+/// The dispatch of a new leader that has adopted all runs.
+fn new_dispatch(epoch: Epoch, state: &State, scheduler: &Scheduler, now: Now) -> Dispatch {
+    let mut dispatch = Dispatch::new(epoch, state, scheduler, 0, now);
+    let open = std::mem::take(&mut dispatch.untracked).into_values().flatten();
+    for run in open.chain(std::mem::take(&mut dispatch.untracked_waiting)) {
+        dispatch.adopt(state, scheduler, run, now);
+    }
+    dispatch
+}
+
 /// A leader that has claimed, at second 10, a run of `spec` due then.
 fn leader(spec: &Spec) -> Leader {
     let mut state = State::new();
@@ -106,7 +116,7 @@ fn leader(spec: &Spec) -> Leader {
     };
     let run = RunId { group, node, attempt: 1 };
     // The node began to lead before there was a run.
-    let mut dispatch = Dispatch::new(Epoch(1), &State::new(), &Scheduler::default(), at(0));
+    let mut dispatch = new_dispatch(Epoch(1), &State::new(), &Scheduler::default(), at(0));
     dispatch.session_began(&State::new(), node, at(0));
     Leader { state, dispatch, job, run }
 }
@@ -180,7 +190,7 @@ fn the_definition_says_what_becomes_of_the_output() {
         let Leader { mut state, run, .. } = leader(&spec);
         let member = Member { schema, ..state.member(run.node).unwrap().clone() };
         apply(&mut state, Record::Node(member), at(11));
-        let mut dispatch = Dispatch::new(Epoch(1), &state, &Scheduler::default(), at(11));
+        let mut dispatch = new_dispatch(Epoch(1), &state, &Scheduler::default(), at(11));
         let decided = Ending::decided(FinalState::Succeeded, Reason::Killed, at(20).wall);
         let ending = Ending { reason: None, exit_code: Some(0), ..decided };
         dispatch.report(&state, run, RunReport::Ended(ending, output.into()), at(20));
@@ -322,7 +332,7 @@ fn a_new_leader_asks_about_runs_and_orders_them_within_the_remaining_time() {
     ] {
         let Leader { state, run, .. } = leader(&spec);
         let scheduler = Scheduler::default();
-        let mut dispatch = Dispatch::new(Epoch(2), &state, &scheduler, at(second));
+        let mut dispatch = new_dispatch(Epoch(2), &state, &scheduler, at(second));
         assert_eq!(polled(&mut dispatch), "", "the node has no session");
         dispatch.session_began(&state, run.node, at(second));
         assert_eq!(polled(&mut dispatch), "ask");
@@ -401,7 +411,7 @@ fn a_run_that_a_full_disk_delays_is_not_given_up_as_late() {
 fn a_node_is_asked_about_a_run_once_in_a_session() {
     let Leader { state, run, .. } = leader(&spec());
     let scheduler = Scheduler::default();
-    let mut dispatch = Dispatch::new(Epoch(2), &state, &scheduler, at(12));
+    let mut dispatch = new_dispatch(Epoch(2), &state, &scheduler, at(12));
     dispatch.session_began(&state, run.node, at(12));
     assert_eq!(polled(&mut dispatch), "ask");
     dispatch.pause_for_full_disk();
@@ -429,7 +439,7 @@ fn a_kill_is_repeated_in_each_session_until_the_run_has_ended() {
         dispatch.session_ended(run.node, at(13));
         dispatch.session_began(&state, run.node, at(14));
         assert_eq!(polled(&mut dispatch), "kill", "{last_report:?}");
-        dispatch = Dispatch::new(Epoch(2), &state, &Scheduler::default(), at(15));
+        dispatch = new_dispatch(Epoch(2), &state, &Scheduler::default(), at(15));
         dispatch.session_began(&state, run.node, at(16));
         assert_eq!(polled(&mut dispatch), "kill", "{last_report:?}");
         let (report, says) = match last_report {
@@ -725,7 +735,7 @@ fn a_run_on_an_unreachable_node_is_missed_only_if_it_was_never_ordered() {
 #[test]
 fn a_new_leader_does_not_give_up_runs_that_an_earlier_leader_may_have_ordered() {
     let Leader { state, run, .. } = leader(&spec());
-    let mut dispatch = Dispatch::new(Epoch(2), &state, &Scheduler::default(), at(20));
+    let mut dispatch = new_dispatch(Epoch(2), &state, &Scheduler::default(), at(20));
     dispatch.tick(&state, at(20 + LOST_AFTER.as_secs() as i64 - 1));
     assert_eq!(polled(&mut dispatch), "");
     dispatch.tick(&state, at(20 + LOST_AFTER.as_secs() as i64));

@@ -34,7 +34,7 @@ impl Leader {
     /// Another leader takes over at this second. The node reports that the first run has a process.
     fn fail_over(&mut self, second: i64) {
         let Self { state, dispatch, run, .. } = self;
-        *dispatch = Dispatch::new(Epoch(2), state, &Scheduler::default(), at(second));
+        *dispatch = new_dispatch(Epoch(2), state, &Scheduler::default(), at(second));
         dispatch.session_began(state, run.node, at(second));
         assert_eq!(polled(dispatch), "ask", "the node knows nothing of a queued run");
         dispatch.report(state, *run, RunReport::Running(Wall(5)), at(second));
@@ -113,7 +113,7 @@ fn a_run_that_replaces_another_one_waits_for_its_end_but_not_for_ever() {
             let second = leader.claim(20, "kill");
             if fails_over {
                 let Leader { state, dispatch, run, .. } = &mut leader;
-                *dispatch = Dispatch::new(Epoch(2), state, &Scheduler::default(), at(50));
+                *dispatch = new_dispatch(Epoch(2), state, &Scheduler::default(), at(50));
                 dispatch.session_began(state, run.node, at(50));
                 assert_eq!(polled(dispatch), "kill");
             }
@@ -264,13 +264,7 @@ fn a_new_leader_asks_about_many_callbacks_in_steps_and_about_each_once() {
         };
         apply(&mut state, Record::Claim(claim), at(10));
     }
-    // A program for a released version takes no steps.
-    let mut at_once = Dispatch::new(Epoch(2), &state, &Scheduler::default(), at(20));
-    at_once.session_began(&state, run.node, at(21));
-    assert_eq!(polled(&mut at_once).matches("ask").count(), inherited::ADOPTED_PER_TURN + 1);
-
-    let mut dispatch =
-        Dispatch::with_callback_limit(Epoch(2), &state, &Scheduler::default(), 0, at(20));
+    let mut dispatch = Dispatch::new(Epoch(2), &state, &Scheduler::default(), 0, at(20));
     assert!(dispatch.may_have_process(&state, run.node) && dispatch.may_start_later(run));
     assert_eq!(dispatch.poll_timeout(), Some(at(20).mono + LOST_GRACE));
     dispatch.session_began(&state, run.node, at(21));
@@ -301,7 +295,7 @@ fn a_new_leader_releases_many_waiting_callbacks_in_steps_and_asks_about_none() {
         apply(&mut state, Record::Claim(claim), at(10));
     }
     let scheduler = Scheduler::default();
-    let mut dispatch = Dispatch::with_callback_limit(Epoch(2), &state, &scheduler, 0, at(20));
+    let mut dispatch = Dispatch::new(Epoch(2), &state, &scheduler, 0, at(20));
     dispatch.session_began(&state, run.node, at(20));
     for count in [inherited::ADOPTED_PER_TURN, 1, 0] {
         dispatch.adopt_callbacks(&state, &scheduler, at(20));

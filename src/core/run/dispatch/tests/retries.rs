@@ -102,11 +102,11 @@ fn only_failed_runs_are_retried() {
 fn a_new_leader_continues_the_retries() {
     let mut leader = failed(&often(), FinalState::Failed);
     // The retry was not recorded yet.
-    leader.dispatch = Dispatch::new(Epoch(2), &leader.state, &Scheduler::default(), at(22));
+    leader.dispatch = new_dispatch(Epoch(2), &leader.state, &Scheduler::default(), at(22));
     leader.dispatch.session_began(&leader.state, leader.run.node, at(23));
     let run = write(&mut leader, 23);
     // The retry was recorded, and waits.
-    leader.dispatch = Dispatch::new(Epoch(3), &leader.state, &Scheduler::default(), at(40));
+    leader.dispatch = new_dispatch(Epoch(3), &leader.state, &Scheduler::default(), at(40));
     leader.dispatch.session_began(&leader.state, run.node, at(41));
     assert_eq!(polled(&mut leader.dispatch), "ask", "a clock that is ahead has sent it, maybe");
     leader.dispatch.report(&leader.state, run, RunReport::NeverStarted, at(42));
@@ -114,7 +114,7 @@ fn a_new_leader_continues_the_retries() {
     let (second, tasks) = next_said(&mut leader, 42);
     assert!((113..=133).contains(&second) && tasks == "order", "{second}: {tasks}");
     // If the clock is set back, the retry waits no longer than the usual maximum.
-    leader.dispatch = Dispatch::new(Epoch(4), &leader.state, &Scheduler::default(), at(-90_000));
+    leader.dispatch = new_dispatch(Epoch(4), &leader.state, &Scheduler::default(), at(-90_000));
     leader.dispatch.session_began(&leader.state, run.node, at(-90_000));
     leader.dispatch.report(&leader.state, run, RunReport::NeverStarted, at(-90_000));
     assert_eq!(polled(&mut leader.dispatch), "ask");
@@ -137,7 +137,7 @@ fn a_retry_moves_to_another_node_if_its_node_is_unreachable_and_the_job_allows_i
         apply(&mut leader.state, Record::Node(member), at(20));
         if waits {
             // A new leader first waits for the session of the node.
-            leader.dispatch = Dispatch::new(Epoch(2), &leader.state, &Scheduler::default(), at(20));
+            leader.dispatch = new_dispatch(Epoch(2), &leader.state, &Scheduler::default(), at(20));
         }
         if away {
             leader.dispatch.session_ended(leader.run.node, at(20));
@@ -190,7 +190,7 @@ fn a_retry_that_was_not_ordered_ends_when_its_job_is_deleted() {
         if !is_ordered {
             continue;
         }
-        leader.dispatch = Dispatch::new(Epoch(2), &leader.state, &Scheduler::default(), at(141));
+        leader.dispatch = new_dispatch(Epoch(2), &leader.state, &Scheduler::default(), at(141));
         leader.dispatch.session_began(&leader.state, run.node, at(141));
         leader.dispatch.report(&leader.state, run, RunReport::NeverStarted, at(141));
         assert_eq!(polled(&mut leader.dispatch), "ask finish skipped");

@@ -1,5 +1,5 @@
-//! The masks of former versions. All servers must write the same lines into the audit log, so these
-//! are used until all are upgraded. Their results must never change.
+//! The masks of former versions. A replayed record must give the line of the audit log that it gave
+//! when it was written. Their results must never change.
 
 use std::ops::Range;
 
