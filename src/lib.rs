@@ -65,12 +65,13 @@
 //! | [`cron`] | | schedules and time zones |
 //! | [`json`] | | strict JSON, and its canonical form |
 //! | [`job`] | | the definition of a job |
-//! | `core` | [`store`], [`schedule`], [`run`], [`audit`] and others | the state, due times, runs |
+//! | `scheduler` | [`store`], [`schedule`], [`run`] and others | the state, due times, runs |
+//! | [`settings`] | | the table of settings |
 //! | [`http`] | | HTTP/1.1, but no route |
-//! | `report` | [`api::types`] and others | the JSON objects, and the words for a failure |
+//! | `api_types` | [`api::types`] and others | the JSON objects, and the words for a failure |
 //! | [`api`] | | the routes |
 //! | [`notification`] | | alerts and their delivery |
-//! | [`node`] | | the state machine that contains all of these |
+//! | [`node`] | | the state machine that contains all of these, and its metrics |
 //! | [`sys`] | | the operating system: the only `libc`, the only `unsafe` |
 //! | [`launcher`] | | the processes of jobs |
 //! | [`tls`] | | TLS for the API and the command line |
@@ -90,7 +91,8 @@ pub use bellwether_base::{
     buffer, codec, english, exec, fault, ident, key_value, rng, text, time, timer,
 };
 pub use bellwether_consensus::{cluster, journal, mesh};
-pub use bellwether_core::{audit, metrics, problems, run, schedule, settings, store};
+pub use bellwether_scheduler::{audit, problems, run, schedule, store};
+pub use bellwether_settings as settings;
 pub use {bellwether_api as api, bellwether_http as http};
 pub use {bellwether_cron as cron, bellwether_job as job, bellwether_json as json};
 pub use {bellwether_node as node, bellwether_notification as notification};

@@ -60,7 +60,7 @@ build_tests() {
     cp "$logs/messages" "$record"
     programs=$(test_messages | values name)
     # The longest come first. A program that is named nowhere comes last.
-    computing="bellwether_node bellwether_consensus bellwether_core bellwether_api parsers"
+    computing="bellwether_node bellwether_consensus bellwether_scheduler bellwether_api parsers"
     for program in $programs; do
         case " system $waiting $computing " in
         *" $program "*) ;;

@@ -47,9 +47,9 @@ use log::{error, info, warn};
 
 use bellwether_api::HostRule;
 use bellwether_consensus::mesh::Beginning;
-use bellwether_core::audit::AccessRule;
-use bellwether_core::settings::Settings;
 use bellwether_notification::NotificationSettings;
+use bellwether_scheduler::audit::AccessRule;
+use bellwether_settings::Settings;
 use bellwether_sys::logger;
 use bellwether_sys::{process, service};
 use disk::datadir;

@@ -13,7 +13,7 @@ use mio::Waker;
 
 use bellwether_base::ident::RequestId;
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::metrics::SystemMeasures;
+use bellwether_node::metrics::SystemMeasures;
 use bellwether_sys::file::Dir;
 use bellwether_sys::{clock, limits, process};
 

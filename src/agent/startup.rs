@@ -13,10 +13,10 @@ use bellwether_base::time::Now;
 use bellwether_consensus::mesh::gossip::Meta;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_consensus::mesh::{LocalNode, Mesh, Randoms};
-use bellwether_core::settings::DiskBudget;
-use bellwether_core::store::AuditAction;
 use bellwether_launcher as launcher;
 use bellwether_node::{self as node, Level, LogRecord};
+use bellwether_scheduler::store::AuditAction;
+use bellwether_settings::DiskBudget;
 use bellwether_sys::file::Dir;
 use bellwether_sys::{random, tcp, unix_socket, user};
 
@@ -64,11 +64,11 @@ pub(super) fn node_settings(
         encrypted: peers.is_some_and(|peers| peers.keys != KeyFiles::default()),
         default_zone,
         hosts: settings.hosts.clone(),
-        waiting_per_node: bellwether_core::run::dispatch::WAITING_PER_NODE,
+        waiting_per_node: bellwether_scheduler::run::dispatch::WAITING_PER_NODE,
         stops_jobs: if settings.stops_jobs { Some(settings.leave_timeout) } else { None },
-        schema: bellwether_core::store::SCHEMA,
-        read_at_once: bellwether_core::schedule::READ_AT_ONCE,
-        restored_at_once: bellwether_core::store::RESTORED_AT_ONCE,
+        schema: bellwether_scheduler::store::SCHEMA,
+        read_at_once: bellwether_scheduler::schedule::READ_AT_ONCE,
+        restored_at_once: bellwether_scheduler::store::RESTORED_AT_ONCE,
         replayed_at_once: bellwether_node::REPLAYED_AT_ONCE,
         seed: random::u64().map_err(|error| format!("cannot draw a random number: {error}"))?,
         warnings,

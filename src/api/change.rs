@@ -7,16 +7,16 @@ use std::ops::Deref;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::schedule::{NODE_TAG, timing};
-use bellwether_core::store::{
-    Claim, EndRules, Facts, Feature, Finished, Job, JobPut, LatePut, Member, MemberState,
-    Operation, Overlap, Record, Rollback, Servers,
-};
 use bellwether_cron::would_repeat;
 use bellwether_job::fields::recipient::{Recipient, recipients};
 use bellwether_job::node_files::Source;
 use bellwether_job::{
     Concurrency, Draft, JobField, Mode, NotificationRule, Spec, ValidJob, differences,
+};
+use bellwether_scheduler::schedule::{NODE_TAG, timing};
+use bellwether_scheduler::store::{
+    Claim, EndRules, Facts, Feature, Finished, Job, JobPut, LatePut, Member, MemberState,
+    Operation, Overlap, Record, Rollback, Servers,
 };
 
 use super::ApiView;

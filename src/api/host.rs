@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::exec::policy::PolicyStatus;
-use bellwether_core::problems::HostFacts;
-use bellwether_core::store::Impairment;
+use bellwether_scheduler::problems::HostFacts;
+use bellwether_scheduler::store::Impairment;
 
 /// The code in `/ready` of a node that cannot read the stored definition of a job.
 pub const DEFINITION_UNREADABLE: &str = "definition_unreadable";

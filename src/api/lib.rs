@@ -40,11 +40,11 @@ pub use auth::tokens::{ApiToken, TokenFileError, TokenRights, read_tokens, token
 pub use backup::reader::{ObjectReader, ReadStep};
 pub use backup::settle::unlinked;
 pub use backup::{Restore, Uploader, streamed};
-pub use bellwether_report::execution::execution_object;
-pub use bellwether_report::reason::{
+pub use bellwether_api_types::execution::execution_object;
+pub use bellwether_api_types::reason::{
     Cause, is_failed_start, of_skip as why_skipped, of_start as why_not_started,
 };
-pub use bellwether_report::{Quorum, listed, problem_object, types};
+pub use bellwether_api_types::{Quorum, listed, problem_object, types};
 pub use cluster::audit::{AGE_FIELD, LAST_FIELD, NEXT_FIELD, PENDING_FIELD, audit_page};
 pub use cluster::health::{
     LastHeard, NO_COMMIT, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST, members_by_impairment,
@@ -85,17 +85,19 @@ use router::route::{ReplyBody, Route};
 
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RecipientId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::audit::{AuditQuery, NodeAction};
-use bellwether_core::problems::ProblemTracker;
-use bellwether_core::run::dispatch::Dispatch;
-use bellwether_core::run::session::Sessions;
-use bellwether_core::schedule::Scheduler;
-use bellwether_core::settings::Settings;
-use bellwether_core::store::{Feature, Job, KeyedRecord, Record, RequestKey, State, Unapplied};
 use bellwether_cron::Zones;
 use bellwether_http::{Request, Response};
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{Gate, NotificationRule};
+use bellwether_scheduler::audit::{AuditQuery, NodeAction};
+use bellwether_scheduler::problems::ProblemTracker;
+use bellwether_scheduler::run::dispatch::Dispatch;
+use bellwether_scheduler::run::session::Sessions;
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::{
+    Feature, Job, KeyedRecord, Record, RequestKey, State, Unapplied,
+};
+use bellwether_settings::Settings;
 
 use auth::{authorize, forward, host_header};
 use cluster::voters;

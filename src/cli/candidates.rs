@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 
 use bellwether_api::AUDIT_ACTIONS;
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     DeletedJob, Execution, ExecutionState, Job, JobVersion, JsonStr, Member, MetadataSummary,
     Suspension, SuspensionKind,
 };

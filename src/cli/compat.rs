@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     ConsequenceKind, Execution, ExecutionState, FailedDueTime, Job, JobProblems, JobState,
     JobStateName, JsonStr, Keyword, RerunPlan, Summary, UndoneDueTime, UndoneWork,
 };
-use bellwether_core::store::FinalState;
 use bellwether_cron::civil;
+use bellwether_scheduler::store::FinalState;
 
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path, job_path};

@@ -44,8 +44,8 @@ use log::{LevelFilter, error, warn};
 
 use bellwether_base::exec;
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::settings;
 use bellwether_launcher::{self as launcher, programs};
+use bellwether_settings as settings;
 use bellwether_sys::logger;
 
 use bellwether_config::given::GivenSetting;

@@ -4,8 +4,8 @@ use getopts::{Fail, HasArg, Occur, Options};
 
 use bellwether_base::english::did_you_mean;
 use bellwether_base::text::quoted;
-use bellwether_core::settings;
-use bellwether_core::settings::types::{Setting, ValueKind};
+use bellwether_settings as settings;
+use bellwether_settings::types::{Setting, ValueKind};
 
 use crate::given::{GivenSetting, SettingSource};
 

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use bellwether_base::key_value;
 use bellwether_base::text::{escape_control, is_key_like, quoted};
-use bellwether_core::settings;
-use bellwether_core::settings::types::{Setting, Support};
+use bellwether_settings as settings;
+use bellwether_settings::types::{Setting, Support};
 
 use super::{World, value};
 

@@ -3,8 +3,8 @@
 use bellwether_base::english::did_you_mean;
 use bellwether_base::key_value::{self, Assignment, Error};
 use bellwether_base::text;
-use bellwether_core::settings;
-use bellwether_core::settings::types::Setting;
+use bellwether_settings as settings;
+use bellwether_settings::types::Setting;
 
 use super::dkron;
 use super::given::{GivenSetting, SettingError, SettingSource};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use bellwether_core::settings::types::{Setting, variable_name};
+use bellwether_settings::types::{Setting, variable_name};
 
 /// A value that was given for a setting.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -13,13 +13,11 @@ use bellwether_base::english::did_you_mean;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_base::{ident, key_value};
-use bellwether_core::settings;
-use bellwether_core::settings::Settings;
-use bellwether_core::settings::types::{
-    NotificationValue, Setting, Support, VARIABLE_PREFIX, ValueKind,
-};
 use bellwether_launcher as launcher;
 use bellwether_notification::NotificationSettings;
+use bellwether_settings as settings;
+use bellwether_settings::Settings;
+use bellwether_settings::types::{NotificationValue, Setting, Support, VARIABLE_PREFIX, ValueKind};
 
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;

@@ -4,13 +4,13 @@
 //! Dkron's settings for notifications are among them. Its webhooks get a request for each run.
 
 use bellwether_base::exec::PROXY_VARIABLES;
-use bellwether_core::settings::SMTP_PORT;
 use bellwether_job::fields::notify::kinds;
 use bellwether_job::fields::url::is_url;
 use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_notification::{
     Heartbeat, MailServer, NotificationSettings, OWNER, Template, TemplateFlaw, WebhookFormat,
 };
+use bellwether_settings::SMTP_PORT;
 
 use super::World;
 use super::given::{Findings, SettingSource};

@@ -1,10 +1,10 @@
 //! The strings that settings about notifications accept.
 
-use bellwether_core::settings::types::NotificationValue;
 use bellwether_job::fields::http;
 use bellwether_job::fields::notify::{addresses, kinds, program, url};
 use bellwether_job::fields::url::is_url;
 use bellwether_notification::Template;
+use bellwether_settings::types::NotificationValue;
 
 /// Checks a value, and returns it in its usual form.
 ///

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use bellwether_base::text::quoted;
-use bellwether_core::settings::types::VARIABLE_PREFIX;
+use bellwether_settings::types::VARIABLE_PREFIX;
 
 use super::given::Findings;
 use super::value::Values;

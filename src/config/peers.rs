@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
-use bellwether_core::settings::PEERS_PORT;
+use bellwether_settings::PEERS_PORT;
 
 use super::given::{Findings, GivenSetting, SettingSource};
 use super::listen::{all_addresses, is_loopback};

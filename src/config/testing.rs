@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use bellwether_core::settings;
+use bellwether_settings as settings;
 
 use crate::crypto_policy::{FIPS_FILE, POLICY_FILE};
 use crate::{World, args, load};

@@ -1,7 +1,7 @@
 //! What keeps the job of a line from doing more than cron would, and from failing when all is well.
 
-use bellwether_core::problems::CATCHUP_VARIABLE;
 use bellwether_job::guard;
+use bellwether_scheduler::problems::CATCHUP_VARIABLE;
 
 use super::types::ImportedJob;
 use super::variables::Keys;

@@ -9,7 +9,6 @@ use serde_json::Map;
 
 use bellwether_base::text::{self, escape_control, quoted};
 use bellwether_base::time::Second;
-use bellwether_core::problems::CATCHUP_VARIABLE;
 use bellwether_cron::{Zone, Zones, check_zone_name};
 use bellwether_job::format::file;
 use bellwether_job::guard;
@@ -17,6 +16,7 @@ use bellwether_job::script::about_script;
 use bellwether_job::spec::NOTE_MAX_BYTES;
 use bellwether_job::warnings::about_redirections;
 use bellwether_job::{Context, Draft, Mode, RunOn};
+use bellwether_scheduler::problems::CATCHUP_VARIABLE;
 
 use super::command::CronCommand;
 use super::follow::catchup_keys;

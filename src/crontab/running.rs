@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
-use bellwether_core::problems::{CRON_LINES_MAX, cron_line};
+use bellwether_scheduler::problems::{CRON_LINES_MAX, cron_line};
 use bellwether_sys::file::read_limited;
 
 use super::files::{installed_dialect, is_read_by_cron};

@@ -17,12 +17,12 @@ use bellwether_base::ident::check_job_name;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
-use bellwether_core::settings::Settings;
-use bellwether_core::store::JOBS_MAX;
 use bellwether_crontab::session::ENVIRONMENT_FILE;
 use bellwether_job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path, is_job_file};
 use bellwether_job::{Context, DefinitionError, Spec};
+use bellwether_scheduler::store::JOBS_MAX;
+use bellwether_settings::Settings;
 use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 

@@ -13,11 +13,11 @@ pub mod watch;
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
-use bellwether_core::problems::missing_shell;
 use bellwether_cron::Zones;
 use bellwether_job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_job::node_files::{Source, check_together};
 use bellwether_job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
+use bellwether_scheduler::problems::missing_shell;
 use serde_json::{Map, Value};
 
 use bellwether_crontab::ImportRules;

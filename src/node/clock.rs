@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use bellwether_base::time::{Mono, Now, Second, Wall};
-use bellwether_core::store::{Entry, RELEASE, Record, State};
+use bellwether_scheduler::store::{Entry, RELEASE, Record, State};
 
 use super::rules::{self, CORRECTION_MS, STEP_MS};
 
@@ -177,9 +177,9 @@ pub(super) fn newest_wall(state: &State, records: &[Entry]) -> Wall {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::store::JobPut;
     use bellwether_http::Method;
     use bellwether_job::Spec;
+    use bellwether_scheduler::store::JobPut;
 
     use super::*;
     use crate::testing::{self, ask, every_second, get, node_after, records_of};
@@ -340,7 +340,7 @@ mod tests {
         let Record::JobPut(often) = &mut records[3] else { panic!("a job") };
         often.mark = Some(RELEASE.second().plus(2 * hour));
         let spec = Spec { name: "b".into(), schedule: "0 2 * * *".into(), ..every_second() };
-        let timing = bellwether_core::schedule::timing(&spec);
+        let timing = bellwether_scheduler::schedule::timing(&spec);
         let bytes = spec.to_bytes();
         let fixed = JobPut { name: spec.name, spec: bytes, timing, ..often.clone() };
         records.push(Record::JobPut(fixed));

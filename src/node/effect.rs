@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::metrics::SystemMeasures;
 use bellwether_api::Caller;
 use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::Tracking;
@@ -15,15 +16,16 @@ use bellwether_base::ident::{
 use bellwether_consensus::cluster::{Envelope, Promise};
 use bellwether_consensus::journal::LogPosition;
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::audit::{Actor, ArchiveEvent, AuditTask, Excerpt, LogName, RefusedRequest};
-use bellwether_core::metrics::SystemMeasures;
-use bellwether_core::problems::HostReport;
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::run::session;
-use bellwether_core::store::{Entry, State};
 use bellwether_http::{BodyPiece, Request, Response};
 use bellwether_job::node_files::{FileFault, NodeFiles};
 use bellwether_notification::NotificationSettings;
+use bellwether_scheduler::audit::{
+    Actor, ArchiveEvent, AuditTask, Excerpt, LogName, RefusedRequest,
+};
+use bellwether_scheduler::problems::HostReport;
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::run::session;
+use bellwether_scheduler::store::{Entry, State};
 
 pub use log::Level;
 

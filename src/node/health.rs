@@ -14,8 +14,8 @@ use bellwether_api::{HostStatus, why_no_journal};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::Mono;
-use bellwether_core::problems::HostFacts;
-use bellwether_core::store::Impairment;
+use bellwether_scheduler::problems::HostFacts;
+use bellwether_scheduler::store::Impairment;
 
 use crate::effect::{DiskSpace, Effects, Level};
 
@@ -251,13 +251,13 @@ mod tests {
     };
     use bellwether_base::ident::{ClusterId, Epoch, Index, Instance, JobId, NodeId, RunId};
     use bellwether_consensus::cluster::{Append, EntryId, Envelope, Message};
-    use bellwether_core::store::{
-        Claim, Condition, Ending, FinalState, Finished, FireTrigger, Impairment, Inputs, Reason,
-        Record, Servers,
-    };
     use bellwether_cron::civil::format_utc;
     use bellwether_http::Method;
     use bellwether_job::Spec;
+    use bellwether_scheduler::store::{
+        Claim, Condition, Ending, FinalState, Finished, FireTrigger, Impairment, Inputs, Reason,
+        Record, Servers,
+    };
 
     use crate::OUTCOME_WAIT;
     use crate::testing::{
@@ -389,7 +389,7 @@ mod tests {
             let mut records = records_of(&every_second());
             for record in &mut records {
                 if let Record::Node(member) = record {
-                    member.schema = bellwether_core::store::SCHEMA;
+                    member.schema = bellwether_scheduler::store::SCHEMA;
                 }
             }
             let condition = Some(Condition { cause, since: at(0).wall });
@@ -431,7 +431,7 @@ mod tests {
             sync(&mut node);
             space(&mut node, room);
             let (run, _) = node.state().open_runs().next().unwrap();
-            let id = bellwether_core::run::launch::execution_id(node.state(), run);
+            let id = bellwether_scheduler::run::launch::execution_id(node.state(), run);
             ask(&mut node, method, &path.replace("RUN", &id), body);
             let statuses: Vec<u16> = sync(&mut node).iter().map(|it| it.status).collect();
             assert!(matches!(statuses[..], [200 | 201]), "{path}, {room:?}: {statuses:?}");

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use bellwether_base::codec::Codec;
 use bellwether_base::ident::{Epoch, RecipientId};
 use bellwether_base::rng::stable_hash;
-use bellwether_core::problems::HostReport;
-use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_notification::recipients;
+use bellwether_scheduler::problems::HostReport;
+use bellwether_scheduler::store::{Finding, ProblemCause, ProblemSubject};
 
 use crate::local::Local;
 

@@ -19,6 +19,7 @@ mod host_sender;
 mod leader;
 mod lifecycle;
 mod local;
+pub mod metrics;
 mod output_reader;
 mod peers;
 mod recovery;
@@ -32,7 +33,7 @@ mod unavailable;
 mod view;
 mod wire;
 
-pub use bellwether_core::store::RELEASE;
+pub use bellwether_scheduler::store::RELEASE;
 pub use clock::CLOCK_TIMEOUT;
 pub use effect::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Effect, FileDelay, FileProgress,
@@ -49,9 +50,9 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::Now;
-use bellwether_core::store::State;
 use bellwether_cron::Zones;
 use bellwether_notification::LeaderContact;
+use bellwether_scheduler::store::State;
 
 use audit::Auditor;
 use clock::{ClockGuard, newest_wall};

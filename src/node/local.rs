@@ -6,9 +6,9 @@ use std::time::Duration;
 use bellwether_api::{DeliveryTools, HostRule};
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
-use bellwether_core::settings::{DiskBudget, Settings};
 use bellwether_cron::Zones;
 use bellwether_notification::NotificationSettings;
+use bellwether_settings::{DiskBudget, Settings};
 
 use crate::effect::DirectoryIdentity;
 
@@ -39,17 +39,17 @@ pub struct NodeSettings {
     /// Which `Host` headers of requests are accepted.
     pub hosts: HostRule,
     /// How many runs may wait for each node on average:
-    /// [`bellwether_core::run::dispatch::WAITING_PER_NODE`], except in tests with few jobs.
+    /// [`bellwether_scheduler::run::dispatch::WAITING_PER_NODE`], except in tests with few jobs.
     pub waiting_per_node: usize,
     /// Whether its jobs end when it stops, and how long the stop may then take.
     pub stops_jobs: Option<Duration>,
-    /// The newest record schema that it can read: [`bellwether_core::store::SCHEMA`], except in
+    /// The newest record schema that it can read: [`bellwether_scheduler::store::SCHEMA`], except in
     /// tests of clusters with several versions.
     pub schema: u16,
     /// How many schedules are read in one turn after a restore:
-    /// [`bellwether_core::schedule::READ_AT_ONCE`], except in tests with few jobs.
+    /// [`bellwether_scheduler::schedule::READ_AT_ONCE`], except in tests with few jobs.
     pub read_at_once: usize,
-    /// How many jobs a restore changes in one turn: [`bellwether_core::store::RESTORED_AT_ONCE`],
+    /// How many jobs a restore changes in one turn: [`bellwether_scheduler::store::RESTORED_AT_ONCE`],
     /// except in tests with few jobs.
     pub restored_at_once: usize,
     /// How many records from before the start are applied in one turn: [`crate::REPLAYED_AT_ONCE`],

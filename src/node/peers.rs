@@ -15,8 +15,8 @@ use bellwether_base::rng::Rng;
 use bellwether_base::time::Mono;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_consensus::mesh::{KnownStarts, Starts};
-use bellwether_core::run::session::{SESSIONS_MAX, SessionMessage};
-use bellwether_core::store::Member;
+use bellwether_scheduler::run::session::{SESSIONS_MAX, SessionMessage};
+use bellwether_scheduler::store::Member;
 
 use crate::effect::{Effects, PeerMessage};
 

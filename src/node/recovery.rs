@@ -10,14 +10,14 @@ use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
 use bellwether_consensus::journal::Hard;
-use bellwether_core::run::judge::judge;
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::{
+use bellwether_cron::Zones;
+use bellwether_scheduler::run::judge::judge;
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::{
     AuditAction, AuditCounts, Ending, Entry, FinalState, Finished, Member, MemberState, Operation,
     Reason, Record, Retry, RunState, SCHEMA, Servers, SkipReason, State,
 };
-use bellwether_cron::Zones;
 
 /// A recovery in progress.
 #[derive(Debug)]
@@ -197,10 +197,10 @@ mod tests {
 
     use bellwether_base::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
     use bellwether_base::time::Wall;
-    use bellwether_core::store::{Claim, FireTrigger, Inputs, Overlap};
     use bellwether_cron::Zone;
     use bellwether_job::fields::exit_codes::ExitCodes;
     use bellwether_job::{Executor, Spec};
+    use bellwether_scheduler::store::{Claim, FireTrigger, Inputs, Overlap};
 
     use super::*;
     use crate::testing::{at, every_second, node_id, records_of};

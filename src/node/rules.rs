@@ -3,7 +3,7 @@
 
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::time::Second;
-use bellwether_core::store::Record;
+use bellwether_scheduler::store::Record;
 
 /// A step back of the wall clock by more than this is a correction.
 pub(super) const CORRECTION_MS: i64 = 3 * 3_600 * 1_000;

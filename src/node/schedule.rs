@@ -2,8 +2,8 @@
 //! other servers show when jobs are due.
 
 use bellwether_base::time::Now;
-use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::{State, StateChange};
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::{State, StateChange};
 
 use crate::local::Local;
 use crate::replication::Replica;

@@ -7,11 +7,13 @@ use bellwether_api::{Caller, HostRule, Role};
 use bellwether_base::ident::{Boot, ClusterId, Epoch, Index, Lineage, NodeId, StoreId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Promise;
-use bellwether_core::settings::Settings;
-use bellwether_core::store::{Entry, Facts, JobPut, Member, MemberState, Record, Servers, State};
 use bellwether_cron::Zone;
 use bellwether_http::{Body, Headers, Method, Request, Response};
 use bellwether_job::Spec;
+use bellwether_scheduler::store::{
+    Entry, Facts, JobPut, Member, MemberState, Record, Servers, State,
+};
+use bellwether_settings::Settings;
 
 use super::{
     DirectoryIdentity, Durable, Effect, FrameContent, Input, Node, NodeSettings, PeerMessage,
@@ -59,7 +61,7 @@ pub(super) fn records_of(spec: &Spec) -> Vec<Record> {
         Record::JobPut(JobPut {
             name: spec.name.clone(),
             spec: spec.to_bytes(),
-            timing: bellwether_core::schedule::timing(spec),
+            timing: bellwether_scheduler::schedule::timing(spec),
             facts: Facts { disabled: false, per_node: true, keep: 10_000, ..Facts::default() },
             mark: None,
             anchor: None,
@@ -118,7 +120,7 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
         hosts: HostRule::default(),
         waiting_per_node: 100,
         stops_jobs: None,
-        schema: bellwether_core::store::SCHEMA,
+        schema: bellwether_scheduler::store::SCHEMA,
         read_at_once: 2,
         restored_at_once: 2,
         replayed_at_once: usize::MAX,

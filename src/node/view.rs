@@ -8,9 +8,9 @@ use bellwether_base::english::all_of;
 use bellwether_base::exec::Tracking;
 use bellwether_base::ident::{Boot, Epoch, NodeId};
 use bellwether_base::time::{Now, Second};
-use bellwether_core::run::{running_max, tracking};
-use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::{Impairment, Member, MemberState, State};
+use bellwether_scheduler::run::{running_max, tracking};
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::{Impairment, Member, MemberState, State};
 
 use crate::clock::ClockGuard;
 use crate::effect::DiskSpace;

@@ -1,8 +1,8 @@
 //! What serves only the data of older versions.
 
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Incident, Job, State};
 use bellwether_job::Feature;
+use bellwether_scheduler::store::{Incident, Job, State};
 
 /// Whether a leader has dealt with `incident` before the incidents were stored. An upgrade must not
 /// raise it again.

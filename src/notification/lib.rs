@@ -2,7 +2,7 @@
 //! it works again.
 //!
 //! The leader decides each notification, and the decision is a record, so a new leader repeats
-//! nothing and forgets nothing: see [`bellwether_core::store::Notifications`]. A message to a
+//! nothing and forgets nothing: see [`bellwether_scheduler::store::Notifications`]. A message to a
 //! recipient holds one or more notifications. The launcher of the leader starts a process that
 //! delivers it.
 #![forbid(unsafe_code)]

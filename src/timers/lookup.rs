@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::exec::unit::is_listed;
 use bellwether_base::text::escape_control;
-use bellwether_core::problems::UnitFiles;
+use bellwether_scheduler::problems::UnitFiles;
 use bellwether_sys::file::read_limited;
 
 use super::name::UnitName;

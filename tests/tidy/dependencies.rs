@@ -5,10 +5,8 @@ use crate::source::{Source, Token, crate_root, paths, tokens};
 use crate::{Complaint, complain};
 
 /// The modules of the crates that have several layers. A module uses only those before it.
-const ORDERS: [&[&str]; 2] = [
-    &["journal", "cluster", "mesh"],
-    &["store", "audit", "schedule", "run", "metrics", "settings"],
-];
+const ORDERS: [&[&str]; 2] =
+    [&["journal", "cluster", "mesh"], &["store", "audit", "schedule", "run"]];
 
 /// Nouns that must not appear in the names of a module.
 const NOUNS: [(&str, &[&str], &str); 3] = [
@@ -37,8 +35,8 @@ const PLACES: [(&str, &[&str]); 9] = [
             "src/consensus/mesh/seal/noise/",
             "src/consensus/mesh/seal/crypto.rs",
             "src/consensus/journal/snapshot.rs",
-            "src/core/audit/chain.rs",
-            "src/core/run/launch.rs",
+            "src/scheduler/audit/chain.rs",
+            "src/scheduler/run/launch.rs",
             "src/api/auth/tokens.rs",
             "src/cli/request/signature.rs",
             "src/tls/engine/trust.rs",
@@ -47,18 +45,19 @@ const PLACES: [(&str, &[&str]); 9] = [
 ];
 
 /// The crates that only decide.
-const PURE: [&str; 11] = [
+const PURE: [&str; 12] = [
     "api",
+    "api_types",
     "base",
     "consensus",
-    "core",
     "cron",
     "http",
     "job",
     "json",
     "node",
     "notification",
-    "report",
+    "scheduler",
+    "settings",
 ];
 
 /// Access to the system, which pure crates do not have. Clippy can forbid single functions, but no
@@ -97,7 +96,7 @@ pub(crate) fn directions(source: &Source) -> Vec<Complaint> {
 fn order_of(source: &Source) -> Option<&'static [&'static str]> {
     match crate_root(&source.modules()) {
         ["consensus"] => Some(ORDERS[0]),
-        ["core"] => Some(ORDERS[1]),
+        ["scheduler"] => Some(ORDERS[1]),
         _ => None,
     }
 }
@@ -190,15 +189,19 @@ mod tests {
     #[test]
     fn a_dependency_that_points_up_is_seen() {
         for (path, text, complaints) in [
-            ("src/core/store/mod.rs", "use crate::audit::State;", 1),
-            ("src/core/store/mod.rs", "use crate::{store::Job, run::{A, B}};", 2),
-            ("src/core/store/field.rs", "use super::super::run::Run;", 1),
-            ("src/core/store/field.rs", "use super::run::Run;", 0),
-            ("src/core/store/mod.rs", "fn f() { crate::audit::apply() }", 1),
-            ("src/core/store/mod.rs", "#[cfg(test)]\nmod tests { use crate::run::Run; }", 0),
-            ("src/core/store/mod.rs", "// crate::run\npub(crate) fn f() { \"crate::run\" }", 0),
-            ("src/core/schedule.rs", "use crate::store::Job; use crate::audit::Entry;", 0),
-            ("src/core/schedule.rs", "use super::run::Run;", 1),
+            ("src/scheduler/store/mod.rs", "use crate::audit::State;", 1),
+            ("src/scheduler/store/mod.rs", "use crate::{store::Job, run::{A, B}};", 2),
+            ("src/scheduler/store/field.rs", "use super::super::run::Run;", 1),
+            ("src/scheduler/store/field.rs", "use super::run::Run;", 0),
+            ("src/scheduler/store/mod.rs", "fn f() { crate::audit::apply() }", 1),
+            ("src/scheduler/store/mod.rs", "#[cfg(test)]\nmod tests { use crate::run::Run; }", 0),
+            (
+                "src/scheduler/store/mod.rs",
+                "// crate::run\npub(crate) fn f() { \"crate::run\" }",
+                0,
+            ),
+            ("src/scheduler/schedule.rs", "use crate::store::Job; use crate::audit::Entry;", 0),
+            ("src/scheduler/schedule.rs", "use super::run::Run;", 1),
             ("src/consensus/journal/mod.rs", "use crate::{cluster, mesh};", 2),
             ("src/main.rs", "use bellwether::cli;", 0),
         ] {
@@ -237,11 +240,11 @@ mod tests {
     #[test]
     fn access_to_the_system_in_a_pure_module_is_seen() {
         for (path, text, complaints) in [
-            ("src/core/store/mod.rs", "use std::{fs, io::Read, thread::spawn};", 2),
-            ("src/core/store/mod.rs", "let t = std::time::Instant::now();", 1),
-            ("src/core/store/mod.rs", "use std::time::{Duration, SystemTime};", 1),
-            ("src/core/store/mod.rs", "use core::net::SocketAddr; use crate::sys::env;", 0),
-            ("src/core/store/mod.rs", "#[cfg(test)]\nmod tests { use std::env; }", 0),
+            ("src/scheduler/store/mod.rs", "use std::{fs, io::Read, thread::spawn};", 2),
+            ("src/scheduler/store/mod.rs", "let t = std::time::Instant::now();", 1),
+            ("src/scheduler/store/mod.rs", "use std::time::{Duration, SystemTime};", 1),
+            ("src/scheduler/store/mod.rs", "use core::net::SocketAddr; use crate::sys::env;", 0),
+            ("src/scheduler/store/mod.rs", "#[cfg(test)]\nmod tests { use std::env; }", 0),
             ("src/base/time.rs", "use std::env;", 1),
             ("src/sys/lib.rs", "use std::fs;", 0),
             ("src/agent/lib.rs", "use std::thread;", 0),

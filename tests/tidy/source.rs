@@ -2,14 +2,14 @@
 //! without tests. Not a parser: it knows as much of the language as the rules need.
 
 /// The crates, each of which is a directory below `src`.
-pub(crate) const CRATES: [&str; 20] = [
+pub(crate) const CRATES: [&str; 21] = [
     "agent",
     "api",
+    "api_types",
     "base",
     "cli",
     "config",
     "consensus",
-    "core",
     "cron",
     "crontab",
     "http",
@@ -19,7 +19,8 @@ pub(crate) const CRATES: [&str; 20] = [
     "launcher",
     "node",
     "notification",
-    "report",
+    "scheduler",
+    "settings",
     "sys",
     "timers",
     "tls",
@@ -75,7 +76,7 @@ impl Source {
         self
     }
 
-    /// The directories and the name of this file below `src`: `["core", "cron", "field"]`; none
+    /// The directories and the name of this file below `src`: `["job", "fields", "http"]`; none
     /// for `src/lib.rs`, `src/main.rs` and whatever is not under `src/`.
     pub(crate) fn modules(&self) -> Vec<&str> {
         let Some(path) = self.path.strip_prefix("src/") else { return Vec::new() };

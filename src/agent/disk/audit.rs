@@ -18,8 +18,8 @@ use mio::Waker;
 use bellwether_base::ident::StoreId;
 use bellwether_base::time::Mono;
 use bellwether_consensus::journal::{Storage, StorageError};
-use bellwether_core::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, LogName};
-use bellwether_core::store::AuditCounts;
+use bellwether_scheduler::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, LogName};
+use bellwether_scheduler::store::AuditCounts;
 use bellwether_sys::clock;
 use bellwether_sys::file::{Access, Dir};
 

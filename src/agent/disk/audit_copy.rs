@@ -10,8 +10,8 @@ use std::time::Duration;
 use log::warn;
 
 use bellwether_base::time::Mono;
-use bellwether_core::audit::LogEntry;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::audit::LogEntry;
 
 use crate::journald::{ENTRY_MAX_BYTES, Journald};
 

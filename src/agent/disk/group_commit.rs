@@ -5,8 +5,8 @@
 
 use bellwether_base::ident::{Index, Ticket};
 use bellwether_consensus::journal::{Blocks, RawRecord, Storage, WriteError, in_groups};
-use bellwether_core::run::runs_log;
 use bellwether_node::{Batch, Durable};
+use bellwether_scheduler::run::runs_log;
 
 use super::datadir::Files;
 use super::space::Room;
@@ -158,7 +158,7 @@ pub(super) fn raw_runs(encoded: &[(u8, Vec<u8>)]) -> Vec<RawRecord<&[u8]>> {
 mod tests {
     use bellwether_base::ident::{Epoch, NodeId};
     use bellwether_consensus::cluster::Promise;
-    use bellwether_core::run::runs_log::RunsRecord;
+    use bellwether_scheduler::run::runs_log::RunsRecord;
 
     use super::*;
     use crate::disk::datadir;

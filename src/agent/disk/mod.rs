@@ -31,8 +31,8 @@ use mio::Waker;
 use bellwether_base::ident::Index;
 use bellwether_base::time::Mono;
 use bellwether_consensus::journal::{Outputs, SnapshotProgress, WriteError};
-use bellwether_core::run::runs_log::RunsRecord;
 use bellwether_node::{Batch, DiskSpace, Input, SnapshotEvent, SnapshotWork};
+use bellwether_scheduler::run::runs_log::RunsRecord;
 use bellwether_sys::{clock, process};
 use datadir::Files;
 use group_commit::{WriteGroup, raw_runs};
@@ -526,7 +526,7 @@ fn next_group(pulled: &mut VecDeque<DiskTask>) -> Vec<Batch> {
 mod tests {
     use bellwether_base::ident::{Epoch, Ticket};
     use bellwether_consensus::journal::{Blocks, RUNS_FILE, RawRecord};
-    use bellwether_core::audit::{Archive, Retention};
+    use bellwether_scheduler::audit::{Archive, Retention};
 
     use super::audit::AuditWriter;
     use super::datadir::Birth;

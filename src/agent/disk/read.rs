@@ -9,8 +9,8 @@ use bellwether_base::exec::output::{OutputPart, OutputQuestion};
 use bellwether_base::ident::{Index, NodeId, RunId, StreamId};
 use bellwether_consensus::cluster::APPEND_MAX_BYTES;
 use bellwether_consensus::journal::{Journal, OpenError, RawRecord, SnapshotReader};
-use bellwether_core::store::output_in;
 use bellwether_node::{CHUNK_BYTES, PART_BYTES, SnapshotPart};
+use bellwether_scheduler::store::output_in;
 use bellwether_sys::process::ProcessEnd;
 
 use super::storage::FileStorage;

@@ -1,6 +1,6 @@
 //! Tells the audit log what only the agent knows: that it starts and stops, and who has access.
 
-use bellwether_core::audit::{AccessRule, AccessSource, AuditTask, NodeAction, NodeEvent};
+use bellwether_scheduler::audit::{AccessRule, AccessSource, AuditTask, NodeAction, NodeEvent};
 
 use super::Agent;
 use crate::AgentSettings;

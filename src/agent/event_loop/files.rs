@@ -8,11 +8,11 @@ use log::{error, info, warn};
 
 use bellwether_api::host::ProblemKind;
 use bellwether_base::time::Mono;
-use bellwether_core::problems::{HostFacts, cron_line_of, warning};
-use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_job::node_files::is_job_file;
 use bellwether_launcher::ReloadReport;
 use bellwether_node::{FileDelay, FileProgress, Input};
+use bellwether_scheduler::problems::{HostFacts, cron_line_of, warning};
+use bellwether_scheduler::store::{Finding, ProblemCause, ProblemSubject};
 
 use super::super::RELOAD_SOCKET;
 use super::Agent;

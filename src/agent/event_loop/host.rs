@@ -15,9 +15,9 @@ use bellwether_api::host::ProblemKind;
 use bellwether_base::codec::Codec;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Mono;
-use bellwether_core::problems::{HostFacts, HostReport, warning};
-use bellwether_core::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_node::Input;
+use bellwether_scheduler::problems::{HostFacts, HostReport, warning};
+use bellwether_scheduler::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_sys::watch::DirWatch;
 
 use super::{Agent, HOST};

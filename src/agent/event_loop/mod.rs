@@ -30,7 +30,7 @@ use bellwether_base::exec::order::LauncherEvent;
 use bellwether_base::ident::{RunId, StreamId};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_consensus::mesh::Beginning;
-use bellwether_core::metrics::SystemMeasures;
+use bellwether_node::metrics::SystemMeasures;
 use bellwether_node::{Effect, Input, LogRecord, Node, Produced};
 use bellwether_sys::clock::{self, Alarm, WallTimer};
 use bellwether_sys::file::Dir;

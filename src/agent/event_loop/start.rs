@@ -12,10 +12,10 @@ use mio::{Interest, Poll, Token, Waker};
 
 use bellwether_api::TokenCheck;
 use bellwether_api::host::ProblemKind;
-use bellwether_core::audit::{Archive, Retention};
-use bellwether_core::settings::DiskBudget;
 use bellwether_http as http;
 use bellwether_node::{Input, Node};
+use bellwether_scheduler::audit::{Archive, Retention};
+use bellwether_settings::DiskBudget;
 use bellwether_sys::clock::{self, WallTimer};
 use bellwether_sys::file::Dir;
 use bellwether_sys::signal::SignalPipe;

@@ -11,8 +11,8 @@ use bellwether_api::{
     SocketRole, TokenCheck, TokenError,
 };
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::audit::Actor;
 use bellwether_http::Request;
+use bellwether_scheduler::audit::Actor;
 use bellwether_sys::user;
 
 use super::local_users::LocalUsers;

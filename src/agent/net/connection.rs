@@ -7,8 +7,8 @@ use mio::{Interest, Registry, Token};
 use bellwether_api::{self as api, Caller, ForeignPage, RequestLine, Role};
 use bellwether_base::ident::{RequestId, StreamId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::audit::{Actor, RefusedRequest};
 use bellwether_http::{BodyPiece, Connection, Request, Response};
+use bellwether_scheduler::audit::{Actor, RefusedRequest};
 
 use super::access::{ApiAccess, Credentials};
 use super::listener::AcceptedSocket;

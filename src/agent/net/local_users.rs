@@ -17,7 +17,7 @@ use mio::Waker;
 
 use bellwether_api::Scope;
 use bellwether_base::time::Mono;
-use bellwether_core::audit::Principal;
+use bellwether_scheduler::audit::Principal;
 use bellwether_sys::user::{self, LOOKUP_INTERVAL};
 
 use super::dns::STACK_BYTES;
@@ -220,7 +220,7 @@ mod tests {
     use mio::{Events, Poll, Token};
 
     use bellwether_api::{Caller, SocketRole};
-    use bellwether_core::audit::Actor;
+    use bellwether_scheduler::audit::Actor;
 
     use super::*;
 

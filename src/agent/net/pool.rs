@@ -12,8 +12,8 @@ use bellwether_api::{self as api, SocketRole};
 use bellwether_base::ident::RequestId;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
-use bellwether_core::audit::AccessRule;
 use bellwether_http::{Body, Connection, Limits, ListenerSettings, Method, Response};
+use bellwether_scheduler::audit::AccessRule;
 
 use super::access::{ApiAccess, Credentials, SocketUser};
 use super::connection::{Conn, ConnRequest};

@@ -17,9 +17,9 @@ use bellwether_base::exec::order::{
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::exec::{PREFERS_CURL, Tracking, is_delivery};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::settings::DiskBudget;
 use bellwether_launcher::protocol::{self, EventReader};
 use bellwether_launcher::{self as launcher, SpoolLimits};
+use bellwether_settings::DiskBudget;
 use bellwether_sys::file::{Access, Dir};
 use bellwether_sys::process::{self, Pid, PidFd, ProcessEnd};
 use bellwether_sys::signal::FatalSignal;

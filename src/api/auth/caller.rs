@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
-use bellwether_core::audit::Actor;
+use bellwether_scheduler::audit::Actor;
 
 use super::role::{Role, SocketRole};
 use super::scope::Scope;

@@ -1,9 +1,9 @@
 //! What the audit log says of a request that was refused.
 
 use bellwether_base::text::shortened;
-use bellwether_core::audit::RefusedRequest;
-use bellwether_core::store::State;
 use bellwether_http::{Body, Request, Response};
+use bellwether_scheduler::audit::RefusedRequest;
+use bellwether_scheduler::store::State;
 
 use super::scope::Scope;
 use crate::error::ApiError;

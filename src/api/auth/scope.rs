@@ -13,11 +13,11 @@ use std::sync::{Arc, LazyLock};
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::{check_job_name, check_name};
 use bellwether_base::text::glob_matches;
-use bellwether_core::schedule::{Budget, NODE_TAG};
-use bellwether_core::store::Job;
 use bellwether_job::fields::process::check_user;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{DefinitionError, Spec, SpecReader};
+use bellwether_scheduler::schedule::{Budget, NODE_TAG};
+use bellwether_scheduler::store::Job;
 
 use super::selection::Selection;
 use super::urls::{CallLimits, UrlPrefix, parse_prefixes};

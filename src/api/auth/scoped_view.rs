@@ -1,9 +1,9 @@
 //! The methods with which a handler finds jobs. They hide the jobs outside the caller's scope.
 
 use bellwether_base::ident::JobId;
-use bellwether_core::run::blocked::{Blockage, HasFailed};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::Job;
+use bellwether_scheduler::run::blocked::{Blockage, HasFailed};
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::Job;
 
 use super::scope::Scope;
 use super::selection::Selection;

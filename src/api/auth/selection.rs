@@ -1,12 +1,12 @@
 //! The jobs that a client has chosen to see: by a part of the name, by metadata and by tags, and by
 //! what tells callbacks apart.
 
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::Job;
 use bellwether_job::SpecReader;
 use bellwether_job::callback::{is_callback, receiver, short_receiver};
 use bellwether_job::fields::http::is_request;
 use bellwether_job::fields::value::Texts;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
 use crate::jobs::read::stage;

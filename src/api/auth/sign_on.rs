@@ -4,8 +4,8 @@
 
 use std::str::FromStr;
 
-use bellwether_core::audit::{Actor, Principal};
 use bellwether_http::Request;
+use bellwether_scheduler::audit::{Actor, Principal};
 
 use super::caller::{Caller, CallerOrigin, Grant, SignOnError};
 use super::role::Role;

@@ -10,9 +10,9 @@ use subtle::ConstantTimeEq;
 
 use bellwether_base::text::from_base64;
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::audit::{AccessRule, Actor, Principal};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Request;
+use bellwether_scheduler::audit::{AccessRule, Actor, Principal};
 
 use super::caller::{Caller, CallerOrigin, Grant, TokenError};
 use super::rate_limit::RateLimit;

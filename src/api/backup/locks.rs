@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::rc::Rc;
 
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Job, JobPut};
 use bellwether_job::{Lock, Spec};
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Job, JobPut};
 
 use super::settle::Pruned;
 use crate::jobs::edit::locks::{about_sharing, check_agreement, check_scope, disagreement, joined};

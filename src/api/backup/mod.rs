@@ -32,14 +32,14 @@ use super::{ApiAction, ApiView, Call, Handled, JobStyle, Scope};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::{StableHash, mix};
 use bellwether_base::text::escape_control;
-use bellwether_core::store::{
-    BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored, SCHEMA,
-    STAGED_MAX_BYTES,
-};
 use bellwether_cron::explain::differs_in_dkron;
 use bellwether_http::{Body, BodyPiece, Response, Streamed};
 use bellwether_job::warnings::{lasting, limited};
 use bellwether_job::{Context, Draft, Kept, Mode, RunOn, Spec};
+use bellwether_scheduler::store::{
+    BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored, SCHEMA,
+    STAGED_MAX_BYTES,
+};
 use plan::RestorePlan;
 use reader::{ObjectReader, ReadStep, TextPosition, malformed};
 use report::RestoreResults;

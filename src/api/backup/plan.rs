@@ -12,11 +12,11 @@ use serde_json::{Map, Value};
 
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::quoted;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Job, RestorePart, SET_KEY, set_of};
 use bellwether_job::warnings::limited;
 use bellwether_job::{ALL_FIELDS, Draft, RunOn, Spec, SpecReader, differences};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Job, RestorePart, SET_KEY, set_of};
 
 use super::locks::RestoredLocks;
 use super::report::{UnchangedJob, UnchangedJobs};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
-use bellwether_core::store::Restored;
 use bellwether_job::warnings::{TagLookup, limited};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::store::Restored;
 
 use crate::jobs::read::render;
 use crate::types::{JobDifference, JsonStr, RestoreResult, RestoredJob};

@@ -8,9 +8,9 @@ use std::rc::Rc;
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{ChainError, Job, check_chain};
 use bellwether_job::SpecReader;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{ChainError, Job, check_chain};
 
 use crate::change::{Authorized, Editor, HIDDEN_CHILD};
 use crate::error::{ApiError, ErrorCode, Remedy};

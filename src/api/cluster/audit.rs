@@ -1,12 +1,12 @@
 //! Who changed what: the newest changes from the state, and searches of the audit log.
 
-use bellwether_core::audit::{
-    Actor, ActorFields, AuditFilter, AuditPage, AuditQuery, Bound, LogName,
-};
-use bellwether_core::store::AuditEntry;
 use bellwether_cron::moment::Direction;
 use bellwether_http::{Body, Response};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::audit::{
+    Actor, ActorFields, AuditFilter, AuditPage, AuditQuery, Bound, LogName,
+};
+use bellwether_scheduler::store::AuditEntry;
 
 use crate::response::paging::Page;
 use crate::router::params::{
@@ -155,8 +155,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use bellwether_base::codec::Codec as _;
-    use bellwether_core::audit::NodeAction;
-    use bellwether_core::store::AuditAction;
+    use bellwether_scheduler::audit::NodeAction;
+    use bellwether_scheduler::store::AuditAction;
 
     use crate::router::params::ACTIONS;
 

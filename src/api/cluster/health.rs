@@ -7,14 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_api_types::{Quorum, listed};
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::run::blocked::replace_command;
-use bellwether_core::run::dispatch::SESSIONS_WITHIN;
-use bellwether_core::store::{Condition, Impairment, Member, MemberState};
 use bellwether_job::Feature;
 use bellwether_job::fields::value::Word;
-use bellwether_report::{Quorum, listed};
+use bellwether_scheduler::run::blocked::replace_command;
+use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
+use bellwether_scheduler::store::{Condition, Impairment, Member, MemberState};
 
 use crate::host::NOT_REGISTERED;
 use crate::{ApiView, LeaderView};

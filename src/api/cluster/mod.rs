@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::NodeId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
-use bellwether_core::run::tracking;
-use bellwether_core::schedule::clock_behind;
-use bellwether_core::schedule::tags_of;
-use bellwether_core::store::{Feature, Member, MemberState};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Response;
 use bellwether_job::fields::value::Word;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::run::tracking;
+use bellwether_scheduler::schedule::clock_behind;
+use bellwether_scheduler::schedule::tags_of;
+use bellwether_scheduler::store::{Feature, Member, MemberState};
 
 use super::auth::caller::CallerOrigin;
 use super::error::{ApiError, ErrorCode};

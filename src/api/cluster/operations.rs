@@ -9,17 +9,17 @@ use serde_json::{Map, Value};
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::Second;
-use bellwether_core::problems::old_entry;
-use bellwether_core::run::ORDERS_END_AFTER;
-use bellwether_core::run::blocked::replace_command;
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::store::{
-    Execution, Finished, Impairment, Job, Killed, MemberState, Operation, PAUSE_NOTE_MAX_BYTES,
-    Queue, Reason, RunState, State,
-};
 use bellwether_cron::duration;
 use bellwether_http::Response;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::problems::old_entry;
+use bellwether_scheduler::run::ORDERS_END_AFTER;
+use bellwether_scheduler::run::blocked::replace_command;
+use bellwether_scheduler::run::launch::{execution_id, node_name};
+use bellwether_scheduler::store::{
+    Execution, Finished, Impairment, Job, Killed, MemberState, Operation, PAUSE_NOTE_MAX_BYTES,
+    Queue, Reason, RunState, State,
+};
 
 use super::{ambiguous, member_named, member_object, members_named};
 use crate::change::Change;

@@ -8,10 +8,10 @@ use serde_json::{Map, Value};
 
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::cluster::{LEARNERS_MAX, VOTERS_MAX};
-use bellwether_core::run::blocked::replace_command;
-use bellwether_core::store::{Impairment, Member, MemberState, Servers};
 use bellwether_http::Response;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::run::blocked::replace_command;
+use bellwether_scheduler::store::{Impairment, Member, MemberState, Servers};
 
 use super::{ambiguous, member_named, member_object, members_named};
 use crate::change::Change;

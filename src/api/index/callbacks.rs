@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::Job;
 use bellwether_job::callback::receiver;
+use bellwether_scheduler::store::Job;
 
 use super::order::{Order, Rank};
 use crate::ApiView;

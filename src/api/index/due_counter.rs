@@ -8,8 +8,8 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::schedule::{Budget, Timeline};
-use bellwether_core::store::{Job, JobTiming};
+use bellwether_scheduler::schedule::{Budget, Timeline};
+use bellwether_scheduler::store::{Job, JobTiming};
 
 use crate::ApiError;
 use crate::router::params::UNTIL;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_base::time::{Mono, Second};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Job, JobCursor, StateChange};
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Job, JobCursor, StateChange};
 
 use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::ended_runs::{is_frequent, wanted};

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{
+use bellwether_cron as cron;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{
     EndedRun, Execution, FinalState, Job, JobCursor, RunState, Skip, SkippedTimes, State,
 };
-use bellwether_cron as cron;
 
 use crate::ApiView;
 use crate::runs::history::newest_first;

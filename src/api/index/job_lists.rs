@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Mono, Second};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{
     DELETED_MAX, ENDED_INCIDENTS_MAX, JOBS_MAX, Job, JobCursor, State, StateChange,
 };
 

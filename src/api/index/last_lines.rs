@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::rng::stable_hash;
-use bellwether_core::run::last_line::{gist, last_line};
-use bellwether_core::run::launch::node_name;
-use bellwether_core::store::{Finished, State};
+use bellwether_scheduler::run::last_line::{gist, last_line};
+use bellwether_scheduler::run::launch::node_name;
+use bellwether_scheduler::store::{Finished, State};
 
 use crate::runs::holders::job_of;
 

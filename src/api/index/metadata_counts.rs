@@ -9,9 +9,9 @@ use std::time::Duration;
 use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Mono;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Job, JobCursor};
 use bellwether_job::SpecReader;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Job, JobCursor};
 
 use crate::ApiView;
 use crate::router::params::SET;

@@ -17,8 +17,8 @@ pub(super) mod metadata_counts;
 pub(super) mod order;
 
 use super::ApiView;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Record, State, StateChange};
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Record, State, StateChange};
 use callbacks::Callbacks;
 use due_times::{DueTimes, Steps};
 use ended_runs::EndedRuns;

@@ -4,9 +4,6 @@ use serde_json::{Map, Value};
 
 use bellwether_base::exec::Tracking;
 use bellwether_base::text::quoted;
-use bellwether_core::run::tracking;
-use bellwether_core::schedule::{fits, is_node_of};
-use bellwether_core::store::Member;
 use bellwether_cron::{Zone, Zones};
 use bellwether_http::Response;
 use bellwether_job::NamedKeys;
@@ -15,6 +12,9 @@ use bellwether_job::format::file;
 use bellwether_job::format::file::FileJob;
 use bellwether_job::{Context, Draft, Mode, Spec};
 use bellwether_json as json;
+use bellwether_scheduler::run::tracking;
+use bellwether_scheduler::schedule::{fits, is_node_of};
+use bellwether_scheduler::store::Member;
 
 use super::read::render;
 use crate::error::{ApiError, ErrorCode};

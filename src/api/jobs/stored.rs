@@ -1,9 +1,9 @@
 //! Reads the stored definition of a job.
 
-use bellwether_core::store::{Job, JobTiming};
 use bellwether_cron::Zone;
 use bellwether_job::Spec;
 use bellwether_job::format::canonical::CanonicalError;
+use bellwether_scheduler::store::{Job, JobTiming};
 
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode};

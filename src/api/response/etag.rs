@@ -6,9 +6,9 @@
 //! as `"7"`, or as the tag from a GET response.
 
 use bellwether_base::rng::{mix, stable_hash};
-use bellwether_core::store::Job;
 use bellwether_http::{Body, Headers, Response};
 use bellwether_json::pretty::pretty;
+use bellwether_scheduler::store::Job;
 
 use super::incremental::Outcome;
 use crate::error::{ApiError, ErrorCode};

@@ -4,8 +4,8 @@ use bellwether_base::codec::Encoder;
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::{Budget, usual_duration};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::{Budget, usual_duration};
 
 use super::fields::Fields;
 use super::incremental::next_within;

@@ -7,8 +7,8 @@
 
 use std::fmt;
 
-use bellwether_core::schedule::Budget;
 use bellwether_http::Response;
+use bellwether_scheduler::schedule::Budget;
 
 use super::pretty;
 use super::stream::ResponseStream;

@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::Job;
 use bellwether_job::SpecReader;
 use bellwether_job::Status;
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::Job;
 
 use crate::auth::selection::Selection;
 use crate::error::ApiError;

@@ -8,12 +8,12 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
 use bellwether_base::ident::{Index, JobId, RunId};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Backup, BackupStep, Job, Killed, State};
 use bellwether_job::warnings::TagLookup;
 use bellwether_job::{Counts, Kept, render, render_kept};
 use bellwether_json::object::ToJson;
 use bellwether_json::pretty::Pretty;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Backup, BackupStep, Job, Killed, State};
 
 use super::fields::Fields;
 use crate::backup::report::RestoreResults;

@@ -8,10 +8,10 @@ use std::time::Duration;
 use bellwether_base::english::any_of;
 use bellwether_base::text::quoted;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{Claim, Job};
 use bellwether_cron::moment::{self, Direction, Form, Moment};
 use bellwether_cron::{Zone, duration};
 use bellwether_http::{Headers, Request};
+use bellwether_scheduler::store::{Claim, Job};
 
 use super::idempotency::has_own_key;
 use super::params::{FROM, LOCAL_ZONE, MASKED, Param, ParamKind, REACHES, is_unknown};

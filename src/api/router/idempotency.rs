@@ -16,9 +16,9 @@ use bellwether_base::codec::Encoder;
 use bellwether_base::ident::NodeId;
 use bellwether_base::rng::{mix, stable_hash};
 use bellwether_base::text::to_base64;
-use bellwether_core::store::{Feature, KEY_MAX_BYTES, Record, RequestKey};
 use bellwether_http::{Body, Method, Request, Response};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::store::{Feature, KEY_MAX_BYTES, Record, RequestKey};
 
 use crate::auth::tokens::hash_of;
 use crate::error::{ApiError, ErrorCode};

@@ -3,9 +3,9 @@
 use serde_json::{Map, Value, json};
 
 use bellwether_base::time::Wall;
-use bellwether_core::audit::LogEntry;
 use bellwether_job::{definition_schema, job_schema};
 use bellwether_json::object::{JsonSchema, described};
+use bellwether_scheduler::audit::LogEntry;
 
 use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};

@@ -418,7 +418,7 @@ pub const ACTIONS: [&str; 33] = [
     "revoke",
     "backup",
     "transfer",
-    bellwether_core::audit::REFUSE,
+    bellwether_scheduler::audit::REFUSE,
 ];
 
 /// `all`, followed by the names of the states.

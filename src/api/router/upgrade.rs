@@ -6,11 +6,11 @@
 
 use serde_json::{Map, Value};
 
-use bellwether_core::store::SCHEMA;
 use bellwether_http::Request;
 use bellwether_job::format::file;
 use bellwether_job::{Draft, Feature, Gate};
 use bellwether_json as json;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::params::{ACK_NODE, CALLBACK_FILTERS, ENDS_AFTER, ENDS_AT, KEEP_DISABLED};
 use super::route::{BodyKind, Route};

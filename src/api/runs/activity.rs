@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::run::dispatch::{Dispatch, RunContact};
-use bellwether_core::run::launch::node_name;
-use bellwether_core::store::{Execution, Impairment, Queue, RunState};
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::duration;
+use bellwether_scheduler::run::dispatch::{Dispatch, RunContact};
+use bellwether_scheduler::run::launch::node_name;
+use bellwether_scheduler::store::{Execution, Impairment, Queue, RunState};
 
 use super::contact::contact;
 use super::holders;

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bellwether_base::ident::JobId;
-use bellwether_core::schedule::Budget;
+use bellwether_scheduler::schedule::Budget;
 
 use super::history::newest_first;
 use super::query::{RunQuery, group};

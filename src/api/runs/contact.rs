@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Now, Wall};
-use bellwether_core::schedule::PastTimes;
-use bellwether_core::store::{Condition, Execution, Fire, Impairment, Job, Queue, RunState};
+use bellwether_scheduler::schedule::PastTimes;
+use bellwether_scheduler::store::{Condition, Execution, Fire, Impairment, Job, Queue, RunState};
 
 use crate::{ApiView, LeaderView};
 

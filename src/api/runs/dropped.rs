@@ -1,8 +1,8 @@
 //! The runs that the history has dropped, and that an incident still keeps.
 
 use bellwether_base::ident::RunId;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::store::{DueRun, DueTime, Execution, Incident, Job, Role};
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::store::{DueRun, DueTime, Execution, Incident, Job, Role};
 
 use crate::{ApiError, ApiView, ErrorCode};
 

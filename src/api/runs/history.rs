@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 
 use bellwether_base::sort::StableSort;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::store::{Execution, FinalState, Job};
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::store::{Execution, FinalState, Job};
 
 use super::render::HistoryEntry;
 use crate::ApiView;

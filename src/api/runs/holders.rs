@@ -1,8 +1,8 @@
 //! Names the runs that hold a lock.
 
 use bellwether_base::ident::RunId;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::store::{Job, State};
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::store::{Job, State};
 
 use crate::ApiView;
 

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use bellwether_base::exec::leftover::Leftover;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId, check_job_name};
 use bellwether_base::sort::StableSort;
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::store::{Job, MemberState, Operation, State};
 use bellwether_http::Response;
 use bellwether_job::Feature;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::run::launch::{execution_id, node_name};
+use bellwether_scheduler::store::{Job, MemberState, Operation, State};
 
 use super::group_in;
 use crate::change::Change;

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{DueTime, Execution, FinalState, Job, Role};
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{DueTime, Execution, FinalState, Job, Role};
 
 use super::activity::OpenRun;
 use super::history::id_of;
 use super::render::HistoryEntry;
 use crate::ApiView;
 use crate::types::DueTimeOutcome;
-use bellwether_report::reason::{self, Cause};
+use bellwether_api_types::reason::{self, Cause};
 
 /// How well a pending run shows the state of its due time. The fields count in their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::{Budget, NODE_TAG};
-use bellwether_core::store::{FinalState, Job};
 use bellwether_cron::moment::Direction;
 use bellwether_job::SpecReader;
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::schedule::{Budget, NODE_TAG};
+use bellwether_scheduler::store::{FinalState, Job};
 
 use super::history::{id_of, newest_first};
 use super::outcomes::Selection;

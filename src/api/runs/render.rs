@@ -2,20 +2,20 @@
 
 use std::borrow::Cow;
 
+pub(crate) use bellwether_api_types::execution::Style;
+use bellwether_api_types::execution::{RunProgress, run_object, skip_object};
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::run::launch::{claimed_spec, node_name, skip_node_name};
-use bellwether_core::store::{Execution, Job, Killed, RunState, Skip, State};
 use bellwether_json::object::ToJson;
-pub(crate) use bellwether_report::execution::Style;
-use bellwether_report::execution::{RunProgress, run_object, skip_object};
+use bellwether_scheduler::run::launch::{claimed_spec, node_name, skip_node_name};
+use bellwether_scheduler::store::{Execution, Job, Killed, RunState, Skip, State};
 
 use super::activity::{Activity, OpenRun};
 use super::contact::contact;
 use super::resolution;
 use crate::ApiView;
 use crate::types::{self, ExecutionState, Resolution};
-use bellwether_report::reason::Cause;
+use bellwether_api_types::reason::Cause;
 
 /// One run, or one range of skipped due times.
 #[derive(Clone, Copy)]

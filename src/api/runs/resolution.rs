@@ -1,10 +1,10 @@
 //! Tells the failures and misses that are over from those that still need attention.
 
+use bellwether_api_types::execution::work_values;
 use bellwether_base::ident::Index;
-use bellwether_core::store::{
+use bellwether_scheduler::store::{
     Closure, Execution, FinalState, Incident, IncidentKind, Job, Role, Skip, SkipReason,
 };
-use bellwether_report::execution::work_values;
 
 use crate::types::Resolution;
 

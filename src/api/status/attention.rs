@@ -7,9 +7,9 @@
 use std::rc::Rc;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::{Budget, JobHealth, RecentRuns};
-use bellwether_core::store::Job;
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::schedule::{Budget, JobHealth, RecentRuns};
+use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
 use crate::index::order::Rank;

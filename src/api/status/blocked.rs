@@ -1,9 +1,9 @@
 //! Finds the jobs that cannot run because a node does not respond, or is unable to work.
 
 use bellwether_base::ident::JobId;
-use bellwether_core::run::blocked::Blockage;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::JobCursor;
+use bellwether_scheduler::run::blocked::Blockage;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::JobCursor;
 
 use crate::ApiView;
 use crate::index::Pending;

@@ -10,10 +10,10 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
-use bellwether_core::run::last_line::gist;
-use bellwether_core::store::Job;
 use bellwether_job::callback::{is_callback, receiver, short_receiver};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::run::last_line::gist;
+use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
 use crate::jobs::read::stage;

@@ -10,10 +10,12 @@ use std::rc::Rc;
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
-use bellwether_core::run::last_line::gist;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Execution, FinalState, GroupName, IncidentKind, Job, Reason, State};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::run::last_line::gist;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{
+    Execution, FinalState, GroupName, IncidentKind, Job, Reason, State,
+};
 
 use super::standing;
 use crate::ApiView;

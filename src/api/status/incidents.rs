@@ -6,12 +6,12 @@
 use std::ops::Range;
 
 use bellwether_base::time::Wall;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Closure, Incident, IncidentKind, Job, JobCursor, WorkValues};
 use bellwether_cron::moment::Direction;
 use bellwether_job::fields::value::Word;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Closure, Incident, IncidentKind, Job, JobCursor, WorkValues};
 
 use crate::index::Pending;
 use crate::jobs::read::state::of_incident;

@@ -9,9 +9,9 @@ use std::rc::Rc;
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{GroupName, Job, SKIPS_MAX};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{GroupName, Job, SKIPS_MAX};
 
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;

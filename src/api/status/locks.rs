@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::ident::{NodeId, RunId};
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::store::{LockUse, State};
 use bellwether_http::Response;
 use bellwether_job::LockScope;
 use bellwether_job::fields::value::Word;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::run::launch::{execution_id, node_name};
+use bellwether_scheduler::store::{LockUse, State};
 
 use crate::response::paging::Page;
 use crate::runs::holders::job_of;

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{FinalState, Job};
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{FinalState, Job};
 
 use crate::index::order::Rank;
 use crate::router::params::FROM;

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use bellwether_api_types::NAMED_MAX;
 use bellwether_base::time::Second;
-use bellwether_core::schedule::{Budget, Timeline, usual_duration};
-use bellwether_core::store::{Job, State};
-use bellwether_report::NAMED_MAX;
+use bellwether_scheduler::schedule::{Budget, Timeline, usual_duration};
+use bellwether_scheduler::store::{Job, State};
 
 use crate::index::order::Rank;
 use crate::jobs::read::placement::{Obstacles, Placement, is_on_node};

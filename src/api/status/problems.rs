@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
-use bellwether_core::schedule::{Budget, RecentRuns};
-use bellwether_core::store::{GroupName, Job};
+use bellwether_scheduler::schedule::{Budget, RecentRuns};
+use bellwether_scheduler::store::{GroupName, Job};
 
 use super::callbacks::{Parts, is_folded};
 use super::groups::GroupTally;

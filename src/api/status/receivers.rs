@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::Budget;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::Budget;
 
 use crate::index::callbacks::{Callbacks, Class, Members};
 use crate::index::due_times::Steps;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use bellwether_api_types::{listed, problem_object};
 use bellwether_base::ident::NodeId;
-use bellwether_core::problems::{HostFacts, problems_of, subjects_of, warning};
-use bellwether_core::schedule::{Budget, is_node_of};
-use bellwether_core::store::{Finding, Job, ProblemId, ProblemSubject, State};
 use bellwether_job::Spec;
 use bellwether_job::fields::value::Word;
-use bellwether_report::{listed, problem_object};
+use bellwether_scheduler::problems::{HostFacts, problems_of, subjects_of, warning};
+use bellwether_scheduler::schedule::{Budget, is_node_of};
+use bellwether_scheduler::store::{Finding, Job, ProblemId, ProblemSubject, State};
 
 use crate::ApiView;
 use crate::jobs::stored::stored_spec;

@@ -5,8 +5,8 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::MemberState;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::store::MemberState;
 
 use super::attention::JobAlerts;
 use super::blocked::BlockedJobs;

@@ -2,11 +2,11 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{JOBS_MAX, Job, PLANNED_SILENCES_MAX, REVISIONS_MAX};
 use bellwether_job::SpecReader;
 use bellwether_job::format::canonical::{disabled_reason, disabled_until};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{JOBS_MAX, Job, PLANNED_SILENCES_MAX, REVISIONS_MAX};
 
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;

@@ -1,10 +1,10 @@
 //! Routes that show when runs of all jobs were and will be, and which jobs need attention.
 
 use bellwether_base::ident::JobId;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::FinalState;
 use bellwether_cron::duration;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::FinalState;
 
 use super::attention::JobAlerts;
 use super::problems::needing_attention;

@@ -1,11 +1,11 @@
 //! The route that lists the jobs that are due next.
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::Job;
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::moment::Direction;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::Job;
 
 use super::groups::{Row, Rows};
 use super::plan::{self, UpcomingQuery};
@@ -126,7 +126,7 @@ fn item_of<'a>(
         item.jobs = 1 + row.others.len();
         item.last = Some(Second(last.number).wall()).filter(|last| *last > next);
     } else {
-        item.offsets = offsets::of(view, job, bellwether_report::NAMED_MAX);
+        item.offsets = offsets::of(view, job, bellwether_api_types::NAMED_MAX);
         budget.spend(item.offsets.as_ref().map_or(0, |offsets| offsets.count));
     }
     item

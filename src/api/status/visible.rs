@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use bellwether_api_types::problem_object;
 use bellwether_base::sort::StableSort;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Feature, JobCursor, ProblemId, ProblemSubject, StandingProblem};
-use bellwether_report::problem_object;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Feature, JobCursor, ProblemId, ProblemSubject, StandingProblem};
 
 use super::standing::ids_of;
 use crate::ApiView;

@@ -6,7 +6,7 @@ use bellwether_job::NotificationKind;
 use bellwether_job::fields::recipient::Recipient;
 
 use super::*;
-use bellwether_core::run::session::RunReport;
+use bellwether_scheduler::run::session::RunReport;
 
 fn wait(world: &mut World, minutes: i64) {
     world.now.wall = Wall(world.now.wall.0 + minutes * 60_000);

@@ -1,7 +1,7 @@
 //! Tests of what the audit log gets: an entry for each change, and the reason of each refusal.
 
-use bellwether_core::audit::RefusedRequest;
-use bellwether_core::store::{AuditDetails, Overridden};
+use bellwether_scheduler::audit::RefusedRequest;
+use bellwether_scheduler::store::{AuditDetails, Overridden};
 
 use super::*;
 use crate::router::table;

@@ -162,7 +162,7 @@ fn only_an_admin_replaces_or_deletes_a_job_that_cannot_be_read() {
         world.apply(Record::JobPut(store::JobPut {
             name: "a".into(),
             spec: br#"{"name":"a","colour":"red"}"#.into(),
-            timing: bellwether_core::schedule::timing(&spec),
+            timing: bellwether_scheduler::schedule::timing(&spec),
             facts: change::facts(&spec),
             mark: None,
             anchor: None,

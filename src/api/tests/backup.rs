@@ -1,6 +1,6 @@
 //! Tests of backups: their contents, their consistency and their limits.
 
-use bellwether_core::store::BACKUPS_MAX;
+use bellwether_scheduler::store::BACKUPS_MAX;
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bellwether_core::store::{JOB_ENDED_INCIDENTS_MAX, SKIPS_MAX};
+use bellwether_scheduler::store::{JOB_ENDED_INCIDENTS_MAX, SKIPS_MAX};
 
 use super::groups::{exit, with_troubled_backup};
 use super::why::{at, define, hourly, pass, world};

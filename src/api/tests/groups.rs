@@ -1,8 +1,8 @@
 //! Tests of groups: the jobs from the same section of the same file on several nodes.
 
-use bellwether_core::store::Inputs;
 use bellwether_job::node_files::Source;
 use bellwether_job::{Draft, Spec, ValidJob};
+use bellwether_scheduler::store::Inputs;
 use serde_json::{Value, json};
 
 use super::*;

@@ -1,10 +1,10 @@
 //! Tests of what the API says about nodes that do not respond, and about the jobs that they block.
 
-use bellwether_core::store::Inputs;
+use bellwether_scheduler::store::Inputs;
 use serde_json::{Value, json};
 
-use bellwether_core::run::session::{SessionBody, SessionMessage};
-use bellwether_core::store::Reason;
+use bellwether_scheduler::run::session::{SessionBody, SessionMessage};
+use bellwether_scheduler::store::Reason;
 
 use super::*;
 
@@ -101,7 +101,7 @@ fn a_voter_whose_name_a_new_server_has_is_to_be_replaced() {
     world.peer.origin = CallerOrigin::UnixSocket;
     world.talk(&[("GET /ready", "200 | ~ still has its vote: bellwether voters replace s s")]);
     world.talk(&[("GET /v1/voters", "200 | ~ the new server: bellwether voters replace s s")]);
-    let advice = bellwether_core::run::blocked::advice(&world.state, node(2), None);
+    let advice = bellwether_scheduler::run::blocked::advice(&world.state, node(2), None);
     assert!(advice.ends_with("voters replace s s"), "{advice}");
 }
 

@@ -6,7 +6,7 @@ use super::reruns::{fire, miss, planned, rerun};
 use super::why::{define, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Killed, Lost, Missed, Succeeded, TimedOut};
-use bellwether_core::schedule::RERUNS_MAX;
+use bellwether_scheduler::schedule::RERUNS_MAX;
 
 pub(super) const ACK: &str = "POST /v1/jobs/a/ack\n\n{\"reason\":\"by hand\"}";
 const WITH_PARAM: &str = r#","params":{"N":{"default":"0"}}"#;

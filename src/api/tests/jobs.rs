@@ -1,8 +1,8 @@
 //! Tests of the job object, the previews of due times and the history.
 
 use super::*;
-use bellwether_core::schedule::NODES_WITHIN;
-use bellwether_core::store::Inputs;
+use bellwether_scheduler::schedule::NODES_WITHIN;
+use bellwether_scheduler::store::Inputs;
 use serde_json::Value;
 
 #[test]

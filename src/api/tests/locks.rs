@@ -1,6 +1,6 @@
 //! Tests of locks: their definitions, and what the API says about holders and waiters.
 
-use bellwether_core::store::{Inputs, LockMiss, Reason};
+use bellwether_scheduler::store::{Inputs, LockMiss, Reason};
 
 use super::why::{hourly, pass, world};
 use super::*;

@@ -199,7 +199,7 @@ fn a_job_that_a_released_version_stored_with_an_invalid_note_is_usable() {
         world.apply(Record::JobPut(store::JobPut {
             name: "a".into(),
             spec: spec.to_bytes(),
-            timing: bellwether_core::schedule::timing(&spec),
+            timing: bellwether_scheduler::schedule::timing(&spec),
             facts: change::facts(&spec),
             mark: None,
             anchor: None,

@@ -59,13 +59,13 @@ use std::sync::Arc;
 
 use bellwether_base::ident::{Boot, ClusterId, RunId, StoreId};
 use bellwether_base::time::{Mono, Second, Wall};
-use bellwether_core::problems::ProblemTracker;
-use bellwether_core::store::{
+use bellwether_cron::Zone;
+use bellwether_http::{Body, BodyPiece, Connection, ListenerSettings};
+use bellwether_scheduler::problems::ProblemTracker;
+use bellwether_scheduler::store::{
     self, Claim, Ending, Entry, FinalState, Finished, FireTrigger, Member, MemberState, Servers,
     Skip, SkipReason,
 };
-use bellwether_cron::Zone;
-use bellwether_http::{Body, BodyPiece, Connection, ListenerSettings};
 
 use super::*;
 
@@ -262,7 +262,7 @@ impl World {
             ApiAction::Output(wanted) => return self.output(&wanted),
             ApiAction::Leftovers(query) => self.leftovers(&query),
             ApiAction::Audit(_) => {
-                return audit_page(Ok(bellwether_core::audit::AuditPage::default()));
+                return audit_page(Ok(bellwether_scheduler::audit::AuditPage::default()));
             }
             ApiAction::Metrics => {
                 Response::new(200, Body::Bytes(b"0".into())).header("Content-Type", "text/plain")

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use bellwether_core::run::session::{RunReport, SessionBody, SessionMessage};
-use bellwether_core::store::{Inputs, Operation, Retry};
+use bellwether_scheduler::run::session::{RunReport, SessionBody, SessionMessage};
+use bellwether_scheduler::store::{Inputs, Operation, Retry};
 
 use super::*;
 

@@ -4,7 +4,7 @@ use super::reruns::{connect_worker, fire, planned, rerun};
 use super::why::{at, define, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Missed, Succeeded};
-use bellwether_core::store::{Inputs, Operation, Reason, Retry};
+use bellwether_scheduler::store::{Inputs, Operation, Reason, Retry};
 
 /// Two nodes, the hourly job `a` with these `keys`, and its child.
 fn family(keys: &str) -> World {

@@ -3,10 +3,10 @@
 use super::why::{at, define, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
-use bellwether_core::run::session::{SessionBody, SessionMessage};
-use bellwether_core::schedule::RERUNS_MAX;
-use bellwether_core::store::Inputs;
-use bellwether_core::store::Operation;
+use bellwether_scheduler::run::session::{SessionBody, SessionMessage};
+use bellwether_scheduler::schedule::RERUNS_MAX;
+use bellwether_scheduler::store::Inputs;
+use bellwether_scheduler::store::Operation;
 
 /// Claims the due time so many hours after noon on as many nodes as there are `ends`.
 pub(super) fn fire(world: &mut World, hour: i64, ends: &[FinalState]) {

@@ -1,9 +1,9 @@
 //! Tests of restores: accepted bodies, errors, and that a backup restores everything.
 
 use bellwether_base::rng::Rng;
-use bellwether_core::store::{Facts, JobPut};
 use bellwether_job::Spec;
 use bellwether_job::testing::random_spec;
+use bellwether_scheduler::store::{Facts, JobPut};
 
 use super::*;
 
@@ -140,7 +140,7 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
             world.apply(Record::JobPut(JobPut {
                 name: spec.name.clone(),
                 spec: spec.to_bytes(),
-                timing: bellwether_core::schedule::timing(&spec),
+                timing: bellwether_scheduler::schedule::timing(&spec),
                 facts: change::facts(&spec),
                 mark: Some(ahead(rng).max(start)),
                 anchor: Some(NOON.second().plus(-(rng.below(1 << 20) as i64))),

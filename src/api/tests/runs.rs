@@ -1,7 +1,7 @@
 //! Tests of the list of the runs of all jobs.
 
 use bellwether_base::rng::Rng;
-use bellwether_core::store::Inputs;
+use bellwether_scheduler::store::Inputs;
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! Callers that may see only some jobs.
 
-use bellwether_core::store::{Finding, Inputs, ProblemCause, ProblemSubject, StandingProblem};
 use bellwether_job::fields::recipient::Recipient;
 use bellwether_job::{Draft, Mode, NotificationKind};
+use bellwether_scheduler::store::{Finding, Inputs, ProblemCause, ProblemSubject, StandingProblem};
 
 use super::routes::ROUTES;
 use super::*;

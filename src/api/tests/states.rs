@@ -5,9 +5,9 @@ use super::why::{at, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Killed, Lost, Missed, Skipped, Succeeded};
 use bellwether_base::exec::order::AbnormalEnd;
-use bellwether_core::run::session::RunReport;
-use bellwether_core::store::{Inputs, Operation, Reason, Retry};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::run::session::RunReport;
+use bellwether_scheduler::store::{Inputs, Operation, Reason, Retry};
 
 /// Compares the states of the job `a` in its object, in the filter and in the summary.
 #[track_caller]

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use bellwether_core::store::{Facts, Inputs, JobPut};
 use bellwether_job::{Executor, Spec};
+use bellwether_scheduler::store::{Facts, Inputs, JobPut};
 
 use super::*;
 use crate::backup::plan::COMPARED_MAX;
@@ -40,7 +40,7 @@ fn world_of(jobs: usize, spec: impl Fn(usize) -> Spec) -> World {
     world.zones.insert("Europe/Paris".into(), Zone::paris());
     for number in 0..jobs {
         let spec = Spec { name: name(number), ..spec(number) };
-        let timing = bellwether_core::schedule::timing(&spec);
+        let timing = bellwether_scheduler::schedule::timing(&spec);
         let facts = Facts { keep: 10_000, ..Facts::default() };
         let put = JobPut {
             spec: spec.to_bytes(),

@@ -1,6 +1,6 @@
 //! Tests of the one list of problems, and of the other keys for the person on call.
 
-use bellwether_core::run::session::RunReport;
+use bellwether_scheduler::run::session::RunReport;
 use serde_json::json;
 
 use super::groups::{exit, with_troubled_backup};

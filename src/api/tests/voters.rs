@@ -1,6 +1,6 @@
 //! Tests of the routes for voters.
 
-use bellwether_core::store::{Condition, Impairment};
+use bellwether_scheduler::store::{Condition, Impairment};
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! Tests of the reasons why jobs did or did not run, and of the audit trail.
 
-use bellwether_core::store::{Inputs, Interruption, InterruptionCause, Operation, Reason};
+use bellwether_scheduler::store::{Inputs, Interruption, InterruptionCause, Operation, Reason};
 
 use super::*;
 

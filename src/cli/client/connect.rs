@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use bellwether_core::settings::types::variable_name;
+use bellwether_settings::types::variable_name;
 
 use super::address::{Address, Url, without_secrets};
 use crate::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};

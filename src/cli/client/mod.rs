@@ -19,15 +19,15 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use bellwether_api::types::{
+use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
+use bellwether_api_types::types::{
     Consequence, ConsequenceKind, DryRunKeys, Explanation, Job, Member, Summary,
 };
-use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_base::english::did_you_mean;
-use bellwether_core::store::{Feature, ProblemCause};
 use bellwether_job::fields::value::Word;
 use bellwether_job::node_files::SourceKeys;
 use bellwether_job::{Draft, Gate};
+use bellwether_scheduler::store::{Feature, ProblemCause};
 
 use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;

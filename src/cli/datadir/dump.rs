@@ -12,10 +12,10 @@ use bellwether_base::time::Wall;
 use bellwether_consensus::journal::{
     DirectoryOwner, FileSummary, HardFile, Inspection, JournalItem, OpenError, RunsLog, Storage,
 };
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::store::{Entry, Replay};
 use bellwether_cron::civil;
 use bellwether_job::Spec;
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::{Entry, Replay};
 
 use super::inspect::{clause, kind_name, look_again, open, owner_of};
 

@@ -14,8 +14,8 @@ use bellwether_consensus::journal::{
     DirectoryOwner, FileSummary, Hard, HardFile, Inspection, LogPosition, OpenError, RunsLog,
     Storage, owner_in,
 };
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::store::{Record, Replay};
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::{Record, Replay};
 use bellwether_sys::file::{self, Access, Dir};
 
 use bellwether_agent::{GENESIS, LOCK, ReadStorage, UNFINISHED};

@@ -12,8 +12,8 @@ use bellwether_consensus::journal::{
     Hard, HardFile, Journal, LogPosition, Outputs, RawRecord, RunsLog, SnapshotProgress,
     WriteError, in_groups,
 };
-use bellwether_core::store::{Entry, State};
 use bellwether_node::Recovery;
+use bellwether_scheduler::store::{Entry, State};
 use bellwether_sys::file::{Access, Dir};
 use bellwether_sys::random;
 

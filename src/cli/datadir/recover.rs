@@ -11,8 +11,8 @@ use log::{info, warn};
 
 use bellwether_base::ident::Index;
 use bellwether_consensus::journal::OpenError;
-use bellwether_core::store::Reason;
 use bellwether_node::Recovery;
+use bellwether_scheduler::store::Reason;
 use bellwether_sys::clock;
 
 use super::inspect::{Survey, clause, shown, survey};

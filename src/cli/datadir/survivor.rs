@@ -14,9 +14,9 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
 use bellwether_consensus::journal::{Hard, LogPosition};
 use bellwether_consensus::mesh::successor;
-use bellwether_core::store::{MemberState, Reason, State};
 use bellwether_cron::civil::format_utc;
 use bellwether_node::Recovery;
+use bellwether_scheduler::store::{MemberState, Reason, State};
 use bellwether_sys::clock;
 
 use super::inspect::{Survey, clause, shown, survey};

@@ -1,9 +1,9 @@
 //! Marks and colours for the states of runs. A colour never stands alone: the mark and the word say
 //! the same. Both appear only on a terminal.
 
-use bellwether_api::types::ExecutionState::{Running, Starting, Terminating};
-use bellwether_api::types::MISCONFIGURED;
-use bellwether_core::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
+use bellwether_api_types::types::ExecutionState::{Running, Starting, Terminating};
+use bellwether_api_types::types::MISCONFIGURED;
+use bellwether_scheduler::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
 
 use crate::context::Context;
 use bellwether_config::World;

@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::RestoreResult::{
+use bellwether_api_types::types::RestoreResult::{
     self, Created, LeftOut, Removed, Replaced, Skipped, Unchanged,
 };
-use bellwether_api::types::RestoredJob;
+use bellwether_api_types::types::RestoredJob;
 use bellwether_base::text::escape_control;
-use bellwether_core::audit::shown_changed_part;
 use bellwether_job::fields::value::{MASK, Word};
 use bellwether_job::{ALL_FIELDS, masked_command};
 use bellwether_json::object::ToJson;
 use bellwether_json::rfc3339;
+use bellwether_scheduler::audit::shown_changed_part;
 
 use super::table::{Format, each};
 use crate::client::Request;
@@ -230,7 +230,7 @@ pub(crate) fn diff(key: &str, old: &Value, new: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_api::types::JobDifference;
+    use bellwether_api_types::types::JobDifference;
     use serde_json::json;
 
     use super::*;

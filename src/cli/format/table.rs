@@ -9,10 +9,10 @@ use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE};
 use crate::context::Context;
 use crate::terminal::Content;
-use bellwether_api::types::{Execution, ExecutionState, JsonStr};
+use bellwether_api_types::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
-use bellwether_core::store::FinalState;
 use bellwether_cron::{Zone, civil, duration};
+use bellwether_scheduler::store::FinalState;
 use bellwether_sys::terminal_columns;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 
 use std::fmt::Write;
 
-use bellwether_core::settings;
-use bellwether_core::settings::types::{Setting, ValueKind};
+use bellwether_settings as settings;
+use bellwether_settings::types::{Setting, ValueKind};
 
 use crate::command::{Command, Kind, Opt};
 use crate::parser::{action_list, actions};

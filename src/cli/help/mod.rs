@@ -8,8 +8,8 @@ pub(super) mod usage;
 
 use std::fmt::Write;
 
-use bellwether_core::settings;
-use bellwether_core::settings::types::{Fallback, Setting, Support, ValueKind};
+use bellwether_settings as settings;
+use bellwether_settings::types::{Fallback, Setting, Support, ValueKind};
 
 /// Longest line of help, in characters.
 const COLUMNS: usize = 80;

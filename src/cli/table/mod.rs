@@ -29,7 +29,7 @@ pub(super) enum Action {
     Remote(Handler),
     /// Without an agent. The function interprets the command line, and has no side effects.
     Local(fn(&CommandLine) -> Result<Invocation, String>),
-    /// As a daemon, whose options are the settings in [`bellwether_core::settings`].
+    /// As a daemon, whose options are the settings in [`bellwether_settings`].
     Daemon(fn(&[String]) -> Result<Invocation, String>),
 }
 

@@ -1,17 +1,17 @@
 //! Help and man pages, as the table of settings makes them.
 
-use bellwether_api::types::JobStateName;
+use bellwether_api_types::types::JobStateName;
 use bellwether_job::fields::value::Word;
 
 use super::super::help;
 use super::*;
 use crate::help::{completion, usage};
 use bellwether_config::load;
-use bellwether_core::settings;
-use bellwether_core::settings::types;
 use bellwether_job::testing::context;
 use bellwether_job::{ALL_FIELDS, Draft, Mode, RunTotals, render};
 use bellwether_json as json;
+use bellwether_settings as settings;
+use bellwether_settings::types;
 use std::collections::BTreeSet;
 
 /// Set to write the man pages anew instead of comparing them.

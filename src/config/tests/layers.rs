@@ -6,12 +6,12 @@ use bellwether_agent::Guests;
 use bellwether_api::{HostRule, Role, SocketRole};
 use bellwether_base::ident;
 use bellwether_base::rng::Rng;
-use bellwether_core::settings;
-use bellwether_core::settings::Settings;
-use bellwether_core::settings::types::{Setting, Support};
 use bellwether_job::RunOn;
 use bellwether_node::Level;
 use bellwether_notification::NotificationSettings;
+use bellwether_settings as settings;
+use bellwether_settings::Settings;
+use bellwether_settings::types::{Setting, Support};
 use std::io::Write;
 use std::time::Duration;
 
@@ -122,7 +122,7 @@ fn everything_given_arrives() {
             tls: None,
             guests: Guests::default(),
             access_rules: ["https://D.example:443", "http://c.example:81", "https://d.example"]
-                .map(|origin| bellwether_core::audit::AccessRule::new("cors-origin", origin))
+                .map(|origin| bellwether_scheduler::audit::AccessRule::new("cors-origin", origin))
                 .into(),
             node_name: "beta".into(),
             is_named_by_host: false,

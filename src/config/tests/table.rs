@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::value::{Address, Value, read};
-use bellwether_core::settings;
-use bellwether_core::settings::dkron;
-use bellwether_core::settings::types::{Fallback, Setting, Support, ValueKind};
 use bellwether_launcher as launcher;
+use bellwether_settings as settings;
+use bellwether_settings::dkron;
+use bellwether_settings::types::{Fallback, Setting, Support, ValueKind};
 use std::collections::BTreeSet;
 
 #[test]

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
-use bellwether_core::audit::{ArchiveStatus, AuditTask, AuditedChange, Excerpt, Gap, LogName};
-use bellwether_core::store::{AuditAction, AuditDetails, AuditEntry, Feature, State};
+use bellwether_scheduler::audit::{ArchiveStatus, AuditTask, AuditedChange, Excerpt, Gap, LogName};
+use bellwether_scheduler::store::{AuditAction, AuditDetails, AuditEntry, Feature, State};
 
 use crate::effect::{Effect, Effects, Level, PeerMessage};
 use crate::view::View;

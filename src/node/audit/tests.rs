@@ -1,5 +1,5 @@
 use bellwether_api::host::ProblemKind;
-use bellwether_core::audit::ArchiveEvent;
+use bellwether_scheduler::audit::ArchiveEvent;
 
 use super::*;
 use crate::testing::{at, every_second, node_after, records_of, sync};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Mono, Second};
-use bellwether_core::run::session::SessionBody;
-use bellwether_core::store::{Feature, Member, MemberState, Operation, Record};
+use bellwether_scheduler::run::session::SessionBody;
+use bellwether_scheduler::store::{Feature, Member, MemberState, Operation, Record};
 
 use super::{Context, Leader};
 use crate::effect::{DiskSpace, Level};

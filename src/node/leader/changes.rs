@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bellwether_api::{self as api, ChangeKey, ChangeRequest, OnApplied, RunOnce, Scope};
 use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
-use bellwether_core::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
 use bellwether_http::Response;
+use bellwether_scheduler::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
 
 use super::{Context, Leader, NO_LONGER_LEADS};
 use crate::BY_NODE;
@@ -401,9 +401,9 @@ pub(super) fn keep_decided_due_times(view: View<'_>, record: &mut Record) {
 mod tests {
     use bellwether_base::ident::{ClusterId, NodeId};
     use bellwether_base::time::Second;
-    use bellwether_core::store::{Member, Record, SCHEMA, Servers};
     use bellwether_http::{Body, Method};
     use bellwether_job::{Catchup, Spec};
+    use bellwether_scheduler::store::{Member, Record, SCHEMA, Servers};
 
     use crate::Input;
     use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, sync_one};

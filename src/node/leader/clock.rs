@@ -2,9 +2,9 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::SetBackJobs;
-use bellwether_core::store::{Interruption, InterruptionCause, Record, SET_BACK_MAX, SetBack};
 use bellwether_cron::civil::format_utc;
+use bellwether_scheduler::schedule::SetBackJobs;
+use bellwether_scheduler::store::{Interruption, InterruptionCause, Record, SET_BACK_MAX, SetBack};
 
 use super::{Context, Leader};
 use crate::BY_NODE;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::run::dispatch::SESSIONS_WITHIN;
-use bellwether_core::store::{Condition, Feature, Impairment, Member, MemberState, Record};
+use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
+use bellwether_scheduler::store::{Condition, Feature, Impairment, Member, MemberState, Record};
 
 use super::{Context, Leader};
 use crate::BY_NODE;

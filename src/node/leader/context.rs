@@ -2,9 +2,9 @@
 
 use bellwether_base::ident::{Epoch, Index, RequestId};
 use bellwether_base::time::Now;
-use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::Record;
 use bellwether_http::Response;
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::Record;
 
 use crate::clock::ClockGuard;
 use crate::effect::Effects;

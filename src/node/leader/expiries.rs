@@ -6,8 +6,8 @@
 use bellwether_api::ChangeRequest;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_core::store::{Facts, Job, JobPut, Operation, Record};
 use bellwether_job::Spec;
+use bellwether_scheduler::store::{Facts, Job, JobPut, Operation, Record};
 
 use super::absences::{end_drains, timed_drains};
 use super::changes::{keep_decided_due_times, may_unpause, replaces_expired_pause};
@@ -118,9 +118,9 @@ fn enabling(job: &Job, until: Second) -> Option<Record> {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::store::{Member, SCHEMA};
     use bellwether_http::Method;
     use bellwether_job::Catchup;
+    use bellwether_scheduler::store::{Member, SCHEMA};
 
     use super::*;
     use crate::testing::{ask, at, every_second, node_after, records_of, sync};
@@ -204,7 +204,7 @@ mod tests {
         let manual = Spec { schedule: "@manually".into(), ..spec };
         records.extend((0..ENABLED_AT_ONCE).map(|number| {
             let name = format!("j{number}");
-            let timing = bellwether_core::schedule::timing(&manual);
+            let timing = bellwether_scheduler::schedule::timing(&manual);
             Record::JobPut(JobPut { name, spec: manual.to_bytes(), timing, ..first.clone() })
         }));
         records.push(Record::JobPut(first));

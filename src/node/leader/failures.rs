@@ -4,11 +4,11 @@
 //! The log limits how often each of these messages is written, and counts those that it leaves out.
 
 use bellwether_api as api;
-use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
-use bellwether_core::schedule::{NodeReach, why_no_node};
-use bellwether_core::store::{EndedRun, FinalState, SkipReason, SkippedTimes, State};
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Spec;
+use bellwether_scheduler::run::launch::{execution_id, node_name, skip_node_name};
+use bellwether_scheduler::schedule::{NodeReach, why_no_node};
+use bellwether_scheduler::store::{EndedRun, FinalState, SkipReason, SkippedTimes, State};
 
 use super::{Context, Leader};
 use crate::effect::{Effect, Level, LogRecord};
@@ -83,7 +83,7 @@ fn skip_line(
 mod tests {
     use bellwether_base::exec::order::StartStage;
     use bellwether_base::ident::{Index, JobId, NodeId, RunId};
-    use bellwether_core::store::{
+    use bellwether_scheduler::store::{
         Claim, Ending, Finished, FireTrigger, Inputs, Member, Operation, Overlap, Reason, Record,
         Skip,
     };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bellwether_api as api;
 use bellwether_base::ident::{NodeId, RequestId};
 use bellwether_consensus::cluster::Config;
-use bellwether_core::store::{Record, Servers};
+use bellwether_scheduler::store::{Record, Servers};
 
 use super::{Context, Leader};
 use crate::BY_NODE;

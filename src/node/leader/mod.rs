@@ -22,18 +22,18 @@ use core::net::SocketAddr;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use crate::metrics::LeaderMetrics;
 use bellwether_api::{ApiView, LeaderView};
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::{Mono, Second, Wall};
-use bellwether_core::metrics::LeaderMetrics;
-use bellwether_core::problems::ProblemTracker;
-use bellwether_core::run::dispatch::{Dispatch, DispatchTask, SESSIONS_WITHIN};
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::run::leased;
-use bellwether_core::run::session::{SessionBody, SessionMessage, Sessions};
-use bellwether_core::run::table::WorkerTask;
-use bellwether_core::schedule::{CatchupView, NodeCatchups, PastTimes};
-use bellwether_core::store::{Impairment, InterruptionCause, State, StateChange};
+use bellwether_scheduler::problems::ProblemTracker;
+use bellwether_scheduler::run::dispatch::{Dispatch, DispatchTask, SESSIONS_WITHIN};
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::run::leased;
+use bellwether_scheduler::run::session::{SessionBody, SessionMessage, Sessions};
+use bellwether_scheduler::run::table::WorkerTask;
+use bellwether_scheduler::schedule::{CatchupView, NodeCatchups, PastTimes};
+use bellwether_scheduler::store::{Impairment, InterruptionCause, State, StateChange};
 
 use crate::effect::{DiskSpace, Level, PeerMessage};
 use crate::requests::LeaderData;
@@ -475,8 +475,8 @@ mod tests {
         LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
     };
     use bellwether_base::ident::{Instance, RunId, StoreId};
-    use bellwether_core::run::runs_log::RunsRecord;
-    use bellwether_core::store::{
+    use bellwether_scheduler::run::runs_log::RunsRecord;
+    use bellwether_scheduler::store::{
         Claim, FinalState, FireTrigger, Inputs, JobPut, Record, RunState,
     };
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use bellwether_api::{self as api, ChangeKey, FileChange};
 use bellwether_base::ident::{Boot, Index, JobId, NodeId};
 use bellwether_base::time::Mono;
-use bellwether_core::run::session::SessionBody;
-use bellwether_core::store::{Feature, MemberState, Record, State};
 use bellwether_job::node_files::{FileFault, FileReceipt, NodeFiles};
+use bellwether_scheduler::run::session::SessionBody;
+use bellwether_scheduler::store::{Feature, MemberState, Record, State};
 
 use super::changes::keep_decided_due_times;
 use super::{Context, Leader};

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bellwether_api::{NotificationTest, NotificationTestResult};
 use bellwether_base::ident::{NotificationId, RequestId, RunId};
 use bellwether_base::time::Mono;
-use bellwether_core::store::{Notification, Subject};
 use bellwether_job::NotificationKind;
 use bellwether_notification as notification;
 use bellwether_notification::{Caveat, Recipient};
+use bellwether_scheduler::store::{Notification, Subject};
 
 use super::notifications::{caveat, notification_context, start_delivery};
 use super::{Context, Leader};

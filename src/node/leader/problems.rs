@@ -2,8 +2,8 @@
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
-use bellwether_core::problems::{HostReport, describe};
-use bellwether_core::store::{Feature, Record};
+use bellwether_scheduler::problems::{HostReport, describe};
+use bellwether_scheduler::store::{Feature, Record};
 
 use super::{Context, Leader};
 use crate::BY_NODE;

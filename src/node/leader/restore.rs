@@ -14,9 +14,9 @@ use bellwether_api::{self as api, ApiError, ErrorCode, ReadStep, Restore, Upload
 use bellwether_base::english::counted;
 use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
-use bellwether_core::audit::{AuditTask, NodeAction, NodeEvent};
-use bellwether_core::store::{Record, RestoreCommit, RestorePart, Restored, StateChange};
 use bellwether_http::{BodyPiece, Response};
+use bellwether_scheduler::audit::{AuditTask, NodeAction, NodeEvent};
+use bellwether_scheduler::store::{Record, RestoreCommit, RestorePart, Restored, StateChange};
 
 use super::changes::has_undecided_due_times;
 use super::{Context, Leader, NO_LONGER_LEADS};

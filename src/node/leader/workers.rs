@@ -9,9 +9,9 @@ use std::time::Duration;
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::journal::CHUNK_MAX_BYTES;
 use bellwether_consensus::mesh::seal::NodeIdentity;
-use bellwether_core::run::session::{Briefing, SESSIONS_MAX, SessionBody, SessionMessage};
-use bellwether_core::run::wire::MEMBER_MAX_BYTES;
-use bellwether_core::store::{Feature, Member, MemberState, Reason, Record, State};
+use bellwether_scheduler::run::session::{Briefing, SESSIONS_MAX, SessionBody, SessionMessage};
+use bellwether_scheduler::run::wire::MEMBER_MAX_BYTES;
+use bellwether_scheduler::store::{Feature, Member, MemberState, Reason, Record, State};
 
 use super::{Context, Leader};
 use crate::BY_NODE;
@@ -303,7 +303,7 @@ fn members_soon(view: View<'_>) -> usize {
 #[cfg(test)]
 mod tests {
     use bellwether_base::ident::{Boot, ClusterId, JobId, Lineage, StoreId};
-    use bellwether_core::store::{Claim, FireTrigger, Inputs, SCHEMA};
+    use bellwether_scheduler::store::{Claim, FireTrigger, Inputs, SCHEMA};
 
     use super::*;
     use crate::testing::{at, every_second, node_after, records_of, sync, sync_one};

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::metrics::Histogram;
 use bellwether_base::ident::{Index, Ticket};
 use bellwether_base::time::Now;
 use bellwether_consensus::cluster::Promise;
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::metrics::Histogram;
-use bellwether_core::run::runs_log::RunsRecord;
+use bellwether_scheduler::run::runs_log::RunsRecord;
 
 use super::Replica;
 use crate::effect::{Batch, Durable, Effect, Effects};

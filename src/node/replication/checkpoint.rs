@@ -8,8 +8,8 @@
 
 use bellwether_base::ident::{Digest, Index, Ticket};
 use bellwether_base::time::Wall;
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::store::{Piece, Record};
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::{Piece, Record};
 
 use super::Replica;
 use crate::BY_NODE;
@@ -188,7 +188,7 @@ impl Replica {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::store::{Facts, JobPut, JobTiming};
+    use bellwether_scheduler::store::{Facts, JobPut, JobTiming};
 
     use super::*;
     use crate::testing::{at, every_second, node_after, records_of};

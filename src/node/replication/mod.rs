@@ -16,8 +16,8 @@ use bellwether_consensus::cluster::{
     Config, Consensus, ConsensusAction, EntryId, Envelope, LogShape, Message, Start, Voters,
 };
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::audit::AuditTask;
-use bellwether_core::store::{
+use bellwether_scheduler::audit::AuditTask;
+use bellwether_scheduler::store::{
     ACTOR_MAX_BYTES, AuditCounts, Entry, Member, Record, Servers, State, StateChange, Unapplied,
 };
 

@@ -12,7 +12,7 @@ use bellwether_base::ident::{Digest, Index, NodeId};
 use bellwether_base::time::Mono;
 use bellwether_consensus::cluster::EntryId;
 use bellwether_consensus::journal::LogPosition;
-use bellwether_core::store::SnapshotLoader;
+use bellwether_scheduler::store::SnapshotLoader;
 
 use super::{Replica, config_of};
 use crate::effect::{
@@ -258,7 +258,7 @@ mod tests {
     use bellwether_base::ident::{ClusterId, Epoch};
     use bellwether_consensus::cluster::{Append, Envelope, Message};
     use bellwether_consensus::journal::RawRecord;
-    use bellwether_core::store::{Record, SCHEMA, Servers, State};
+    use bellwether_scheduler::store::{Record, SCHEMA, Servers, State};
 
     use super::*;
     use crate::testing::{at, every_second, node_after, node_id, records_of, sync};

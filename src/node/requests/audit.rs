@@ -2,8 +2,8 @@
 
 use bellwether_api::{self as api, ApiAction};
 use bellwether_base::ident::RequestId;
-use bellwether_core::audit::{Actor, AuditQuery, AuditTask, NodeEvent, RefusedRequest};
 use bellwether_http::Response;
+use bellwether_scheduler::audit::{Actor, AuditQuery, AuditTask, NodeEvent, RefusedRequest};
 
 use super::table::{Attempt, Origin};
 use super::{Requests, Responder};
@@ -83,8 +83,8 @@ impl Responder<'_> {
 #[cfg(test)]
 mod tests {
     use bellwether_api::{Caller, CallerOrigin};
-    use bellwether_core::audit::Refusal;
     use bellwether_http::{Body, Method, Request};
+    use bellwether_scheduler::audit::Refusal;
 
     use super::*;
     use crate::requests::{ClientRequest, REQUESTS_MAX};

@@ -13,8 +13,8 @@ use std::time::Duration;
 use bellwether_api::{self as api, ApiAction, LEADER_WAIT};
 use bellwether_base::ident::{Index, RequestId};
 use bellwether_base::time::Mono;
-use bellwether_core::store::{Entry, Record};
 use bellwether_http::Response;
+use bellwether_scheduler::store::{Entry, Record};
 
 use super::forward::{FORWARDS_MAX, Impact, Sent, is_read};
 use super::table::{ClientRequest, Wait};

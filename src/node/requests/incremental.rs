@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use bellwether_api::types::Receiver;
 use bellwether_api::{IncrementalRead, Overview, Scope};
+use bellwether_api_types::types::Receiver;
 use bellwether_base::ident::RequestId;
 
 use super::Responder;
@@ -98,8 +98,8 @@ impl Responder<'_> {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::store::{JobPut, Record};
     use bellwether_http::Method;
+    use bellwether_scheduler::store::{JobPut, Record};
 
     use super::*;
     use crate::testing::{answered, ask, every_second, node_after, records_of, sync};
@@ -112,7 +112,7 @@ mod tests {
         records.extend((0..5_000).map(|number| {
             let mut spec = every_second();
             (spec.name, spec.disabled) = (format!("job-{number}"), true);
-            let facts = bellwether_core::store::Facts { disabled: true, ..first.facts };
+            let facts = bellwether_scheduler::store::Facts { disabled: true, ..first.facts };
             Record::JobPut(JobPut {
                 name: spec.name.clone(),
                 spec: spec.to_bytes(),

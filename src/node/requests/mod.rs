@@ -23,15 +23,15 @@ pub(crate) use table::{ClientRequest, PeerRequest};
 
 use std::collections::BTreeMap;
 
+use crate::metrics::LeaderMetrics;
 use bellwether_api::{
     self as api, ApiView, ErrorCode, LeaderView, Overview, ResponseStream, Scope,
 };
 use bellwether_base::ident::RequestId;
 use bellwether_base::time::Mono;
-use bellwether_core::audit::Refusals;
-use bellwether_core::metrics::LeaderMetrics;
 use bellwether_http::Response;
 use bellwether_notification::NotificationCounts;
+use bellwether_scheduler::audit::Refusals;
 
 use crate::effect::{Effect, Effects, Level};
 use crate::unavailable::overloaded_by;

@@ -7,8 +7,8 @@
 
 use bellwether_api as api;
 use bellwether_base::ident::RequestId;
-use bellwether_core::store::Feature;
 use bellwether_http::Response;
+use bellwether_scheduler::store::Feature;
 
 use super::{PeerRequest, Requests, Responder};
 use crate::effect::PeerMessage;

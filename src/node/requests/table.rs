@@ -7,8 +7,8 @@ use bellwether_api::{
     self as api, Caller, ErrorCode, IncrementalRead, RequestLine, RunWait, Scope,
 };
 use bellwether_base::ident::{Epoch, NodeId, RequestId};
-use bellwether_core::audit::Actor;
 use bellwether_http::{Request, Response};
+use bellwether_scheduler::audit::Actor;
 
 /// A request with its sender.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! Sets the time of a turn, and acts on steps of the wall clock.
 
 use bellwether_base::time::{Now, Wall};
-use bellwether_core::store::{InterruptionCause, Record};
 use bellwether_cron::civil::format_utc;
+use bellwether_scheduler::store::{InterruptionCause, Record};
 
 use crate::clock::ClockReading;
 use crate::effect::Level;

@@ -4,8 +4,8 @@ use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::Tracking;
 use bellwether_base::ident::{Epoch, NodeId};
 use bellwether_base::time::Mono;
-use bellwether_core::run::session::{SessionBody, SessionMessage};
-use bellwether_core::store::Feature;
+use bellwether_scheduler::run::session::{SessionBody, SessionMessage};
+use bellwether_scheduler::store::Feature;
 
 use crate::Node;
 use crate::effect::Level;

@@ -4,7 +4,7 @@
 use bellwether_api::Overview;
 use bellwether_api::host::ProblemKind;
 use bellwether_base::ident::{Epoch, Index};
-use bellwether_core::store::{MemberState, Record, StateChange};
+use bellwether_scheduler::store::{MemberState, Record, StateChange};
 
 use crate::effect::{Durable, Level, SnapshotEvent};
 use crate::leader::Leader;

@@ -4,7 +4,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::time::Now;
 use bellwether_consensus::cluster::Envelope;
 use bellwether_consensus::mesh::seal;
-use bellwether_core::audit::{AuditTask, Reader};
+use bellwether_scheduler::audit::{AuditTask, Reader};
 
 use crate::Node;
 use crate::effect::{Effect, PeerMessage, SnapshotPart};

@@ -18,11 +18,11 @@ use bellwether_base::exec::order::LauncherEvent;
 use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Config;
-use bellwether_core::audit::{ArchiveEvent, Reader};
-use bellwether_core::problems::HostReport;
-use bellwether_core::run::session::SessionBody;
-use bellwether_core::store::{Feature, Record};
 use bellwether_notification::NotificationSettings;
+use bellwether_scheduler::audit::{ArchiveEvent, Reader};
+use bellwether_scheduler::problems::HostReport;
+use bellwether_scheduler::run::session::SessionBody;
+use bellwether_scheduler::store::{Feature, Record};
 
 use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};

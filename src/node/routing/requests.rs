@@ -3,8 +3,8 @@
 use bellwether_api::{self as api, ApiAction};
 use bellwether_base::exec::output::OutputPart;
 use bellwether_base::ident::{Index, NodeId, RequestId, StreamId};
-use bellwether_core::store::{Operation, Record, State};
 use bellwether_http::{BodyPiece, Response};
+use bellwether_scheduler::store::{Operation, Record, State};
 
 use crate::Node;
 use crate::effect::{DiskSpace, Effect, PeerMessage, Produced};

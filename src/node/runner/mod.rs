@@ -8,11 +8,11 @@ use bellwether_base::exec::Tracking;
 use bellwether_base::exec::order::{LauncherEvent, OrphanEnd};
 use bellwether_base::ident::{Epoch, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::run::session::{LeaderSession, SessionBody, SessionMessage};
-use bellwether_core::run::table::WorkerTask;
-use bellwether_core::run::worker::Worker;
-use bellwether_core::store::Member;
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::run::session::{LeaderSession, SessionBody, SessionMessage};
+use bellwether_scheduler::run::table::WorkerTask;
+use bellwether_scheduler::run::worker::Worker;
+use bellwether_scheduler::store::Member;
 
 use crate::effect::{Effect, Effects};
 use crate::health::Health;

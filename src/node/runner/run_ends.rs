@@ -15,14 +15,14 @@ use bellwether_api::{Cause, is_failed_start};
 use bellwether_base::exec::order::{LauncherCommand, SpawnOrder};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::RunId;
-use bellwether_core::run::judge::judge_exit;
-use bellwether_core::run::launch::{SKIP_CODES, SUCCESS_CODES, claimed_spec, execution_id};
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::run::table::WorkerTask;
-use bellwether_core::store::{Ending, FinalState};
 use bellwether_job::Spec;
 use bellwether_job::fields::exit_codes::{ExitCodes, ExitMeanings};
 use bellwether_job::fields::http;
+use bellwether_scheduler::run::judge::judge_exit;
+use bellwether_scheduler::run::launch::{SKIP_CODES, SUCCESS_CODES, claimed_spec, execution_id};
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::run::table::WorkerTask;
+use bellwether_scheduler::store::{Ending, FinalState};
 
 use crate::effect::{Effect, Effects, Level, LogRecord};
 use crate::health::Health;
@@ -341,7 +341,7 @@ fn last_line(output: &[u8]) -> Option<String> {
 mod tests {
     use bellwether_base::exec::order::StartStage;
     use bellwether_base::time::Wall;
-    use bellwether_core::store::Reason;
+    use bellwether_scheduler::store::Reason;
 
     use super::*;
 

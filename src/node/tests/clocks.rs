@@ -2,10 +2,10 @@
 
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Mono, Now, Second};
-use bellwether_core::store::{Ending, FinalState, Finished, Reason, Record};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::Spec;
+use bellwether_scheduler::store::{Ending, FinalState, Finished, Reason, Record};
 
 use super::disk::decode;
 use crate::RELEASE;

@@ -14,8 +14,8 @@ use bellwether_base::rng::{Rng, stable_hash};
 use bellwether_consensus::cluster::{EntryId, Promise};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::journal::{Hard, LogPosition};
-use bellwether_core::run::runs_log::{self, RunsRecord};
-use bellwether_core::store::{Entry, SCHEMA, SnapshotLoader, State, output_in};
+use bellwether_scheduler::run::runs_log::{self, RunsRecord};
+use bellwether_scheduler::store::{Entry, SCHEMA, SnapshotLoader, State, output_in};
 
 use crate::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Input, Node, RecoveredData, SnapshotEvent,

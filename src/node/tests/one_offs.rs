@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use bellwether_core::store::{
-    DELETED_MAX, Ending, FinalState, Finished, Reason, Record, SnapshotLoader,
-};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::Spec;
+use bellwether_scheduler::store::{
+    DELETED_MAX, Ending, FinalState, Finished, Reason, Record, SnapshotLoader,
+};
 
 use crate::testing::{ask, at, every_second, node_after, records_of, sync};
 use crate::{Input, Node};

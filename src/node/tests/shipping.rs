@@ -9,10 +9,10 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Promise;
 use bellwether_consensus::journal::LogPosition;
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::settings::Settings;
-use bellwether_core::store::{Entry, Record, SCHEMA, Servers, State};
 use bellwether_cron::Zone;
 use bellwether_http::{Headers, Method, Request};
+use bellwether_scheduler::store::{Entry, Record, SCHEMA, Servers, State};
+use bellwether_settings::Settings;
 
 use crate::testing::wired;
 use crate::{

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Queue, State};
 use bellwether_job::{Lock, LockScope, Spec};
+use bellwether_scheduler::store::{Queue, State};
 
 #[derive(Default)]
 pub(super) struct Slots {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::store::Claim;
 use bellwether_job::{Concurrency, Spec};
+use bellwether_scheduler::store::Claim;
 
 /// The unfinished targets of a job's fires, in order of claim.
 type Targets = Vec<Target>;

@@ -13,11 +13,11 @@ use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId, RequestId, StoreId
 use bellwether_base::rng::{Rng, stable_hash};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::settings::Settings;
-use bellwether_core::store::{FireTrigger, Record, SCHEMA, Servers};
 use bellwether_cron::{Zone, Zones};
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::{FireTrigger, Record, SCHEMA, Servers};
+use bellwether_settings::Settings;
 
 use super::disk::{self, Disk, Work};
 use super::jobs::random_job;

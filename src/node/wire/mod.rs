@@ -2,7 +2,7 @@
 //!
 //! [`bellwether_consensus::cluster::wire`] defines the frames, and the messages of the consensus,
 //! which have the kinds 1–9. The messages of sessions have the kinds 14–31, see
-//! [`bellwether_core::run::wire`]. The other messages are defined here. A message that another node
+//! [`bellwether_scheduler::run::wire`]. The other messages are defined here. A message that another node
 //! would refuse is never sent.
 
 mod requests;
@@ -18,9 +18,9 @@ use bellwether_consensus::cluster::wire::{
 };
 use bellwether_consensus::journal::CHUNK_MAX_BYTES;
 use bellwether_consensus::mesh::ProvenRole;
-use bellwether_core::run::session::{SessionBody, SessionMessage};
-use bellwether_core::run::wire::KINDS as SESSION_KINDS;
-use bellwether_core::store::{Member, MemberState};
+use bellwether_scheduler::run::session::{SessionBody, SessionMessage};
+use bellwether_scheduler::run::wire::KINDS as SESSION_KINDS;
+use bellwether_scheduler::store::{Member, MemberState};
 use requests::{sent_request, sent_response};
 use std::ops::RangeInclusive;
 

@@ -3,14 +3,14 @@
 //! Methods and the names of header fields are sent as positions in fixed lists. So a peer can't add
 //! a name of its own to the header of a response.
 
-use bellwether_api::types::ErrorBody;
 use bellwether_api::{
     Caller, CallerOrigin, EPOCH_FIELD, ErrorCode, Grant, RESPONSE_FIELDS, Role, SENT_FIELDS, Scope,
 };
+use bellwether_api_types::types::ErrorBody;
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::ident::Epoch;
-use bellwether_core::store::ACTOR_MAX_BYTES;
 use bellwether_http::{Body, Headers, Method, Request, Response};
+use bellwether_scheduler::store::ACTOR_MAX_BYTES;
 
 use crate::effect::{ForwardedRequest, ForwardedResponse};
 

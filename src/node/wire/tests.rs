@@ -15,25 +15,25 @@ use bellwether_base::rng::Rng;
 use bellwether_base::time::{Mono, Wall};
 use bellwether_consensus::cluster::Message;
 use bellwether_consensus::journal::LogPosition;
-use bellwether_core::audit::{Excerpt, Gap, LogName};
-use bellwether_core::problems::HostReport;
-use bellwether_core::run::session::{Order, RunReport, SessionBody};
-use bellwether_core::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
-use bellwether_core::store::{
-    ACTOR_MAX_BYTES, Ending, FinalState, Finding, Impairment, Member, MemberState, ProblemCause,
-    ProblemSubject, Reason,
-};
 use bellwether_http::{Body, BodyPiece, Headers, Method, Request, Response};
 use bellwether_job::DefinitionError;
 use bellwether_job::node_files::{
     FileFault, FileReceipt, NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES, NodeFile, NodeFiles,
+};
+use bellwether_scheduler::audit::{Excerpt, Gap, LogName};
+use bellwether_scheduler::problems::HostReport;
+use bellwether_scheduler::run::session::{Order, RunReport, SessionBody};
+use bellwether_scheduler::run::wire::{MEMBER_MAX_BYTES, OVER_MAX_BYTES};
+use bellwether_scheduler::store::{
+    ACTOR_MAX_BYTES, Ending, FinalState, Finding, Impairment, Member, MemberState, ProblemCause,
+    ProblemSubject, Reason,
 };
 
 use super::requests::sent_caller;
 use super::*;
 use crate::testing::{every_second, node_after, records_of, sync};
 use crate::{Effect, ForwardedRequest, Input, Node};
-use bellwether_core::run::session::Briefing;
+use bellwether_scheduler::run::session::Briefing;
 
 fn node(id: u32) -> NodeId {
     NodeId::new(id).unwrap()

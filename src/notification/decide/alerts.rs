@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::{
-    JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start, is_job_held,
-};
-use bellwether_core::store::{
-    Execution, FailureStreak, Job, Notification, NotifiedAlert, Silence, State, Subject,
-};
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::recipient::{recipients, rules as rules_of};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_scheduler::schedule::{
+    JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start, is_job_held,
+};
+use bellwether_scheduler::store::{
+    Execution, FailureStreak, Job, Notification, NotifiedAlert, Silence, State, Subject,
+};
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
 use super::further::FurtherFailures;

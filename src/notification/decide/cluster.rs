@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use bellwether_base::ident::{NotificationId, RecipientId};
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Notification, NotificationChanges, NotifiedAlert, State, Subject};
 use bellwether_job::fields::recipient::{node_rules, recipients};
 use bellwether_job::{NotificationKind, NotificationRule};
+use bellwether_scheduler::store::{
+    Notification, NotificationChanges, NotifiedAlert, State, Subject,
+};
 
 use super::subscribers::subscriptions;
 

@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::time::Second;
-use bellwether_core::store::Notification;
+use bellwether_scheduler::store::Notification;
 
 /// How often a job is examined while an announced absence holds back an alert. Its node may be
 /// undrained or removed.

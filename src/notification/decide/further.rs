@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{Incident, IncidentKind, Job, NotifiedAlert, State, WorkValues};
+use bellwether_scheduler::store::{Incident, IncidentKind, Job, NotifiedAlert, State, WorkValues};
 
 /// The least time from any message about an alert to such a repetition. Nodes that fail in turn
 /// keep the alert open, so the job never counts as unstable.

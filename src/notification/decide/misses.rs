@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, RecipientId};
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::is_miss_held;
-use bellwether_core::store::{Incident, Job, Notification, NotifiedAlert, Reason, State, Subject};
 use bellwether_job::fields::recipient::recipients;
 use bellwether_job::{NotificationKind, NotificationRule};
+use bellwether_scheduler::schedule::is_miss_held;
+use bellwether_scheduler::store::{
+    Incident, Job, Notification, NotifiedAlert, Reason, State, Subject,
+};
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
 use crate::compat::was_decided;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bellwether_base::ident::{NodeId, RecipientId};
 use bellwether_base::time::Wall;
-use bellwether_core::store::{
+use bellwether_job::NotificationRule;
+use bellwether_scheduler::store::{
     Condition, Feature, Impairment, Member, NotificationChanges, State, Subject, WAITING_MAX,
 };
-use bellwether_job::NotificationRule;
 
 use super::cluster::{ClusterAlerts, Course};
 

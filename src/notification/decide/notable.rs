@@ -9,12 +9,12 @@ use std::ops::RangeInclusive;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Index, RecipientId};
 use bellwether_base::time::Wall;
-use bellwether_core::store::{
+use bellwether_job::fields::recipient::recipients;
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_scheduler::store::{
     Closure, Execution, FinalState, Incident, IncidentKind, Job, Notification, Removed, State,
     Subject, WorkValues,
 };
-use bellwether_job::fields::recipient::recipients;
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
 
 use super::alerts::is_orphan;
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use bellwether_base::codec::{Codec, Decoder, fields, variants};
 use bellwether_base::ident::{ClusterId, RecipientId};
 use bellwether_base::time::{Mono, Now, Wall};
-use bellwether_core::store::ABSENCE_GRACE;
 use bellwether_job::fields::recipient::{Recipient, node_rules, recipients};
 use bellwether_job::{NotificationKind, NotificationRule};
+use bellwether_scheduler::store::ABSENCE_GRACE;
 
 /// For how long a node must lack a leader, and then have one again, before it says so.
 const LEADERLESS_FOR: Duration = Duration::from_secs(120);

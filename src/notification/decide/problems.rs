@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_base::time::Wall;
-use bellwether_core::store::{NotificationChanges, State, Subject};
 use bellwether_job::NotificationRule;
+use bellwether_scheduler::store::{NotificationChanges, State, Subject};
 
 use super::cluster::{ClusterAlerts, Course};
 

@@ -7,17 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use bellwether_api_types::reason::is_failed_start;
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::RecentRuns;
-use bellwether_core::store::{
+use bellwether_job::fields::recipient::{own_rules, recipients, rules};
+use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_scheduler::schedule::RecentRuns;
+use bellwether_scheduler::store::{
     EndedRun, Execution, FinalState, Fire, Job, Notification, Reason, RunPosition, RunState, State,
     StateChange, Subject,
 };
-use bellwether_job::fields::recipient::{own_rules, recipients, rules};
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
-use bellwether_report::reason::is_failed_start;
 
 use super::notable::{self, Notability, NotableRun};
 
@@ -382,7 +382,7 @@ fn fingerprint(rules: &[NotificationRule]) -> u64 {
 #[cfg(test)]
 mod tests {
     use bellwether_base::ident::NodeId;
-    use bellwether_core::store::{FireTrigger, Killed, Run};
+    use bellwether_scheduler::store::{FireTrigger, Killed, Run};
 
     use super::*;
 

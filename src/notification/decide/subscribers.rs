@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::shortened;
-use bellwether_core::store::{
-    AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subject, Subscriber, Subscription,
-};
 use bellwether_job::fields::recipient::{Recipient, own_rules, recipients};
 use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_scheduler::store::{
+    AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subject, Subscriber, Subscription,
+};
 
 /// Longest label of a recipient in the state, in bytes.
 const LABEL_MAX_BYTES: usize = 100;

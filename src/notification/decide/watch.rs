@@ -10,13 +10,13 @@ use bellwether_base::codec::Codec;
 use bellwether_base::exec::DELIVERY;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::{RunStarts, Scheduler};
-use bellwether_core::store::{
-    FinalState, Job, JobCursor, Notification, NotificationChanges, State, StateChange, Subject,
-};
 use bellwether_job::SpecReader;
 use bellwether_job::fields::recipient::rules;
 use bellwether_job::{NotificationKind, NotificationRule};
+use bellwether_scheduler::schedule::{RunStarts, Scheduler};
+use bellwether_scheduler::store::{
+    FinalState, Job, JobCursor, Notification, NotificationChanges, State, StateChange, Subject,
+};
 
 use super::alerts::examine;
 use super::notable::{self, Notability, NotableRun, is_final};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::exec::order::INPUT_MAX_BYTES;
 use bellwether_base::ident::NotificationId;
-use bellwether_core::store::Notification;
+use bellwether_scheduler::store::Notification;
 
 use crate::wording::context::MessageContext;
 use crate::wording::facts::NotificationFacts;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bellwether_api_types::Quorum;
 use bellwether_base::exec::REQUEST;
 use bellwether_base::exec::order::{
     DELIVERY_INPUT_MAX_BYTES, INPUT_MAX_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
@@ -12,8 +13,6 @@ use bellwether_base::ident::{Index, Instance, JobId, NotificationId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::{Execution, Notification, State, Subject};
 use bellwether_cron::Zones;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::NotificationKind;
@@ -23,7 +22,8 @@ use bellwether_job::fields::response::without_body;
 use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::ZERO_TIME;
 use bellwether_job::shell_words::command_words;
-use bellwether_report::Quorum;
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::{Execution, Notification, State, Subject};
 
 use super::{redirect, smtp};
 use crate::decide::outages::Outage;

@@ -16,12 +16,12 @@ use bellwether_base::exec::{DELIVERY, is_delivery};
 use bellwether_base::ident::{Index, Instance, NodeId, NotificationId, RecipientId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Mono, Wall};
-use bellwether_core::store::{
-    AddressChange, Notification, NotifiedAlert, SettledNotifications, State,
-};
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::http;
 use bellwether_job::fields::recipient::{Recipient, recipients};
+use bellwether_scheduler::store::{
+    AddressChange, Notification, NotifiedAlert, SettledNotifications, State,
+};
 
 use super::batch::{capacity, compatible};
 use super::dropped::{DropCause, DropLog};

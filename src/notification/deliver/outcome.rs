@@ -1,5 +1,6 @@
 //! Decides from the end of a delivery process whether its message was delivered, or why not.
 
+use bellwether_api_types::reason;
 use bellwether_base::exec::order::{EndCause, Exit, ExitStatus, ListedRun, StartFailure};
 use bellwether_base::text::shortened;
 use bellwether_job::fields::http;
@@ -9,7 +10,6 @@ use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::MASK;
 use bellwether_job::response_mask;
 use bellwether_job::shell_words::command_words;
-use bellwether_report::reason;
 
 use super::redirect::Exchange;
 use super::smtp::SmtpLog;

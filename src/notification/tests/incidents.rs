@@ -1,7 +1,7 @@
 //! Tests of messages that are worded after their incidents have changed.
 
-use bellwether_core::store::{Interruption, InterruptionCause, StateChange};
 use bellwether_job::fields::params::{Param, Params};
+use bellwether_scheduler::store::{Interruption, InterruptionCause, StateChange};
 
 use super::*;
 

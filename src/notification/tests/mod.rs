@@ -7,24 +7,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use bellwether_api_types::Quorum;
 use bellwether_base::exec::order::{INPUT_MAX_BYTES, Program};
 use bellwether_base::ident::{
     Boot, ClusterId, Epoch, Index, Instance, JobId, NodeId, NotificationId, RecipientId, RunId,
     StoreId,
 };
 use bellwether_base::time::{Mono, Now, Wall};
-use bellwether_core::schedule::{Scheduler, earliest_start, timing};
-use bellwether_core::store::{
+use bellwether_cron::Zone;
+use bellwether_cron::civil::parse_rfc3339;
+use bellwether_job::fields::http;
+use bellwether_job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
+use bellwether_scheduler::schedule::{Scheduler, earliest_start, timing};
+use bellwether_scheduler::store::{
     Claim, Condition, Ending, Entry, Facts, FinalState, Finding, Finished, FireTrigger, Impairment,
     Inputs, JobPut, Member, MemberState, Notification, NotificationChanges, Operation, Overlap,
     ProblemCause, ProblemSubject, Reason, Record, Servers, Skip, SkipReason, StandingProblem,
     State, StateChange, Subject,
 };
-use bellwether_cron::Zone;
-use bellwether_cron::civil::parse_rfc3339;
-use bellwether_job::fields::http;
-use bellwether_job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
-use bellwether_report::Quorum;
 
 use super::*;
 
@@ -75,7 +75,7 @@ fn put(spec: Spec) -> Record {
 
 impl World {
     fn new() -> Self {
-        Self::with_schema(bellwether_core::store::SCHEMA)
+        Self::with_schema(bellwether_scheduler::store::SCHEMA)
     }
 
     fn with_schema(schema: u16) -> Self {

@@ -1,15 +1,15 @@
 //! What a notification about a node or a standing problem says.
 
+use bellwether_api_types::problem_object;
+use bellwether_api_types::types::StandingProblemItem;
 use bellwether_base::ident::{ClusterId, NodeId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::text::escape_control;
-use bellwether_core::problems::{describe, title};
-use bellwether_core::run::blocked::advice_if_lost;
-use bellwether_core::store::{Impairment, MemberState, Notification, ProblemId, State};
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::value::Word;
-use bellwether_report::problem_object;
-use bellwether_report::types::StandingProblemItem;
+use bellwether_scheduler::problems::{describe, title};
+use bellwether_scheduler::run::blocked::advice_if_lost;
+use bellwether_scheduler::store::{Impairment, MemberState, Notification, ProblemId, State};
 
 use super::context::MessageContext;
 use super::readable::{LocalClock, between, spoken};

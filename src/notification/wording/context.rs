@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_api_types::Quorum;
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::Scheduler;
-use bellwether_core::store::{Execution, Job, State};
 use bellwether_cron::Zones;
-use bellwether_report::Quorum;
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::{Execution, Job, State};
 
 use crate::settings::NotificationSettings;
 

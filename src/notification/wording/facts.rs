@@ -6,22 +6,22 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use bellwether_api_types::listed;
+use bellwether_api_types::reason::{self, Cause};
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Wall};
-use bellwether_core::run::blocked::{Blockage, advice, is_stuck};
-use bellwether_core::run::last_line::{quotable, with_last_line};
-use bellwether_core::run::launch::{execution_id, node_name, skip_node_name};
-use bellwether_core::schedule::{replaced_in_a_row, usual_duration};
-use bellwether_core::store::{
-    Closure, Ending, Execution, FinalState, FireTrigger, GroupName, Incident, InterruptionCause,
-    Job, JobTiming, Notification, Reason, RunState, SkipReason, State, Subject, WorkValues,
-};
 use bellwether_cron::{self as cron, Zone};
 use bellwether_job::callback::{receiver, short_receiver};
 use bellwether_job::{Gate, NotificationKind, SpecReader};
-use bellwether_report::listed;
-use bellwether_report::reason::{self, Cause};
+use bellwether_scheduler::run::blocked::{Blockage, advice, is_stuck};
+use bellwether_scheduler::run::last_line::{quotable, with_last_line};
+use bellwether_scheduler::run::launch::{execution_id, node_name, skip_node_name};
+use bellwether_scheduler::schedule::{replaced_in_a_row, usual_duration};
+use bellwether_scheduler::store::{
+    Closure, Ending, Execution, FinalState, FireTrigger, GroupName, Incident, InterruptionCause,
+    Job, JobTiming, Notification, Reason, RunState, SkipReason, State, Subject, WorkValues,
+};
 
 use super::cluster::{ClusterFacts, node_facts, outage_facts, problem_facts};
 use super::context::MessageContext;

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, shortened};
-use bellwether_core::store::{
-    Closure, Execution, FailureStreak, Incident, IncidentEnd, IncidentKind, Job, Notification,
-    Removed, State, WorkValues,
-};
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::fields::value::Texts;
+use bellwether_scheduler::store::{
+    Closure, Execution, FailureStreak, Incident, IncidentEnd, IncidentKind, Job, Notification,
+    Removed, State, WorkValues,
+};
 
 use crate::decide::further::node_failures;
 

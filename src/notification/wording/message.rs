@@ -5,16 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_api_types::listed;
 use bellwether_base::english;
 use bellwether_base::ident::{Index, JobId, NotificationId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, percent_encoded};
-use bellwether_core::store::{Execution, Notification, State, Subject};
 use bellwether_job::NotificationKind;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http::is_request;
 use bellwether_job::fields::notify::EventRole;
-use bellwether_report::listed;
+use bellwether_scheduler::store::{Execution, Notification, State, Subject};
 
 use super::cluster::{ClusterFacts, ClusterSubject, voters_text};
 use super::context::MessageContext;

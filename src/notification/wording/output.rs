@@ -1,9 +1,9 @@
 //! The text of a mail with the output of a run. As with cron, the output is all that it has.
 
 use bellwether_base::ident::NotificationId;
-use bellwether_core::store::{Execution, Notification, State};
 use bellwether_job::NotificationKind;
 use bellwether_job::fields::recipient::Recipient;
+use bellwether_scheduler::store::{Execution, Notification, State};
 
 use super::facts::NotificationFacts;
 use super::incidents::execution_of;

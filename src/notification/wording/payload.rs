@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
+use bellwether_api_types::execution::execution_object;
+use bellwether_api_types::types::{Execution, StandingProblemItem};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
 use bellwether_json::rfc3339;
-use bellwether_report::execution::execution_object;
-use bellwether_report::types::{Execution, StandingProblemItem};
 
 use super::cluster::ClusterFacts;
 use super::escaping::TemplateValue;

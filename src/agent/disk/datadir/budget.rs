@@ -4,7 +4,7 @@
 use std::io::Read;
 
 use bellwether_consensus::journal::HARD_FILE;
-use bellwether_core::settings::DiskBudget;
+use bellwether_settings::DiskBudget;
 use bellwether_sys::file::{Access, Dir};
 
 const FILE: &str = "disk-budget";

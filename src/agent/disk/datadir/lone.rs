@@ -1,7 +1,7 @@
 //! Recognizes the data directory of a cluster of one node, which the package creates on each host.
 
-use bellwether_core::store::Record;
 use bellwether_node::RecoveredData;
+use bellwether_scheduler::store::Record;
 
 /// What a node would lose if it joined another cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -22,10 +22,10 @@ use bellwether_consensus::journal::{
 };
 use bellwether_consensus::mesh::Beginning;
 use bellwether_consensus::mesh::genesis::Genesis;
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::settings::DiskBudget;
-use bellwether_core::store::Replay;
 use bellwether_node::{DirectoryIdentity, RecoveredData};
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::Replay;
+use bellwether_settings::DiskBudget;
 use bellwether_sys::file::{self, Access, Dir};
 use bellwether_sys::{clock, random, service};
 

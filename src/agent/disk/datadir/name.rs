@@ -5,7 +5,7 @@
 use std::io::{self, Read};
 
 use bellwether_base::ident::{self, ClusterId};
-use bellwether_core::store::Record;
+use bellwether_scheduler::store::Record;
 use bellwether_sys::file::Access;
 
 use super::OpenDirectory;

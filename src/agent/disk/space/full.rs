@@ -8,9 +8,9 @@ use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
 use bellwether_consensus::journal::{
     Hard, HardFile, Journal, RUNS_FILE, RawRecord, RunsLog, Storage, WriteError,
 };
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::store::{Facts, JobPut};
 use bellwether_node::Batch;
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::{Facts, JobPut};
 
 use super::*;
 use crate::disk::datadir;
@@ -66,13 +66,12 @@ fn born() -> SimStorage {
     };
     let settings = datadir::journal_settings(hard.owner());
     let mut journal = Journal::create(&mut disk, settings).unwrap();
-    let config = bellwether_core::store::Record::Config(bellwether_core::store::Servers::of(
-        hard.cluster,
-        vec![me()],
-    ));
+    let config = bellwether_scheduler::store::Record::Config(
+        bellwether_scheduler::store::Servers::of(hard.cluster, vec![me()]),
+    );
     let payload = config.encode(bellwether_base::time::Wall(1), "genesis");
     let kind = config.kind();
-    let schema = bellwether_core::store::SCHEMA;
+    let schema = bellwether_scheduler::store::SCHEMA;
     let first = RawRecord { index: Index(1), epoch: Epoch(0), kind, schema, payload };
     journal.append_group(&mut disk, &[first.borrowed()]).unwrap();
     RunsLog::create(&mut disk, hard.store).unwrap();
@@ -95,12 +94,12 @@ fn batch(index: u64, epoch: u64) -> Batch {
     let put = JobPut {
         name: "a".into(),
         spec: vec![b'x'; SPEC_BYTES],
-        timing: bellwether_core::schedule::timing(&bellwether_job::Spec::default()),
+        timing: bellwether_scheduler::schedule::timing(&bellwether_job::Spec::default()),
         facts: Facts { per_node: true, keep: 1, ..Facts::default() },
         mark: None,
         anchor: None,
     };
-    let record = bellwether_core::store::Record::JobPut(put);
+    let record = bellwether_scheduler::store::Record::JobPut(put);
     let payload = record.encode(bellwether_base::time::Wall(index as i64), "test");
     Batch {
         ticket: Ticket(index),
@@ -110,7 +109,7 @@ fn batch(index: u64, epoch: u64) -> Batch {
             index: Index(index),
             epoch: Epoch(epoch),
             kind: record.kind(),
-            schema: bellwether_core::store::SCHEMA,
+            schema: bellwether_scheduler::store::SCHEMA,
             payload,
         }],
         runs: vec![RunsRecord::Epoch(Epoch(epoch))],

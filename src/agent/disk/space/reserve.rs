@@ -4,7 +4,7 @@
 use log::warn;
 
 use bellwether_consensus::journal::{Blocks, RUNS_FILE, StorageError};
-use bellwether_core::run::launch::SHORT_RUN_BYTES;
+use bellwether_scheduler::run::launch::SHORT_RUN_BYTES;
 
 /// The part for stopping runs is this fraction of the ballast, up to [`LAST_PART_MAX_BYTES`].
 const BALLAST_DIVISOR: u64 = 16;

@@ -2,7 +2,7 @@
 
 use bellwether_consensus::journal::sim::{DiskFault, SimStorage};
 use bellwether_consensus::journal::{RUNS_FILE, Storage};
-use bellwether_core::settings::Settings;
+use bellwether_settings::Settings;
 use bellwether_sys::file::{Access, Dir};
 
 use super::*;

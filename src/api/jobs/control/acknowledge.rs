@@ -6,11 +6,11 @@ use serde_json::Value;
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::Second;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::{RecentRuns, awaited_catchups, deadline_source};
-use bellwether_core::store::{Job, Operation, PAUSE_NOTE_MAX_BYTES};
 use bellwether_http::Response;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::schedule::{RecentRuns, awaited_catchups, deadline_source};
+use bellwether_scheduler::store::{Job, Operation, PAUSE_NOTE_MAX_BYTES};
 
 use super::silence::{change, unchanged};
 use crate::cluster::member_named;

@@ -2,10 +2,10 @@
 
 use bellwether_base::text::quoted;
 use bellwether_base::time::Second;
-use bellwether_core::store::{Job, Operation, PLANNED_SILENCES_MAX, Silence, Silences};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Response;
 use bellwether_job::RunTotals;
+use bellwether_scheduler::store::{Job, Operation, PLANNED_SILENCES_MAX, Silence, Silences};
 
 use super::expiry;
 use super::suspension::Terms;

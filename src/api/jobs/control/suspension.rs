@@ -5,10 +5,10 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::RunId;
 use bellwether_base::text::{abridged, quoted};
 use bellwether_base::time::Wall;
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::store::{Fire, Job, Queue, Run};
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Spec;
+use bellwether_scheduler::run::launch::{execution_id, node_name};
+use bellwether_scheduler::store::{Fire, Job, Queue, Run};
 
 use crate::router::params::EXTEND;
 use crate::runs::activity::{Activity, OpenRun, Wait};

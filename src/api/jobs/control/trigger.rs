@@ -4,25 +4,25 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use bellwether_api_types::execution::values_of_dropped;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::text::quoted;
 use bellwether_base::time::Second;
-use bellwether_core::run::dispatch::{BY_HAND_MAX, CALLS_MAX};
-use bellwether_core::run::launch::{execution_id, prefers_other_node, reads_orders};
-use bellwether_core::schedule::{
-    NODES_WITHIN, NodeReach, Rerun, TargetChoice, choose_targets, nodes_after_parent, rerun_inputs,
-    why_no_node,
-};
-use bellwether_core::store::{
-    Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, JobTiming, OWED_WAITING_MAX,
-    Overlap, Queue, Reason, Repeat, RunState, State, WorkValues,
-};
 use bellwether_cron as cron;
 use bellwether_http::{Body, Response};
 use bellwether_job::fields::params::read_values;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{Feature, RunOn, Spec, SpecReader};
-use bellwether_report::execution::values_of_dropped;
+use bellwether_scheduler::run::dispatch::{BY_HAND_MAX, CALLS_MAX};
+use bellwether_scheduler::run::launch::{execution_id, prefers_other_node, reads_orders};
+use bellwether_scheduler::schedule::{
+    NODES_WITHIN, NodeReach, Rerun, TargetChoice, choose_targets, nodes_after_parent, rerun_inputs,
+    why_no_node,
+};
+use bellwether_scheduler::store::{
+    Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, JobTiming, OWED_WAITING_MAX,
+    Overlap, Queue, Reason, Repeat, RunState, State, WorkValues,
+};
 
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::definition::{known_body, optional_object};

@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
-use bellwether_core::audit::changes;
-use bellwether_core::run::launch::node_name;
-use bellwether_core::schedule::is_node_of;
-use bellwether_core::store::{
+use bellwether_job::Feature;
+use bellwether_scheduler::audit::changes;
+use bellwether_scheduler::run::launch::node_name;
+use bellwether_scheduler::schedule::is_node_of;
+use bellwether_scheduler::store::{
     Claim, DELETED_KEEP, DueTime, FinalState, FireTrigger, Job, Member, MemberState, Operation,
     Overlap, Queue, Record, Servers, State,
 };
-use bellwether_job::Feature;
 
 use crate::cluster::voters::name_of;
 use crate::jobs::control::suspension::waiting_retries;

@@ -6,11 +6,11 @@
 pub(crate) mod effect;
 
 use bellwether_base::time::Second;
-use bellwether_core::store::{JobPut, Record};
 use bellwether_http::{Body, Request, Response};
 use bellwether_job::warnings::limited;
 use bellwether_job::{Counts, RunTotals, Spec};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::store::{JobPut, Record};
 
 use crate::cluster::voters;
 use crate::jobs::read::{preview, render};

@@ -1,9 +1,9 @@
 //! Checks the lock of a definition against the other jobs.
 
 use bellwether_base::text::quoted;
-use bellwether_core::store::Job;
 use bellwether_job::fields::value::Word;
 use bellwether_job::{Lock, Spec, SpecReader};
+use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode};

@@ -18,15 +18,15 @@ use serde_json::Map;
 
 use bellwether_base::ident::{Index, check_job_name};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{
-    ChainError, Fire, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain,
-};
 use bellwether_cron::{self as cron, civil, moment::Direction};
 use bellwether_http::Response;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::warnings::NEVER_FIRES;
 use bellwether_job::{Context, Draft, Mode, Spec, ValidJob, known_keys};
+use bellwether_scheduler::store::{
+    ChainError, Fire, JOBS_MAX, Job, JobPut, Queue, SET_KEY, check_chain,
+};
 
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::error::{ApiError, ErrorCode};

@@ -9,15 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
-use bellwether_core::audit::Actor;
-use bellwether_core::schedule::fits;
-use bellwether_core::store::{FormerJob, JOBS_MAX, Job, Record};
 use bellwether_job::fields::value::Texts;
 use bellwether_job::node_files::{
     FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
     first_beyond_limits,
 };
 use bellwether_job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
+use bellwether_scheduler::audit::Actor;
+use bellwether_scheduler::schedule::fits;
+use bellwether_scheduler::store::{FormerJob, JOBS_MAX, Job, Record};
 
 use super::times;
 use crate::ApiView;

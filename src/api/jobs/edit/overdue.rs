@@ -1,9 +1,9 @@
 //! Decides what becomes of a job whose `@at` has passed when a client stores it.
 
 use bellwether_base::time::Second;
-use bellwether_core::store::{Gate, Job, OneOffResult, is_recent_one_off};
 use bellwether_cron::{is_after, one_off_time};
 use bellwether_job::Spec;
+use bellwether_scheduler::store::{Gate, Job, OneOffResult, is_recent_one_off};
 
 use crate::ApiView;
 

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use bellwether_base::sort::StableSort;
-use bellwether_core::audit::{KeyChange, changes};
-use bellwether_core::store::{DELETED_MAX, Job, Operation, Revision, VERSIONS_MAX, Version};
 use bellwether_http::Response;
 use bellwether_job::fields::processors;
 use bellwether_job::format::canonical::masked;
 use bellwether_job::{JobField, Spec, SpecReader, ValidJob};
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::audit::{KeyChange, changes};
+use bellwether_scheduler::store::{DELETED_MAX, Job, Operation, Revision, VERSIONS_MAX, Version};
 
 use super::takeover::user_of;
 use super::{PutKind, check_count, check_links, store, times};

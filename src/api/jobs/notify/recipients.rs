@@ -3,8 +3,6 @@
 
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::quoted;
-use bellwether_core::settings::Settings;
-use bellwether_core::store::{Job, Subject};
 use bellwether_job::fields::recipient::{
     OWNER, Recipient, is_marked_like_cron, mails_only_output, names_owner, own_rules,
     program_label, recipients, rules,
@@ -12,6 +10,8 @@ use bellwether_job::fields::recipient::{
 use bellwether_job::fields::value::Word;
 use bellwether_job::shell_words::command_words;
 use bellwether_job::{NotificationKind, NotificationRule, Spec, UndeliveredNotification};
+use bellwether_scheduler::store::{Job, Subject};
+use bellwether_settings::Settings;
 
 use crate::ApiView;
 use crate::types::{JobRecipient, JsonStr};

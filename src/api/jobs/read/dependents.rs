@@ -7,10 +7,10 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::rc::Rc;
 
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Job, JobCursor};
 use bellwether_json::compact::pairs;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Job, JobCursor};
 
 use crate::ApiView;
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bellwether_base::ident::JobId;
-use bellwether_core::schedule::Budget;
+use bellwether_scheduler::schedule::Budget;
 
 use super::placement::{Obstacles, Placement, stops_next_run};
 use crate::ApiView;

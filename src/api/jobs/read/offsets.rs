@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::schedule::is_node_of;
-use bellwether_core::store::Job;
 use bellwether_job::Spread;
+use bellwether_scheduler::schedule::is_node_of;
+use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
 use crate::jobs::stored::stored_spec;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_api_types::listed;
 use bellwether_base::time::Second;
-use bellwether_core::schedule::{Budget, is_node_of, wanted_nodes};
-use bellwether_core::store::{Impairment, Job, Member, MemberState, State};
 use bellwether_job::fields::value::Word;
-use bellwether_report::listed;
+use bellwether_scheduler::schedule::{Budget, is_node_of, wanted_nodes};
+use bellwether_scheduler::store::{Impairment, Job, Member, MemberState, State};
 
 use crate::ApiView;
 use crate::jobs::stored::stored_spec;

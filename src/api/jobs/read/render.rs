@@ -5,8 +5,6 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use bellwether_base::ident::RecipientId;
-use bellwether_core::schedule::{RecentRuns, any_node_fits};
-use bellwether_core::store::{Job, Silence};
 use bellwether_cron as cron;
 use bellwether_job::fields::recipient::{recipients, rules};
 use bellwether_job::fields::value::Texts;
@@ -16,6 +14,8 @@ use bellwether_job::{
     Counts, JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
 };
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::{RecentRuns, any_node_fits};
+use bellwether_scheduler::store::{Job, Silence};
 
 use super::{stage, state};
 use crate::ApiView;

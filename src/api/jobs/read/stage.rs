@@ -5,13 +5,13 @@
 //! It raises no alert: only an incident does.
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{
-    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, IncidentKind, Job, OneOffResult,
-    Reason, RunState, SkipReason, Status,
-};
 use bellwether_cron::civil::{FIRST, LAST};
 use bellwether_cron::{is_after, one_off_time};
 use bellwether_job::callback::is_callback;
+use bellwether_scheduler::store::{
+    DueTime, Ending, Execution, FinalState, Fire, FireTrigger, IncidentKind, Job, OneOffResult,
+    Reason, RunState, SkipReason, Status,
+};
 
 use crate::ApiView;
 use crate::runs::outcomes::{decisive, reason_of};

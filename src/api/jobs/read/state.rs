@@ -5,22 +5,22 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_api_types::reason;
 use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
-use bellwether_core::run::blocked::advice_if_lost;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::{
-    Budget, JobHealth, RecentRuns, deadline_source, departed_nodes, is_job_held, is_node_of,
-    replaced_in_a_row,
-};
-use bellwether_core::store::{
-    DueTime, Execution, Fire, Incident, IncidentKind, Job, SkipReason, WorkValues,
-};
 use bellwether_cron::civil::format_local;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
-use bellwether_report::reason;
+use bellwether_scheduler::run::blocked::advice_if_lost;
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::schedule::{
+    Budget, JobHealth, RecentRuns, deadline_source, departed_nodes, is_job_held, is_node_of,
+    replaced_in_a_row,
+};
+use bellwether_scheduler::store::{
+    DueTime, Execution, Fire, Incident, IncidentKind, Job, SkipReason, WorkValues,
+};
 
 use super::placement::{self, Obstacles};
 use super::stage::{self, OneOff};

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::run::blocked::{Blockage, advice_if_lost};
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::schedule::{is_node_of, replaced_in_a_row};
-use bellwether_core::store::{DueTime, Execution, FinalState, Impairment, Job, Silence};
 use bellwether_job::Feature;
+use bellwether_scheduler::run::blocked::{Blockage, advice_if_lost};
+use bellwether_scheduler::run::launch::{execution_id, node_name};
+use bellwether_scheduler::schedule::{is_node_of, replaced_in_a_row};
+use bellwether_scheduler::store::{DueTime, Execution, FinalState, Impairment, Job, Silence};
 
 use super::WhyQuestion;
 use super::explanation::{

@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{Ending, FinalState, Hindrance, Paused, Reason, Silence, SkipReason};
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::node_files::Source;
+use bellwether_scheduler::store::{
+    Ending, FinalState, Hindrance, Paused, Reason, Silence, SkipReason,
+};
 
 use crate::runs::activity::{Activity, OpenRun};
 use crate::types::{DueTimeOutcome, ExecutionState, Stage};
-use bellwether_report::reason::Cause;
+use bellwether_api_types::reason::Cause;
 
 /// Why a job did or did not run.
 #[derive(Debug)]

@@ -5,19 +5,21 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::run::blocked::{advice, is_stuck};
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::schedule::{AwaitedCatchup, NO_END, RecentRuns, awaited_catchup, is_node_of};
-use bellwether_core::store::{
-    Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
-    Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
-};
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::one_off_time;
 use bellwether_job::Catchup;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::{Lock, Spec, Status, ValidJob};
+use bellwether_scheduler::run::blocked::{advice, is_stuck};
+use bellwether_scheduler::run::launch::{execution_id, node_name};
+use bellwether_scheduler::schedule::{
+    AwaitedCatchup, NO_END, RecentRuns, awaited_catchup, is_node_of,
+};
+use bellwether_scheduler::store::{
+    Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
+    Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
+};
 
 use super::WhyQuestion;
 use super::explanation::{
@@ -32,8 +34,8 @@ use crate::runs::holders::holder_name;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::render::HistoryEntry;
 use crate::runs::rerun::remedies::{self, NextStep};
-use bellwether_report::execution::{values_of_dropped, work_values};
-use bellwether_report::reason::Cause;
+use bellwether_api_types::execution::{values_of_dropped, work_values};
+use bellwether_api_types::reason::Cause;
 
 /// Most jobs of a lock, and most runs of each, that are searched for a former holder.
 const SEARCHED_MAX: usize = 200;

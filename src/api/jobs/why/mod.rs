@@ -26,12 +26,12 @@ use crate::status::{incidents, standing};
 use crate::types::{JobStateName, Stage};
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::time::{Now, Second, Wall};
-use bellwether_core::store::{Job, JobTiming, Paused, Revision};
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::{JobTraits, Schedule, Zone};
 use bellwether_http::{Body, Response};
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_job::{SpecReader, warnings};
+use bellwether_scheduler::store::{Job, JobTiming, Paused, Revision};
 use explanation::{Account, Act, End, Event, Explained, Note, Remedy};
 use moment::Subject;
 use reply::WhyReply;
@@ -344,7 +344,7 @@ impl WhyQuestion<'_> {
         };
         let revision = &revisions[at];
         let since = at.checked_sub(1).map(|before| &revisions[before]);
-        if since.is_none() && revisions.len() >= bellwether_core::store::REVISIONS_MAX {
+        if since.is_none() && revisions.len() >= bellwether_scheduler::store::REVISIONS_MAX {
             return None;
         }
         Some(InForce {

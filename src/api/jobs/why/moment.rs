@@ -3,9 +3,9 @@
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::percent_encoded;
 use bellwether_base::time::Second;
-use bellwether_core::store::Job;
 use bellwether_cron::moment::{self, Direction, Form, Moment};
 use bellwether_cron::{JobTraits, Schedule, Zone, civil};
+use bellwether_scheduler::store::Job;
 
 use crate::jobs::stored::zone_of;
 use crate::router::params::AT;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bellwether_base::english::counted;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{FinalState, Paused, Silence, SkipReason};
 use bellwether_cron::civil::format_local;
 use bellwether_cron::{Zone, duration};
 use bellwether_job::node_files::Source;
+use bellwether_scheduler::store::{FinalState, Paused, Silence, SkipReason};
 
 use super::explanation::{
     Account, Act, CatchupLimit, Circumstance, End, Ended, Event, Explained, Holder, Note, Outage,
@@ -17,7 +17,7 @@ use super::explanation::{
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
 use crate::types::Stage;
-use bellwether_report::reason;
+use bellwether_api_types::reason;
 
 const PER_HOST: &str = " To let each host go on by itself, put both jobs into a job file, or both \
                         commands into one job.";

@@ -12,13 +12,13 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
-use bellwether_core::store::{DueTime, FinalState, FireTrigger, Job, SkipReason};
 use bellwether_cron::civil::{FIRST, LAST};
 use bellwether_cron::moment::{Direction, Form};
 use bellwether_http::Response;
 use bellwether_job::callback::is_callback;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
+use bellwether_scheduler::store::{DueTime, FinalState, FireTrigger, Job, SkipReason};
 
 use super::outcomes::decisive;
 use super::render::HistoryEntry;

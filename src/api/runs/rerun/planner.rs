@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
-use bellwether_core::run::launch::{execution_id, node_name};
-use bellwether_core::schedule::{RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open};
-use bellwether_core::store::{Claim, DueTime, Execution, Feature, FireTrigger, Gate, Job};
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Executor;
 use bellwether_job::fields::http::DEFAULT_TIMEOUT;
+use bellwether_scheduler::run::launch::{execution_id, node_name};
+use bellwether_scheduler::schedule::{
+    RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open,
+};
+use bellwether_scheduler::store::{Claim, DueTime, Execution, Feature, FireTrigger, Gate, Job};
 
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode, Remedy};

@@ -6,16 +6,16 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_api_types::execution::other_values;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::NodeId;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
-use bellwether_core::store::{
-    Claim, DueTime, Execution, FireTrigger, Gate, IncidentKind, Job, WorkValues,
-};
 use bellwether_job::SpecReader;
 use bellwether_job::fields::value::Texts;
-use bellwether_report::execution::other_values;
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
+use bellwether_scheduler::store::{
+    Claim, DueTime, Execution, FireTrigger, Gate, IncidentKind, Job, WorkValues,
+};
 
 use super::planner::{Work, shown};
 use super::undone;

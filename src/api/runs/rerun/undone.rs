@@ -4,14 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_api_types::execution::other_values;
 use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::schedule::{RERUNS_MAX, Unsuccessful, is_open};
-use bellwether_core::store::{
+use bellwether_scheduler::schedule::{RERUNS_MAX, Unsuccessful, is_open};
+use bellwether_scheduler::store::{
     DueTime, Execution, FinalState, FireTrigger, Incident, IncidentKind, Job, Original, WorkValues,
 };
-use bellwether_report::execution::other_values;
 
 use super::planner::{Work, add_left_out, at_rerun, candidates, listed};
 use crate::ApiView;

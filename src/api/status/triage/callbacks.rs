@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use bellwether_base::english::counted;
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
-use bellwether_core::schedule::Budget;
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::schedule::Budget;
 
 use super::jobs::JobRow;
 use crate::ApiView;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_api_types::listed;
 use bellwether_base::time::Wall;
-use bellwether_core::problems::title;
-use bellwether_core::run::blocked::{advice_if_cut_off, advice_if_lost};
-use bellwether_core::store::Impairment::{DiskFull, DiskLow, NoLauncher, NoResponse};
-use bellwether_core::store::{Member, MemberState, StandingProblem};
 use bellwether_job::UndeliveredNotification;
 use bellwether_job::fields::value::Word;
-use bellwether_report::listed;
+use bellwether_scheduler::problems::title;
+use bellwether_scheduler::run::blocked::{advice_if_cut_off, advice_if_lost};
+use bellwether_scheduler::store::Impairment::{DiskFull, DiskLow, NoLauncher, NoResponse};
+use bellwether_scheduler::store::{Member, MemberState, StandingProblem};
 
 use crate::ApiView;
 use crate::types::{JsonStr, MISCONFIGURED, RowKind, StandingProblemItem, TriageRow};

@@ -5,13 +5,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use bellwether_api_types::reason;
 use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
-use bellwether_core::schedule::Budget;
-use bellwether_core::store::{Closure, FinalState, GroupName, Incident, IncidentKind, Job};
 use bellwether_job::fields::value::Word;
-use bellwether_report::reason;
+use bellwether_scheduler::schedule::Budget;
+use bellwether_scheduler::store::{Closure, FinalState, GroupName, Incident, IncidentKind, Job};
 
 use crate::ApiView;
 use crate::index::Pending;

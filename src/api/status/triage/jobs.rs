@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use bellwether_core::schedule::{Budget, deadline_source};
-use bellwether_core::store::{Hindrance, Impairment, Job, Member, MemberState, SkipReason, State};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::schedule::{Budget, deadline_source};
+use bellwether_scheduler::store::{
+    Hindrance, Impairment, Job, Member, MemberState, SkipReason, State,
+};
 
 use crate::ApiView;
 use crate::jobs::read::placement::Placement;

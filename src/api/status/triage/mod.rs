@@ -15,9 +15,9 @@ use std::mem::take;
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
-use bellwether_core::schedule::Budget;
 use bellwether_job::UndeliveredNotification;
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::schedule::Budget;
 
 use super::callbacks::is_folded;
 use super::problems::Problems;

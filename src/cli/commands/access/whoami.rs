@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{CallerRole, Identity};
+use bellwether_api_types::types::{CallerRole, Identity};
 use bellwether_cron::civil::format_in;
 
 use crate::client::failure::Failure;

@@ -1,8 +1,8 @@
 //! Finds out from the audit log what has become of a job that the cluster no longer keeps.
 
 use bellwether_api::ErrorCode;
-use bellwether_core::audit::{Bound, LogEntry, LogName};
-use bellwether_core::store::AuditAction;
+use bellwether_scheduler::audit::{Bound, LogEntry, LogName};
+use bellwether_scheduler::store::AuditAction;
 
 use super::feed;
 use crate::client::failure::Failure;

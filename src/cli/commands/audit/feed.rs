@@ -3,9 +3,9 @@
 use std::io::Read as _;
 use std::time::Duration;
 
-use bellwether_api::types::{CallerRole, Identity};
 use bellwether_api::{AGE_FIELD, ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD, Role};
-use bellwether_core::audit::{Bound, LogEntry, LogName, PAGE_BYTES};
+use bellwether_api_types::types::{CallerRole, Identity};
+use bellwether_scheduler::audit::{Bound, LogEntry, LogName, PAGE_BYTES};
 
 use crate::client::Request;
 use crate::client::failure::Failure;

@@ -21,10 +21,10 @@ use crate::poll::pause;
 use crate::replace::replace;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_base::time::Wall;
-use bellwether_core::audit::{
+use bellwether_cron::civil;
+use bellwether_scheduler::audit::{
     Bound, KeyChange, LogEntry, LogName, Position, Positions, PositionsKind,
 };
-use bellwether_cron::civil;
 use bellwether_sys::user;
 use feed::Page;
 

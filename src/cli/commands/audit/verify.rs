@@ -7,13 +7,13 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::ExitCode;
 
-use bellwether_api::types::Member;
+use bellwether_api_types::types::Member;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, other_format, quoted};
-use bellwether_core::audit::{
+use bellwether_cron::civil;
+use bellwether_scheduler::audit::{
     Bound, Finding, LogEntry, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier,
 };
-use bellwether_cron::civil;
 
 use super::{PAGE_ENTRIES, feed, read_positions};
 use crate::client::failure::Failure;

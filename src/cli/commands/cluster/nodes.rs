@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use serde_json::Map;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{ConsequenceKind, Execution, Member};
+use bellwether_api_types::types::{ConsequenceKind, Execution, Member};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
-use bellwether_core::store::Impairment;
 use bellwether_job::Feature;
+use bellwether_scheduler::store::Impairment;
 
 use super::voters::status_of;
 use crate::client::failure::Failure;

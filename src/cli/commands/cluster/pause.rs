@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::PauseState;
+use bellwether_api_types::types::PauseState;
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::nearest;
 

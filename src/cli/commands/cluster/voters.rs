@@ -6,10 +6,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use bellwether_api::Quorum;
-use bellwether_api::types::{JsonStr, Member, MemberRole, MemberStatus, NodeCondition, VoterList};
+use bellwether_api_types::types::{
+    JsonStr, Member, MemberRole, MemberStatus, NodeCondition, VoterList,
+};
 use bellwether_base::sort::StableSort;
 use bellwether_consensus::cluster::VOTERS_MAX;
-use bellwether_core::store::Impairment;
+use bellwether_scheduler::store::Impairment;
 use bellwether_sys::clock;
 
 use crate::client::failure::Failure;

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use bellwether_api::types::{Job, JsonStr, PauseState};
+use bellwether_api_types::types::{Job, JsonStr, PauseState};
 use bellwether_base::time::Wall;
 
 use crate::client::failure::Failure;

@@ -2,7 +2,7 @@
 //! jobs.
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{GroupPart, Job, JobGroup, JobStateName, JsonStr};
+use bellwether_api_types::types::{GroupPart, Job, JobGroup, JobStateName, JsonStr};
 use bellwether_base::text::abridged;
 
 use super::states::{Detail, EXPECTED, advice, cause, values};

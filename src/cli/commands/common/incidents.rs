@@ -1,6 +1,8 @@
 //! Puts an incident into words, for `ack`, `status` and `why`.
 
-use bellwether_api::types::{IncidentItem, IncidentState, JobRemedy, RemedyKind, RowKind, Triage};
+use bellwether_api_types::types::{
+    IncidentItem, IncidentState, JobRemedy, RemedyKind, RowKind, Triage,
+};
 
 use crate::context::Context;
 

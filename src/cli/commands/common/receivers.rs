@@ -1,6 +1,6 @@
 //! Lets `status` and `upcoming` count the callbacks of each receiver instead of listing them.
 
-use bellwether_api::types::Receiver;
+use bellwether_api_types::types::Receiver;
 use bellwether_job::Gate;
 use bellwether_job::callback::short_receiver;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{CallbackSet, DeletedJob, Job};
+use bellwether_api_types::types::{CallbackSet, DeletedJob, Job};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::{Feature, Gate};
 

@@ -1,9 +1,11 @@
 //! Puts the states of a job into words, for `status`, `jobs` and `job show`. The agent has decided
 //! them.
 
-use bellwether_api::types::{Execution, ExecutionState, Explanation, JobState, JobStateName, Stop};
-use bellwether_core::run::last_line::{quotable, with_last_line};
+use bellwether_api_types::types::{
+    Execution, ExecutionState, Explanation, JobState, JobStateName, Stop,
+};
 use bellwether_cron::civil::parse_rfc3339;
+use bellwether_scheduler::run::last_line::{quotable, with_last_line};
 
 use super::times::until;
 use crate::client::{in_path, job_path};

@@ -1,7 +1,7 @@
 //! Times and time zones in requests and messages.
 
 use bellwether_agent::FileZones;
-use bellwether_api::types::Job;
+use bellwether_api_types::types::Job;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_cron::{self as cron, Zones, civil};

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::Job;
+use bellwether_api_types::types::Job;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file;
 

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use bellwether_api::ApiError;
-use bellwether_api::types::RestoredJob;
+use bellwether_api_types::types::RestoredJob;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::Feature;
 use bellwether_job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};

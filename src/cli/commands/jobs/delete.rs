@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::Job;
+use bellwether_api_types::types::Job;
 use bellwether_base::sort::StableSort;
 
 use crate::client::failure::Failure;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use bellwether_api::types::{Job, JobVersion};
+use bellwether_api_types::types::{Job, JobVersion};
 use bellwether_cron::civil;
 use bellwether_job::Feature;
 use bellwether_sys::clock;

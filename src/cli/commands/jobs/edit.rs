@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
-use bellwether_api::types::{Job, JobDifference, RestoreResult, RestoredJob};
 use bellwether_api::{ApiError, ErrorCode};
+use bellwether_api_types::types::{Job, JobDifference, RestoreResult, RestoredJob};
 use bellwether_base::text::escape_control;
 use bellwether_job as job;
 use bellwether_job::format::file;

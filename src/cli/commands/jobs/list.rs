@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     ATTENTION, DeletedJob, Job, JobGroup, JobState, JobStateName, MISCONFIGURED, Stage,
 };
 use bellwether_base::sort::StableSort;

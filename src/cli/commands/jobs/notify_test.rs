@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::NotifyResult;
+use bellwether_api_types::types::NotifyResult;
 
 use crate::client::failure::Failure;
 use crate::client::http::REFUSED;

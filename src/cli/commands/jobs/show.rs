@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{Job, JobStateName};
+use bellwether_api_types::types::{Job, JobStateName};
 
 use super::edit::as_file;
 use super::list::{STAGE_FIELDS, STATE_FIELDS, job_row, last_outcome, stage_clause};

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use serde_json::Map;
 
-use bellwether_api::types::Job;
+use bellwether_api_types::types::Job;
 use bellwether_job::Feature;
 
 use crate::client::failure::Failure;

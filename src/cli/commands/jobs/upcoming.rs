@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::{Offsets, PauseState, PlanStep, Receiver, UpcomingJob};
+use bellwether_api_types::types::{Offsets, PauseState, PlanStep, Receiver, UpcomingJob};
 use bellwether_base::english::{all_of, counted};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use bellwether_api::types::{Job, JobVersion, RestoreResult, RestoredJob};
 use bellwether_api::{ErrorCode, ROLLBACK_FIELD};
+use bellwether_api_types::types::{Job, JobVersion, RestoreResult, RestoredJob};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_cron::civil;
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use serde_json::json;
 
-use bellwether_api::types::{Acknowledgement, Job};
+use bellwether_api_types::types::{Acknowledgement, Job};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_job::{Feature, Gate};

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use bellwether_api::types::ExecutionState::Ended;
-use bellwether_api::types::Job;
-use bellwether_core::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
+use bellwether_api_types::types::ExecutionState::Ended;
+use bellwether_api_types::types::Job;
+use bellwether_scheduler::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_sys::file::wait_readable;
 use bellwether_sys::signal::{Signal, SignalPipe};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use bellwether_api::types::Job;
+use bellwether_api_types::types::Job;
 use bellwether_cron::one_off_time;
 
 use super::leftovers;

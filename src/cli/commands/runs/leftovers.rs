@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{LeftoverList, LeftoverRun};
+use bellwether_api_types::types::{LeftoverList, LeftoverRun};
 
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path, job_path};

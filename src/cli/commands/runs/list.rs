@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     Execution, ExecutionState, IncidentItem, IncidentKindName, SkippedCount,
 };
 use bellwether_base::time::Wall;
-use bellwether_core::run::last_line::SEARCHED_BYTES;
 use bellwether_cron as cron;
 use bellwether_cron::moment::{self, Direction};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::run::last_line::SEARCHED_BYTES;
 
 use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;

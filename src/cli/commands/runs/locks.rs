@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::types::{HeldLock, LockHolder};
+use bellwether_api_types::types::{HeldLock, LockHolder};
 
 use crate::client::failure::Failure;
 use crate::context::Context;

@@ -1,11 +1,11 @@
 //! Finds runs by their ID or their claim, and tells what their states mean.
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::ExecutionState::{self, Ended};
-use bellwether_api::types::{self, IncidentItem};
+use bellwether_api_types::types::ExecutionState::{self, Ended};
+use bellwether_api_types::types::{self, IncidentItem};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
-use bellwether_core::store::FinalState::Succeeded;
+use bellwether_scheduler::store::FinalState::Succeeded;
 
 use crate::client::failure::Failure;
 use crate::client::{in_path, job_path};

@@ -5,11 +5,11 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::ExecutionState::Ended;
-use bellwether_api::types::JobStateName;
+use bellwether_api_types::types::ExecutionState::Ended;
+use bellwether_api_types::types::JobStateName;
 use bellwether_base::text::escape_control;
-use bellwether_core::store::FinalState::{Failed, TimedOut};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::store::FinalState::{Failed, TimedOut};
 
 use super::follow::{Detach, ExitWith, copy_from, exit_code, follow_run, incomplete};
 use super::lookup::{Execution, last_attempts, run_with_id, runs_of, waits};

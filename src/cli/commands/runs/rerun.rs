@@ -3,18 +3,18 @@
 use std::fmt::Display;
 use std::process::ExitCode;
 
-use bellwether_api::types::{
+use bellwether_api::{ErrorCode, listed};
+use bellwether_api_types::types::{
     Backfill, Execution, ExecutionState, FailedDueTime, JsonStr, PauseState, RerunPlan,
     RerunPreview, UndoneDueTime, UndoneWork,
 };
-use bellwether_api::{ErrorCode, listed};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
-use bellwether_core::store::FinalState;
 use bellwether_cron::civil;
 use bellwether_cron::moment::{self, Direction};
 use bellwether_job::Feature;
+use bellwether_scheduler::store::FinalState;
 
 use super::lookup::run_with_id;
 use super::start::{conclude_start, confirm_repetition, start};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use bellwether_api::EPHEMERAL_WARNING;
-use bellwether_api::types::{ConsequenceKind, ExecutionState, Job};
+use bellwether_api_types::types::{ConsequenceKind, ExecutionState, Job};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::Feature;
 use bellwether_job::fields::value::Texts;

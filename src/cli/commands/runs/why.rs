@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     ChangeSinceSuccess, ExecutionState, Explanation, JobGroup, JsonStr, Offsets, RemedyKind,
     RerunPreview, Stop,
 };
 use bellwether_base::text::escape_control;
-use bellwether_core::audit::LogEntry;
-use bellwether_core::run::last_line::gist;
-use bellwether_core::store::ProblemCause;
 use bellwether_cron::{self as cron, Zones};
 use bellwether_job::fields::value::Word;
 use bellwether_job_files::in_file_syntax;
 use bellwether_json::object::ToJson;
+use bellwether_scheduler::audit::LogEntry;
+use bellwether_scheduler::run::last_line::gist;
+use bellwether_scheduler::store::ProblemCause;
 
 use super::lookup::{run_with_id, runs_of};
 use crate::client::failure::Failure;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bellwether_api::host::ProblemKind;
 use bellwether_api::listed;
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     AgentStatus, Member, MemberRole, MemberStatus, NodeStatus, Readiness, VoterList,
 };
 use bellwether_base::english::{counted, plural};
 use bellwether_base::text::escape_control;
-use bellwether_core::store::Impairment;
+use bellwether_scheduler::store::Impairment;
 
 use super::lines::shown_max;
 use crate::client::failure::Failure;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::IncidentItem;
+use bellwether_api_types::types::IncidentItem;
 use bellwether_base::english::counted;
 use bellwether_base::sort::StableSort;
 

@@ -13,11 +13,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bellwether_api::host::ProblemKind;
-use bellwether_api::types::{JsonStr, Readiness, Summary};
 use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST};
+use bellwether_api_types::types::{JsonStr, Readiness, Summary};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
-use bellwether_core::store::ProblemCause;
+use bellwether_scheduler::store::ProblemCause;
 
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};

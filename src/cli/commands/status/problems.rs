@@ -1,14 +1,14 @@
 //! The part of `status` about what needs attention, in sentences: for a pipe, for an older
 //! agent, and for `--all` with more problems than the summary has.
 
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, RemedyKind,
     StandingProblemItem, Summary, Triage,
 };
 use bellwether_base::english::counted;
-use bellwether_core::store::ProblemCause;
 use bellwether_job::UndeliveredNotification;
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::store::ProblemCause;
 
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;

@@ -1,6 +1,6 @@
 //! The parts of `status` about the open runs, and about the next due time.
 
-use bellwether_api::types::{
+use bellwether_api_types::types::{
     ActivityName, Execution, ExecutionState, Keyword, PauseState, Summary, TriageRow, UpcomingJob,
 };
 use bellwether_base::english::counted;

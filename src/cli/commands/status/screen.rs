@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use bellwether_api::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
+use bellwether_api_types::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
 
 use super::lines::shown_max;

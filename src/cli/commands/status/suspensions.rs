@@ -1,7 +1,7 @@
 //! The parts of `status` about a pause, and about silenced and disabled jobs.
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{JsonStr, PauseState, Suspension, SuspensionKind};
+use bellwether_api_types::types::{JsonStr, PauseState, Suspension, SuspensionKind};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
 use bellwether_base::time::Wall;

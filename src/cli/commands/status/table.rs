@@ -1,9 +1,9 @@
 //! The open problems as a table with one row each.
 
-use bellwether_api::types::ExecutionState::Ended;
-use bellwether_api::types::{RowKind, TriageRow};
-use bellwether_core::run::last_line::last_line;
-use bellwether_core::store::FinalState;
+use bellwether_api_types::types::ExecutionState::Ended;
+use bellwether_api_types::types::{RowKind, TriageRow};
+use bellwether_scheduler::run::last_line::last_line;
+use bellwether_scheduler::store::FinalState;
 
 use crate::commands::common::groups;
 use crate::commands::common::selection::{label_words, options_for};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::exec::crontab::{fingerprint, outdated_checksums};
 use bellwether_base::sort::StableSort;
-use bellwether_core::problems::original_command;
 use bellwether_job::fields::value::MASK;
 use bellwether_job::guard;
+use bellwether_scheduler::problems::original_command;
 
 use super::marker;
 use super::plan::{JobState, MovedJob, RENAMED};

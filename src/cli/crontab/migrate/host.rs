@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use bellwether_api::types::{Execution, Member, MemberStatus, NodeStatus, PauseState};
+use bellwether_api_types::types::{Execution, Member, MemberStatus, NodeStatus, PauseState};
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::schedule::NODE_TAG;
+use bellwether_scheduler::schedule::NODE_TAG;
 use bellwether_sys::user;
 
 use crate::client::failure::Failure;

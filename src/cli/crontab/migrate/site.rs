@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use bellwether_api::ErrorCode;
-use bellwether_api::types::{Member, RestoredJob};
+use bellwether_api_types::types::{Member, RestoredJob};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Feature;

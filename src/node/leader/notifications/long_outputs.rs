@@ -9,9 +9,9 @@ use std::time::Duration;
 use bellwether_base::exec::output::{OutputPart, OutputQuestion};
 use bellwether_base::ident::{Index, NodeId, RunId, StreamId};
 use bellwether_base::time::Mono;
-use bellwether_core::run::dispatch::Dispatch;
-use bellwether_core::store::Feature;
 use bellwether_notification::{MAILED_OUTPUT_MAX_BYTES, OpenMessage, mailed_run};
+use bellwether_scheduler::run::dispatch::Dispatch;
+use bellwether_scheduler::store::Feature;
 
 use crate::leader::{Context, Leader};
 use crate::output_reader::OutputsFor;

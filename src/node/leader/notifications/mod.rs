@@ -11,16 +11,16 @@ use bellwether_base::exec::order::LauncherCommand;
 use bellwether_base::ident::{Index, NodeId, RecipientId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_base::time::{Mono, Second, Wall};
-use bellwether_core::run::dispatch::SESSIONS_WITHIN;
-use bellwether_core::store::{
-    Execution, Feature, Impairment, Job, Notification, NotificationChanges, Record,
-    SettledNotifications, StateChange, Subject,
-};
 use bellwether_job::NotificationRule;
 use bellwether_notification as notification;
 use bellwether_notification::{
     Caveat, Delivery, DeliveryStep, DropCause, MESSAGE_MAX, MessageContext, OpenMessage, Outbox,
     Recipient, Watch,
+};
+use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
+use bellwether_scheduler::store::{
+    Execution, Feature, Impairment, Job, Notification, NotificationChanges, Record,
+    SettledNotifications, StateChange, Subject,
 };
 
 use super::{Context, Leader};

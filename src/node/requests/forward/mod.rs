@@ -13,8 +13,8 @@ use std::time::Duration;
 use bellwether_api::{self as api, ErrorCode};
 use bellwether_base::ident::{Epoch, Index, NodeId, RequestId};
 use bellwether_base::time::Mono;
-use bellwether_core::store::{Feature, Gate};
 use bellwether_http::{Body, Method, Request, Response};
+use bellwether_scheduler::store::{Feature, Gate};
 
 use super::table::{ClientRequest, Forwarder, Origin, PeerRequest, Wait};
 use super::{Requests, Responder};

@@ -13,9 +13,9 @@ use bellwether_api::{self as api, OutputRequest};
 use bellwether_base::exec::output::{HELD_FOR, OutputPart, OutputQuestion};
 use bellwether_base::ident::{NodeId, RequestId, StreamId};
 use bellwether_base::time::Mono;
-use bellwether_core::run::launch::node_name;
-use bellwether_core::store::{Execution, Feature, FinalState, RunState};
 use bellwether_http::{Body, Response};
+use bellwether_scheduler::run::launch::node_name;
+use bellwether_scheduler::store::{Execution, Feature, FinalState, RunState};
 
 use super::{Requests, Responder, Stream};
 use crate::effect::{Effect, Produced};

@@ -1,11 +1,11 @@
 use bellwether_api::{Caller, CallerOrigin, Role};
 use bellwether_base::ident::{Boot, Index, RunId, StoreId};
 use bellwether_base::time::{Now, Wall};
-use bellwether_core::store::{
-    Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Member, Record, SCHEMA,
-};
 use bellwether_http::{Headers, Method, Request};
 use bellwether_job::Spec;
+use bellwether_scheduler::store::{
+    Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Member, Record, SCHEMA,
+};
 
 use super::*;
 use crate::PeerMessage;
@@ -79,7 +79,7 @@ fn end(node: &mut Node, of: NodeId, total: usize) {
 fn end_as(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
     let ending = Ending {
         output_bytes: total as u64,
-        ..Ending::decided(end, bellwether_core::store::Reason::Killed, Wall(0))
+        ..Ending::decided(end, bellwether_scheduler::store::Reason::Killed, Wall(0))
     };
     let finished = Finished { run: run_on(of), ending, tail: Vec::new() };
     node.append(Record::Finished(finished), "test");

@@ -5,15 +5,15 @@
 //!
 //! A caller with a scope gets only the metrics of its jobs, and whether this node leads.
 
-use bellwether_api::types::{Receiver, Stage};
+use crate::metrics::{JobSeries, Metric, ScopedJobs, SystemMeasures};
 use bellwether_api::{self as api, Scope};
+use bellwether_api_types::types::{Receiver, Stage};
 use bellwether_base::ident::{JobId, RequestId, StreamId};
-use bellwether_core::metrics::{JobSeries, Metric, ScopedJobs, SystemMeasures};
-use bellwether_core::run::dispatch::Dispatch;
-use bellwether_core::run::dispatch::OpenRunCounts;
-use bellwether_core::schedule::Budget;
 use bellwether_http::{Body, Response};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::run::dispatch::Dispatch;
+use bellwether_scheduler::run::dispatch::OpenRunCounts;
+use bellwether_scheduler::schedule::Budget;
 
 use super::{Responder, Stream};
 use crate::effect::Produced;

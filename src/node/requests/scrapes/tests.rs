@@ -1,14 +1,14 @@
 use std::collections::BTreeMap;
 
+use crate::metrics::SystemMeasures;
 use bellwether_base::ident::{Index, JobId, RunId, StreamId};
 use bellwether_base::time::Wall;
-use bellwether_core::metrics::SystemMeasures;
-use bellwether_core::store::{
+use bellwether_http::{Body, Method, Response};
+use bellwether_job::Spec;
+use bellwether_scheduler::store::{
     Claim, Ending, FinalState, Finished, FireTrigger, Inputs, JobPut, Reason, Record, Skip,
     SkipReason,
 };
-use bellwether_http::{Body, Method, Response};
-use bellwether_job::Spec;
 
 use super::SCRAPES_MAX;
 use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync};

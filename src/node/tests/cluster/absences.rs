@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
-use bellwether_core::store::{FinalState, Record, Subject};
 use bellwether_http::Method;
 use bellwether_job::NotificationKind::{Failure, Missed, Recovery};
 use bellwether_job::NotificationRule;
 use bellwether_notification::LeaderContact;
+use bellwether_scheduler::store::{FinalState, Record, Subject};
 
 use super::conditions::{add, read, request};
 use super::files::reload;

@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use bellwether_base::time::Second;
-use bellwether_core::store::{Job, Record};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::NotificationKind;
+use bellwether_scheduler::store::{Job, Record};
 
 use super::conditions::{WORKER, read, request, with_two_workers};
 use super::files::reload;

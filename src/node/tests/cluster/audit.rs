@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_consensus::journal::Storage;
 use bellwether_consensus::journal::sim::SimStorage;
-use bellwether_core::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Retention};
-use bellwether_core::store::AuditCounts;
+use bellwether_scheduler::audit::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Retention};
+use bellwether_scheduler::store::AuditCounts;
 
 /// An archive that writes as late as the agent's may: a crash loses the newest entries.
 pub(super) struct AuditLog {

@@ -1,8 +1,8 @@
 //! Simulations of a node whose files change while its agent is stopped over a due time.
 
 use bellwether_base::rng::Rng;
-use bellwether_core::store::SCHEMA;
 use bellwether_cron::civil::format_utc;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::files::{BAD, Files, reload};
 use super::machine::{MS, SECOND};

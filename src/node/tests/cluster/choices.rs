@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::rng::Rng;
-use bellwether_core::store::{Job, SkipReason};
 use bellwether_http::Method;
+use bellwether_scheduler::store::{Job, SkipReason};
 
 use super::machine::{MS, NEVER, SECOND};
 use super::plan::{Fault, Plan};

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_api::{Caller, Role};
 use bellwether_base::ident::{Index, RequestId};
 use bellwether_base::rng::{Rng, mix};
-use bellwether_core::run::launch::execution_id;
 use bellwether_http::{Body, Headers, Method, Request, Response};
+use bellwether_scheduler::run::launch::execution_id;
 
 use super::super::jobs::random_job;
 use super::controls;

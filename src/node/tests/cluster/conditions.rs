@@ -11,10 +11,10 @@ use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
-use bellwether_core::store::{FinalState, Impairment, MemberState, Reason, SkipReason};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::{NotificationKind, NotificationRule};
+use bellwether_scheduler::store::{FinalState, Impairment, MemberState, Reason, SkipReason};
 
 use super::health::told;
 use super::injected_faults::is_detection;

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use serde_json::{Map, Value};
 
 use bellwether_base::rng::Rng;
-use bellwether_core::run::launch::execution_id;
-use bellwether_core::store::State;
+use bellwether_scheduler::run::launch::execution_id;
+use bellwether_scheduler::store::State;
 
 use super::super::jobs::random_job;
 

@@ -8,11 +8,11 @@ use serde_json::{Map, Value, json};
 
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
-use bellwether_core::store::{Job, State};
 use bellwether_http::Method;
 use bellwether_job::Spec;
 use bellwether_job::format::file;
 use bellwether_job::node_files::{NODE_JOBS_MAX, NodeFile, NodeFiles};
+use bellwether_scheduler::store::{Job, State};
 
 use super::machine::{MS, SECOND};
 use super::plan::Fault;
@@ -356,7 +356,7 @@ fn files_wait_for_a_leader_and_for_the_upgrade_of_all_servers() {
     world.pass(5 * SECOND);
     let delayed = |delay| Some(FileProgress::Delayed(delay));
     assert_eq!(world.machines[0].file_progress, delayed(FileDelay::NotUpgraded));
-    world.machines[2].schema = bellwether_core::store::SCHEMA;
+    world.machines[2].schema = bellwether_scheduler::store::SCHEMA;
     world.fault(Fault::Agent(1, 20 * SECOND));
     world.fault(Fault::Agent(2, 20 * SECOND));
     world.pass(15 * SECOND);

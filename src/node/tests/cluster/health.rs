@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use bellwether_base::ident::{Epoch, NodeId};
-use bellwether_core::store::{Record, Subject};
 use bellwether_http::Method;
 use bellwether_job::{NotificationKind, NotificationRule};
+use bellwether_scheduler::store::{Record, Subject};
 
 use super::super::disk::decode;
 use super::machine::{MS, SECOND};

@@ -8,9 +8,9 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::journal::sim::SimStorage;
 use bellwether_consensus::mesh::seal;
-use bellwether_core::problems::HostReport;
-use bellwether_core::store::SCHEMA;
 use bellwether_job::node_files::NodeFiles;
+use bellwether_scheduler::problems::HostReport;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::super::disk::Disk;
 use super::super::launcher::{Launcher, Launchers};

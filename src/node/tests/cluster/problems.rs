@@ -11,14 +11,14 @@ use bellwether_base::exec::policy::{PolicyStatus, UserState};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
-use bellwether_core::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
-use bellwether_core::store::{
-    Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, Subject,
-};
 use bellwether_cron::Zone;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::NotificationKind::{self, Failure, Recovery};
+use bellwether_scheduler::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
+use bellwether_scheduler::store::{
+    Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, Subject,
+};
 
 use super::super::disk::decode;
 use super::conditions::{WORKER, add, request, set_drained, with_two_workers};

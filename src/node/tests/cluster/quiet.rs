@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use bellwether_core::store::{Notification, Record};
 use bellwether_job::NotificationKind::{self, Late, Long};
+use bellwether_scheduler::store::{Notification, Record};
 
 use super::super::disk::decode;
 use super::conditions::{add, with_two_workers};

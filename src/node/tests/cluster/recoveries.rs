@@ -12,8 +12,8 @@ use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
 use bellwether_base::time::{Second, Wall};
 use bellwether_consensus::journal::{Hard, RawRecord};
-use bellwether_core::store::{Entry, Reason, Record};
 use bellwether_http::Method;
+use bellwether_scheduler::store::{Entry, Reason, Record};
 
 use super::super::disk::{Disk, decode};
 use super::super::world::Utc;

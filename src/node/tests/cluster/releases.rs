@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Mono;
-use bellwether_core::run::session::Order;
-use bellwether_core::store::{FinalState, Record, State, StateChange};
 use bellwether_job::callback::is_callback;
+use bellwether_scheduler::run::session::Order;
+use bellwether_scheduler::store::{FinalState, Record, State, StateChange};
 
 use super::machine::MS;
 

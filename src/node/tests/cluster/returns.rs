@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use bellwether_core::store::FinalState;
 use bellwether_http::Method;
+use bellwether_scheduler::store::FinalState;
 
 use super::conditions::{TROUBLES, Trouble, WORKER, add, begin, end, request, with_two_workers};
 use super::health::told;

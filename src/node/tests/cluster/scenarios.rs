@@ -8,10 +8,10 @@ use bellwether_base::ident::RunId;
 use bellwether_base::rng::Rng;
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::transcript::{self, Transcript};
-use bellwether_core::store::{FinalState, MemberState, Reason, Record, RunState, SCHEMA};
 use bellwether_cron::{Zone, Zones};
 use bellwether_http::Method;
 use bellwether_job::NotificationRule;
+use bellwether_scheduler::store::{FinalState, MemberState, Reason, Record, RunState, SCHEMA};
 
 use super::super::disk::decode;
 use super::machine::{MS, Machine, NEVER, SECOND};

@@ -3,9 +3,9 @@
 //! consensus.
 
 use bellwether_consensus::transcript;
-use bellwether_core::run::session::{RunReport, SessionBody};
-use bellwether_core::store::{Entry, MemberState, Record, SetBack};
 use bellwether_cron::civil;
+use bellwether_scheduler::run::session::{RunReport, SessionBody};
+use bellwether_scheduler::store::{Entry, MemberState, Record, SetBack};
 
 use super::machine::SECOND;
 use super::plan::Fault;

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::ident::RunId;
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::store::{FinalState, Record};
 use bellwether_http::Method;
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::{FinalState, Record};
 
 use super::super::disk;
 use super::conditions::{add, read, request};

@@ -12,9 +12,9 @@ use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
 use bellwether_base::rng::{mix, stable_hash};
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::run::runs_log::RunsRecord;
-use bellwether_core::store::{Entry, FinalState, Overlap, Reason, Record, State, StateChange};
 use bellwether_job::Spec;
+use bellwether_scheduler::run::runs_log::RunsRecord;
+use bellwether_scheduler::store::{Entry, FinalState, Overlap, Reason, Record, State, StateChange};
 
 use super::super::disk;
 use super::super::oracle::Oracle;

@@ -14,11 +14,11 @@ use bellwether_base::rng::{Rng, mix, stable_hash};
 use bellwether_base::time::{Now, Wall};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::transcript::{self, Transcript};
-use bellwether_core::run::session::SessionBody;
-use bellwether_core::settings::Settings;
-use bellwether_core::store::{Feature, Record, Servers};
 use bellwether_http::Method;
 use bellwether_notification::NotificationSettings;
+use bellwether_scheduler::run::session::SessionBody;
+use bellwether_scheduler::store::{Feature, Record, Servers};
+use bellwether_settings::Settings;
 
 use super::super::disk::{self, Work};
 use super::super::jobs::random_job;

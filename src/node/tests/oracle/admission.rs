@@ -2,10 +2,10 @@
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_core::store::{
+use bellwether_job::{Concurrency, Feature, Spec};
+use bellwether_scheduler::store::{
     Claim, Ending, FinalState, FireTrigger, Job, Queue, Reason, StateChange,
 };
-use bellwether_job::{Concurrency, Feature, Spec};
 
 use super::Oracle;
 use crate::tests::launcher::Launchers;

@@ -5,12 +5,12 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{
-    Claim, ClockReturn, Feature, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
-};
 use bellwether_cron::{self as cron, JobTraits, Zone};
 use bellwether_job::node_files::Source;
 use bellwether_job::{Concurrency, RunOn, Spec};
+use bellwether_scheduler::store::{
+    Claim, ClockReturn, Feature, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
+};
 
 use super::Oracle;
 

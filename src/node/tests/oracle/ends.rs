@@ -2,8 +2,8 @@
 
 use bellwether_base::exec::order::{EndCause, ExitStatus, ListedRun as Known};
 use bellwether_base::ident::RunId;
-use bellwether_core::store::{Ending, FinalState, Finished, Reason};
 use bellwether_job::Concurrency;
+use bellwether_scheduler::store::{Ending, FinalState, Finished, Reason};
 
 use super::{Oracle, is_given_up};
 use crate::tests::launcher::{Launcher, Launchers};

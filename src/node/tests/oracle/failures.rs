@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{Claim, Ending, FinalState, FireTrigger, Notification, Reason};
 use bellwether_job::NotificationKind;
+use bellwether_scheduler::store::{Claim, Ending, FinalState, FireTrigger, Notification, Reason};
 
 use super::Oracle;
 

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{
+use bellwether_job::spec::RETRY_WAIT_MAX;
+use bellwether_job::{Feature, Spec};
+use bellwether_scheduler::store::{
     CHAINED_MAX, Claim, Ending, FinalState, FireKind, FireTrigger, Job, Original, Reason, Repeat,
     Retry, StateChange,
 };
-use bellwether_job::spec::RETRY_WAIT_MAX;
-use bellwether_job::{Feature, Spec};
 
 use super::Oracle;
 use crate::tests::turns::Turn;

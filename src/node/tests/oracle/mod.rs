@@ -19,12 +19,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_core::store::{
+use bellwether_cron::Schedule;
+use bellwether_job::Spec;
+use bellwether_scheduler::store::{
     Claim, Ending, Entry, FinalState, FireTrigger, Job, Member, Operation, Original, Queue, Reason,
     Record, State, StateChange,
 };
-use bellwether_cron::Schedule;
-use bellwether_job::Spec;
 
 use self::failures::Failures;
 use self::follow_ups::DueKey;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
-use bellwether_core::store::{
+use bellwether_job::{RunOn, Spec};
+use bellwether_scheduler::store::{
     Claim, Ending, FinalState, FireTrigger, MemberState, Operation, Queue, Reason, Record,
 };
-use bellwether_job::{RunOn, Spec};
 
 use super::Oracle;
 

@@ -19,7 +19,7 @@ use bellwether_consensus::journal::{
 };
 use bellwether_consensus::mesh::Beginning;
 use bellwether_consensus::mesh::genesis::Genesis;
-use bellwether_core::store;
+use bellwether_scheduler::store;
 
 use super::{BootError, journal_settings};
 

@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 use crate::client::failure::Failure;
 use crate::client::{Request, read_json};
 use crate::context::{Context, count_of_jobs};
-use bellwether_api::types::{Member, MemberRole, MemberStatus, NodeStatus};
+use bellwether_api_types::types::{Member, MemberRole, MemberStatus, NodeStatus};
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_core::settings::PEERS_PORT;
+use bellwether_settings::PEERS_PORT;
 use service::Installation;
 
 /// How long a server may take to accept the connection with which its address is checked.

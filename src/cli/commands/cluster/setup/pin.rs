@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use bellwether_core::schedule::{NODE_TAG, is_common_tag};
 use bellwether_job::spec::split_tag;
+use bellwether_scheduler::schedule::{NODE_TAG, is_common_tag};
 
 use crate::client::failure::Failure;
 use crate::client::{Request, job_path};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use bellwether_api::host::ProblemKind;
-use bellwether_api::types::{Member, Readiness, VoterList};
+use bellwether_api_types::types::{Member, Readiness, VoterList};
 use bellwether_base::english::counted;
 use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_sys::clock;
@@ -102,7 +102,7 @@ pub(super) fn become_voter(cx: &Context<'_>, node: &LocalNode) -> Result<(), Fai
         if self::voters(cx).is_ok_and(|(voters, list)| !list.under_way && is_among(node, &voters)) {
             return Ok(Step::Done(()));
         }
-        let status: Result<bellwether_api::types::NodeStatus<'_>, _> = cx.client.get("/v1/");
+        let status: Result<bellwether_api_types::types::NodeStatus<'_>, _> = cx.client.get("/v1/");
         let index = status.map(|status| status.agent.journal_index.to_string()).unwrap_or_default();
         Ok(Step::Waits(format!(
             "this node to get its vote; it has the journal up to record {index}"

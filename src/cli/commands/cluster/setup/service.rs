@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use bellwether_base::key_value::FILE_MAX_BYTES;
 use bellwether_base::text::escape_control;
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
-use bellwether_core::settings::{CONFIG_FILE, PEERS_PORT};
+use bellwether_settings::{CONFIG_FILE, PEERS_PORT};
 use bellwether_sys::file::read_limited;
 use bellwether_sys::user;
 

@@ -14,8 +14,8 @@ use log::warn;
 use bellwether_api::Role;
 use bellwether_base::exec::policy::{GROUP_PREFIX, UserState};
 use bellwether_base::key_value;
-use bellwether_core::settings;
 use bellwether_launcher::{POLICY_KEYS, PolicyFile, parse_policy};
+use bellwether_settings as settings;
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
 

@@ -3,8 +3,8 @@
 use super::reports::{plain, sorted};
 use super::*;
 use FinalState::{Failed, Succeeded};
-use bellwether_core::store::DELETED_MAX;
 use bellwether_notification::MailServer;
+use bellwether_scheduler::store::DELETED_MAX;
 
 impl Office {
     fn run_all(&mut self, jobs: &[Spec], end: FinalState) {

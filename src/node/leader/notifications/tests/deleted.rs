@@ -3,8 +3,8 @@
 use super::reports::plain;
 use super::*;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
-use bellwether_core::store::Retry;
 use bellwether_job::NotificationKind::{Failure, Missed, Output, Recovery};
+use bellwether_scheduler::store::Retry;
 
 impl Office {
     /// The events since the last call. Neither time nor a new leader adds one, and no alert is

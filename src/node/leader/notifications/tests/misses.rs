@@ -2,7 +2,7 @@
 
 use super::*;
 use FinalState::{Failed, Lost, Missed, Succeeded};
-use bellwether_core::store::Inputs;
+use bellwether_scheduler::store::Inputs;
 
 impl Office {
     /// A fire of the job `a` on two nodes ends so.

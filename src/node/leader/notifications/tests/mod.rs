@@ -8,14 +8,14 @@ use bellwether_base::exec::output::OutputQuestion;
 use bellwether_base::ident::{Instance, NodeId};
 use bellwether_base::time::Wall;
 use bellwether_consensus::journal::PAYLOAD_MAX_BYTES;
-use bellwether_core::run::session::RunReport;
-use bellwether_core::store::{
-    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, Member,
-    Operation, Reason, SCHEMA, Skip, SkipReason,
-};
 use bellwether_http::Method;
 use bellwether_job::fields::notify::RULES_MAX;
 use bellwether_job::{NotificationKind, NotificationRule, Spec};
+use bellwether_scheduler::run::session::RunReport;
+use bellwether_scheduler::store::{
+    Claim, Ending, Entry, Facts, FinalState, Finished, FireTrigger, Inputs, JobPut, Member,
+    Operation, Reason, SCHEMA, Skip, SkipReason,
+};
 
 use super::*;
 use crate::testing::{answered, ask, at, every_second, node_after, node_id, records_of};
@@ -94,10 +94,10 @@ impl Office {
         let Some(Record::Node(member)) = records.pop() else { panic!("a registration") };
         records.push(Record::Node(Member { schema: SCHEMA, ..member }));
         records.extend(jobs.iter().map(|spec| {
-            let timing = bellwether_core::schedule::timing(spec);
+            let timing = bellwether_scheduler::schedule::timing(spec);
             let keep = spec.keep as u16;
             let retries = spec.retries as u8;
-            let ends = bellwether_core::store::EndRules::new(false, spec.ephemeral);
+            let ends = bellwether_scheduler::store::EndRules::new(false, spec.ephemeral);
             let facts = Facts { keep, retries, ends, ..put.facts };
             let name = spec.name.clone();
             let spec = spec.to_bytes();

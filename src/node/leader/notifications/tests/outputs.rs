@@ -2,7 +2,7 @@
 
 use bellwether_base::exec::order::StartStage;
 use bellwether_base::exec::output::{OutputPart, PIECE_BYTES};
-use bellwether_core::store::ProcessFailure;
+use bellwether_scheduler::store::ProcessFailure;
 
 use super::*;
 

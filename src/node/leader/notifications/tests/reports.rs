@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use super::*;
 use FinalState::{Failed, Succeeded};
-use bellwether_core::store::{RUNS_WAITING_MAX, Retry};
 use bellwether_job::NotificationKind::{Failure, Output, Recovery, Start, Success};
 use bellwether_notification::WebhookFormat;
+use bellwether_scheduler::store::{RUNS_WAITING_MAX, Retry};
 
 const PRE: &str = "http://pre/";
 const POST: &str = "http://post/";

@@ -6,10 +6,10 @@ use bellwether_base::ident::{ClusterId, Epoch};
 use bellwether_consensus::cluster::wire::FRAME_MAX_BYTES;
 use bellwether_consensus::cluster::{Append, Envelope, Message};
 use bellwether_consensus::journal::RawRecord;
-use bellwether_core::audit::{Actor, Principal};
-use bellwether_core::store::{Member, Record, Servers};
 use bellwether_http::{BodyPiece, Headers, Method};
 use bellwether_job::Spec;
+use bellwether_scheduler::audit::{Actor, Principal};
+use bellwether_scheduler::store::{Member, Record, Servers};
 
 use super::*;
 use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, wired};
@@ -423,7 +423,7 @@ fn a_leader_refuses_a_request_that_was_meant_for_another_epoch() {
 fn a_change_is_repeated_only_if_it_has_certainly_had_no_effect() {
     let new = Feature::Forward.schema();
     let old = Feature::Forward.schema() - 1;
-    let unpause = || vec![Record::Operation(bellwether_core::store::Operation::Unpause)];
+    let unpause = || vec![Record::Operation(bellwether_scheduler::store::Operation::Unpause)];
     // The schema of the leader, the request, and the records of the same client after it.
     for (schema, path, records, is_repeated) in [
         (new, "/v1/pause", Vec::new(), true),

@@ -1,7 +1,7 @@
 //! Reads on a server that does not lead.
 
 use bellwether_base::ident::{ClusterId, StreamId};
-use bellwether_core::store::Servers;
+use bellwether_scheduler::store::Servers;
 
 use super::*;
 use crate::requests::pieces::{self, WHOLE_MAX_BYTES};

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
-use bellwether_core::store::{FinalState, SCHEMA};
 use bellwether_http::Method;
+use bellwether_scheduler::store::{FinalState, SCHEMA};
 
 use super::super::fleet::{Fleet, text};
 use super::super::injected_faults::is_detection;

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use bellwether_base::time::Wall;
-use bellwether_core::store::SCHEMA;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
 use super::super::machine::SECOND;

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use bellwether_core::store::SCHEMA;
 use bellwether_cron::civil::parse_rfc3339;
 use bellwether_http::Method;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
 use super::super::machine::SECOND;

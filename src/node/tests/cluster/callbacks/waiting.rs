@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use bellwether_base::time::Wall;
-use bellwether_core::store::SCHEMA;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::NotificationKind;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
 use super::super::machine::SECOND;

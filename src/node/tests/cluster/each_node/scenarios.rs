@@ -10,8 +10,8 @@ use bellwether_base::fault::InjectedFault::{
     RemovedWorkIsLate, RetriedLossIsSent,
 };
 use bellwether_base::fault::Injection;
-use bellwether_core::store::{Gate, SCHEMA};
 use bellwether_http::Method;
+use bellwether_scheduler::store::{Gate, SCHEMA};
 
 use super::super::files::reload;
 use super::super::fleet::{Fleet, HOUR_MS, Message, text};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use bellwether_core::store::SCHEMA;
 use bellwether_http::Method;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
 use super::super::machine::SECOND;

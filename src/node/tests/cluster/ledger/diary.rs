@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Second;
-use bellwether_core::store::{EndedRun, Entry, FinalState, FireTrigger, Job, Reason, Skip, State};
+use bellwether_scheduler::store::{
+    EndedRun, Entry, FinalState, FireTrigger, Job, Reason, Skip, State,
+};
 use serde_json::Value;
 
 use super::story::{End, Outcome, Place, RunOn, Stamp};

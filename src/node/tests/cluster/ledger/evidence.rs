@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::rng::stable_hash;
-use bellwether_core::store::{Entry, Operation, Record, Subject};
+use bellwether_scheduler::store::{Entry, Operation, Record, Subject};
 use serde_json::Value;
 
 use super::diary;

@@ -1,7 +1,7 @@
 //! The simulations with runs of minutes: the routine of a healthy team, and slow jobs in trouble.
 
 use bellwether_base::rng::Rng;
-use bellwether_core::store::SCHEMA;
+use bellwether_scheduler::store::SCHEMA;
 
 use super::super::machine::{MS, NEVER, SECOND};
 use super::super::plan::Fault;

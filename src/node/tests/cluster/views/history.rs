@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bellwether_base::ident::RunId;
-use bellwether_core::store::{Finished, Operation, Record};
+use bellwether_scheduler::store::{Finished, Operation, Record};
 use serde_json::Value;
 
 use super::jobs::{Job, SHORT};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bellwether_core::store::{FinalState, Finished, Record};
+use bellwether_scheduler::store::{FinalState, Finished, Record};
 use serde_json::Value;
 
 use super::history::{id_of, is_late_success, is_range};

@@ -6,8 +6,8 @@ use bellwether_base::time::Second;
 use super::attention::Attention;
 use super::runs::RunCounts;
 use super::text::Metric;
-use crate::schedule::Scheduler;
-use crate::store::{State, StateChange};
+use bellwether_scheduler::schedule::Scheduler;
+use bellwether_scheduler::store::{State, StateChange};
 
 const JOBS: Metric = Metric::gauge("bellwether_jobs", "Jobs by whether they are disabled.");
 const NEXT_DUE: Metric = Metric::gauge(

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use bellwether_base::time::Wall;
-use bellwether_core::store::Impairment;
 use bellwether_json::object::{JsonSchema, is_default, json_struct};
 use bellwether_json::rfc3339;
+use bellwether_scheduler::store::Impairment;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};

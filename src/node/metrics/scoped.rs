@@ -6,8 +6,8 @@ use bellwether_base::time::Now;
 
 use super::attention::attention_times;
 use super::leader::{write_job_counts, write_paused};
-use crate::schedule::{Budget, Scheduler};
-use crate::store::{Job, JobCursor, State};
+use bellwether_scheduler::schedule::{Budget, Scheduler};
+use bellwether_scheduler::store::{Job, JobCursor, State};
 
 /// A scan of all jobs, in steps.
 #[derive(Debug)]

@@ -6,10 +6,10 @@ use std::borrow::Cow;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
-use bellwether_core::run::launch::{node_name, skip_node_name};
-use bellwether_core::schedule::usual_duration;
-use bellwether_core::store::{Execution, FireTrigger, Job, RunState, Skip, State, WorkValues};
 use bellwether_job::fields::params::ParamValues;
+use bellwether_scheduler::run::launch::{node_name, skip_node_name};
+use bellwether_scheduler::schedule::usual_duration;
+use bellwether_scheduler::store::{Execution, FireTrigger, Job, RunState, Skip, State, WorkValues};
 
 use crate::reason::{self, Cause};
 use crate::types::{self, ActivityName, ExecutionState};

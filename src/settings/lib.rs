@@ -5,6 +5,7 @@
 //! field where it is needed. Without a fixed default, it ends with `=> field: Option<Type>`. Rows
 //! without a field are texts and lists that `config` combines with others. `dkron` has the settings
 //! of Dkron that have no effect.
+#![forbid(unsafe_code)]
 
 mod budget;
 pub mod dkron;

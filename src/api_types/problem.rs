@@ -1,8 +1,8 @@
 //! Makes the JSON object of a standing problem.
 
-use bellwether_core::problems::{describe, node_names};
-use bellwether_core::store::{ProblemId, StandingProblem, State};
 use bellwether_job::fields::value::Word;
+use bellwether_scheduler::problems::{describe, node_names};
+use bellwether_scheduler::store::{ProblemId, StandingProblem, State};
 
 use crate::types::StandingProblemItem;
 

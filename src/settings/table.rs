@@ -12,7 +12,7 @@ use bellwether_job::fields::notify::AFTER_MAX;
 
 use super::row::{count, duration, flag, path, size, text};
 use super::types::{NotificationValue, Setting, ValueKind};
-use crate::store::REMOVE_AFTER_MIN;
+use bellwether_scheduler::store::REMOVE_AFTER_MIN;
 
 /// Maximum number of tags of a node: the same as the maximum that a job may require.
 const TAGS_MAX: usize = bellwether_job::spec::KEYS_MAX;

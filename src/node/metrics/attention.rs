@@ -10,8 +10,8 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 
 use super::runs::RunCounts;
-use crate::schedule::{Budget, JobHealth, Scheduler};
-use crate::store::{Job, JobCursor, State, StateChange};
+use bellwether_scheduler::schedule::{Budget, JobHealth, Scheduler};
+use bellwether_scheduler::store::{Job, JobCursor, State, StateChange};
 
 /// The jobs that need someone, or may need someone soon.
 #[derive(Clone, PartialEq, Eq, Debug)]

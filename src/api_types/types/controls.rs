@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use bellwether_base::time::Wall;
-use bellwether_core::audit::KeyChange;
 use bellwether_json::object::json_struct;
 use bellwether_json::rfc3339;
+use bellwether_scheduler::audit::KeyChange;
 
 use super::keyword::keywords;
 use super::{ExecutionState, JsonStr, Keyword, Stage};

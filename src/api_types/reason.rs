@@ -11,17 +11,17 @@ use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
-use bellwether_core::run::last_line::{quotable, with_last_line};
-use bellwether_core::run::launch::node_name;
-use bellwether_core::store::{
-    Ending, Execution, FinalState, Hindrance, Job, LockMiss, ProcessFailure, Reason, RunState,
-    SkipReason, State,
-};
 use bellwether_job::SpecReader;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::{EmptyingRedirect, Response};
 use bellwether_job::warnings::lasting;
+use bellwether_scheduler::run::last_line::{quotable, with_last_line};
+use bellwether_scheduler::run::launch::node_name;
+use bellwether_scheduler::store::{
+    Ending, Execution, FinalState, Hindrance, Job, LockMiss, ProcessFailure, Reason, RunState,
+    SkipReason, State,
+};
 
 /// Most bytes of output that a cause quotes.
 const QUOTE_MAX_BYTES: usize = 1_024;

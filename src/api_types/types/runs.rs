@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use bellwether_base::time::Wall;
-use bellwether_core::store::FinalState;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::fields::value::Word;
 use bellwether_json::object::{JsonSchema, is_default, json_struct};
 use bellwether_json::rfc3339;
+use bellwether_scheduler::store::FinalState;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};

@@ -1,7 +1,7 @@
 //! What a change would do, for the person who is to confirm it.
 
-use bellwether_core::audit::KeyChange;
 use bellwether_json::object::{is_default, json_struct};
+use bellwether_scheduler::audit::KeyChange;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};

@@ -16,9 +16,3 @@ pub mod problems;
 
 // Orders runs, and follows them to their end.
 pub mod run;
-
-// What a monitoring system learns.
-pub mod metrics;
-
-// The table of settings, and their values.
-pub mod settings;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::Wall;
-use bellwether_core::store::{Ending, FinalState, Inputs, Reason, Skip};
 use bellwether_cron::civil;
 use bellwether_job::fields::params::ParamValues;
+use bellwether_scheduler::store::{Ending, FinalState, Inputs, Reason, Skip};
 
 use crate::reason::start_errno;
 use crate::types::{ActivityName, Execution, ExecutionState, SkippedCount};
@@ -118,10 +118,10 @@ mod tests {
     use bellwether_base::ident::JobId;
     use bellwether_base::rng::Rng;
     use bellwether_base::time::Second;
-    use bellwether_core::store::SkipReason;
     use bellwether_job::fields::value::ZERO_TIME;
     use bellwether_json as json;
     use bellwether_json::object::ToJson;
+    use bellwether_scheduler::store::SkipReason;
 
     use super::*;
 

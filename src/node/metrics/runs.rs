@@ -6,7 +6,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::Spread;
 
 use super::text::{Histogram, Metric};
-use crate::store::{
+use bellwether_scheduler::store::{
     EndedRun, Ending, FinalState, FireTrigger, Job, Reason, RunState, SkippedTimes, State,
 };
 

@@ -7,9 +7,9 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
 
 use super::text::Metric;
-use crate::run::dispatch::Dispatch;
-use crate::schedule::{RecentRuns, Scheduler, is_job_held};
-use crate::store::{Execution, IncidentKind, State};
+use bellwether_scheduler::run::dispatch::Dispatch;
+use bellwether_scheduler::schedule::{RecentRuns, Scheduler, is_job_held};
+use bellwether_scheduler::store::{Execution, IncidentKind, State};
 
 const INCIDENTS: Metric = Metric::gauge(
     "bellwether_job_incidents",
