@@ -14,7 +14,7 @@ record=$target/tmp/first-run
 trials="cluster:: soak:: survival:: processes::faults:: commands::completion::"
 
 # These unit tests start processes and have deadlines, so they must not starve.
-waiting="bellwether_launcher bellwether_sys bellwether_agent bellwether_cli"
+waiting="bellwether_launcher bellwether_sys bellwether_agent bellwether_cli bellwether_http_client"
 
 # The program refuses files that others can write, and some tests act as other users.
 umask 022

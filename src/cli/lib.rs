@@ -22,13 +22,11 @@ pub mod crontab;
 pub mod datadir;
 mod format;
 mod help;
-mod http;
 mod lexer;
 mod messages;
 mod parser;
 mod poll;
 mod replace;
-mod request;
 mod table;
 mod terminal;
 #[cfg(test)]
@@ -44,6 +42,7 @@ use log::{LevelFilter, error, warn};
 
 use bellwether_base::exec;
 use bellwether_base::text::{escape_control, quoted};
+use bellwether_http_client::{Environment, request};
 use bellwether_launcher::{self as launcher, programs};
 use bellwether_settings as settings;
 use bellwether_sys::logger;
@@ -223,8 +222,8 @@ pub fn run(
         Invocation::ExampleConfig => Ok(print(&help::example_config(), out)),
         Invocation::Completion(shell) => Ok(print(&completion::text(shell), out)),
         Invocation::Candidates(line) => Ok(print(&candidates::lines(line, world), out)),
-        Invocation::JobRequest => Ok(request::run(world, out)),
-        Invocation::JobCaller => Ok(request::caller::run(world)),
+        Invocation::JobRequest => Ok(request::run(&Environment(world.variables.clone()), out)),
+        Invocation::JobCaller => Ok(request::caller::run(&Environment(world.variables.clone()))),
         Invocation::Version => {
             Ok(print(concat!("bellwether ", env!("CARGO_PKG_VERSION"), "\n"), out))
         }

@@ -12,7 +12,7 @@ use super::format::wrap::wrap;
 use super::terminal::Stream;
 
 /// The target of the debug records that `--verbose` shows. Those of libraries have other ones.
-pub(super) const CLIENT: &str = "client";
+pub(super) const CLIENT: &str = bellwether_http_client::LOG_TARGET;
 
 const PREFIX: &str = "bellwether: ";
 

@@ -20,10 +20,10 @@ const KNOWS_JOBS: &str = "src/sys/logger.rs";
 
 /// Dependencies that only a part of a crate may name.
 const PLACES: [(&str, &[&str]); 9] = [
-    ("flate2", &["src/cli/request/built_in.rs"]),
-    ("httparse", &["src/http/request.rs", "src/cli/http/"]),
+    ("flate2", &["src/http_client/request/built_in.rs"]),
+    ("httparse", &["src/http/request.rs", "src/http_client/body.rs", "src/http_client/head.rs"]),
     ("jiff", &["src/cron/"]),
-    ("mio", &["src/agent/", "src/launcher/", "src/cli/http/tcp.rs"]),
+    ("mio", &["src/agent/", "src/launcher/", "src/http_client/tcp.rs"]),
     ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustls", &["src/tls/engine/"]),
     ("snow", &["src/consensus/mesh/seal/noise/"]),
@@ -38,7 +38,7 @@ const PLACES: [(&str, &[&str]); 9] = [
             "src/scheduler/audit/chain.rs",
             "src/scheduler/run/launch.rs",
             "src/api/auth/tokens.rs",
-            "src/cli/request/signature.rs",
+            "src/http_client/request/signature.rs",
             "src/tls/engine/trust.rs",
         ],
     ),

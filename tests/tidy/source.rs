@@ -2,7 +2,7 @@
 //! without tests. Not a parser: it knows as much of the language as the rules need.
 
 /// The crates, each of which is a directory below `src`.
-pub(crate) const CRATES: [&str; 21] = [
+pub(crate) const CRATES: [&str; 22] = [
     "agent",
     "api",
     "api_types",
@@ -13,6 +13,7 @@ pub(crate) const CRATES: [&str; 21] = [
     "cron",
     "crontab",
     "http",
+    "http_client",
     "job",
     "job_files",
     "json",

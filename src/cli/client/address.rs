@@ -3,8 +3,7 @@
 use std::net::{Ipv6Addr, TcpStream};
 
 use bellwether_base::text::escape_control;
-
-use crate::http::tcp::{self, Deadline};
+use bellwether_http_client::tcp::{self, Deadline};
 
 const SCHEMES: &str = "a URL begins with https:// or http://";
 

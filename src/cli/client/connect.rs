@@ -12,11 +12,12 @@ use bellwether_settings::types::variable_name;
 
 use super::address::{Address, Url, without_secrets};
 use crate::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
-use crate::http::trust;
 use crate::messages::CLIENT;
 use bellwether_agent::secrets::Reader;
 use bellwether_agent::{API_SOCKET, certificates};
 use bellwether_config::{World, load};
+use bellwether_http_client::Environment;
+use bellwether_http_client::trust::TrustStore;
 use bellwether_tls::{self as tls, Stream, Trusted};
 
 /// The socket of the packaged service, and that of an agent without settings in this directory.
@@ -181,7 +182,9 @@ impl<'a> Connector<'a> {
             Some(path) => Trusted::Exactly(certificates::read_public(path)?),
             None => match self.given(CA_FILE.name) {
                 Some(path) => Trusted::Authorities(certificates::read_public(Path::new(&path))?),
-                None => trust::TrustStore::of_system(self.world).read()?.ok_or(NO_TRUST_STORE)?,
+                None => TrustStore::of_system(&Environment(self.world.variables.clone()))
+                    .read()?
+                    .ok_or(NO_TRUST_STORE)?,
             },
         };
         let identity = match (self.given(CLIENT_CERT.name), self.given(CLIENT_KEY.name)) {

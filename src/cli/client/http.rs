@@ -10,12 +10,12 @@ use serde_json::Value;
 
 use bellwether_base::text::escape_control;
 use bellwether_http::HTTPS_REQUIRED;
+use bellwether_http_client::body::Body;
+use bellwether_http_client::head::{Head, HeadError};
 
 use super::address::{Url, without_query, without_secrets};
 use super::connect::{Connector, Endpoint, Link};
 use crate::command::CommandLine;
-use crate::http::body::Body;
-use crate::http::head::{Head, HeadError};
 use crate::messages::CLIENT;
 use bellwether_agent::secrets;
 use bellwether_config::World;
@@ -477,7 +477,7 @@ mod tests {
             let found = found.as_ref().map(|(status, body)| (*status, body.as_str()));
             assert_eq!(found, expected, "{text}");
         }
-        let max = crate::http::head::HEADS_MAX_BYTES;
+        let max = bellwether_http_client::head::HEADS_MAX_BYTES;
         for (long, why) in [
             (format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", "x".repeat(max)), "has over"),
             ("HTTP/1.1 100\n\n".repeat(max), "has over"),

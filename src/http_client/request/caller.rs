@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use bellwether_base::codec::Codec;
 use bellwether_base::exec::{CALL_MARK, KEEP_ALIVE};
 use bellwether_base::ident::RunId;
-use bellwether_config::World;
 use bellwether_job::fields::http::WRITE_FAILED;
 use bellwether_launcher::protocol::caller::{
     Call, CallEnd, CallerReply, CallerRequest, OUTPUT_MAX_BYTES, REQUEST_MAX_BYTES,
@@ -27,7 +26,7 @@ use super::hop::Context;
 use super::pool::{Pool, REUSE_WITHIN};
 use super::roots::RootFiles;
 use super::threads::Threads;
-use crate::http::lock;
+use crate::{Environment, lock};
 
 /// How long a thread waits for another call before it ends.
 const THREAD_IDLE_MAX: Duration = Duration::from_secs(1);
@@ -40,7 +39,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 /// What all threads share.
 struct Caller {
     socket: UnixDatagram,
-    world: World,
+    environment: Environment,
     /// The open calls. Whoever removes one reports its end.
     calls: Mutex<BTreeMap<RunId, Arc<Canceller>>>,
     pool: Pool,
@@ -49,8 +48,8 @@ struct Caller {
 }
 
 /// Serves the launcher for as long as it listens. The exit code makes the open calls `lost`.
-pub(crate) fn run(world: &World) -> ExitCode {
-    if let Ok(caller) = Caller::open(world) {
+pub fn run(environment: &Environment) -> ExitCode {
+    if let Ok(caller) = Caller::open(environment) {
         // Nobody is left to hear of an error.
         let _ = caller.serve();
         for canceller in lock(&caller.calls).values() {
@@ -61,14 +60,14 @@ pub(crate) fn run(world: &World) -> ExitCode {
 }
 
 impl Caller {
-    fn open(world: &World) -> io::Result<Arc<Self>> {
+    fn open(environment: &Environment) -> io::Result<Arc<Self>> {
         // The memory contains the secrets of jobs.
         process::forbid_dumps()?;
         process::set_name(c"bellwether-call")?;
         limits::raise_descriptors()?;
         Ok(Arc::new(Self {
             socket: io::stdin().as_fd().try_clone_to_owned()?.into(),
-            world: world.clone(),
+            environment: environment.clone(),
             calls: Mutex::default(),
             pool: Pool::default(),
             roots: RootFiles::default(),
@@ -113,11 +112,11 @@ impl Caller {
 
     fn call(&self, call: &Call, canceller: &Canceller, started: Instant) -> io::Result<()> {
         let earlier_calls = clock::thread_time();
-        let world = self.world_of(call);
-        let may_reuse = world.variable(CALL_MARK).is_some_and(|value| value == KEEP_ALIVE);
+        let environment = self.environment_of(call);
+        let may_reuse = environment.variable(CALL_MARK).is_some_and(|value| value == KEEP_ALIVE);
         let timeout = Duration::from_millis(call.timeout_ms);
         let context = Context {
-            world: &world,
+            environment: &environment,
             started,
             time_limit: if timeout.is_zero() { None } else { Some(timeout + DEADLINE_MARGIN) },
             canceller,
@@ -131,16 +130,16 @@ impl Caller {
     }
 
     /// What the own process of `call` would see.
-    fn world_of(&self, call: &Call) -> World {
-        let mut world = self.world.clone();
+    fn environment_of(&self, call: &Call) -> Environment {
+        let mut environment = self.environment.clone();
         for assignment in &call.variables {
             let mut parts = assignment.splitn(2, |byte| *byte == b'=').map(OsStr::from_bytes);
             if let Some((name, value)) = parts.next().zip(parts.next()) {
                 // Of several values, the first applies.
-                world.variables.insert(0, (name.into(), value.into()));
+                environment.0.insert(0, (name.into(), value.into()));
             }
         }
-        world
+        environment
     }
 
     /// Reports the end of `run`, unless that is done. Nothing of the call is sent afterwards.

@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 use bellwether_agent::certificates;
 use bellwether_base::english::any_of;
 use bellwether_base::text::escape_control;
-use bellwether_config::World;
 use bellwether_tls::Trusted;
 
-use crate::messages::CLIENT;
+use crate::{Environment, LOG_TARGET};
 
 /// The trust store of Debian and Alpine, of Fedora, of openSUSE, and of other systems.
 const TRUST_STORES: [&str; 4] = [
@@ -19,7 +18,7 @@ const TRUST_STORES: [&str; 4] = [
 ];
 
 /// Where the trusted CAs are. As for OpenSSL, the directories add to the file.
-pub(crate) struct TrustStore {
+pub struct TrustStore {
     /// Replaces the file of the system.
     pub(crate) named_file: Option<String>,
     /// Separated by colons.
@@ -27,15 +26,19 @@ pub(crate) struct TrustStore {
 }
 
 impl TrustStore {
-    pub(crate) fn of_system(world: &World) -> Self {
+    /// The store that the variables of OpenSSL name, or else that of the system.
+    pub fn of_system(environment: &Environment) -> Self {
         Self {
-            named_file: world.variable("SSL_CERT_FILE").filter(|path| !path.is_empty()),
-            directories: world.variable("SSL_CERT_DIR").unwrap_or_default(),
+            named_file: environment.variable("SSL_CERT_FILE").filter(|path| !path.is_empty()),
+            directories: environment.variable("SSL_CERT_DIR").unwrap_or_default(),
         }
     }
 
     /// `None` if there is neither a file nor a directory.
-    pub(crate) fn read(&self) -> Result<Option<Trusted>, String> {
+    ///
+    /// # Errors
+    /// A message that says what is wrong with a file or a directory.
+    pub fn read(&self) -> Result<Option<Trusted>, String> {
         let mut files = Vec::new();
         if let Some(path) = self.file() {
             files.push(certificates::read_public(&path)?);
@@ -44,7 +47,7 @@ impl TrustStore {
         for directory in self.directories.split(':').filter(|directory| !directory.is_empty()) {
             let (found, errors) = certificates::read_directory(Path::new(directory))?;
             for error in errors {
-                log::debug!(target: CLIENT, "{error}");
+                log::debug!(target: LOG_TARGET, "{error}");
             }
             files.extend(found);
             names.push(escape_control(directory));

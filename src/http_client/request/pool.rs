@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use bellwether_sys::file::wait_readable;
 use bellwether_tls::Stream;
 
-use crate::http::lock;
-use crate::http::tcp::{Deadline, TimedStream};
+use crate::lock;
+use crate::tcp::{Deadline, TimedStream};
 
 /// For how long after the start of its first call a connection gets further ones. A limit on idle
 /// time alone would not do: at a server with a worker for each connection, a few busy connections

@@ -7,7 +7,7 @@
 //! been sent then, so nothing arrives twice.
 
 mod built_in;
-pub(crate) mod caller;
+pub mod caller;
 mod cancel;
 mod connect;
 mod curl;
@@ -26,7 +26,6 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use bellwether_base::exec::{PREFERS_CURL, PROXY_VARIABLES};
-use bellwether_config::World;
 use bellwether_job::fields::expression;
 use bellwether_job::fields::http::{
     BODY_DIFFERS, BODY_MATCHES, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, SIGNING_KEY, WRITE_FAILED,
@@ -36,7 +35,8 @@ use bellwether_job::fields::response::{self, BODY_END_BYTES, EmptyingRedirect};
 use bellwether_job::response_mask;
 use bellwether_sys::clock;
 
-use crate::http::head::Head;
+use crate::Environment;
+use crate::head::Head;
 use cancel::Canceller;
 use failure::{Code, Failure};
 use hop::{Context, Hop, HopEnd, LastBytes, Output};
@@ -45,11 +45,11 @@ use hop::{Context, Hop, HopEnd, LastBytes, Output};
 const BODY_MAX_BYTES: usize = 16 << 20;
 
 /// Sends the request on the standard input, and writes the response to `out`.
-pub(super) fn run(world: &World, out: &mut dyn Write) -> ExitCode {
+pub fn run(environment: &Environment, out: &mut dyn Write) -> ExitCode {
     let mut input = String::new();
     let read = io::stdin().take(OPTIONS_MAX_BYTES as u64).read_to_string(&mut input);
     let context = Context {
-        world,
+        environment,
         started: Instant::now(),
         time_limit: None,
         canceller: &Canceller::default(),
@@ -64,7 +64,7 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
     let mut request = HttpRequest::read(input);
     let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
     let body = LastBytes::new(if expression.is_some() { BODY_MAX_BYTES } else { 0 });
-    let prepared = add_secrets(&mut request, context.world);
+    let prepared = add_secrets(&mut request, context.environment);
     let url = request.get("url").unwrap_or_default();
     let mask = response_mask(url, request.headers(), request.secret_values());
     let mut output = Output {
@@ -98,9 +98,9 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
     Ok(end.code)
 }
 
-fn add_secrets(request: &mut HttpRequest, world: &World) -> Result<(), String> {
-    request.add_secrets(&|name| world.variable(name))?;
-    let key = world.variable(SIGNING_KEY).unwrap_or_default();
+fn add_secrets(request: &mut HttpRequest, environment: &Environment) -> Result<(), String> {
+    request.add_secrets(&|name| environment.variable(name))?;
+    let key = environment.variable(SIGNING_KEY).unwrap_or_default();
     signature::sign(request, &key, clock::now().wall.second())
 }
 
@@ -110,7 +110,7 @@ fn send_hops(
     mut context: Context<'_>,
     output: &mut Output<'_>,
 ) -> io::Result<HopEnd> {
-    let needs_curl = why_only_curl(context.world);
+    let needs_curl = why_only_curl(context.environment);
     let is_like_curl = request.follow_in_place_of_curl();
     let mut last_status = 0;
     loop {
@@ -192,12 +192,11 @@ fn send_with_curl(hop: &Hop<'_>, why: &str, output: &mut Output<'_>) -> io::Resu
 }
 
 /// The setting or the variable because of which curl gets all hops.
-fn why_only_curl(world: &World) -> Option<&'static str> {
+fn why_only_curl(environment: &Environment) -> Option<&'static str> {
     let (name, value) = PREFERS_CURL;
-    if world.variable(name).is_some_and(|own| own == value) {
+    if environment.variable(name).is_some_and(|own| own == value) {
         return Some("http-client = curl");
     }
-    let is_set =
-        |name: &&str| world.variables.iter().any(|(key, it)| key == name && !it.is_empty());
+    let is_set = |name: &&str| environment.0.iter().any(|(key, it)| key == name && !it.is_empty());
     PROXY_VARIABLES.into_iter().find(is_set)
 }

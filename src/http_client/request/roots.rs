@@ -8,7 +8,7 @@ use bellwether_agent::certificates::read_public;
 use bellwether_sys::file::FileVersion;
 use bellwether_tls::{Roots, Trusted};
 
-use crate::http::lock;
+use crate::lock;
 
 /// Most files that are kept.
 const FILES_MAX: usize = 8;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-use crate::http::lock;
+use crate::lock;
 
 /// The stack of a call, of which it uses a small part.
 const STACK_BYTES: usize = 512 << 10;

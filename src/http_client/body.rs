@@ -9,7 +9,7 @@ const CHUNK_LINE_MAX_BYTES: usize = 4_096;
 
 /// A body. A read fails with `UnexpectedEof` if the connection ends too early, and with
 /// `InvalidData` if a chunk is malformed.
-pub(crate) struct Body<R> {
+pub struct Body<R> {
     reader: R,
     next: Next,
     /// Bytes of the body, or of the current chunk, that were not read yet.
@@ -28,7 +28,8 @@ enum Next {
 }
 
 impl<R: BufRead> Body<R> {
-    pub(crate) fn new(reader: R, framing: Framing) -> Self {
+    /// The body that follows a head in `reader`.
+    pub fn new(reader: R, framing: Framing) -> Self {
         match framing {
             Framing::Length(left) => Self { reader, next: Next::End, left, received: 0 },
             Framing::Chunked => Self { reader, next: Next::FirstChunk, left: 0, received: 0 },

@@ -14,7 +14,7 @@ use super::hop::Hop;
 use super::pool::{Connection, Route};
 use super::url::Target;
 use super::{message, roots};
-use crate::http::tcp::{self, TimedStream};
+use crate::tcp::{self, TimedStream};
 
 /// The time between keepalive probes, as in curl.
 const KEEPALIVE: Duration = Duration::from_secs(60);

@@ -7,46 +7,53 @@ use std::fmt;
 use std::io::{self, BufRead, ErrorKind, Read};
 
 /// Most bytes of all heads of one response, including interim ones. curl has the same limit.
-pub(crate) const HEADS_MAX_BYTES: usize = 300 << 10;
+pub const HEADS_MAX_BYTES: usize = 300 << 10;
 const PROTOCOL: &[u8] = b"HTTP/";
 
 /// The status line and the header fields.
 #[derive(Debug)]
-pub(crate) struct Head {
-    pub(crate) status: u16,
+pub struct Head {
+    /// The status code.
+    pub status: u16,
     /// 0 for HTTP/1.0, and 1 for HTTP/1.1.
     pub(crate) minor_version: u8,
-    pub(crate) fields: Vec<(String, Vec<u8>)>,
+    /// The names and values, in their order.
+    pub fields: Vec<(String, Vec<u8>)>,
     /// Whether the connection has ended in place of the empty line.
-    pub(crate) is_cut: bool,
+    pub is_cut: bool,
 }
 
 /// Why there is no head.
 #[derive(Debug)]
-pub(crate) enum HeadError {
+pub enum HeadError {
+    /// The connection has failed.
     Io(io::Error),
     /// The connection has ended before the end of the status line.
     Empty,
+    /// The server speaks another protocol.
     NotHttp,
+    /// The head breaks the syntax of HTTP.
     Malformed,
+    /// The heads exceed [`HEADS_MAX_BYTES`].
     TooLong,
+    /// `Content-Length` is no number.
     InvalidLength,
 }
 
 /// Where the body ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Framing {
+pub enum Framing {
+    /// After so many bytes.
     Length(u64),
+    /// After the last chunk.
     Chunked,
+    /// With the connection.
     UntilClose,
 }
 
 impl Head {
     /// Reads up to the end of the final head. Appends all that it has read to `received`.
-    pub(crate) fn read(
-        reader: &mut impl BufRead,
-        received: &mut Vec<u8>,
-    ) -> Result<Self, HeadError> {
+    pub fn read(reader: &mut impl BufRead, received: &mut Vec<u8>) -> Result<Self, HeadError> {
         loop {
             let head = Self::read_one(reader, received)?;
             if !is_interim(head.status) {
@@ -105,19 +112,19 @@ impl Head {
     }
 
     /// The values of the fields with this name.
-    pub(crate) fn values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+    pub fn values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         let fields = self.fields.iter().filter(move |(own, _)| own.eq_ignore_ascii_case(name));
         fields.map(|(_, value)| value.trim_ascii())
     }
 
     /// The items of the fields with this name, which are lists with commas, in lower case.
-    pub(crate) fn items(&self, name: &str) -> impl Iterator<Item = String> {
+    pub fn items(&self, name: &str) -> impl Iterator<Item = String> {
         let items = self.values(name).flat_map(|value| value.split(|byte| *byte == b','));
         items.map(|item| String::from_utf8_lossy(item.trim_ascii()).to_ascii_lowercase())
     }
 
     /// Some responses tell the length of a body that they do not have.
-    pub(crate) fn framing(&self, may_have_body: bool) -> Result<Framing, HeadError> {
+    pub fn framing(&self, may_have_body: bool) -> Result<Framing, HeadError> {
         if !may_have_body || matches!(self.status, 204 | 304) {
             return Ok(Framing::Length(0));
         }

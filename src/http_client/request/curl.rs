@@ -9,8 +9,8 @@ use bellwether_job::fields::http::{CURL, SIGNING_KEY, STATUS, config, trust_only
 use bellwether_job::fields::request::CurlReport;
 
 use super::hop::{Hop, HopEnd, LastBytes, Output};
-use crate::http::head::{Head, is_interim};
-use crate::http::trust::TrustStore;
+use crate::head::{Head, is_interim};
+use crate::trust::TrustStore;
 
 /// How many of the last bytes that curl prints after a head are kept.
 const REPORT_MAX_BYTES: usize = 256 << 10;

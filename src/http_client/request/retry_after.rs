@@ -3,7 +3,7 @@
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
 
-use crate::http::head::Head;
+use crate::head::Head;
 
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];

@@ -5,7 +5,6 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use bellwether_base::mask::OutputMask;
-use bellwether_config::World;
 use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::EmptyingRedirect;
 use bellwether_job::masked_url;
@@ -14,14 +13,15 @@ use super::cancel::Canceller;
 use super::failure::Failure;
 use super::pool::Pool;
 use super::roots::RootFiles;
-use crate::http::head::Head;
-use crate::http::tcp::Deadline;
-use crate::http::trust::TrustStore;
+use crate::Environment;
+use crate::head::Head;
+use crate::tcp::Deadline;
+use crate::trust::TrustStore;
 
 /// What a request gets from the process in which it is sent.
 #[derive(Clone, Copy)]
 pub(super) struct Context<'a> {
-    pub(super) world: &'a World,
+    pub(super) environment: &'a Environment,
     /// When the first hop began.
     pub(super) started: Instant,
     /// Applies to a request without `max-time`.
@@ -54,11 +54,11 @@ impl Hop<'_> {
 
     /// The CAs that either client trusts.
     pub(super) fn trust_store(&self) -> TrustStore {
-        let world = self.context.world;
-        let bundle = world.variable("CURL_CA_BUNDLE").filter(|path| !path.is_empty());
+        let environment = self.context.environment;
+        let bundle = environment.variable("CURL_CA_BUNDLE").filter(|path| !path.is_empty());
         match self.request.get("cacert").map(str::to_owned).or(bundle) {
             Some(file) => TrustStore { named_file: Some(file), directories: String::new() },
-            None => TrustStore::of_system(world),
+            None => TrustStore::of_system(environment),
         }
     }
 

@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::process::Child;
 use std::sync::{Arc, Mutex, Weak};
 
-use crate::http::lock;
+use crate::lock;
 
 /// Knows the connection or the curl through which a call can send. The call must register each
 /// before it gives it a byte.

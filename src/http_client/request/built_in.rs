@@ -11,8 +11,8 @@ use super::connect::Prepared;
 use super::failure::{Code, Failure, text_of};
 use super::hop::{Hop, HopEnd, Output};
 use super::url;
-use crate::http::body::Body;
-use crate::http::head::{Framing, Head, HeadError};
+use crate::body::Body;
+use crate::head::{Framing, Head, HeadError};
 
 const BUFFER_BYTES: usize = 16 << 10;
 /// Most encodings of one body, as in curl.

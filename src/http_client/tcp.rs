@@ -18,7 +18,7 @@ const ADDRESSES_MAX: usize = 64;
 
 /// When to give up; `None` means never.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Deadline(pub(crate) Option<Instant>);
+pub struct Deadline(pub Option<Instant>);
 
 impl Deadline {
     /// The time until then, which is never zero.
@@ -34,7 +34,7 @@ impl Deadline {
 }
 
 /// The addresses of `host`, in the order in which to try them.
-pub(crate) fn resolve(host: &str, port: u16, deadline: Deadline) -> io::Result<Vec<SocketAddr>> {
+pub fn resolve(host: &str, port: u16, deadline: Deadline) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![(ip, port).into()]);
     }
@@ -66,7 +66,7 @@ fn interleaved(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
 ///
 /// # Errors
 /// That of the attempt that has failed last, or `TimedOut` at the deadline.
-pub(crate) fn connect(addresses: &[SocketAddr], deadline: Deadline) -> io::Result<TcpStream> {
+pub fn connect(addresses: &[SocketAddr], deadline: Deadline) -> io::Result<TcpStream> {
     let mut poll = Poll::new()?;
     let mut events = Events::with_capacity(ADDRESSES_MAX);
     let mut untried = addresses.iter().enumerate();
