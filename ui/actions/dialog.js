@@ -69,7 +69,7 @@ async function begin(action, isByShortcut) {
   }
 }
 
-// An older leader tells no effect.
+// Only some routes tell their effect.
 const needsConsent = ({ change, failure, obstacle, awaited, body }) => Boolean(failure || obstacle
   || awaited || (body.effect ? body.effect.consequences.length : change.startsRun));
 

@@ -91,35 +91,12 @@ export async function get(path) {
 /**
  * Like `get`, for what a view can do without. Null if the agent refuses the request.
  * @param {string} path
- * @param {(path: string) => Promise<any>} [read]
  * @returns {Promise<any>}
  */
-export const getOptional = (path, read = get) => read(path).catch((error) => {
+export const getOptional = (path) => get(path).catch((error) => {
   if (error.status) return null;
   throw error;
 });
-
-/**
- * Reads the first of `paths` that the leader knows. An older one refuses newer keys in `fields`.
- * @param {string[]} paths
- * @returns {Promise<any>}
- */
-export const getFirst = ([path, ...older]) => get(path).catch((error) => {
-  if (error.status === 400 && older.length) return getFirst(older);
-  throw error;
-});
-
-/**
- * Reads a list of runs, with the newer keys that the leader knows.
- * @param {string} path that ends with the parameter `fields`
- * @returns {Promise<object[]>}
- */
-export const getRuns = (path) => getFirst([
-  `${path},unknown_since,still_running,activity,resolution`,
-  `${path},unknown_since,still_running,activity`,
-  `${path},unknown_since,still_running`,
-  path,
-]);
 
 /**
  * Whether the node that serves the page is ready. Null if a proxy answers in its place.

@@ -6,7 +6,7 @@ import { callbackFilter, hasCallbackFilter, selectors } from "./filter.js";
 
 /**
  * The receivers that a view shows in place of its callbacks. There are none if its filter asks for
- * callbacks, or if a server is too old to count them.
+ * callbacks.
  * @param {object} period parameters of the API
  * @returns {Promise<object[]>}
  */

@@ -260,7 +260,7 @@ export const valueOf = (definition, { path }) =>
   path.split(".").reduce((value, key) => value?.[key], definition);
 
 /**
- * The JSON Schema of a field; undefined if the agent is too old to know it.
+ * The JSON Schema of a field; undefined if the API has no such key.
  * @type {(schema: object, field: Field) => object | undefined}
  */
 export function schemaOf(schema, { path }) {

@@ -3,7 +3,7 @@
 import { button } from "../actions/dialog.js";
 import { acknowledgeAction, silenceButton } from "../actions/jobs.js";
 import { rerunUndoneButton } from "../actions/reruns.js";
-import { getFirst, getOptional, path } from "../base/api.js";
+import { getOptional, path } from "../base/api.js";
 import { h } from "../base/dom.js";
 import { may } from "../base/roles.js";
 import { banner, isProblem, isUndone, outcomeOf, shownStates } from "../base/states.js";
@@ -14,8 +14,8 @@ import {
   causeOf, circumstancesOf, nodeRemedies, remedyLines, runAddress, statesUnknown,
 } from "./problems.js";
 
-const STATE_KEYS = "states,last_outcome,next_run";
-const NEWER_KEYS = "standing_problems,drain,can_acknowledge,recipients";
+const STATE_KEYS = "states,last_outcome,next_run,standing_problems,can_acknowledge,recipients,"
+  + "stage_text,stop";
 
 /**
  * Reads the keys of a job that change without a change of its definition.
@@ -23,11 +23,7 @@ const NEWER_KEYS = "standing_problems,drain,can_acknowledge,recipients";
  * @returns {Promise<object>} also has the run that has last failed, and the `remedies`
  */
 export async function readStatus(name) {
-  const own = `${path("jobs", name)}?fields=${STATE_KEYS}`;
-  // Older leaders refuse the keys that they do not know.
-  const present = await getOptional([
-    `${own},${NEWER_KEYS},stage_text,stop`, `${own},${NEWER_KEYS}`, `${own},standing_problems`, own,
-  ], getFirst);
+  const present = await getOptional(`${path("jobs", name)}?fields=${STATE_KEYS}`);
   const states = present?.states ?? [];
   const failedId = states.find(({ state }) => state === "failing")?.execution_id;
   const [failure, preview] = await Promise.all([
@@ -45,8 +41,7 @@ export async function readStatus(name) {
  */
 export function statusBanners(job, shownRun) {
   if (!job.states) return statesUnknown();
-  const { last_outcome: last } = job;
-  const stop = stopOf(job);
+  const { last_outcome: last, stop } = job;
   // A silence has a banner of its own, with its author.
   const states = shownStates(job).filter(({ state }) => state !== "silenced");
   const next = job.next_run && (!stop || stop.partial)
@@ -85,7 +80,7 @@ export const stageBanner = ({ stage, stage_text: text }) => (stage === "succeede
 export function listedStates(job) {
   const states = shownStates(job);
   if (isUndone(job)) states.unshift({ state: job.stage, reason: job.stage_text });
-  if (stopOf(job)) states.push(stopState(stopOf(job)));
+  if (job.stop) states.push(stopState(job.stop));
   for (const { message, since } of job.standing_problems ?? []) {
     states.push({ state: "misconfigured", reason: message, since });
   }
@@ -94,13 +89,6 @@ export function listedStates(job) {
   const hasRun = job.last_outcome || job.status || job.stage === "succeeded";
   return [hasRun ? { state: "fine" } : NOT_RUN];
 }
-
-/**
- * The drain or the broken node that stops the next run. A leader of version 0.6 tells only a drain.
- * @param {{stop?: object, drain?: object}} job or group
- * @returns {object | undefined}
- */
-export const stopOf = ({ stop, drain }) => stop ?? drain;
 
 /**
  * The state in a list of a job or a group that has such a stop.
@@ -132,7 +120,6 @@ export const acknowledgeButton = (job) => may("write", job)
 
 const isIncident = ({ state }) => ["failing", "lost", "missed"].includes(state);
 
-// An agent of version 0.5 has no `remedies`.
 const canRerun = ({ remedies }, one) => isIncident(one) && one.state !== "lost"
   && (remedies?.some(({ kind }) => kind === "rerun") ?? true);
 

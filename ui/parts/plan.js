@@ -1,6 +1,6 @@
 // The due times of the next 24 hours, each with its hosts and with the jobs that follow it.
 
-import { getFirst, query } from "../base/api.js";
+import { get, query } from "../base/api.js";
 import { card, h, joined, srOnly, table } from "../base/dom.js";
 import { selectors, withFilter } from "../base/filter.js";
 import { itemLink } from "../base/groups.js";
@@ -36,11 +36,8 @@ const DEPTH_MAX = 4;
 export async function readPlan(jobsMax, filter) {
   const receivers = await readReceivers({ from: "now", until: "24h" });
   const address = `/upcoming${query({ _end: jobsMax, ...filter, ...otherJobs(receivers) })}`;
-  const withLater = `${address}&fields=job_name,next,count,offsets,later`;
-  const jobs = await getFirst([
-    `${withLater},jobs,last,frequent,plan&grouped&plan`,
-    `${withLater},jobs,last,frequent&grouped`, `${withLater},jobs,last&grouped`, withLater, address,
-  ]);
+  const fields = "job_name,next,count,offsets,later,jobs,last,frequent,plan";
+  const jobs = await get(`${address}&fields=${fields}&grouped&plan`);
   const cutAt = jobs.total > jobsMax && jobs.at(-1).next;
   const isFrequent = (job) => job.count > 1 && !job.later;
   const called = receivers.filter(({ upcoming }) => upcoming > 0);
@@ -103,7 +100,7 @@ export const frequentTable = (jobs) => planTable("Next run", jobs.flatMap((job) 
 
 const planTable = (when, rows) => h("div.plan", table([when, "Job", "Hosts", "Usually"], rows));
 
-// A leader of version 0.5 has no plan.
+// A receiver has no plan.
 function rowsOf(job, at, when, frequency) {
   const { steps = [job], more } = job.plan ?? {};
   const key = `${job.job_name} ${at}`;

@@ -57,7 +57,7 @@ export const undelivered = ({ undelivered: notifications = [] }) => folded(
  * @returns {Element}
  */
 export const statesUnknown = () => banner("warning", h("b", "The states of jobs are not known."),
-  " The leader may have an older version. ", h("code", "bellwether status"), " lists problems. ",
+  " ", h("code", "bellwether status"), " lists problems. ",
   h("a", { href: "#/jobs?state=attention" }, "Show them in Jobs"));
 
 /**

@@ -15,7 +15,8 @@ const OUTPUT_END_BYTES = 400;
 /** The part of a query that asks for what the table shows. */
 export const RUN_FIELDS = `output_size_limit=${OUTPUT_END_BYTES}&fields=id,job_name,node_name,`
   + "group,state,trigger,scheduled_for,started_at,finished_at,duration_ms,kill_at,reason,"
-  + "skipped_count,attempt,nothing_to_do,exit_code,output";
+  + "skipped_count,attempt,nothing_to_do,exit_code,output,unknown_since,still_running,activity,"
+  + "resolution";
 const STATES_WITHOUT_START = ["claimed", "queued", "starting", "missed", "skipped"];
 /** Runs with these triggers may start long after their due time. A backfill is a rerun. */
 const LATE_TRIGGERS = ["rerun", "catchup", "retry"];
@@ -81,11 +82,11 @@ function lastLine({ output = "" }, cause) {
 }
 
 /**
- * The word for the state of a run. A leader of 0.3.0 tells no activity.
- * @param {{state: string, activity?: string, unknown_since?: string}} run
+ * The word for the state of a run.
+ * @param {{state: string, activity?: string}} run
  * @returns {string}
  */
-export const stateOf = (run) => run.activity ?? (run.unknown_since ? "unknown" : run.state);
+export const stateOf = (run) => run.activity ?? run.state;
 
 /**
  * Whether the `started_at` of a run is that of a process.

@@ -47,7 +47,7 @@ export function countProblems(isOutdated) {
 }
 
 function badgeOf({ leader, triage, pause }) {
-  if (!leader || !triage) return "?";
+  if (!leader) return "?";
   const number = triage.omitted ? `${triage.open.length}+` : triage.open.length;
   return [number, pause?.paused && "paused"].filter(Boolean).join(", ");
 }

@@ -2,7 +2,7 @@
 
 import { pauseButton } from "../actions/cluster.js";
 import { forgetButton } from "../actions/jobs.js";
-import { get, getOptional, getRuns, query } from "../base/api.js";
+import { get, getOptional, query } from "../base/api.js";
 import { card, h, joined, srOnly, table } from "../base/dom.js";
 import { mayForAll } from "../base/roles.js";
 import { OPEN_STATES, banner, mark } from "../base/states.js";
@@ -34,7 +34,8 @@ export function clusterView({ start }) {
       const [nodes, health, runs, locks] = await Promise.all([
         get("/members?cluster&_sort=Name"),
         readHealth(),
-        getOptional(`/busy?_end=${OPEN_RUNS_MAX}&fields=id,job_name,node_name,state`, getRuns),
+        getOptional(`/busy?_end=${OPEN_RUNS_MAX}&fields=id,job_name,node_name,state,`
+          + "unknown_since,still_running,activity"),
         mayForAll("read") && getOptional("/locks"),
       ]);
       suspensions.poll(SUSPENSIONS_MAX_AGE_MS);

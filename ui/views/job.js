@@ -4,7 +4,7 @@ import { button } from "../actions/dialog.js";
 import {
   acknowledgeAction, deleteButton, disableButton, runButton, silenceButton, testButton,
 } from "../actions/jobs.js";
-import { get, getOptional, getRuns, path, query } from "../base/api.js";
+import { get, getOptional, path, query } from "../base/api.js";
 import { card, facts, form, h, input } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
 import { banner, isOpen, isProblem, isUndone, mark } from "../base/states.js";
@@ -14,7 +14,7 @@ import {
 import { deletionBanner, readDeletion, withoutEntry } from "../parts/deletion.js";
 import { commandOf, jobFacts } from "../parts/job-facts.js";
 import {
-  acknowledgeButton, offersRerun, readStatus, stageBanner, statusBanners, stopOf,
+  acknowledgeButton, offersRerun, readStatus, stageBanner, statusBanners,
 } from "../parts/job-status.js";
 import { historyPlot, readHistory } from "../parts/plot.js";
 import { standingProblems, undelivered } from "../parts/problems.js";
@@ -59,7 +59,7 @@ export function jobView(name, why) {
       try {
         [job, runs, status] = await Promise.all([
           get(`${own}?masked`),
-          getRuns(`${own}/executions?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
+          get(`${own}/executions?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
           readStatus(name),
         ]);
       } catch (failure) {
@@ -187,7 +187,7 @@ function incidentItem(job, incident) {
 function nextRuns(job, dueTimes) {
   const later = dueTimes.filter((at) => Date.parse(at) > Date.parse(job.next_run));
   const times = [job.next_run, ...later].slice(0, DUE_TIMES_SHOWN);
-  const cause = stopOf(job);
+  const cause = job.stop;
   const stopped = cause?.state === "drained" ? "stopped by a drain" : "stopped by its node";
   const stop = (at) => cause && stopsAt(cause, at)
     && mark("warning", cause.partial ? "on fewer nodes" : stopped);

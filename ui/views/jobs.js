@@ -3,7 +3,7 @@
 import { rollbackButton } from "../actions/jobs.js";
 import { selectBox, selectionBar } from "../actions/selection.js";
 import { parameter, remember } from "../base/address.js";
-import { get, getFirst, getOptional, query } from "../base/api.js";
+import { get, getOptional, query } from "../base/api.js";
 import { choices, facts, h, srOnly, table } from "../base/dom.js";
 import { carriedText, hasCallbackFilter, selectorWords, selectors } from "../base/filter.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
@@ -14,7 +14,7 @@ import {
   zoneOf,
 } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
-import { NOT_RUN, listedStates, stopOf, stopState } from "../parts/job-status.js";
+import { NOT_RUN, listedStates, stopState } from "../parts/job-status.js";
 import { metadataFilters } from "../parts/metadata.js";
 import { pages } from "../parts/pagination.js";
 import { runAddress, stateLine } from "../parts/problems.js";
@@ -27,8 +27,7 @@ import { readSummary } from "../shell/title.js";
 const PAGE_SIZE = 50;
 const TYPING_MS = 150;
 const FIELDS = `${SCOPE_KEYS},displayname,parent_job,status,states,last_outcome,next_run,recent,`
-  + "timezone,zone,schedule_text";
-const GROUP_FIELDS = `${FIELDS},group,standing_problems`;
+  + "timezone,zone,schedule_text,group,standing_problems,stop,stage,stage_text";
 const COUNTS_MAX_AGE_MS = 10_000;
 /** The label of each filter, its parameters, and its count in the summary. */
 const MAIN_FILTERS = [
@@ -94,7 +93,8 @@ export function jobsView(parameters) {
       const page = { _start: first, _end: first + PAGE_SIZE };
       if (isOfDeleted) return { jobs: await get(deletedPath(page)) };
       const isGrouped = !group && (!state || state === "attention") && !status && !disabled;
-      const jobs = await readJobs((keys) => listPath({ ...page, ...keys }), isGrouped, filters.q);
+      const jobs = await readJobs(listPath({ ...page, grouped: isGrouped, fields: FIELDS }),
+        filters.q);
       metadata.poll();
       summary.poll(COUNTS_MAX_AGE_MS, carriedText());
       outputs.poll(shownFailures(jobs, opened));
@@ -124,17 +124,10 @@ export function jobsView(parameters) {
   };
 }
 
+// A server before 0.7.0 ignores a filter for callbacks, but refuses the key `stage`.
 const keysOfSelected = (filter) => (hasCallbackFilter(filter) ? `${SCOPE_KEYS},stage` : SCOPE_KEYS);
 
-// Older leaders refuse the keys that they do not know. They would ignore a filter for callbacks.
-const readJobs = (pathWith, grouped, filter) => getFirst([
-  pathWith({ grouped, fields: `${GROUP_FIELDS},drain,stop,stage,stage_text` }),
-  ...hasCallbackFilter(filter) ? [] : [
-    pathWith({ grouped, fields: `${GROUP_FIELDS},drain` }),
-    pathWith({ grouped, fields: GROUP_FIELDS }),
-    pathWith({ fields: FIELDS }),
-  ],
-]).catch((failure) => {
+const readJobs = (path, filter) => get(path).catch((failure) => {
   if (failure.status !== 400 || !hasCallbackFilter(filter)) throw failure;
   // The list of an earlier filter must not stay, where its jobs could be selected.
   return Object.assign([], { total: 0, mistake: failure.message });
@@ -233,7 +226,7 @@ function groupRow(job, outputs) {
   const { group } = job;
   const [worst] = group.parts;
   let shown = worst;
-  const stop = stopOf(group);
+  const { stop } = group;
   if (worst.state === "fine" && stop) shown = stopState(stop);
   else if (hasNotRun(job)) shown = NOT_RUN;
   const cells = [
@@ -270,7 +263,7 @@ const hasNotRun = ({ group: { parts, recent }, status }) =>
 function outcomeOfGroup(job, outputs) {
   const { jobs, text, parts } = job.group;
   const [worst] = parts;
-  if (worst.state === "fine" && stopOf(job.group)) return stopText(stopOf(job.group));
+  if (worst.state === "fine" && job.group.stop) return stopText(job.group.stop);
   if (hasNotRun(job)) return h("span.off", `none yet on ${count(jobs, "host")}`);
   if (worst.state !== "failing") return worst.states.length ? text : h("span.off", text);
   const failing = parts.filter(({ state }) => state === "failing");

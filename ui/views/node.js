@@ -1,7 +1,7 @@
 // One node: its state, its open runs, its next due times, its jobs and its last runs.
 
 import { drainButton } from "../actions/cluster.js";
-import { get, getFirst, getOptional, getRuns, query } from "../base/api.js";
+import { get, getOptional, query } from "../base/api.js";
 import { card, facts, h, table } from "../base/dom.js";
 import { OPEN_STATES, banner, mark } from "../base/states.js";
 import { count, jobLink, quote, time } from "../base/text.js";
@@ -15,7 +15,7 @@ const JOBS_SHOWN = 20;
 const RUNS_SHOWN = 10;
 const OPEN_RUNS_SHOWN = 20;
 const JOB_FIELDS = "name,parent_job,status,states,last_outcome,next_run,timezone,zone,"
-  + "schedule_text,standing_problems,drain";
+  + "schedule_text,standing_problems,stop";
 
 /**
  * @param {string} name
@@ -35,11 +35,9 @@ export function nodeView(name) {
       const [members, voters, jobs, runs, open] = await Promise.all([
         get("/members?cluster&_sort=Name"),
         getOptional("/voters"),
-        // A leader of version 0.5 refuses the key drain. It would ignore the node.
-        getOptional(
-          [`${jobsPath}&fields=${JOB_FIELDS},stop`, `${jobsPath}&fields=${JOB_FIELDS}`], getFirst),
-        getRuns(runsPath("all", RUNS_SHOWN)),
-        getOptional(runsPath(OPEN_STATES, OPEN_RUNS_SHOWN), getRuns),
+        getOptional(`${jobsPath}&fields=${JOB_FIELDS}`),
+        get(runsPath("all", RUNS_SHOWN)),
+        getOptional(runsPath(OPEN_STATES, OPEN_RUNS_SHOWN)),
       ]);
       if (jobs) plan.poll();
       // A node that has left keeps its name, even if another one has taken it.

@@ -1,7 +1,7 @@
 // The first view: the verdict, problems, open runs, the timeline, and what is due.
 
 import { undrainButton } from "../actions/cluster.js";
-import { getOptional, getRuns, path, query } from "../base/api.js";
+import { get, getOptional, path, query } from "../base/api.js";
 import { card, h } from "../base/dom.js";
 import {
   callbackFilter, filterText, hasCallbackFilter, selectors, withFilter,
@@ -11,7 +11,7 @@ import { count, sentence, short, withCommands } from "../base/text.js";
 import { filterBox, filteredCommand, showAllLink } from "../parts/filter-box.js";
 import { healthLine, leaderProblems, nodeProblems, readHealth } from "../parts/health.js";
 import { planCard } from "../parts/plan.js";
-import { folded, statesUnknown } from "../parts/problems.js";
+import { folded } from "../parts/problems.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
 import { triageList } from "../parts/triage.js";
@@ -44,7 +44,7 @@ export function nowView(firstSummary) {
     if (summary.open_runs > OPEN_RUNS_SHOWN && !hasCallbackFilter(filter)) {
       ofJobs.poll(hasOpenCalls(summary, ofJobs.value) ? 0 : HEALTH_MAX_AGE_MS);
     }
-    if (summary.triage) problems.poll(summary.triage);
+    problems.poll(summary.triage);
     health.poll(HEALTH_MAX_AGE_MS, `${summary.leader} ${summary.nodes_alive}`);
     if (summary.jobs) {
       upcoming.poll();
@@ -56,7 +56,7 @@ export function nowView(firstSummary) {
     pollParts(summary);
     if (rowsMax === Infinity) return;
     rowsMax = Infinity;
-    if (summary.triage?.open.length > FIRST_ROWS) draw();
+    if (summary.triage.open.length > FIRST_ROWS) draw();
   };
   return {
     title: "Now",
@@ -80,11 +80,11 @@ export function nowView(firstSummary) {
       return [
         filter && h("p.filtered", summary.jobs ? `Only the ${count(summary.jobs, "job")} with `
           : "No job has ", h("code", filter), ". ", showAllLink()),
-        agent.leader ? nodeProblems(agent, health.value, Boolean(summary.triage))
+        agent.leader ? nodeProblems(agent, health.value, true)
           : leaderProblems(agent, health.value),
         folded((summary.drained ?? []).map(drainBanner), "drained node"),
-        summary.triage ? lists(summary.triage, problems, rowsMax) : statesUnknown(),
-        !summary.standing_problems?.some(({ kind }) => kind === "recipient_unreachable")
+        lists(summary.triage, problems, rowsMax),
+        !summary.standing_problems.some(({ kind }) => kind === "recipient_unreachable")
           && summary.notify_warnings?.map((text) =>
             banner("warning", withCommands(sentence(text)))),
         !summary.jobs && !filter && noJobs(),
@@ -97,8 +97,8 @@ export function nowView(firstSummary) {
 
 function verdict({ triage, jobs }, agent, filter) {
   if (!agent.leader) return [icon("failed"), h("span", { role: "alert" }, NO_LEADER)];
-  if (filter && !jobs && !triage?.open.length) return [icon("warning"), "No job matches"];
-  return triage && (jobs > 0 || triage.open.length > 0)
+  if (filter && !jobs && !triage.open.length) return [icon("warning"), "No job matches"];
+  return (jobs > 0 || triage.open.length > 0)
     && [icon(triage.open.length ? "failed" : "fine"), triage.verdict];
 }
 
@@ -110,7 +110,7 @@ const drainBanner = ({ node_name: name, until }) => banner(until ? "drained" : "
 
 function nodeCounts({ nodes_alive: alive, nodes_failed: failed, triage, leader, ...summary }) {
   const drained = summary.drained?.length;
-  if (!triage || !leader) return { alive, failed, drained, away: 0 };
+  if (!leader) return { alive, failed, drained, away: 0 };
   const number = (rows, wanted) =>
     rows.filter(({ state }) => state === wanted).flatMap(({ nodes }) => nodes).length;
   const away = number(triage.silenced, "away");
@@ -138,11 +138,11 @@ function lists(triage, { table }, rowsMax) {
   ];
 }
 
-// False if no callback has an open run, or if the leader is too old to tell.
+// False if no callback has an open run.
 async function readOpenRunsOfJobs() {
   const busy = (more) => `/busy${query({ ...selectors(), ...more })}&${RUN_FIELDS}`;
   const calls = await getOptional(busy({ kind: "callback", _end: 1 }));
-  const runs = calls?.total > 0 && await getRuns(busy({ kind: "job", _end: OPEN_RUNS_SHOWN }));
+  const runs = calls?.total > 0 && await get(busy({ kind: "job", _end: OPEN_RUNS_SHOWN }));
   return runs && { runs, calls: calls.total };
 }
 

@@ -2,7 +2,7 @@
 // link to it, so it also has the present state of the job if the run has not succeeded.
 
 import { forgetButton, killButton, rerunButton, retryButton } from "../actions/jobs.js";
-import { get, getOptional, getRuns, path } from "../base/api.js";
+import { get, getOptional, path } from "../base/api.js";
 import { card, facts, h, lasting } from "../base/dom.js";
 import { banner, isOpen, isProblem, mark } from "../base/states.js";
 import { exactTime, runPath, sentence, size, span, withLinks, words } from "../base/text.js";
@@ -17,7 +17,8 @@ import { versionList } from "../parts/versions.js";
 
 /** Among so many runs of the job, the view looks for those beside its own; then among more. */
 const HISTORY_SIZES = [30, 1_000];
-const HISTORY_FIELDS = "id,job_name,group,state,node_name,attempt,duration_ms,usual_ms";
+const HISTORY_FIELDS = "id,job_name,group,state,node_name,attempt,duration_ms,usual_ms,"
+  + "unknown_since,still_running,activity,resolution";
 const RESOLUTIONS = {
   mended: "A retry or a rerun has succeeded since.",
   repeated: "A later attempt has taken its place, so far without success.",
@@ -136,7 +137,7 @@ async function readHistoryAround(name, id) {
   let history = [];
   for (const size of HISTORY_SIZES) {
     const selection = `state=all&_end=${size}&fields=${HISTORY_FIELDS}`;
-    history = await getOptional(`${path("jobs", name, "executions")}?${selection}`, getRuns) ?? [];
+    history = await getOptional(`${path("jobs", name, "executions")}?${selection}`) ?? [];
     const run = history.find((other) => other.id === id);
     if (history.length < size || (run && history.at(-1).group !== run.group)) break;
   }

@@ -1,6 +1,6 @@
 // The runs of all jobs, newest first. The URL has the filters, so it can be kept or sent.
 
-import { get, getOptional, getRuns, query } from "../base/api.js";
+import { get, getOptional, query } from "../base/api.js";
 import { choices, form, h, input, joined } from "../base/dom.js";
 import { filterText, selectors } from "../base/filter.js";
 import { FAILED_STATES, OPEN_STATES, UNDONE_STATES, banner, isOpen } from "../base/states.js";
@@ -52,7 +52,7 @@ export function runsView({ state = "all", before, job, node, since, until }) {
     title: "Runs",
     command: inOwnZone(command, since, until),
     isLive: ({ runs }) => runs.some(isOpen),
-    load: () => getRuns(
+    load: () => get(
       `/executions${query({ ...filters, ...shared, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
       .then((runs) => {
         if (kinds.length > 0) incidents.poll(INCIDENTS_MAX_AGE_MS);

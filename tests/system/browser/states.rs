@@ -182,34 +182,3 @@ fn disabling_several_jobs_asks_for_the_terms_and_shortens_no_suspension() {
         assert!(job["disabled_until"].as_str() > before[2]["disabled_until"].as_str(), "{job}");
     }
 }
-
-/// Lets the page get the responses of a leader of 0.2.0.
-const OLD_LEADER: &str = "const send = window.fetch;
-    window.fetch = async (url, options) => {
-        const refuse = (status) => Response.json({error: 'unknown'}, {status});
-        if (/fields=(states|.*unknown_since)/.test(url)) return refuse(400);
-        if (url.includes('/outcomes')) return refuse(404);
-        if (!url.includes('summary')) return send(url, options);
-        const body = await (await send(url)).json();
-        const {problems, problem_jobs, problem_groups, triage, ...summary} = body;
-        return Response.json(summary);
-    };";
-
-#[test]
-fn with_an_older_leader_no_view_claims_that_all_is_well() {
-    let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
-    add_job(&agent, "backup", json!({"command": "false"}));
-    let run = run_to_end(&agent, "backup");
-    let tab = open(&browser, &agent, "#/audit");
-    tab.eval(OLD_LEADER);
-    for (view, text) in [
-        ("#/", "The states of jobs are not known"),
-        ("#/jobs/backup", "The states of jobs are not known"),
-        ("#/runs", "it exited with status 1"),
-        (&run, "It exited with status 1"),
-    ] {
-        tab.go(view, text);
-        assert_eq!(tab.texts(".banner.fine, .verdict"), Vec::<String>::new(), "{view}");
-    }
-}

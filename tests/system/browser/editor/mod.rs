@@ -374,29 +374,6 @@ fn what_the_user_does_not_touch_stays_as_it_is() {
 }
 
 #[test]
-fn keys_that_an_older_agent_does_not_know_have_no_field() {
-    const OLDER_SCHEMA: &str = "const original = fetch;
-        window.fetch = async (url, options) => {
-            const response = await original(url, options);
-            if (!url.includes('openapi')) return response;
-            const {properties} = await response.json();
-            const isOld = ([key]) => !key.startsWith('lock') && key !== 'disabled_until';
-            return Response.json({
-                properties: Object.fromEntries(Object.entries(properties).filter(isOld)),
-            });
-        }";
-    let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
-    add_job(&agent, "old", json!({"command": "true", "disabled": true, "lock": "kept"}));
-    let tab = open(&browser, &agent, "#/jobs");
-    tab.eval(OLDER_SCHEMA);
-    unfold(&tab, "#/jobs/old/edit");
-    assert_eq!(tab.eval(&format!("!{}", find("[name^=lock], [name=disabled_until]"))), true);
-    fill(&tab, "owner", "ann");
-    check_keys(&save(&tab, &agent, "old"), &json!({"owner": "ann", "lock": "kept"}));
-}
-
-#[test]
 fn an_http_job_has_fields_of_its_own() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
