@@ -12,7 +12,6 @@ use bellwether_api_types::types::{
     DeletedJob, Execution, ExecutionState, Job, JobVersion, JsonStr, Member, MetadataSummary,
     Suspension, SuspensionKind,
 };
-use bellwether_job::Feature;
 use bellwether_job::fields::value::Word;
 
 use super::client::failure::Failure;
@@ -50,7 +49,6 @@ pub(super) fn lines(line: CommandLine, world: &World) -> String {
         let client = ApiClient::new(&line, &world);
         let mut found = BTreeSet::new();
         for kind in kinds {
-            // An older agent lacks some lists.
             found.extend(values(&client, *kind, &partial).unwrap_or_default());
         }
         found.retain(|value| value.starts_with(&partial.prefix) && is_plain(value));
@@ -103,11 +101,10 @@ fn values(client: &ApiClient<'_>, kind: Values, partial: &Partial) -> Result<Vec
         Values::Jobs => client.names(prefix)?,
         Values::DisabledJobs => jobs("disabled=true")?,
         Values::SilencedJobs => {
-            // This list is short, but it has the planned silences, and an older agent knows it.
+            // This list is short, but it has the planned silences.
             let mut first: Vec<Suspension<'_>> = client.get("/v1/suspensions")?;
             first.retain(|it| !it.kind.is(SuspensionKind::Disabled));
-            let has_states = client.has_feature(Feature::Outcomes)?;
-            let present = if has_states { jobs("state=silenced")? } else { Vec::new() };
+            let present = jobs("state=silenced")?;
             first.iter().map(|it| it.job.to_string()).chain(present).collect()
         }
         Values::DeletedJobs => {

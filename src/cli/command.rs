@@ -21,8 +21,6 @@ pub struct Command {
     pub aliases: &'static [&'static str],
     /// Names that are too ambiguous to run the command. Their error message suggests it.
     pub guesses: &'static [&'static str],
-    /// Options that released versions accept here without effect. They cause a warning.
-    pub ignored: &'static [Opt],
     pub(super) own_options: &'static [Opt],
     /// Whether each key of a job is an option, too.
     pub(super) takes_job_keys: bool,
@@ -183,7 +181,6 @@ impl Command {
             args: &[],
             aliases: &[],
             guesses: &[],
-            ignored: &[],
             own_options: &[],
             takes_job_keys: false,
             summary,
@@ -202,11 +199,6 @@ impl Command {
 
     pub(super) const fn takes_job_keys(self) -> Self {
         Self { takes_job_keys: true, ..self }
-    }
-
-    pub(super) const fn ignores(self, ignored: &'static [Opt]) -> Self {
-        assert!(matches!(self.effect, Effect::Reads), "a change must not ignore an option");
-        Self { ignored, ..self }
     }
 
     pub(super) const fn aliases(self, aliases: &'static [&'static str]) -> Self {

@@ -16,7 +16,6 @@ mod candidates;
 mod client;
 pub mod command;
 pub mod commands;
-mod compat;
 mod context;
 pub mod crontab;
 pub mod datadir;

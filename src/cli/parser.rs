@@ -70,7 +70,7 @@ pub(super) fn parse(
     command: &'static Command,
     words: &[String],
 ) -> Result<Option<CommandLine>, String> {
-    let tokens = lexer::split(words, command.options().chain(command.ignored));
+    let tokens = lexer::split(words, command.options());
     // `add x @daily df -h` must not exit with 0 without adding the job.
     if follows_program(command, &tokens, &HELP) {
         return Err(ambiguous_program(command));
@@ -148,9 +148,7 @@ fn add_option(line: &mut CommandLine, option: &'static Opt, value: String) -> Re
     let name = option.name;
     let command = line.command.name;
     let is_other_format = matches!(option.kind, Kind::Format(own) if !own.contains(&&*value));
-    if !line.command.options().any(|own| own == option) {
-        line.warnings.push(format!("--{name} has no effect on {command}"));
-    } else if is_other_format && FORMATS.contains(&&*value) {
+    if is_other_format && FORMATS.contains(&&*value) {
         line.warnings.push(format!("--{name} {value} has no effect on {command}"));
     } else if line.has(name) && !option.repeats {
         return Err(format!("--{name}: is given more than once"));

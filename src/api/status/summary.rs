@@ -96,13 +96,13 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         let triage = std::mem::take(&mut triage).finish(view, problems, &standing, &undelivered);
         let summary = Summary {
             jobs,
-            triage: Some(triage),
-            problems: Some(problems.jobs.iter().take(SHOWN_MAX).cloned().collect()),
+            triage,
+            problems: problems.jobs.iter().take(SHOWN_MAX).cloned().collect(),
             problem_jobs: problems.count,
-            problem_groups: Some(problems.groups.iter().take(SHOWN_MAX).cloned().collect()),
+            problem_groups: problems.groups.iter().take(SHOWN_MAX).cloned().collect(),
             disabled_jobs,
             silenced_jobs,
-            standing_problems: standing.objects(view),
+            standing_problems: standing.objects(view).unwrap_or_default(),
             attention: attention.iter().map(JobAlerts::object).collect(),
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,

@@ -8,7 +8,7 @@ use bellwether_json::object::{JsonSchema, is_default, json_struct};
 use super::JsonStr;
 
 json_struct! {
-    /// An error of the API in JSON. Older servers send only `error` and `code`.
+    /// An error of the API in JSON.
     pub struct ErrorBody {
         /// What is wrong, for people.
         pub error: JsonStr<'static>,

@@ -51,7 +51,7 @@ json_struct! {
         /// Lost and killed runs, which are repeated only by their ids.
         pub doubtful: Vec<FailedDueTime>,
         /// Why the work of the newest miss may be done already, so that a user must name a time;
-        /// usually empty. Missing up to version 0.5.
+        /// usually empty.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub repetition: Option<JsonStr<'static>>,
         /// The commands that would work now, apart from an acknowledgement for all nodes.

@@ -16,25 +16,20 @@ json_struct! {
         /// The number of jobs.
         pub jobs: usize,
         /// All problems in one list for people.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub triage: Option<Triage>,
+        pub triage: Triage,
         /// The jobs that need attention, the worst first and silenced ones last.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub problems: Option<Vec<JobProblems>>,
+        pub problems: Vec<JobProblems>,
         /// The number of these jobs, including those that are not listed. Above 100, it is
         /// estimated.
         pub problem_jobs: usize,
         /// The same with one item for each group. Each kind of problem is among the first ones.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub problem_groups: Option<Vec<JobGroup>>,
+        pub problem_groups: Vec<JobGroup>,
         /// The number of disabled jobs.
         pub disabled_jobs: usize,
         /// The number of jobs that are silenced now.
         pub silenced_jobs: usize,
-        /// What is certain to make a job fail, not run, run twice or notify nobody. It is
-        /// missing until all servers are upgraded.
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pub standing_problems: Option<Vec<StandingProblemItem>>,
+        /// What is certain to make a job fail, not run, run twice or notify nobody.
+        pub standing_problems: Vec<StandingProblemItem>,
         /// The jobs that are failing, late or long, the newest problem first.
         pub attention: Vec<AttentionItem<'a>>,
         /// The jobs that cannot run because a node does not respond.

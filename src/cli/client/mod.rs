@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use bellwether_api::{ApiError, ErrorCode, STALE_FIELD};
 use bellwether_api_types::types::{
@@ -26,8 +26,7 @@ use bellwether_api_types::types::{
 use bellwether_base::english::did_you_mean;
 use bellwether_job::fields::value::Word;
 use bellwether_job::node_files::SourceKeys;
-use bellwether_job::{Draft, Gate};
-use bellwether_scheduler::store::{Feature, ProblemCause};
+use bellwether_scheduler::store::ProblemCause;
 
 use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;
@@ -43,6 +42,8 @@ const RESPONSE_MAX_BYTES: u64 = 16 * 1024 * 1024;
 pub(super) const NAMES_MAX: usize = 10_000;
 /// How long the agent may be silent, unless a command sets another time.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The schema of records that came with version 0.7.0.
+const SCHEMA_MIN: u16 = 13;
 
 /// Sends the requests of one command to one agent.
 pub(super) struct ApiClient<'a> {
@@ -52,10 +53,7 @@ pub(super) struct ApiClient<'a> {
     /// Where the first connection was accepted. What was checked there holds for no other agent.
     endpoint: OnceCell<Endpoint>,
     connector: RefCell<Connector<'a>>,
-    /// The agent's description of its API.
-    document: OnceCell<Value>,
-    /// The schema of records that all servers read.
-    schema: OnceCell<u16>,
+    has_checked_schema: Cell<bool>,
     has_warned: Cell<bool>,
     /// What the last change of a dry run would cause, until that is reported.
     pub(super) consequences: Cell<Vec<Consequence>>,
@@ -69,6 +67,7 @@ pub(super) struct Request {
     body: RequestBody,
     header: Option<(&'static str, String)>,
     may_change: bool,
+    needs_schema: bool,
     is_dry_run: bool,
     wants_effect: bool,
     has_timeout: bool,
@@ -77,7 +76,7 @@ pub(super) struct Request {
 impl Request {
     /// A request that changes nothing.
     pub(super) fn get(target: &str) -> Self {
-        Self { may_change: false, ..Self::change("GET", target) }
+        Self { may_change: false, needs_schema: false, ..Self::change("GET", target) }
     }
 
     /// A request that may change something. The method does not tell: `GET /v1/leave` does.
@@ -88,6 +87,7 @@ impl Request {
             body: RequestBody::Nothing,
             header: None,
             may_change: true,
+            needs_schema: true,
             is_dry_run: false,
             wants_effect: false,
             has_timeout: true,
@@ -115,9 +115,15 @@ impl Request {
         Self { header: Some((name, value)), ..self }
     }
 
-    /// Makes `--dry-run` report the consequences, too. An older agent names none.
+    /// Makes `--dry-run` report the consequences, too.
     pub(super) fn with_effect(self) -> Self {
         Self { wants_effect: true, ..self }
+    }
+
+    /// Skips [`ApiClient::check_schema`], except in a dry run. Removing the server that keeps the
+    /// schema low must remain possible.
+    pub(super) fn in_any_schema(self) -> Self {
+        Self { needs_schema: false, ..self }
     }
 
     /// Waits for the response however long it takes.
@@ -134,8 +140,7 @@ impl<'a> ApiClient<'a> {
             timeout: TIMEOUT.into(),
             endpoint: OnceCell::new(),
             connector: Connector::new(line, world).into(),
-            document: OnceCell::new(),
-            schema: OnceCell::new(),
+            has_checked_schema: false.into(),
             has_warned: false.into(),
             consequences: Cell::default(),
         }
@@ -146,8 +151,11 @@ impl<'a> ApiClient<'a> {
         if request.may_change {
             let command = self.line.command;
             assert!(command.effect == Effect::Changes, "{} must change nothing", command.name);
-            if request.is_dry_run || self.line.is_dry_run() {
-                self.require_support("--dry-run")?;
+            let is_dry_run = request.is_dry_run || self.line.is_dry_run();
+            if request.needs_schema || is_dry_run {
+                self.check_schema()?;
+            }
+            if is_dry_run {
                 let dry_run = if request.wants_effect { "dry-run=effect" } else { "dry-run" };
                 request.target = match request.target.split_once('?') {
                     Some((path, query)) => format!("{path}?{dry_run}&{query}"),
@@ -155,13 +163,40 @@ impl<'a> ApiClient<'a> {
                 };
             }
         }
+        let response = self.transmit(request)?;
+        self.warn_if_stale(&response);
+        Ok(response)
+    }
+
+    /// Refuses a cluster with a server from before version 0.7.0. Such a server ignores the
+    /// parameters that it does not know, and so would select or change every job.
+    pub(super) fn check_schema(&self) -> Result<(), Failure> {
+        if self.has_checked_schema.get() {
+            return Ok(());
+        }
+        let members: Vec<Member<'_>> = match self
+            .accepted(self.transmit(Request::get("/v1/members?_end=1"))?)
+        {
+            // The request that follows is refused too, and says better why.
+            Err(it) if it.is(ErrorCode::Forbidden) || it.is(ErrorCode::NotAServer) => Vec::new(),
+            response => read_json(response?)?,
+        };
+        if members.iter().any(|member| member.protocol_current < SCHEMA_MIN) {
+            return Err(Failure::refused(
+                "a server is older than version 0.7.0, or has never responded; upgrade all \
+                 servers first, or remove that one with: bellwether voters remove NODE",
+            ));
+        }
+        self.has_checked_schema.set(true);
+        Ok(())
+    }
+
+    fn transmit(&self, request: Request) -> Result<ClientResponse, Failure> {
         let timeout = if request.has_timeout { Some(self.timeout.get()) } else { None };
         let client = self.connect(timeout)?;
         let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
         let client = client.with_fields(header);
-        let response = client.request(&request.method, &request.target, request.body)?;
-        self.warn_if_stale(&response);
-        Ok(response)
+        Ok(client.request(&request.method, &request.target, request.body)?)
     }
 
     /// Opens a connection. Only an agent that is known not to expect TLS gets a token without it.
@@ -187,11 +222,7 @@ impl<'a> ApiClient<'a> {
         if self.has_warned.replace(true) {
             return;
         }
-        if code == ErrorCode::NotUpgraded.name() {
-            log::warn!(
-                "the leader has an older version; only it knows the state of runs and nodes"
-            );
-        } else if code == ErrorCode::NoCommit.name() {
+        if code == ErrorCode::NoCommit.name() {
             log::warn!("this server records no changes, so its data may be stale; ask another one");
         } else {
             log::warn!("this server has no leader, so its data may be stale");
@@ -212,7 +243,7 @@ impl<'a> ApiClient<'a> {
     /// The consequences of this `kind` that `request` would have.
     pub(super) fn foresee(&self, request: Request, kind: ConsequenceKind) -> Vec<Consequence> {
         // The request itself says what is wrong.
-        let Ok(Some(response)) = self.preview(request.with_effect()) else { return Vec::new() };
+        let Ok(response) = self.preview(request.with_effect()) else { return Vec::new() };
         let keys: DryRunKeys = read_json(response).unwrap_or_default();
         let mut consequences = keys.effect.unwrap_or_default().consequences;
         consequences.retain(|it| it.kind.is(kind));
@@ -229,110 +260,13 @@ impl<'a> ApiClient<'a> {
         self.send(Request::get(target))
     }
 
-    /// The response to the first of `targets` whose query the agent knows. An older agent refuses a
-    /// key in `fields` that it does not have.
-    pub(super) fn open_first(
-        &self,
-        targets: impl IntoIterator<Item = String>,
-    ) -> Result<ClientResponse, Failure> {
-        let mut result = Err(Failure::refused("there is nothing to request"));
-        for target in targets {
-            result = self.open(&target);
-            if !result.as_ref().is_err_and(|failure| failure.is(ErrorCode::BadQuery)) {
-                break;
-            }
-        }
-        result
-    }
-
     pub(super) fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
         self.fetch(Request::get(target))
     }
 
-    /// The response that a change of an existing object would get; `None` if the agent or its
-    /// leader has no dry runs.
-    pub(super) fn preview(&self, request: Request) -> Result<Option<ClientResponse>, Failure> {
-        if !self.has_dry_runs()? {
-            return Ok(None);
-        }
-        match self.send(Request { is_dry_run: true, ..request }) {
-            // A dry run is forwarded under a path that an older leader does not know.
-            Err(failure) if failure.is(ErrorCode::NotFound) => Ok(None),
-            result => result.map(Some),
-        }
-    }
-
-    /// Refuses an agent from before dry runs and sets. It ignores their parameters, and would
-    /// change more than `option` allows.
-    pub(super) fn require_support(&self, option: &str) -> Result<(), Failure> {
-        if self.has_dry_runs()? {
-            return Ok(());
-        }
-        Err(Failure::refused(format!("the agent does not support {option}; nothing was changed")))
-    }
-
-    /// Refuses a cluster with a server that does not know `what`, which came with
-    /// [`Feature::Controls`]. Such a server ignores the keys that it does not know.
-    pub(super) fn require_upgrade(&self, what: &str) -> Result<(), Failure> {
-        self.require_feature(Feature::Controls, what)
-    }
-
-    /// The same for something that came with another `feature`.
-    pub(super) fn require_feature(
-        &self,
-        feature: impl Into<Gate>,
-        what: &str,
-    ) -> Result<(), Failure> {
-        if self.has_feature(feature)? { Ok(()) } else { Err(not_upgraded(what)) }
-    }
-
-    /// The same for the `keys` of a job, if it has any that such a server must not ignore.
-    pub(super) fn require_keys(&self, keys: &Map<String, Value>) -> Result<(), Failure> {
-        let draft = Draft::of(keys.clone());
-        // Most jobs need no request for the schema.
-        if draft.key_beyond(0).is_none() {
-            return Ok(());
-        }
-        match draft.key_beyond(self.schema()?) {
-            Some(key) => Err(not_upgraded(key)),
-            None => Ok(()),
-        }
-    }
-
-    /// Whether all servers know `feature`.
-    pub(super) fn has_feature(&self, feature: impl Into<Gate>) -> Result<bool, Failure> {
-        Ok(feature.into().is_in(self.schema()?))
-    }
-
-    /// The newest schema of records that all servers read.
-    fn schema(&self) -> Result<u16, Failure> {
-        if let Some(known) = self.schema.get() {
-            return Ok(*known);
-        }
-        let members: Vec<Member<'_>> = self.get("/v1/members?_end=1")?;
-        Ok(*self.schema.get_or_init(|| members.first().map_or(0, |it| it.protocol_current)))
-    }
-
-    fn has_dry_runs(&self) -> Result<bool, Failure> {
-        Ok(!self.parameter("post", "/v1/restore", "dry-run")?.is_null())
-    }
-
-    /// How the agent describes a parameter of a route; null if it does not have it.
-    fn parameter(&self, method: &str, path: &str, name: &str) -> Result<&Value, Failure> {
-        let all = self.document()?["paths"][path][method]["parameters"].as_array();
-        Ok(all.into_iter().flatten().find(|known| known["name"] == name).unwrap_or(&Value::Null))
-    }
-
-    fn document(&self) -> Result<&Value, Failure> {
-        if let Some(known) = self.document.get() {
-            return Ok(known);
-        }
-        let response = self.exchange(Request::get("/v1/openapi.json"))?;
-        let document = match response.status {
-            404 | 501 => Value::Null,
-            _ => read_json(self.accepted(response)?)?,
-        };
-        Ok(self.document.get_or_init(|| document))
+    /// The response that a change would get.
+    pub(super) fn preview(&self, request: Request) -> Result<ClientResponse, Failure> {
+        self.send(Request { is_dry_run: true, ..request })
     }
 
     fn accepted(&self, response: ClientResponse) -> Result<ClientResponse, Failure> {
@@ -395,15 +329,7 @@ impl<'a> ApiClient<'a> {
     /// The jobs of the groups with this name.
     pub(super) fn group(&self, name: &str) -> Result<Vec<FileJob>, Failure> {
         let part = in_path(name);
-        let target = format!("/v1/jobs?group={part}&q={part}.&fields=name,tags,source_file");
-        let mut jobs: Vec<FileJob> = match self.get(&target) {
-            // An agent without these keys has no job files.
-            Err(failure) if failure.is(ErrorCode::BadQuery) => Vec::new(),
-            jobs => jobs?,
-        };
-        // An older agent ignores the group.
-        jobs.retain(|job| job.keys.source().is_some_and(|it| it.section_of(&job.name) == name));
-        Ok(jobs)
+        self.get(&format!("/v1/jobs?group={part}&q={part}.&fields=name,tags,source_file"))
     }
 
     /// The names of the jobs that begin with `prefix`.
@@ -425,7 +351,7 @@ impl<'a> ApiClient<'a> {
         use ProblemCause::{FileInvalid, FileNotRead, FilesChanged};
         let kinds = [FileInvalid, FileNotRead, FilesChanged].map(ProblemCause::as_str);
         let summary = self.get::<Summary<'_>>("/v1/summary?without-next").unwrap_or_default();
-        let mut problems = summary.standing_problems.unwrap_or_default();
+        let mut problems = summary.standing_problems;
         problems.retain(|it| kinds.contains(&it.kind.raw()));
         match &problems[..] {
             [] => String::new(),
@@ -516,12 +442,6 @@ pub(super) fn with_definition(json: Value) -> Result<(Job, Value), Failure> {
 
 pub(super) fn incomplete(error: serde_json::Error) -> Failure {
     Failure::new(NO_RESPONSE, format!("the response is incomplete: {error}"))
-}
-
-fn not_upgraded(what: &str) -> Failure {
-    Failure::refused(format!(
-        "a server of an older version does not know {what}; upgrade all servers first"
-    ))
 }
 
 #[cfg(test)]

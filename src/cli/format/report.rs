@@ -137,11 +137,10 @@ pub(crate) fn confirm_removals(
 ) -> Result<Option<usize>, Failure> {
     let preview = match cx.client.preview(request) {
         // A dry run has a lower limit than the restore itself.
-        Err(failure) if failure.is(ErrorCode::TooManyJobs) => None,
+        Err(failure) if failure.is(ErrorCode::TooManyJobs) => {
+            return cx.confirm_deletion("the jobs that the input does not have").map(|()| None);
+        }
         preview => preview?,
-    };
-    let Some(preview) = preview else {
-        return cx.confirm_deletion("the jobs that the input does not have").map(|()| None);
     };
     let mut names = Vec::new();
     each(preview, &mut |job: RestoredJob<'_>| {

@@ -3,7 +3,7 @@
 use super::selectors::{HTTP_STATUS, KIND, RECEIVER, SET, STAGE, USER};
 use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
 use crate::Invocation;
-use crate::command::{Arg, DRY_RUN, Kind, Opt, Values};
+use crate::command::{Arg, Kind, Opt, Values};
 use crate::commands::{access, cluster, jobs, runs, status};
 use crate::crontab::{self, migrate};
 
@@ -26,20 +26,6 @@ pub(super) const UNTIL: Opt =
     Opt::value("until", "TIME").help("Ends by itself at this time. See TIMES in bellwether(1).");
 const EXTEND: Opt = Opt::flag("extend")
     .help("Keeps an earlier suspension that lasts at least as long. Implied for several jobs.");
-
-/// The options that released versions accept with every action of `job`.
-const RELEASED_JOB_OPTIONS: &[Opt] = &[
-    FILE,
-    DRY_RUN,
-    Opt::flag("exit-code"),
-    Opt::flag("prune"),
-    Opt::value("delete-up-to", "N"),
-    Opt::flag("adopt"),
-    Opt::flag("disabled"),
-    Opt::value("note", "TEXT"),
-    Opt::flag("kill"),
-    OUTPUT,
-];
 
 pub(super) const INSPECT: &[Row] = &[
     reads("status", "show what needs you, what runs, and what is next")
@@ -468,7 +454,6 @@ A job that sends an HTTP request or starts a systemd unit has no command:
     reads("job show", "show the definition and the state of a job")
         .args(JOBS)
         .takes(&[SET, USER, OUTPUT_JSON])
-        .ignores(RELEASED_JOB_OPTIONS)
         .aliases(&["show", "describe", "job get", "job describe", "job status"])
         .guesses(&["get", "inspect", "cat", "info"])
         .help(
@@ -524,7 +509,6 @@ if a version contains a password:
     reads("job export", "print jobs as a job file")
         .args(JOBS)
         .takes(&[SET, USER])
-        .ignores(RELEASED_JOB_OPTIONS)
         .aliases(&["export"])
         .help(
             "Prints the named jobs, or all jobs, in the form that job apply reads:

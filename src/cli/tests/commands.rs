@@ -59,14 +59,8 @@ fn an_option_of_another_command_is_an_error_or_a_declared_warning() {
             let long = format!("--{}", option.name);
             let given: Vec<_> = [&*long].into_iter().chain(option.value.map(|_| "1")).collect();
             let line = words(command, command.name, &given);
-            if command.ignored.iter().any(|ignored| ignored.name == option.name) {
-                let parsed = command_line(&line.join(" "));
-                assert_eq!(parsed.warnings, [format!("{long} has no effect on {}", command.name)]);
-                assert!(parsed.options.is_empty() && command.effect == Effect::Reads, "{line:?}");
-            } else {
-                let wanted = format!("\"{long}\" is not an option of {}", command.name);
-                assert!(error(&line).starts_with(&wanted), "{line:?}: {}", error(&line));
-            }
+            let wanted = format!("\"{long}\" is not an option of {}", command.name);
+            assert!(error(&line).starts_with(&wanted), "{line:?}: {}", error(&line));
         }
     }
 }

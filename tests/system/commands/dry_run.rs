@@ -284,9 +284,9 @@ mod cluster {
     }
 }
 
-/// The first release ignores `?dry-run` and `?set`, and does not describe its API.
+/// Such a server ignores `?dry-run`, `?set` and filters.
 #[test]
-fn an_agent_without_dry_runs_is_sent_no_change() {
+fn a_cluster_before_schema_13_is_sent_no_change_but_the_removal_of_a_node() {
     let stage = Stage::new(Needs::OpenRun);
     let path = stage.agents[0].home().join("old.sock");
     let listener = UnixListener::bind(&path).expect("a socket");
@@ -298,7 +298,7 @@ fn an_agent_without_dry_runs_is_sent_no_change() {
             let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
             let Some(request) = head.first() else { break };
             let (status, body) = match request.split(' ').collect::<Vec<_>>()[..] {
-                ["GET", "/v1/openapi.json", _] => (501, String::new()),
+                ["GET", "/v1/members?_end=1", _] => (200, r#"[{"ProtocolCur":12}]"#.into()),
                 ["GET", target, _] if !target.starts_with("/v1/leave") => {
                     let reply = agent.get(target);
                     (reply.status, reply.text())
@@ -312,14 +312,34 @@ fn an_agent_without_dry_runs_is_sent_no_change() {
         }
         changes
     });
-    let lines = EXAMPLES.iter().map(|(line, _)| format!("{line} --dry-run"));
+    let check = |line: &str, code, errors: &[&str]| {
+        check_command(stage.command(line).env("BELLWETHER_ADDR", &path), code, &[], errors);
+    };
+    let remedy = ["upgrade all servers first", "bellwether voters remove"];
     // These only read, as long as nothing has failed.
     let reads = |line: &str| line.starts_with("backup") || line.starts_with("rerun");
-    let remote = lines.filter(|line| !line.contains("DIR") && !reads(line));
-    for line in remote.chain(["job apply -f new.conf --set shop".into()]) {
-        let wanted = ["the agent does not support --"];
-        check_command(stage.command(&line).env("BELLWETHER_ADDR", &path), 1, &[], &wanted);
+    for (line, _) in EXAMPLES.iter().filter(|(line, _)| !line.contains("DIR") && !reads(line)) {
+        check(&format!("{line} --dry-run"), 1, &remedy);
+    }
+    for line in [
+        "run a",
+        "pause",
+        "job apply -f new.conf",
+        "job delete --kind callback --yes",
+        "voters add n2",
+        "jobs --stage failed",
+        "jobs --state failing",
+        "runs --user ann",
+        "status team=shop",
+    ] {
+        check(line, 1, &remedy);
+    }
+    for line in ["jobs", "api /v1/members", "voters remove n2", "node remove n2"] {
+        check(line, 0, &[]);
     }
     drop(UnixStream::connect(&path));
-    assert_eq!(old.join().expect("it ends"), [""; 0]);
+    assert_eq!(
+        old.join().expect("it ends"),
+        ["POST /v1/voters HTTP/1.1", "DELETE /v1/members/n2 HTTP/1.1"]
+    );
 }

@@ -72,7 +72,7 @@ fn a_mistake_changes_nothing_and_is_explained_in_terms_of_the_command_line() {
         ("add x @daily df -h", 2, "which words belong to COMMAND"),
         ("add x @daily --env A true", 2, "--env: must be KEY=VALUE"),
         ("output a --tail 1000001", 2, "not a number from 1 to 1000000"),
-        ("job export a --prune", 0, "warning: --prune has no effect on job export"),
+        ("job export a --prune", 2, "\"--prune\" is not an option of job export"),
         ("why a -o wide", 0, "warning: --output wide has no effect on why"),
         ("jobs a b", 0, "warning: \"b\" has no effect"),
         ("run a", 1, "; use --force to run the job anyway"),

@@ -88,7 +88,8 @@ fn each_address_and_request_is_logged_and_no_secret() {
 fn the_output_the_messages_and_the_exit_code_stay_as_they_are() {
     let site = Site::start();
     check(&site.agent, &["add", "a", "@manually", "--", "true"], 0, &[], &[]);
-    for line in [&["job", "export"][..], &["job", "show", "b"], &["job", "export", "--prune"]] {
+    for line in [&["job", "export"][..], &["job", "show", "b"], &["job", "show", "a", "-o", "wide"]]
+    {
         let plain = site.run(line);
         let verbose = site.run(&[line, &["--verbose"]].concat());
         let (log, messages) = split(&verbose.stderr);

@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{CallerRole, Identity};
 use bellwether_cron::civil::format_in;
 
@@ -12,10 +11,7 @@ use crate::context::Context;
 use crate::format::table::{Format, copy};
 
 pub(crate) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let response = cx.client.open("/v1/whoami").map_err(|failure| {
-        let old = || Failure::refused("the agent is of an older version, which does not tell this");
-        if failure.is(ErrorCode::NotFound) { old() } else { failure }
-    })?;
+    let response = cx.client.open("/v1/whoami")?;
     if Format::of(cx) == Format::Json {
         return copy(cx, response).map(|()| ExitCode::SUCCESS);
     }

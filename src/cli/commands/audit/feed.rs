@@ -26,7 +26,7 @@ pub(super) struct Page {
     pub(super) last: u64,
     /// How many newer entries are not in the files.
     pub(super) pending: u64,
-    /// How long the node keeps entries; `None` before version 0.3.0.
+    /// How long the node keeps entries.
     pub(super) age: Option<Duration>,
     /// The name of the node that has responded.
     pub(super) node: String,
@@ -38,8 +38,8 @@ pub(super) fn selected(cx: &Context<'_>) -> Vec<LogName> {
     LogName::ALL.into_iter().filter(|log| wanted.is_none_or(|name| name == log.name())).collect()
 }
 
-/// The selected logs that the agent has. One of version 0.2.0 lacks the log `node`, and a worker
-/// has no shared ones; that is an error only if the command line names such a log.
+/// The selected logs that the agent has. A worker has no shared ones; that is an error only if the
+/// command line names such a log.
 pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
     let mut logs = selected(cx);
     if !cx.line.has("log") {
@@ -50,8 +50,7 @@ pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
         logs.retain(|log| {
             let target = format!("/v1/audit/{}?count=1&before=0", log.name());
             let Err(failure) = cx.client.send(Request::get(&target)) else { return true };
-            let is_newer = *log == LogName::Node && failure.is(ErrorCode::NotFound);
-            !is_newer && !failure.is(ErrorCode::NotAServer)
+            !failure.is(ErrorCode::NotAServer)
         });
     }
     logs
@@ -96,19 +95,10 @@ pub(super) fn page_of(
         Bound::After(number) => target += &format!("&after={number}"),
         Bound::Before(number) => target += &format!("&before={number}"),
     }
-    let response = cx.client.send(Request::get(&target)).map_err(|failure| {
-        if failure.is(ErrorCode::NotFound) {
-            let version = if log == LogName::Node { "0.3.0" } else { "0.2.0" };
-            let log = log.name();
-            Failure::refused(format!(
-                "the agent has no audit log {log}; it needs version {version} or later"
-            ))
-        } else {
-            failure
-        }
-    })?;
+    let response = cx.client.open(&target)?;
     let number = |name: &str| response.field(name).and_then(|value| value.parse().ok());
-    let invalid = |what: String| Failure::new(NO_RESPONSE, format!("invalid response: {what}"));
+    let invalid =
+        |what: String| Failure::new(NO_RESPONSE, format!("invalid page of {}: {what}", log.name()));
     let last = number(LAST_FIELD).ok_or_else(|| invalid(format!("it has no {LAST_FIELD}")))?;
     let next = match (bound, number(NEXT_FIELD)) {
         (_, None) => None,

@@ -8,7 +8,6 @@ use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{ConsequenceKind, Execution, Member};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
-use bellwether_job::Feature;
 use bellwether_scheduler::store::Impairment;
 
 use super::voters::status_of;
@@ -68,7 +67,6 @@ pub(crate) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let ending = Ending::of(cx, Map::new(), false)?;
     let request = || ending.request(&(node_path(cx) + "/drain")).with_effect();
     if cx.line.has("for") || cx.line.has("until") {
-        cx.client.require_feature(Feature::Absences, "a drain with an end")?;
         // A dry run replaces these by all its consequences.
         cx.client.consequences.set(cx.client.foresee(request(), ConsequenceKind::Children));
     }
@@ -103,8 +101,8 @@ fn wait_until_idle(cx: &Context<'_>, node: &Member<'_>) -> Result<(), Failure> {
         };
         let Some(count) = now.remaining_runs else {
             return Err(Failure::refused(format!(
-                "{name} is drained, but the leader does not tell its runs; --wait needs 0.7.0 \
-                 there, and a role without a scope"
+                "{name} is drained, but the leader does not tell its runs; --wait needs a role \
+                 without a scope"
             )));
         };
         if count == 0 {
@@ -140,7 +138,8 @@ pub(crate) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 pub(crate) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change_node(cx, Request::change("DELETE", &node_path(cx)), "was removed", "remove")
+    let request = Request::change("DELETE", &node_path(cx)).in_any_schema();
+    change_node(cx, request, "was removed", "remove")
 }
 
 fn node_path(cx: &Context<'_>) -> String {

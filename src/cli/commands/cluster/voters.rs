@@ -26,15 +26,16 @@ const CHANGE_WAIT: Duration = Duration::from_secs(60);
 const PROGRESS_AFTER: Duration = Duration::from_secs(3);
 
 pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change(cx, "/v1/voters", &json!({ "add": cx.line.args }))
+    change(cx, Request::post("/v1/voters"), &json!({ "add": cx.line.args }))
 }
 
 pub(crate) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change(cx, "/v1/voters", &json!({ "remove": cx.line.args }))
+    change(cx, Request::post("/v1/voters").in_any_schema(), &json!({ "remove": cx.line.args }))
 }
 
 pub(crate) fn replace(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change(cx, "/v1/voters/replace", &json!({ "old": cx.line.arg(0), "new": cx.line.arg(1) }))
+    let request = Request::post("/v1/voters/replace").in_any_schema();
+    change(cx, request, &json!({ "old": cx.line.arg(0), "new": cx.line.arg(1) }))
 }
 
 pub(crate) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
@@ -52,8 +53,8 @@ pub(crate) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Requests a change of the voters, and waits until it is complete.
-fn change(cx: &Context<'_>, path: &str, body: &Value) -> Result<ExitCode, Failure> {
-    let mut list: VoterList<'_> = cx.client.fetch(Request::post(path).json(body))?;
+fn change(cx: &Context<'_>, request: Request, body: &Value) -> Result<ExitCode, Failure> {
+    let mut list: VoterList<'_> = cx.client.fetch(request.json(body))?;
     warn(&list.warnings);
     let wanted = sorted(&list.wanted).join(", ");
     if !list.under_way {
@@ -88,12 +89,12 @@ fn change(cx: &Context<'_>, path: &str, body: &Value) -> Result<ExitCode, Failur
 /// What a change of the voters waits for.
 fn unfinished(list: &VoterList<'_>) -> String {
     let voters: Vec<Member<'_>> = list.voters.iter().cloned().map(Member::from).collect();
-    let votes = |at: usize, name: &JsonStr<'_>| match list.wanted_ids.get(at) {
-        Some(id) => voters.iter().any(|voter| voter.id == *id),
-        None => voters.iter().any(|voter| voter.name == *name),
-    };
-    let missing = list.wanted.iter().enumerate().filter(|(at, name)| !votes(*at, name));
-    let missing: Vec<String> = missing.map(|(_, name)| name.to_string()).collect();
+    let mut missing = Vec::new();
+    for (name, id) in list.wanted.iter().zip(&list.wanted_ids) {
+        if voters.iter().all(|voter| voter.id != *id) {
+            missing.push(name.to_string());
+        }
+    }
     if missing.is_empty() {
         return "a majority of the remaining voters must respond".to_owned();
     }
@@ -119,7 +120,6 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     let list: VoterList<'_> = read_json(response)?;
-    let wanted = sorted(&list.wanted);
     let mut rows = Rows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "no voters");
     let voters = list.voters.iter().map(|node| (Member::from(node.clone()), true));
     let learners = list.learners.iter().map(|node| (Member::from(node.clone()), false));
@@ -132,13 +132,7 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             cx.print(format!("{unique}\n").as_bytes())?;
             continue;
         }
-        // An older server sends no ids.
-        let is_wanted = if list.wanted_ids.is_empty() {
-            wanted.contains(&name)
-        } else {
-            list.wanted_ids.contains(&node.id)
-        };
-        let votes = match (votes, is_wanted) {
+        let votes = match (votes, list.wanted_ids.contains(&node.id)) {
             (true, true) => "yes",
             (true, false) => "until it is removed",
             (false, true) => "when it has the journal",

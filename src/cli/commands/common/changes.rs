@@ -73,7 +73,6 @@ impl Ending {
     ) -> Result<Self, Failure> {
         for option in ["for", "until"] {
             let Some(value) = cx.line.option(option) else { continue };
-            cx.client.require_upgrade(&format!("{} --{option}", cx.line.command.name))?;
             keys.insert(option.into(), value.into());
         }
         let mut query = Vec::new();

@@ -1,7 +1,6 @@
 //! Puts the state of a group into words, for `status`, `jobs` and `why`. The agent has counted its
 //! jobs.
 
-use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{GroupPart, Job, JobGroup, JobStateName, JsonStr};
 use bellwether_base::text::abridged;
 
@@ -13,13 +12,10 @@ use crate::context::Context;
 /// How many hosts a line names without `--all`.
 const HOSTS_NAMED: usize = 3;
 
-/// The groups with this name that have several jobs; none if the agent is too old to tell.
+/// The groups with this name that have several jobs.
 pub(crate) fn named(cx: &Context<'_>, name: &str) -> Result<Vec<JobGroup>, Failure> {
     let target = format!("/v1/jobs?group={}&grouped&fields=name,group", in_path(name));
-    let jobs: Vec<Job> = match cx.client.get(&target) {
-        Err(failure) if failure.is(ErrorCode::BadQuery) => Vec::new(),
-        jobs => jobs?,
-    };
+    let jobs: Vec<Job> = cx.client.get(&target)?;
     Ok(jobs.into_iter().filter_map(|job| job.group).collect())
 }
 

@@ -1,7 +1,6 @@
 //! Lets `status` and `upcoming` count the callbacks of each receiver instead of listing them.
 
 use bellwether_api_types::types::Receiver;
-use bellwether_job::Gate;
 use bellwether_job::callback::short_receiver;
 
 use super::selection::{has_filter, narrowed, with_parameter};
@@ -14,10 +13,10 @@ use crate::context::Context;
 pub(crate) struct Receivers(pub(crate) Vec<Receiver>);
 
 impl Receivers {
-    /// There are none if a server is too old to count them, or if the command line has a filter
-    /// for callbacks: whoever gives one wants to see them. `until` ends the period of `upcoming`.
+    /// There are none if the command line has a filter for callbacks: whoever gives one wants to
+    /// see them. `until` ends the period of `upcoming`.
     pub(crate) fn read(cx: &Context<'_>, until: &str) -> Result<Self, Failure> {
-        if has_filter(cx) || !cx.client.has_feature(Gate::CALLBACK_FILTERS)? {
+        if has_filter(cx) {
             return Ok(Self::default());
         }
         let zone = in_path(cx.zone().name());

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{CallbackSet, DeletedJob, Job};
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_job::{Feature, Gate};
 
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path};
@@ -167,13 +166,15 @@ pub(crate) fn has_filter(cx: &Context<'_>) -> bool {
     filters(cx).next().is_some()
 }
 
-/// Refuses the [`FILTERS`] if a server would ignore one, and so select all jobs.
+/// Refuses a selection that a server would ignore, and so select all jobs.
 pub(crate) fn check_filters(cx: &Context<'_>) -> Result<(), Failure> {
     for (option, _, value) in filters(cx) {
         if value.trim().is_empty() {
             return Err(Failure::usage(format!("--{option} needs a value")));
         }
-        cx.client.require_feature(Gate::CALLBACK_FILTERS, &format!("--{option}"))?;
+    }
+    if user(cx)?.is_some() || is_selecting(cx) || cx.line.has("state") {
+        cx.client.check_schema()?;
     }
     Ok(())
 }
@@ -233,14 +234,12 @@ pub(crate) fn label_words(cx: &Context<'_>) -> String {
 /// are [`narrowed`].
 ///
 /// # Errors
-/// When no job matches, because an empty view would look like good news; or when an older server
-/// would ignore the selectors.
+/// When no job matches, because an empty view would look like good news.
 pub(crate) fn check_selectors(cx: &Context<'_>) -> Result<Option<u64>, Failure> {
+    check_filters(cx)?;
     if selectors(cx).next().is_none() && !has_filter(cx) {
         return Ok(None);
     }
-    check_filters(cx)?;
-    cx.client.require_feature(Gate::SELECTORS, &format!("{} KEY=VALUE", cx.line.command.name))?;
     let count = cx.client.open(&narrowed(cx, "/v1/jobs?fields=name&_end=1"))?.total;
     if count == Some(0) {
         return Err(Failure::refused(format!("no job {}", conditions(cx).join(" and "))));
@@ -263,13 +262,11 @@ pub(crate) fn is_selecting(cx: &Context<'_>) -> bool {
 }
 
 /// If `--user` alone selects the jobs: those of that user, which may be none, and the names of its
-/// deleted jobs. `None` also if a server is too old to clear only these.
+/// deleted jobs.
 pub(crate) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failure> {
     let is_only_selector = cx.line.args.is_empty() && !cx.line.has("set") && !has_filter(cx);
     let Some(user) = user(cx)?.filter(|_| is_only_selector) else { return Ok(None) };
-    if !cx.client.has_feature(Feature::Privacy)? {
-        return Ok(None);
-    }
+    check_filters(cx)?;
     let query = format!("?user={}", in_path(user));
     let deleted: Vec<DeletedJob> = cx.client.get(&format!("/v1/deleted-jobs{query}"))?;
     let deleted: Vec<String> = deleted.iter().map(|job| job.name.to_string()).collect();
@@ -280,18 +277,6 @@ pub(crate) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failur
 /// Whether the command is for many jobs, even if it finds only one.
 pub(crate) fn is_for_many(cx: &Context<'_>) -> bool {
     cx.line.args.len() > 1 || cx.line.has("all") || is_selecting(cx)
-}
-
-/// The name in `--user`, for a request whose response the command does not filter itself.
-///
-/// # Errors
-/// When the name is empty, or when an older agent would ignore it.
-pub(crate) fn user_to_send<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
-    let user = user(cx)?;
-    if user.is_some() {
-        cx.client.require_feature(Feature::Accounts, "--user")?;
-    }
-    Ok(user)
 }
 
 /// The whole names of the jobs to show: those that the arguments name, and those of `--set` and
@@ -369,11 +354,7 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     check_filters(cx)?;
     let user = user(cx)?;
-    let mut target = narrowed(cx, "/v1/jobs?fields=name,dependent_jobs,run_as_user,tags");
-    if has_filter(cx) {
-        // An older server that has just joined refuses this key, although it ignores the filters.
-        target = target.replacen("fields=", "fields=stage,", 1);
-    }
+    let mut target = narrowed(cx, "/v1/jobs?fields=name,dependent_jobs");
     if let Some(set) = cx.line.option("set") {
         target += &format!("&metadata[set]={}", in_path(set));
     }
@@ -382,15 +363,7 @@ fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     }
     let mut jobs = Vec::new();
     each(cx.client.open(&target)?, &mut |job: Job| {
-        // An older agent ignores the user and the tags, and lists all jobs.
-        let has_tag = |it: Selector<'_>| {
-            job.tags.iter().flatten().any(|(key, value)| *key == it.key && *value == it.value)
-        };
-        if user.is_none_or(|user| job.run_as_user.raw() == user)
-            && selectors(cx).filter(|it| it.object == "tags").all(has_tag)
-        {
-            jobs.push(Selected::of(job));
-        }
+        jobs.push(Selected::of(job));
         Ok(())
     })?;
     Ok(jobs)

@@ -20,19 +20,13 @@ use crate::format::shell::shell_word;
 pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;
     let name = escape_control(cx.line.arg(0));
-    let exists = || {
-        Failure::refused(format!(
-            "there is a job {name} already; to change it: bellwether job edit {name}"
-        ))
-    };
-    cx.client.require_keys(job.as_object().unwrap_or(&Map::new()))?;
-    // Older agents ignore the precondition.
-    if cx.client.has_job(cx.line.arg(0))? {
-        return Err(exists());
-    }
     let request = Request::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
     match cx.client.fetch(request) {
-        Err(failure) if failure.is(ErrorCode::VersionMismatch) => return Err(exists()),
+        Err(failure) if failure.is(ErrorCode::VersionMismatch) => {
+            return Err(Failure::refused(format!(
+                "there is a job {name} already; to change it: bellwether job edit {name}"
+            )));
+        }
         stored => report(cx, &stored?, "was added", "add")?,
     }
     if !cx.line.is_dry_run()

@@ -11,7 +11,6 @@ use serde_json::Value;
 use bellwether_api::ApiError;
 use bellwether_api_types::types::RestoredJob;
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_job::Feature;
 use bellwether_job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
 use bellwether_sys::file::read_limited;
 
@@ -39,15 +38,6 @@ pub(crate) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Some(place(file, job, error))
     };
     let located = |failure: Failure| failure.located(cx.line, &locate);
-    for (_, job) in jobs.values() {
-        cx.client.require_keys(&job.keys)?;
-    }
-    if cx.line.has("set") {
-        cx.client.require_support("--set")?;
-    }
-    if cx.line.has("keep-disabled") {
-        cx.client.require_feature(Feature::NodeFiles, "--keep-disabled")?;
-    }
     let mut target = cx.with_options("/v1/restore?apply");
     let body = body(cx, &jobs);
     if cx.line.has("prune") && cx.must_confirm() {

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 use bellwether_api_types::types::{Job, JobVersion};
 use bellwether_cron::civil;
-use bellwether_job::Feature;
 use bellwether_sys::clock;
 
 use crate::client::failure::Failure;
@@ -49,9 +48,6 @@ fn earlier_suspension(
     name: &str,
     reason: &str,
 ) -> Result<Option<Value>, Failure> {
-    if !cx.client.has_feature(Feature::Controls)? {
-        return Ok(None);
-    }
     let versions: Vec<JobVersion> = cx.client.get(&format!("{}/versions", job_path(name)))?;
     let mut newest_first = versions.iter().map(|version| &version.definition);
     let Some(earlier) = newest_first.find(|job| !is_disabled_for(job, reason)) else {
@@ -83,10 +79,6 @@ fn switch(
     selection::check_all(cx, names, request)?;
     for name in names {
         let (job, is_changed) = change_job(cx, name, request(name))?;
-        let has_reason = cx.line.option("reason").is_some_and(|reason| !reason.is_empty());
-        if has_reason && is_changed && job.disabled_reason.is_empty() {
-            log::warn!("{name}: the reason is not stored; that needs an upgrade of all servers");
-        }
         let rest = match until(cx, job.disabled_until) {
             until if until.is_empty() => next_run(cx, &job),
             until => until,

@@ -90,7 +90,6 @@ fn store(
     path: &str,
 ) -> Result<(Job, Value), Failure> {
     let name = &old.name;
-    cx.client.require_keys(&new.keys)?;
     let request = Request::change("PUT", &job_path(name.raw())).json(&new.keys.clone().into());
     let locate = |error: &ApiError| error.field.as_ref().map(|_| place(path, new, error));
     match cx.client.fetch(request.header("If-Match", format!("\"{}\"", old.totals.version))) {

@@ -10,25 +10,24 @@ use bellwether_api_types::types::{
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_cron as cron;
+use bellwether_job::Status;
 use bellwether_job::fields::value::Word;
-use bellwether_job::{Feature, Status};
 
 use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;
 use crate::client::{in_path, read_json};
 use crate::commands;
 use crate::commands::common::groups;
-use crate::commands::common::selection::{self, Selector, user_to_send};
+use crate::commands::common::selection::{self, Selector};
 use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, next_run_clause, word};
 use crate::commands::common::times::{foreign_zone, zone_name};
 use crate::context::Context;
 use crate::format::table::{Format, Rows, copy, each, length, names};
 
-/// The keys of a job that the list needs, and those that version 0.2 and older don't have.
+/// The keys of a job that the list needs.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
                           timezone,zone,command,run_as_user";
-pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run,unit";
-pub(super) const STAGE_FIELDS: &str = "stage,stage_text";
+pub(super) const STATE_FIELDS: &str = "states,last_outcome,next_run,unit,stage,stage_text";
 /// Most characters of a schedule in words, so that a row fits a terminal.
 const WORDS_MAX_CHARS: usize = 32;
 /// The state of a job without a problem, in a count.
@@ -48,7 +47,7 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if let Some(selectors) = selection::narrowed(cx, "").strip_prefix('?') {
         filters += &format!("{selectors}&");
     }
-    if let Some(user) = user_to_send(cx)? {
+    if let Some(user) = cx.line.option("user") {
         filters += &format!("user={}&", in_path(user));
     }
     if cx.line.args.iter().any(|word| word.starts_with("run_as_user=")) {
@@ -63,7 +62,7 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         filters += &format!("_sort={key}&");
     }
     if let Some(word) = cx.line.option("state") {
-        filters += &state_filter(cx, word)?;
+        filters += &state_filter(word)?;
     }
     let open =
         |fields: &str| cx.client.open(format!("/v1/jobs?{filters}{fields}").trim_end_matches('&'));
@@ -72,19 +71,18 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         Format::Json => copy(cx, open("")?)?,
         Format::Name => names(cx, open("fields=name")?, |job: Job| job.name)?,
         Format::Columns | Format::Wide => {
-            let with_states = format!("fields={JOB_FIELDS},{STATE_FIELDS},planned_silences");
-            let mut queries = vec![with_states.clone(), format!("fields={JOB_FIELDS}")];
-            let is_overview = !has_filter(cx) || cx.line.option("state") == Some(ATTENTION);
+            let mut query = format!("fields={JOB_FIELDS},{STATE_FIELDS},planned_silences");
             if cx.is_terminal {
-                queries.insert(0, format!("{with_states},standing_problems"));
+                query += ",standing_problems";
             }
+            if cx.is_fitted() {
+                query += ",stop";
+            }
+            let is_overview = !has_filter(cx) || cx.line.option("state") == Some(ATTENTION);
             if cx.is_fitted() && cx.line.args.is_empty() && is_overview {
-                queries.insert(0, format!("grouped&{with_states},standing_problems,group"));
+                query += ",group&grouped";
             }
-            let stop = if cx.is_fitted() { ",stop" } else { "" };
-            queries.insert(0, format!("{},{STAGE_FIELDS}{stop}", queries[0]));
-            let targets = queries.iter().map(|query| format!("/v1/jobs?{filters}{query}"));
-            job_table(cx, cx.client.open_first(targets)?)?;
+            job_table(cx, open(&query)?)?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -128,14 +126,10 @@ pub(crate) fn state_words() -> Vec<&'static str> {
 }
 
 /// The part of a query for a word of `--state`.
-fn state_filter(cx: &Context<'_>, word: &str) -> Result<String, Failure> {
+fn state_filter(word: &str) -> Result<String, Failure> {
     let words = state_words();
     if !words.contains(&word) {
         return Err(Failure::usage(format!("--state must be one of {}", words.join(", "))));
-    }
-    // Every version has the filter for disabled jobs.
-    if word != "disabled" {
-        cx.client.require_feature(Feature::Outcomes, "--state")?;
     }
     match SHOWN_STATES.iter().find(|(shown, _)| *shown == word) {
         Some((_, filter)) => Ok((*filter).to_owned()),
@@ -149,7 +143,6 @@ fn deleted_jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if has_filter(cx) || cx.line.has("sort") || cx.line.args.len() > 1 || word.contains('=') {
         return Err(Failure::usage("--deleted can only be used with one WORD of a name"));
     }
-    cx.client.require_feature(Feature::Outcomes, "--deleted")?;
     let response = cx.client.open(&format!("/v1/deleted-jobs?q={}", in_path(word)))?;
     match Format::of(cx) {
         Format::Json => copy(cx, response)?,
@@ -336,7 +329,6 @@ impl StateCounts {
         let is_suspended = |state: &JobState| state.state.is(JobStateName::Suspended);
         let word = match problem {
             Some(state) => state.state.to_string(),
-            None if is_failing(job) => JobStateName::Failing.as_str().into(),
             None if job.disabled => "disabled".into(),
             None if job.states.iter().flatten().any(is_suspended) => "paused".into(),
             None if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
@@ -390,15 +382,14 @@ pub(super) fn job_row(cx: &Context<'_>, job: &Job) -> [String; 4] {
     let parent = &job.parent_job;
     let schedule = if parent.is_empty() { readable(cx, job) } else { format!("after {parent}") };
     let counts = job.totals.counts;
-    let (next, last) = match (&job.states, &job.last_outcome) {
-        (None, _) => (job.totals.next, counts.last_success.max(counts.last_error)),
-        (Some(_), None) => (job.next_run, counts.last_success.max(counts.last_error)),
-        (Some(_), Some(outcome)) => (job.next_run, outcome.finished_at),
+    let last = match &job.last_outcome {
+        Some(outcome) => outcome.finished_at,
+        None => counts.last_success.max(counts.last_error),
     };
     let mut states = job.states.iter().flatten();
     let awaits_unpause =
         states.any(|it| it.state.is(JobStateName::Suspended) && it.scheduled_for.is_some());
-    let next = match cx.time(next) {
+    let next = match cx.time(job.next_run) {
         next if !next.is_empty() => next,
         _ if job.disabled => "disabled".into(),
         _ if job.totals.next.is_some() || awaits_unpause => "paused".into(),
@@ -407,13 +398,6 @@ pub(super) fn job_row(cx: &Context<'_>, job: &Job) -> [String; 4] {
         _ => "never".into(),
     };
     [job.name.to_string(), schedule, next, cx.time(last)]
-}
-
-fn is_failing(job: &Job) -> bool {
-    match &job.states {
-        Some(states) => states.iter().any(|state| state.state.is(JobStateName::Failing)),
-        None => !job.disabled && job.status.known().is_some_and(Status::is_failure),
-    }
 }
 
 /// The stage of a one-off job that is not fine, unless the job has a problem, which says more.
@@ -427,17 +411,14 @@ pub(super) fn stage_clause(job: &Job) -> Option<String> {
     Some(format!("{}: {}", job.stage.as_ref()?, job.stage_text))
 }
 
-/// Empty if an older agent does not tell.
 fn worst_state(cx: &Context<'_>, job: &Job) -> String {
     if let Some(stage) = undone_stage(job) {
         return stage.as_str().into();
     }
-    match job.states.as_deref() {
-        Some(all @ [first, ..]) => word(cx, all.iter().find(|it| !it.secondary).unwrap_or(first)),
-        Some([]) if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
-        Some([]) => FINE.into(),
-        None if is_failing(job) => JobStateName::Failing.as_str().into(),
-        None => String::new(),
+    match job.states.as_deref().unwrap_or_default() {
+        all @ [first, ..] => word(cx, all.iter().find(|it| !it.secondary).unwrap_or(first)),
+        [] if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
+        [] => FINE.into(),
     }
 }
 

@@ -4,13 +4,12 @@ use std::process::ExitCode;
 
 use serde_json::Value;
 
-use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{Job, JobStateName};
 
 use super::edit::as_file;
-use super::list::{STAGE_FIELDS, STATE_FIELDS, job_row, last_outcome, stage_clause};
+use super::list::{STATE_FIELDS, job_row, last_outcome, stage_clause};
 use crate::client::failure::Failure;
-use crate::client::{job_path, read_json};
+use crate::client::job_path;
 use crate::commands::common::selection;
 use crate::commands::common::states::{Detail, clause};
 use crate::commands::common::times::{period, until};
@@ -28,17 +27,13 @@ pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             copy(cx, cx.client.open(&job_path(&name))?)?;
             continue;
         }
-        let (mut job, definition) = cx.client.job_with_definition(&name)?;
-        let target = format!("{}?fields={STATE_FIELDS}", job_path(&name));
-        match cx.client.open_first([format!("{target},{STAGE_FIELDS}"), target]).and_then(read_json)
-        {
-            Ok(Job { states, last_outcome, next_run, stage, stage_text, .. }) => {
-                job = Job { states, last_outcome, next_run, stage, stage_text, ..job };
-            }
-            // An older agent does not have these keys.
-            Err(failure) if failure.is(ErrorCode::BadQuery) => {}
-            Err(failure) => return Err(failure),
-        }
+        let (job, definition) = cx.client.job_with_definition(&name)?;
+        let Job {
+            states, last_outcome: last, next_run, stage, stage_text, standing_problems, ..
+        } = cx
+            .client
+            .get(&format!("{}?fields={STATE_FIELDS},standing_problems", job_path(&name)))?;
+        let job = Job { states, last_outcome: last, next_run, stage, stage_text, ..job };
         let [.., next, last] = job_row(cx, &job);
         let mut lines = as_file(cx, &definition) + &format!("# next run: {next}\n");
         let mut outcome = last_outcome(&job);
@@ -59,10 +54,7 @@ pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         lines.extend(stage_clause(&job).map(|clause| format!("# stage: {clause}\n")));
         lines += &states;
-        // An older agent does not have this key.
-        let standing =
-            cx.client.get::<Job>(&format!("{}?fields=standing_problems", job_path(&name)));
-        for problem in standing.unwrap_or_default().standing_problems {
+        for problem in standing_problems {
             lines += &format!("# standing problem: {}\n", problem.message);
         }
         if let Some(silence) = &job.totals.silence {

@@ -5,7 +5,6 @@ use std::process::ExitCode;
 use serde_json::Map;
 
 use bellwether_api_types::types::Job;
-use bellwether_job::Feature;
 
 use crate::client::failure::Failure;
 use crate::client::{Request, job_path};
@@ -24,7 +23,6 @@ pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         keys.insert("note".into(), reason.into());
     }
     if let Some(start) = cx.line.option("from") {
-        cx.client.require_feature(Feature::Outcomes, "silence --from")?;
         keys.insert("from".into(), start.into());
     }
     let ending = Ending::of(cx, keys, names.len() > 1 || selection::is_for_many(cx))?;
@@ -48,7 +46,6 @@ pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 pub(crate) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let names = selection::names(&selection::to_change(cx)?);
-    cx.client.require_upgrade("unsilence")?;
     let request = |name: &str| Request::post(&format!("{}/unsilence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {

@@ -11,7 +11,7 @@ use bellwether_cron::civil::parse_rfc3339;
 use crate::client::failure::Failure;
 use crate::client::read_json;
 use crate::commands::common::receivers::{Receivers, name_of};
-use crate::commands::common::selection::{check_selectors, narrowed, user_to_send, with_parameter};
+use crate::commands::common::selection::{check_selectors, narrowed, with_parameter};
 use crate::commands::common::states::stop_clause;
 use crate::commands::common::times::{until, with_times};
 use crate::context::Context;
@@ -30,7 +30,6 @@ const NOTHING: &str = "no job is due until then";
 
 /// Shows when the jobs are due next.
 pub(crate) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    user_to_send(cx)?;
     check_selectors(cx)?;
     let target = narrowed(cx, &with_times(cx, "/v1/upcoming"));
     match Format::of(cx) {
@@ -76,14 +75,8 @@ enum Entry<'a> {
 fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
     let receivers = Receivers::read(cx, cx.line.option("for").unwrap_or("24h"))?;
     let target = receivers.left_out_of(target);
-    let with_later = with_parameter(&target, "fields=job_name,next,count,offsets,later");
-    let response = cx.client.open_first([
-        format!("{with_later},jobs,last,frequent,plan&grouped&plan"),
-        format!("{with_later},jobs,last,frequent&grouped"),
-        format!("{with_later},jobs,last&grouped"),
-        with_later,
-        target,
-    ])?;
+    let fields = "fields=job_name,next,count,offsets,later,jobs,last,frequent,plan&grouped&plan";
+    let response = cx.client.open(&with_parameter(&target, fields))?;
     let total = response.total.unwrap_or(0);
     let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
     // After this time, the jobs that the response lacks would be missing.
@@ -177,7 +170,6 @@ fn hosts_of(cx: &Context<'_>, at: Wall, job: &UpcomingJob<'_>) -> String {
     }
 }
 
-/// Empty if the agent is too old to tell.
 fn first_hosts(job: &UpcomingJob<'_>) -> String {
     job.plan.as_ref().and_then(|plan| plan.steps.first()).map(hosts).unwrap_or_default()
 }

@@ -70,7 +70,6 @@ fn entry(cx: &Context<'_>, version: &JobVersion) -> String {
 pub(crate) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let wanted = version(cx)?;
-    cx.client.require_upgrade("job rollback")?;
     let before = match cx.client.get::<Value>(&job_path(name)) {
         Err(failure) if failure.is(ErrorCode::NotFound) => None,
         json => Some(with_definition(json?)?),
@@ -119,7 +118,6 @@ fn is_of_group(cx: &Context<'_>, name: &str) -> bool {
 /// Forgets the former versions of a job.
 pub(crate) fn clear(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
-    cx.client.require_upgrade("job clear-versions")?;
     let what = format!("the former versions of {}", escape_control(name));
     if cx.must_confirm() {
         cx.confirm_deletion(&what)?;

@@ -7,7 +7,6 @@ use serde_json::json;
 use bellwether_api_types::types::{Acknowledgement, Job};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
-use bellwether_job::{Feature, Gate};
 
 use crate::client::failure::Failure;
 use crate::client::{Request, job_path};
@@ -21,11 +20,9 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Err(Failure::usage("ack needs --reason TEXT"));
     };
     let names = selection::names(&selection::to_change(cx)?);
-    cx.client.require_feature(Feature::Incidents, "ack")?;
     let mut body = json!({ "reason": reason });
     let mut on_node = String::new();
     if let Some(node) = cx.line.option("node") {
-        cx.client.require_feature(Gate::NODE_INCIDENTS, "ack --node")?;
         body["node"] = node.into();
         on_node = format!(" on {}", escape_control(node));
     }

@@ -49,7 +49,7 @@ pub(super) fn find(
 ) -> Result<Vec<LeftoverRun>, Failure> {
     let job = if may_be_id { None } else { Some(word) };
     let mut list: LeftoverList = match cx.client.get(&path(job)) {
-        // The server is of an older version, or no job can have this name.
+        // No job can have this name.
         Err(failure) if failure.is(ErrorCode::NotFound) || failure.is(ErrorCode::BadQuery) => {
             return Ok(Vec::new());
         }

@@ -15,7 +15,7 @@ use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;
 use crate::client::in_path;
 use crate::commands::common::incidents::ENDED_STATES;
-use crate::commands::common::selection::{check_selectors, narrowed, selector_words, user_to_send};
+use crate::commands::common::selection::{check_selectors, narrowed, selector_words};
 use crate::commands::common::states::{reason_with_line, with_short_time, word_of_run};
 use crate::commands::common::times::with_times;
 use crate::context::Context;
@@ -29,7 +29,6 @@ const FAILED: [&str; 4] = ["failed", "timed_out", "killed", "lost"];
 
 /// Shows the runs of a job, or of all jobs.
 pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    user_to_send(cx)?;
     check_selectors(cx)?;
     let is_for_person = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
     let output_max = if is_for_person { SEARCHED_BYTES } else { 0 };
@@ -51,13 +50,12 @@ pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         // The agent takes the name of a group.
         target += &format!("&job={}", in_path(if let [only] = &jobs[..] { only } else { name }));
     }
-    let mut targets = vec![target.clone()];
     if is_for_person {
         // Only a request that names the resolution gets it.
         let keys = Vec::from_iter(Execution::keys().filter(|key| *key != "usual_ms"));
-        targets.insert(0, format!("{target}&fields={}", keys.join(",")));
+        target += &format!("&fields={}", keys.join(","));
     }
-    let response = cx.client.open_first(targets)?;
+    let response = cx.client.open(&target)?;
     match Format::of(cx) {
         Format::Json => copy(cx, response)?,
         Format::Name => names(cx, response, |run: Execution<'static>| run.id)?,
@@ -82,7 +80,6 @@ fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
         None => format!("state=open,{ENDED_STATES}"),
     };
     let target = narrowed(cx, &format!("/v1/incidents?{period}&user={user}&job={job}"));
-    // An older server has no incidents.
     let mut lacking = cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default();
     lacking.retain(|it| {
         it.history_incomplete

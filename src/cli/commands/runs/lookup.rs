@@ -32,10 +32,6 @@ pub(crate) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution
     if let Some(listed) = of_claim.max_by_key(|run| run.id == id) {
         let job = job_path(listed.job_name.raw());
         match cx.client.get(&format!("{job}/executions/{}?output_size_limit=0", in_path(id))) {
-            // An older server may list a run of a deleted job that it does not show by itself.
-            Err(failure) if failure.is(ErrorCode::NotFound) && listed.id == id => {
-                return Ok(Some(listed));
-            }
             Err(failure) if failure.is(ErrorCode::NotFound) => {}
             run => return run.map(Some),
         }
@@ -43,10 +39,8 @@ pub(crate) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution
     if cx.client.has_job(id)? {
         return Ok(None);
     }
-    // An older server has no incidents.
     let target = format!("/v1/incidents?state=open,{ENDED_STATES}&execution={}", in_path(id));
-    if let Some(incident) = cx.client.get::<Vec<IncidentItem>>(&target).unwrap_or_default().first()
-    {
+    if let Some(incident) = cx.client.get::<Vec<IncidentItem>>(&target)?.first() {
         let job = job_path(incident.job_name.raw());
         return cx.client.get(&format!("{job}/executions/{}?output_size_limit=0", in_path(id)));
     }

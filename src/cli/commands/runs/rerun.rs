@@ -13,7 +13,6 @@ use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
 use bellwether_cron::moment::{self, Direction};
-use bellwether_job::Feature;
 use bellwether_scheduler::store::FinalState;
 
 use super::lookup::run_with_id;
@@ -23,7 +22,6 @@ use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, in_path, job_path};
 use crate::commands::common::selection;
 use crate::commands::common::times::{foreign_zone, with_times};
-use crate::compat::{repetition_of_older_agent, undone_of_older_agent};
 use crate::context::{Context, confirm};
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
@@ -63,12 +61,8 @@ pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if cx.line.args.is_empty() && !selection::is_selecting(cx) {
         return Err(Failure::usage("rerun needs JOB|RUN... or --set NAME or --user USER"));
     }
-    cx.client.require_upgrade("rerun")?;
-    if cx.line.has("all") {
-        if !has_time {
-            return Err(Failure::usage("--all needs a JOB with --since or --at"));
-        }
-        cx.client.require_feature(Feature::Outcomes, "--all")?;
+    if cx.line.has("all") && !has_time {
+        return Err(Failure::usage("--all needs a JOB with --since or --at"));
     }
     let words = match selection::selected(cx)? {
         Some(jobs) => selection::names(&jobs),
@@ -144,10 +138,7 @@ fn nothing_to_rerun(job: &str) -> Failure {
 fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {
     let preview = cx.client.get(&format!("{}/rerun?consistent", job_path(name)));
     let preview: RerunPreview = preview.map_err(|failure| cx.client.or_unknown(name, failure))?;
-    let undone = match preview.undone {
-        Some(undone) => undone,
-        None => undone_of_older_agent(cx, name)?,
-    };
+    let undone = preview.undone.unwrap_or_default();
     let shown_name = escape_control(name);
     warn_of_rest(&undone);
     let doubtful: Vec<String> = undone.doubtful.iter().map(only_by_id).collect();
@@ -175,8 +166,8 @@ fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {
         log::warn!("{message}");
     }
     let planned: Vec<_> = undone.due_times.iter().map(|it| Planned::of_undone(name, it)).collect();
-    let why = undone.repetition.clone().or_else(|| repetition_of_older_agent(cx, name, &undone));
-    if let Some(why) = why.filter(|why| !why.is_empty()) {
+    let why = undone.repetition.clone().unwrap_or_default();
+    if !why.is_empty() {
         let first = shown(cx, planned[0].at);
         return Err(Failure::refused(format!(
             "{shown_name} was missed, but {why}; to repeat it anyway: bellwether rerun \
@@ -227,7 +218,7 @@ fn warn_of_left_out(count: u64, which: &str) {
 fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
     let name = run.job_name.raw();
     warn_of(cx, name);
-    // The rerun itself says what is wrong, and an older agent does not know `at`.
+    // The rerun itself says what is wrong.
     if let Ok(preview) = cx.client.get::<RerunPreview>(&due_path(name, run.scheduled_for)) {
         warn_of_nodes(&preview.left_out_nodes);
         confirm_if_mended(cx, run, &preview.plan)?;
@@ -274,13 +265,8 @@ fn warn_of(cx: &Context<'_>, name: &str) {
 fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
     warn_of(cx, name);
     let path = format!("{}/rerun", job_path(name));
-    let preview = match cx.client.get(&with_times(cx, &path)) {
-        // An older agent does not list the due time of `at`.
-        Err(failure) if failure.is(ErrorCode::BadQuery) && cx.line.has("at") => {
-            RerunPreview::default()
-        }
-        plan => plan.map_err(|failure| cx.client.or_unknown(name, failure))?,
-    };
+    let preview = cx.client.get(&with_times(cx, &path));
+    let preview = preview.map_err(|failure| cx.client.or_unknown(name, failure))?;
     let RerunPreview { plan, backfill, .. } = &preview;
     let mut due_times = Vec::new();
     for due in &plan.due_times {

@@ -8,7 +8,6 @@ use serde_json::json;
 use bellwether_api::EPHEMERAL_WARNING;
 use bellwether_api_types::types::{ConsequenceKind, ExecutionState, Job};
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_job::Feature;
 use bellwether_job::fields::value::Texts;
 use bellwether_sys::random;
 
@@ -29,10 +28,6 @@ const REPEAT_FOR: Duration = Duration::from_secs(15);
 /// Starts a job, and perhaps follows it to its end.
 pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let params = params(cx.line).map_err(Failure::usage)?;
-    if !params.is_empty() {
-        // An older server would run the job without them.
-        cx.client.require_feature(Feature::Inputs, "--param")?;
-    }
     let request = |name: &str| {
         let request = Request::post(&cx.with_options(&(job_path(name) + "/run")));
         if params.is_empty() { request } else { request.json(&json!({ "params": params })) }

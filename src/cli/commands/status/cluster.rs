@@ -209,10 +209,6 @@ pub(super) fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, 
         cx.client.get::<NodeStatus<'_>>("/v1")?.agent;
     let mut text =
         format!("{name} is a worker. For the jobs, run bellwether status on a server.\n");
-    // An agent of an older version does not tell more.
-    if processes.is_empty() {
-        return Ok(text);
-    }
     text += &match processes.raw() {
         "0" => "Running: nothing on this node\n".to_owned(),
         "1" => "Running: 1 run on this node\n".to_owned(),

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 
-use bellwether_api::ErrorCode;
 use bellwether_api_types::types::IncidentItem;
 use bellwether_base::english::counted;
 use bellwether_base::sort::StableSort;
@@ -24,12 +23,7 @@ const READ_MAX: usize = 10_000;
 
 /// Requests a list of incidents for the time of `--since`.
 pub(super) fn open(cx: &Context<'_>, target: &str) -> Result<ClientResponse, Failure> {
-    match cx.client.open(&narrowed(cx, &with_times(cx, target))) {
-        Err(failure) if failure.is(ErrorCode::NotFound) => {
-            Err(Failure::refused("this server is too old for status --since; upgrade it first"))
-        }
-        response => response,
-    }
+    cx.client.open(&narrowed(cx, &with_times(cx, target)))
 }
 
 /// The incidents by job, with the last end first.

@@ -85,14 +85,13 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     // An error is reported by the part that needs the summary.
     let target = narrowed(cx, "/v1/summary?without-next");
     let summary = if is_ready { cx.client.get::<Summary<'_>>(&target).ok() } else { None };
-    let standing = summary.as_ref().and_then(|it| it.standing_problems.as_deref());
+    let standing = summary.as_ref().map(|it| &it.standing_problems);
     let has_files = standing.is_some_and(|all| has_kind(all, ProblemCause::FileInvalid));
     let mut listed = Vec::new();
     if standing.is_some() {
         listed.extend([ProblemKind::TimerActive, ProblemKind::Standing]);
     }
-    let triage =
-        summary.as_ref().and_then(|it| it.triage.as_ref()).filter(|it| screen::suits(cx, it));
+    let triage = summary.as_ref().map(|it| &it.triage).filter(|it| screen::suits(cx, it));
     // This one decides the exit code, so it must be shown even before it is recorded.
     if has_files && triage.is_none_or(|it| it.open.len() <= screen::ROWS_MIN) {
         listed.push(ProblemKind::JobFileInvalid);
@@ -124,7 +123,7 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let notified = |cx: &Context<'_>| Ok(notified(cx, summary.as_ref()));
     let runs = |cx: &Context<'_>| {
         let receivers = Receivers::read(cx, NEXT_REACH)?;
-        let triage = summary.as_ref().and_then(|it| it.triage.as_ref());
+        let triage = summary.as_ref().map(|it| &it.triage);
         let retries = triage.map(|it| retrying(cx, &it.retrying)).unwrap_or_default();
         Ok(retries + &running(cx, &receivers)? + &next(cx, &receivers)?)
     };

@@ -1,5 +1,5 @@
-//! The part of `status` about what needs attention, in sentences: for a pipe, for an older
-//! agent, and for `--all` with more problems than the summary has.
+//! The part of `status` about what needs attention, in sentences: for a pipe, and for
+//! `--all` with more problems than the summary has.
 
 use bellwether_api_types::types::{
     GroupPart, Job, JobGroup, JobProblems, JobState, JobStateName, JsonStr, RemedyKind,
@@ -16,7 +16,6 @@ use crate::commands::common::groups;
 use crate::commands::common::incidents::first_remedy_line;
 use crate::commands::common::selection::narrowed;
 use crate::commands::common::states::{CAUSES_MAX, Detail, EXPECTED, clauses};
-use crate::compat::named_by_older_agent;
 use crate::context::Context;
 use crate::format::table::each;
 
@@ -33,17 +32,14 @@ pub(super) const NO_RECIPIENT: &str =
 
 /// The jobs that need someone, and why.
 pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String, Failure> {
-    let mut groups = problem_groups(&mut summary);
+    let mut groups = std::mem::take(&mut summary.problem_groups);
     let listed: usize = groups.iter().map(JobGroup::problem_jobs).sum();
     if cx.line.has("all") && summary.problem_jobs > listed {
         groups.extend(further_problems(cx, &groups)?);
         summary.problem_jobs = 0;
     }
-    let mut held = Vec::new();
-    if let Some(all) = &mut summary.standing_problems {
-        held.extend(all.extract_if(.., |problem| problem.alerts_held));
-    }
-    let standing = summary.standing_problems.as_deref().unwrap_or_default();
+    let held = Vec::from_iter(summary.standing_problems.extract_if(.., |it| it.alerts_held));
+    let standing = &summary.standing_problems;
     let mut lines = standing_lines(cx, &counted(standing.len(), "standing problem"), standing);
     if standing.is_empty() || !groups.is_empty() {
         lines += &attention_lines(cx, &groups, &summary);
@@ -54,7 +50,7 @@ pub(super) fn needs(cx: &Context<'_>, mut summary: Summary<'_>) -> Result<String
 
 /// The warnings about recipients, unless a standing problem says the same.
 pub(super) fn notify_warnings<'s, 'a>(summary: &'s Summary<'a>) -> &'s [JsonStr<'a>] {
-    let standing = summary.standing_problems.as_deref().unwrap_or_default();
+    let standing = &summary.standing_problems;
     if has_kind(standing, ProblemCause::RecipientUnreachable) {
         &[]
     } else {
@@ -86,21 +82,11 @@ fn standing_lines(cx: &Context<'_>, heading: &str, problems: &[StandingProblemIt
     lines + &rest_line(cx, problems.len(), shown)
 }
 
-/// The groups and the single jobs with a problem, also from the summary of an older agent.
-fn problem_groups(summary: &mut Summary<'_>) -> Vec<JobGroup> {
-    if let Some(groups) = summary.problem_groups.take() {
-        return groups;
-    }
-    let jobs = summary.problems.take().unwrap_or_else(|| named_by_older_agent(summary));
-    jobs.into_iter().map(JobGroup::from).collect()
-}
-
 /// The problems besides the `known` ones, for which the summary has no room.
 fn further_problems(cx: &Context<'_>, known: &[JobGroup]) -> Result<Vec<JobGroup>, Failure> {
-    let plain = "/v1/jobs?fields=name,states,silence";
-    let targets = [narrowed(cx, &format!("{plain},group&grouped")), narrowed(cx, plain)];
+    let target = narrowed(cx, "/v1/jobs?fields=name,states,silence,group&grouped");
     let mut found = Vec::new();
-    each(cx.client.open_first(targets)?, &mut |job: Job| {
+    each(cx.client.open(&target)?, &mut |job: Job| {
         let mut states = job.states.unwrap_or_default();
         states.retain(JobState::needs_attention);
         let silenced_until = job.totals.silence.map(|silence| silence.until);
@@ -148,8 +134,8 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], summary: &Summary<'_>)
     let width = widths.filter(|width| *width <= NAME_COLUMNS_MAX).max().unwrap_or(0);
     let has_held = groups.iter().flat_map(JobGroup::problems).any(|part| part.first.alerts_held);
     let muted = if has_held { "Silenced or expected" } else { "Silenced" };
-    let mut lines = match summary.triage.as_ref().map_or(count, |triage| triage.jobs) {
-        0 if summary.standing_problems.iter().flatten().next().is_some() => format!("{muted}:\n"),
+    let mut lines = match summary.triage.jobs {
+        0 if !summary.standing_problems.is_empty() => format!("{muted}:\n"),
         0 => format!("No job needs attention. {muted}:\n"),
         1 => "1 job needs attention:\n".to_owned(),
         count => format!("{count} jobs need attention:\n"),
@@ -160,7 +146,7 @@ fn attention_lines(cx: &Context<'_>, groups: &[JobGroup], summary: &Summary<'_>)
     }
     lines += &rest_line(cx, count, shown.iter().map(JobGroup::problem_jobs).sum());
     lines += "  See: bellwether why JOB, bellwether output JOB\n";
-    lines + &remedy_lines(shown, summary.triage.as_ref())
+    lines + &remedy_lines(shown, Some(&summary.triage))
 }
 
 fn remedy_lines(groups: &[JobGroup], triage: Option<&Triage>) -> String {

@@ -1,7 +1,7 @@
 //! The parts of `status` about the open runs, and about the next due time.
 
 use bellwether_api_types::types::{
-    ActivityName, Execution, ExecutionState, Keyword, PauseState, Summary, TriageRow, UpcomingJob,
+    ActivityName, Execution, Keyword, PauseState, Summary, TriageRow, UpcomingJob,
 };
 use bellwether_base::english::counted;
 
@@ -26,7 +26,6 @@ const RUNS_READ: usize = 200;
 /// The open runs: those with a process, and the time that each usually takes; then the others.
 pub(super) fn running(cx: &Context<'_>, receivers: &Receivers) -> Result<String, Failure> {
     let end = if cx.line.has("all") { String::new() } else { format!("&_end={RUNS_READ}") };
-    // An agent of an older version would refuse `fields` with a key that it does not know.
     let target = narrowed(cx, &format!("/v1/busy?output_size_limit=0{end}"));
     let response = cx.client.open(&receivers.left_out_of(&target))?;
     let count = response.total.unwrap_or(0) as usize;
@@ -98,17 +97,8 @@ pub(super) fn retrying(cx: &Context<'_>, rows: &[TriageRow]) -> String {
     lines + &rest_line(cx, rows.len(), shown)
 }
 
-/// What the agent says that `run` is doing. An older one says it with other keys.
 fn activity(run: &Execution<'_>) -> ActivityName {
-    if let Some(known) = run.activity.as_ref().and_then(Keyword::known) {
-        return known;
-    }
-    match run.state.known() {
-        _ if run.unknown_since.is_some() => ActivityName::Unknown,
-        Some(ExecutionState::Claimed) if run.reachable.is_none() => ActivityName::Unknown,
-        Some(ExecutionState::Claimed | ExecutionState::Queued) => ActivityName::Queued,
-        Some(_) | None => ActivityName::Running,
-    }
+    run.activity.as_ref().and_then(Keyword::known).unwrap_or(ActivityName::Running)
 }
 
 /// One open run, or those of a group that do the same, the oldest first.
@@ -148,11 +138,8 @@ pub(super) fn next(cx: &Context<'_>, receivers: &Receivers) -> Result<String, Fa
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if pause.paused {
         let first = match cx.client.get::<Summary<'_>>(&narrowed(cx, "/v1/summary"))?.next {
-            // An older agent names a due time that the pause covers.
-            Some(job) if pause.until.is_some_and(|until| until <= job.next) => {
-                format!("{} at {}", job.job_name, cx.time(job.next))
-            }
-            Some(_) | None => "nothing".into(),
+            Some(job) => format!("{} at {}", job.job_name, cx.time(job.next)),
+            None => "nothing".into(),
         };
         return Ok(cx.wrap(format!("Next:    {first}; the schedules are paused")));
     }

@@ -1,6 +1,5 @@
 //! The parts of `status` about a pause, and about silenced and disabled jobs.
 
-use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{JsonStr, PauseState, Suspension, SuspensionKind};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
@@ -69,11 +68,7 @@ pub(super) fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
 /// which are those of the disabled jobs.
 fn read_suspensions(cx: &Context<'_>) -> Result<(Vec<Suspension<'static>>, usize), Failure> {
     let first = narrowed(cx, &format!("/v1/suspensions?_end={SUSPENSIONS_PAGE}"));
-    let response = match cx.client.open(&first) {
-        // An agent of an older version does not have this list.
-        Err(failure) if failure.is(ErrorCode::NotFound) => return Ok((Vec::new(), 0)),
-        response => response?,
-    };
+    let response = cx.client.open(&first)?;
     let count = response.total.unwrap_or(0) as usize;
     let mut list: Vec<Suspension<'_>> = read_json(response)?;
     let mut start = list.len();

@@ -218,7 +218,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let mut without_node = BTreeSet::new();
         let nodes: Vec<_> = cx.client.get("/v1/members")?;
         let prefix = host.origin_prefix();
-        each(cx.client.open(&ListedJob::all(cx)?)?, &mut |job: ListedJob| {
+        each(cx.client.open(ListedJob::ALL)?, &mut |job: ListedJob| {
             stored.insert(job.name.clone());
             let lacks_node = job.is_from_crontab() && job.lacks_node(&nodes);
             on_host.extend(job.on_host(&host.node));

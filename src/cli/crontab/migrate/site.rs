@@ -12,8 +12,6 @@ use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{Member, RestoredJob};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
-use bellwether_job::Feature;
-use bellwether_job::Gate;
 use bellwether_job::fields::recipient::{BESIDE_CRON, CRONTAB_KEY, LIKE_CRON, LINE_KEY};
 use bellwether_job::node_files::{NODE_TAG, SourceKeys};
 use bellwether_job::spec::split_tag;
@@ -77,14 +75,8 @@ pub(super) struct ListedJob {
 
 impl ListedJob {
     /// The request for all jobs.
-    pub(super) fn all(cx: &Context<'_>) -> Result<String, Failure> {
-        // An older server refuses a key that it does not know.
-        let newer = if cx.client.has_feature(Feature::NodeFiles)? { ",source_file" } else { "" };
-        Ok(format!(
-            "/v1/jobs?consistent&fields=name,disabled,disabled_reason,metadata,tags,run_as_user,\
-             command,schedule,timezone,env{newer}"
-        ))
-    }
+    pub(super) const ALL: &str = "/v1/jobs?consistent&fields=name,disabled,disabled_reason,\
+        metadata,tags,run_as_user,command,schedule,timezone,env,source_file";
 
     /// The job, if it is enabled and runs on `node` and nowhere else.
     pub(super) fn on_host(&self, node: &str) -> Option<HostJob> {
@@ -139,9 +131,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
         jobs: &BTreeMap<String, NewJob>,
         warnings: &mut BTreeMap<String, Vec<String>>,
     ) -> Result<(), Failure> {
-        let Some(response) = self.cx.client.preview(self.creation(jobs)?)? else {
-            return Err(Failure::refused("the leader has an older version; upgrade it first"));
-        };
+        let response = self.cx.client.preview(self.creation(jobs)?)?;
         each(response, &mut |job: RestoredJob<'_>| {
             for warning in &job.warnings {
                 let names = warnings.entry(warning.to_string()).or_default();
@@ -157,15 +147,10 @@ impl<'a, 'b> RealSite<'a, 'b> {
     }
 
     fn creation(&self, jobs: &BTreeMap<String, NewJob>) -> Result<Request, Failure> {
-        let can_skip = self.cx.client.has_feature(Gate::LINE_SKIPS)?;
         let mut file = String::new();
         for (name, NewJob { definition, fingerprint }) in jobs {
             let mut job = definition.clone();
-            if can_skip {
-                job.follow_cron();
-            } else {
-                job.follow_cron_without_skip();
-            }
+            job.follow_cron();
             if job.get("timezone").is_none() {
                 job.keys.push(("timezone".into(), self.host.zone.clone()));
             }
@@ -237,7 +222,7 @@ impl Site for RealSite<'_, '_> {
 
     fn jobs(&mut self) -> Result<Vec<MovedJob>, Failure> {
         let origin = in_path(&self.origin());
-        let target = format!("{}&metadata%5B{CRONTAB_KEY}%5D={origin}", ListedJob::all(self.cx)?);
+        let target = format!("{}&metadata%5B{CRONTAB_KEY}%5D={origin}", ListedJob::ALL);
         let listed: Vec<ListedJob> = Self::persist(|| self.cx.client.get(&target))?;
         Ok(listed.into_iter().filter_map(ListedJob::moved).map(|(_, job)| job).collect())
     }

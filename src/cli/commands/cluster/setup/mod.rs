@@ -49,7 +49,7 @@ pub(crate) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     let node = progress::wait_until_ready(cx, &|node| node.address() == Some(address.to_string()))?;
-    if default_run_on(cx)?.as_deref() == Some("all") {
+    if default_run_on(cx)? == "all" {
         log::warn!("a new job without run_on or tags runs on every node; see default-run-on");
     }
     let to =
@@ -137,22 +137,18 @@ fn follow_cluster(
     let others = node.members.iter().filter(is_other_server).filter(|it| it.port > 0);
     let others = others.filter(|member| member.status.known() != Some(MemberStatus::Left));
     installation.add_servers(others.map(|member| format!("{}:{}", member.address, member.port)));
-    if let Some(run_on) = default_run_on(cx)? {
-        installation.settings.set("default-run-on", [run_on]);
-    }
+    installation.settings.set("default-run-on", [default_run_on(cx)?]);
     installation.check(cx, false)?;
     installation.apply(cx, None, false)
 }
 
-/// The setting `default-run-on` of the leader; `None` if it is too old to say it.
-fn default_run_on(cx: &Context<'_>) -> Result<Option<String>, Failure> {
+/// The setting `default-run-on` of the leader.
+fn default_run_on(cx: &Context<'_>) -> Result<String, Failure> {
     // An existing job would keep its own value.
     let name = format!("default-run-on-{}", cx.now.0);
     let job = json!({"name": name, "schedule": "@manually", "command": "true"});
-    let Some(response) = cx.client.preview(Request::post("/v1/jobs").json(&job))? else {
-        return Ok(None);
-    };
-    Ok(read_json::<Value>(response)?["run_on"].as_str().map(str::to_owned))
+    let response = cx.client.preview(Request::post("/v1/jobs").json(&job))?;
+    Ok(read_json::<Value>(response)?["run_on"].as_str().unwrap_or_default().to_owned())
 }
 
 /// The agent on this host, as it describes itself.
