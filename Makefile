@@ -33,8 +33,8 @@ test-as-user:
 	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" sh tests/as-user.sh
 
 # The released versions beside this one. Each is a row in tests/system/golden/baselines.rs.
-NEWEST_RELEASE = b76bd521
-RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 4e9bcdd8 $(NEWEST_RELEASE)
+NEWEST_RELEASE = 841a7079
+RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 4e9bcdd8 b76bd521 $(NEWEST_RELEASE)
 compat:
 	CARGO="$(CARGO)" sh tests/compat/programs.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
 

@@ -349,10 +349,45 @@ pub(crate) const SEVENTH: Baseline = Baseline {
     commands: THIRD.commands,
 };
 
+/// Version 0.7.0: record schema 13 and launcher protocol 8.
+pub(crate) const EIGHTH: Baseline = Baseline {
+    commit: "841a7079",
+    rewrite_body: |body| body,
+    rewrite_reason: |reason| reason,
+    rewrite_dkron: &[],
+    stopped: &["single", "waiting"],
+    flags: THIRD.flags,
+    paths: &[
+        "/v1/audit",
+        "/v1/audit/changes",
+        "/v1/audit/runs",
+        "/v1/deleted-jobs",
+        "/v1/jobs?kind=callback&http-status=410&fields=name",
+        "/v1/jobs/shop-cancelled-early/why",
+        "/v1/jobs/shop-cancelled-late/why",
+        "/v1/jobs/shop-delivered-early/why",
+        "/v1/jobs/shop-delivered-late/why",
+        "/v1/jobs/shop-replaced-early/why",
+        "/v1/jobs/shop-replaced-late/why",
+        "/v1/suspensions",
+    ],
+    not_restored: &["version", "recent"],
+    forwarded_restore: 200,
+    upgrades_launcher: true,
+    user_agent: "bellwether/",
+    has_controls: true,
+    has_job_files: true,
+    has_outcomes: true,
+    has_safe_names: true,
+    has_incidents: true,
+    has_caller: true,
+    commands: THIRD.commands,
+};
+
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.
 pub(crate) fn selected() -> Vec<&'static Baseline> {
     let named = std::env::var("GOLDEN_BASELINE").ok();
-    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH, &SIXTH, &SEVENTH];
+    let mut all = vec![&FIRST, &SECOND, &THIRD, &FOURTH, &FIFTH, &SIXTH, &SEVENTH, &EIGHTH];
     all.retain(|baseline| named.as_ref().is_none_or(|commit| commit == baseline.commit));
     assert!(!all.is_empty(), "{named:?} is not a baseline");
     all

@@ -1,7 +1,7 @@
 //! The data directories of three servers and a worker that the released versions left behind.
 
 use super::answers::{MASKED, answers, entries};
-use super::baselines::{Baseline, selected};
+use super::baselines::{Baseline, EIGHTH, selected};
 use super::compare::{check, check_answers};
 use super::directory::{copy, journal};
 use super::incidents::check_incidents;
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const NODES: [&str; 4] = ["cluster/n1", "cluster/n2", "cluster/n3", "cluster/n4"];
+const FOUNDERS: [&str; 3] = ["unregistered/n1", "unregistered/n2", "unregistered/n3"];
 
 /// What is asked of a server, beside its jobs.
 const TOGETHER: [&str; 5] =
@@ -33,6 +34,16 @@ fn each_record_of_a_cluster_says_what_it_said() {
         assert!(others.iter().all(|other| !other.is_empty() && first.starts_with(other)));
         assert_eq!(worker, "");
     }
+}
+
+/// The third founder has agreed to the cluster, and was killed before it had a record.
+#[test]
+fn each_record_of_a_cluster_with_an_unregistered_founder_says_what_it_said() {
+    let dirs = FOUNDERS.map(|name| copy(&EIGHTH, name));
+    let records = dirs.each_ref().map(|dir| journal(&["dump", "--secrets"], dir.path()));
+    check(&EIGHTH, "unregistered.records", &records[0]);
+    assert!(!records[1].is_empty() && records[0].starts_with(&records[1]));
+    assert_eq!(records[2], "");
 }
 
 /// Starts all nodes, on addresses that they did not have before, and makes the first one lead.

@@ -57,10 +57,11 @@ pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
 /// The ID of a miss is the number of its record. After a restart, the leader may write that before
 /// or after the launcher has told which runs are lost.
 fn without_numbers_of_misses(ends: &str) -> String {
+    const AFTER_A_RESTART: [&str; 2] = ["the start deadline passed", "could be reached in time"];
     let mut text = String::new();
     for line in ends.split_inclusive('\n') {
         match line.split_once("-skip") {
-            Some((start, rest)) if rest.contains("the start deadline passed") => {
+            Some((start, rest)) if AFTER_A_RESTART.iter().any(|reason| rest.contains(reason)) => {
                 text += start.trim_end_matches(|it: char| it.is_ascii_digit());
                 text += rest;
             }

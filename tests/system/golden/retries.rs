@@ -1,27 +1,31 @@
-//! The retries that were waiting when b76bd521 stopped. An upgrade neither starts nor drops one.
+//! The retries that were waiting when a release stopped. An upgrade neither starts nor drops one.
 //!
-//! That of `shop-twelfth` is in the snapshot, and the others are in the journal after it.
+//! Those of `shop-twelfth` and of what is called `early` are in the snapshot, and the others are in
+//! the journal after it.
 
 use super::agent;
 use super::answers::{MASKED, answers};
-use super::baselines::SEVENTH;
+use super::baselines::{Baseline, EIGHTH, SEVENTH};
 use super::compare::check_answers;
 use super::directory::copy;
 use bellwether_needs::{Need, has};
 use serde_json::json;
-
-/// After the end of the recording, and minutes before the first retry.
-const CLOCK: &str = "@2026-01-05 09:04:30";
 
 #[test]
 fn retries_go_on_waiting() {
     if !has(&[Need::Program("faketime")]) {
         return;
     }
-    let dir = copy(&SEVENTH, "waiting");
+    check_waiting(&SEVENTH, "@2026-01-05 09:04:30");
+    check_waiting(&EIGHTH, "@2026-01-05 09:00:30");
+}
+
+/// `clock` is after the end of the recording, and minutes before the first retry.
+fn check_waiting(baseline: &Baseline, clock: &str) {
+    let dir = copy(baseline, "waiting");
     let mut agent = agent()
         .args(["--node-name", "golden", "--timezone", "UTC"])
-        .fake_time("FAKETIME", CLOCK)
+        .fake_time("FAKETIME", clock)
         .env("TZ", "UTC")
         .data_dir(dir.path())
         .start();
@@ -31,9 +35,9 @@ fn retries_go_on_waiting() {
     client.post("/v1/jobs", job).expect(201);
     let runs = client.post("/v1/jobs/control/run?wait=20s", "").expect(200).json();
     client.delete("/v1/jobs/control", "").expect(200);
-    let got = answers(&SEVENTH, &client, &["/v1/jobs?_end=1000", "/v1/busy"], &MASKED);
+    let got = answers(baseline, &client, &["/v1/jobs?_end=1000", "/v1/busy"], &MASKED);
     // If it is killed, libfaketime leaves a semaphore that fails the next faketime with that PID.
     assert!(agent.stop().success());
     assert_eq!(runs[0]["state"], "succeeded", "{runs}");
-    check_answers(&SEVENTH, "waiting.answers", &got);
+    check_answers(baseline, "waiting.answers", &got);
 }
