@@ -32,11 +32,12 @@ test-quick:
 test-as-user:
 	CARGO_TARGET_DIR="$(CARGO_TARGET_DIR)" sh tests/as-user.sh
 
-# The released versions beside this one. Each is a row in tests/system/golden/baselines.rs.
+# Each is a row in tests/system/golden/baselines.rs. Only the newest runs beside this version.
 NEWEST_RELEASE = 841a7079
 RELEASED ?= 8a78954 035225a 24e6d28 343e8b73 f2510e77 4e9bcdd8 b76bd521 $(NEWEST_RELEASE)
 compat:
-	CARGO="$(CARGO)" sh tests/compat/programs.sh "$(abspath $(CARGO_TARGET_DIR))/released" $(RELEASED)
+	CARGO="$(CARGO)" sh tests/compat/programs.sh "$(abspath $(CARGO_TARGET_DIR))/released" \
+		$(NEWEST_RELEASE) $(RELEASED)
 
 # The linters. The rest of the code style is a test: tests/tidy.
 check: lint

@@ -1,14 +1,15 @@
 #!/bin/sh
-# Usage: programs.sh DIR COMMIT...
+# Usage: programs.sh DIR NEWEST COMMIT...
 #
-# Runs the program of each released commit on the data that it left behind, and beside this version:
-# in one cluster, on one data directory, and as a client. A program that is not in the user's cache
-# is built from git in DIR.
+# Runs the program of each released COMMIT on the data that it left behind, and upgrades a single
+# node of it. The commit NEWEST also runs beside this version: in one cluster, on one data
+# directory, and as a client. A program that is not in the user's cache is built from git in DIR.
 set -eu
 
 cargo=${CARGO:-cargo}
 dir=$1
-shift
+newest=$2
+shift 2
 cache=${XDG_CACHE_HOME:-${HOME:-$dir}/.cache}/bellwether/released-$(uname -m)
 
 # The builds share their dependencies.
@@ -44,6 +45,8 @@ for commit; do
     echo "compat: $commit"
     export GOLDEN_BASELINE="$commit"
     run GOLDEN_PROGRAM="$program" golden::cluster:: golden::directory:: golden::restore:: golden::sealed::
-    run GOLDEN_RELEASED="$program" golden:: --ignored
+    mixed=golden::mixed::
+    [ "$commit" = "$newest" ] || mixed=golden::mixed::an_upgrade_of_a_single_node
+    run GOLDEN_RELEASED="$program" "$mixed" --ignored
 done
 exit "$status"

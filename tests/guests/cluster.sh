@@ -2,7 +2,7 @@
 # Executes the commands of the chapter on clusters, on four machines of machine.sh with the
 # package. The directory has clusters.md, new.deb, and released.deb with the newest release. The
 # machine n1 runs the test, and reaches the others with ssh(1).
-# needs: RELEASED=b76bd521 MACHINES=4
+# needs: RELEASED=841a7079 MACHINES=4
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
@@ -141,11 +141,7 @@ upgrade() {
     check "with all its processes" fails is_sleeping
     job limited '"schedule": "@manually", "command": "true", "limits": {"tasks": 9}'
     check "all nodes have cgroups" bellwether run -f limited
-    # Only a package without this file has run a job on all nodes by default.
-    local nodes=3
-    dpkg-deb -c released.deb >/tmp/files
-    if grep -q /defaults.conf /tmp/files; then nodes=1; fi
-    check "the default stays" test "$(runs limited | grep -o '"succeeded"' | wc -l)" = $nodes
+    check "the default stays" test "$(runs limited | grep -o '"succeeded"' | wc -l)" = 1
 }
 
 boot

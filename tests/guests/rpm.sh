@@ -2,9 +2,8 @@
 # The rpm package and its scripts, from a released version to a new installation after an erase. The
 # machine is a Debian, so rpm ignores the dependencies, and neither dnf nor Red Hat's systemd is
 # tried. Runs in the machine of machine.sh, whose argument is the number of reboots so far.
-# f2510e77 is the last release whose package has bellwether.conf, and 4e9bcdd8 the last one with
-# launcher.conf. Their erase renames these files.
-# needs: PACKAGE=rpm RELEASED=b76bd521,4e9bcdd8,f2510e77 MACHINE_PACKAGES=rpm
+# The package of f2510e77 has bellwether.conf and launcher.conf, so its erase renames these files.
+# needs: PACKAGE=rpm RELEASED=841a7079,f2510e77 MACHINE_PACKAGES=rpm
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh

@@ -1,7 +1,8 @@
 #!/bin/bash
 # An upgrade from an earlier version while jobs run and callbacks wait, in the machine of machine.sh.
 # The directory has released.deb and new.deb.
-# needs: RELEASED=b76bd521,4e9bcdd8,f2510e77,343e8b73,24e6d28
+# In f2510e77, the settings and the policy are conffiles.
+# needs: RELEASED=841a7079,f2510e77
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh

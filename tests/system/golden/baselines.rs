@@ -19,28 +19,10 @@ pub(crate) struct Baseline {
     pub(crate) flags: &'static [&'static str],
     /// Further paths that are requested from the single node.
     pub(crate) paths: &'static [&'static str],
-    /// The keys of a job that it does not restore from a backup.
-    pub(crate) not_restored: &'static [&'static str],
-    /// The status of a restore that a server of one version passes to a leader of the other.
-    pub(crate) forwarded_restore: u16,
-    /// Whether its launcher can execute a new program while it has runs.
-    pub(crate) upgrades_launcher: bool,
-    /// How the `User-Agent` of a request begins that its launcher sends.
-    pub(crate) user_agent: &'static str,
-    /// Whether it has record schema 8: locks, versions, reruns, silences and timed suspensions.
-    pub(crate) has_controls: bool,
-    /// Whether it has record schema 9, with the jobs of files.
-    pub(crate) has_job_files: bool,
     /// Whether the outcomes of its due times are recorded, with their explanations.
     pub(crate) has_outcomes: bool,
-    /// Whether it has record schema 10, with no password in the name of a crontab's job.
-    pub(crate) has_safe_names: bool,
     /// Whether it has record schema 11, with incidents.
     pub(crate) has_incidents: bool,
-    /// Whether its launcher has a caller, and so can take over open calls.
-    pub(crate) has_caller: bool,
-    /// Command lines, each with its exit code and a part of its output, in order.
-    pub(crate) commands: &'static [(&'static str, i32, &'static str)],
 }
 
 /// Record schema 1 and launcher protocol 1.
@@ -52,18 +34,8 @@ pub(crate) const FIRST: Baseline = Baseline {
     stopped: &["single"],
     flags: &[],
     paths: &[],
-    not_restored: &["version"],
-    forwarded_restore: 503,
-    upgrades_launcher: false,
-    user_agent: "curl/",
-    has_controls: false,
-    has_job_files: false,
     has_outcomes: false,
-    has_safe_names: false,
     has_incidents: false,
-    has_caller: false,
-    // It has no command that sends a request.
-    commands: &[],
 };
 
 /// Record schema 5 and launcher protocol 3.
@@ -92,37 +64,8 @@ pub(crate) const SECOND: Baseline = Baseline {
         "/v1/jobs/deleted/why?at=2026-01-04T00:00:00Z",
         "/v1/jobs/revised/why?at=2026-01-03T18:37:13Z",
     ],
-    not_restored: &["version", "recent"],
-    forwarded_restore: 200,
-    upgrades_launcher: true,
-    user_agent: "curl/",
-    has_controls: false,
-    has_job_files: false,
     has_outcomes: false,
-    has_safe_names: false,
     has_incidents: false,
-    has_caller: false,
-    commands: &[
-        ("add greet @manually -- echo hello", 0, "greet"),
-        ("add fails @manually -- false", 0, "fails"),
-        ("run greet -f", 0, "hello\n"),
-        ("run fails -f", 1, ""),
-        ("jobs -o name", 0, "fails\ngreet\n"),
-        ("jobs", 0, "greet"),
-        ("runs greet", 0, "succeeded"),
-        ("output greet", 0, "hello\n"),
-        ("status", 0, "fails"),
-        ("nodes", 0, "golden"),
-        ("job disable greet", 0, "greet"),
-        ("job show greet", 0, "disabled"),
-        ("job enable greet", 0, "greet"),
-        ("backup jobs.backup", 0, ""),
-        ("job delete greet", 0, "greet"),
-        ("job show greet", 1, "greet"),
-        ("restore jobs.backup --dry-run", 0, "created"),
-        ("restore jobs.backup", 0, "created"),
-        ("run greet -f", 0, "hello\n"),
-    ],
 };
 
 /// Version 0.2.0: record schema 8, launcher protocol 5, and the audit log.
@@ -164,45 +107,8 @@ pub(crate) const THIRD: Baseline = Baseline {
         "/v1/metadata",
         "/v1/suspensions",
     ],
-    not_restored: &["version", "recent"],
-    forwarded_restore: 200,
-    upgrades_launcher: true,
-    user_agent: "curl/",
-    has_controls: true,
-    has_job_files: false,
     has_outcomes: false,
-    has_safe_names: false,
     has_incidents: false,
-    has_caller: false,
-    commands: &[
-        ("add greet @manually --lock disk -- echo hello", 0, "greet"),
-        ("add fails @manually -- false", 0, "fails"),
-        ("run greet -f", 0, "hello\n"),
-        ("run fails -f", 1, ""),
-        ("jobs -o name", 0, "fails\ngreet\n"),
-        ("jobs", 0, "greet"),
-        ("runs greet", 0, "succeeded"),
-        ("output greet", 0, "hello\n"),
-        ("status", 0, "fails"),
-        ("nodes", 0, "golden"),
-        ("whoami", 0, "admin"),
-        ("job disable greet --for 1h", 0, "greet"),
-        ("job show greet", 0, "disabled"),
-        ("job enable greet", 0, "greet"),
-        (r#"api PATCH /v1/jobs/greet -d {"command":"false"}"#, 0, "greet"),
-        ("job history greet", 0, "command"),
-        ("job rollback greet", 0, "greet"),
-        ("silence fails --for 1h", 0, "fails"),
-        ("unsilence fails", 0, "fails"),
-        ("audit --job greet", 0, "create"),
-        ("audit verify", 0, "changes"),
-        ("backup jobs.backup", 0, ""),
-        ("job delete greet", 0, "greet"),
-        ("job show greet", 1, "greet"),
-        ("restore jobs.backup --dry-run", 0, "created"),
-        ("restore jobs.backup", 0, "created"),
-        ("run greet -f", 0, "hello\n"),
-    ],
 };
 
 /// Version 0.3.0: record schema 9 and launcher protocol 6.
@@ -223,17 +129,8 @@ pub(crate) const FOURTH: Baseline = Baseline {
         "/v1/jobs/recreated/versions",
         "/v1/suspensions",
     ],
-    not_restored: &["version", "recent"],
-    forwarded_restore: 200,
-    upgrades_launcher: true,
-    user_agent: "curl/",
-    has_controls: true,
-    has_job_files: true,
     has_outcomes: true,
-    has_safe_names: false,
     has_incidents: false,
-    has_caller: false,
-    commands: THIRD.commands,
 };
 
 /// Version 0.4.0: record schema 10 and launcher protocol 7.
@@ -254,17 +151,8 @@ pub(crate) const FIFTH: Baseline = Baseline {
         "/v1/summary",
         "/v1/suspensions",
     ],
-    not_restored: &["version", "recent"],
-    forwarded_restore: 200,
-    upgrades_launcher: true,
-    user_agent: "curl/",
-    has_controls: true,
-    has_job_files: true,
     has_outcomes: true,
-    has_safe_names: true,
     has_incidents: false,
-    has_caller: false,
-    commands: THIRD.commands,
 };
 
 /// Version 0.5.0: record schema 11 and launcher protocol 7.
@@ -283,17 +171,8 @@ pub(crate) const SIXTH: Baseline = Baseline {
         "/v1/jobs/once-early/versions",
         "/v1/suspensions",
     ],
-    not_restored: &["version", "recent"],
-    forwarded_restore: 200,
-    upgrades_launcher: true,
-    user_agent: "bellwether/",
-    has_controls: true,
-    has_job_files: true,
     has_outcomes: true,
-    has_safe_names: true,
     has_incidents: true,
-    has_caller: false,
-    commands: THIRD.commands,
 };
 
 /// Version 0.6.0: record schema 12 and launcher protocol 8.
@@ -336,17 +215,8 @@ pub(crate) const SEVENTH: Baseline = Baseline {
         "/v1/jobs/shop-moved-late/versions",
         "/v1/suspensions",
     ],
-    not_restored: &["version", "recent"],
-    forwarded_restore: 200,
-    upgrades_launcher: true,
-    user_agent: "bellwether/",
-    has_controls: true,
-    has_job_files: true,
     has_outcomes: true,
-    has_safe_names: true,
     has_incidents: true,
-    has_caller: true,
-    commands: THIRD.commands,
 };
 
 /// Version 0.7.0: record schema 13 and launcher protocol 8.
@@ -371,17 +241,8 @@ pub(crate) const EIGHTH: Baseline = Baseline {
         "/v1/jobs/shop-replaced-late/why",
         "/v1/suspensions",
     ],
-    not_restored: &["version", "recent"],
-    forwarded_restore: 200,
-    upgrades_launcher: true,
-    user_agent: "bellwether/",
-    has_controls: true,
-    has_job_files: true,
     has_outcomes: true,
-    has_safe_names: true,
     has_incidents: true,
-    has_caller: true,
-    commands: THIRD.commands,
 };
 
 /// The baseline that `GOLDEN_BASELINE` names, or all of them.

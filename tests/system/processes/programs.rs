@@ -70,16 +70,10 @@ fn root_runs_the_separate_launcher_unless_it_is_installed_wrongly() {
 
 #[test]
 fn an_installation_of_one_file_changes_to_the_separate_launcher_while_a_job_runs() {
-    check_upgrade_from(env!("CARGO_BIN_EXE_bellwether").as_ref());
-}
-
-/// Starts a launcher with a policy from the single file `old`, and installs both programs of this
-/// version while a job runs.
-pub(crate) fn check_upgrade_from(old: &Path) {
     let prepare = |home: &Path| {
         fs::remove_file(home.join(LAUNCHER)).expect("it is there");
         fs::remove_file(home.join("bellwether")).expect("it is there");
-        copy_program(old, &home.join("bellwether"));
+        copy_program(env!("CARGO_BIN_EXE_bellwether"), &home.join("bellwether"));
     };
     let Some((home, agent)) = start_with(&[], &prepare) else { return };
     let launcher = agent.launcher_pid();

@@ -34,14 +34,6 @@ pub(crate) struct Seen {
     pub(crate) listings: u64,
 }
 
-/// Whether servers show the `job_version` of runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum JobVersions {
-    Shown,
-    /// Some servers are older than this key, so it depends on the server that responds.
-    NotShownByAll,
-}
-
 /// The user, at work in a thread of its own.
 pub(crate) struct Observer {
     stop: Arc<AtomicBool>,
@@ -52,22 +44,11 @@ pub(crate) struct Observer {
 impl Observer {
     /// Starts to ask for `jobs`, in turn. The runs log of `data_dir` is looked at, too.
     pub(crate) fn start(client: Client, jobs: Vec<String>, data_dir: &Path) -> Self {
-        Self::start_with(JobVersions::Shown, client, jobs, data_dir)
-    }
-
-    /// The same for a cluster that may have servers of a released version.
-    pub(crate) fn start_with(
-        job_versions: JobVersions,
-        client: Client,
-        jobs: Vec<String>,
-        data_dir: &Path,
-    ) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let compactions = Arc::new(AtomicU32::new(0));
         let mut user = User {
             client,
             jobs,
-            job_versions,
             seen: Seen::default(),
             turn: 0,
             runs_log: data_dir.join("runs"),
@@ -110,7 +91,6 @@ impl Drop for Observer {
 struct User {
     client: Client,
     jobs: Vec<String>,
-    job_versions: JobVersions,
     seen: Seen,
     turn: usize,
     runs_log: PathBuf,
@@ -180,25 +160,10 @@ impl User {
         self.seen.listings += 1;
         let found = list.iter().map(|item| (text(item, "id").to_owned(), item.clone())).collect();
         let last = self.seen.executions.entry(job.to_owned()).or_default();
-        if self.job_versions == JobVersions::NotShownByAll {
-            align_job_versions(last, &found);
-        }
         if !job.starts_with("loud") {
             self.seen.wrong.extend(contradictions(job, last, &found));
         }
         *last = found;
-    }
-}
-
-/// Lets each run in `before` have a `job_version` if it has one `now`, and only then. One that both
-/// have stays as it is.
-fn align_job_versions(before: &mut BTreeMap<String, Value>, now: &BTreeMap<String, Value>) {
-    for (id, old) in before {
-        let old = old.as_object_mut().expect("a run");
-        match now.get(id).and_then(|new| new.get("job_version")) {
-            Some(version) => drop(old.entry("job_version").or_insert_with(|| version.clone())),
-            None => drop(old.remove("job_version")),
-        }
     }
 }
 
