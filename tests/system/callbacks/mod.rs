@@ -9,6 +9,7 @@ mod delivery;
 mod endings;
 pub(crate) mod process;
 pub(crate) mod receiver;
+pub(crate) mod recipe;
 mod reuse;
 mod selection;
 mod threads;

@@ -63,12 +63,16 @@ impl Net {
 
     /// `agent` as the node with this number, from 1. It joins the first two nodes.
     pub(crate) fn node(&self, agent: Builder, number: usize, key: &Path) -> Builder {
+        self.node_without_key(agent, number).flag("--encrypt-file", &key.display().to_string())
+    }
+
+    /// The same in a cluster that has no key.
+    pub(crate) fn node_without_key(&self, agent: Builder, number: usize) -> Builder {
         let address = |number| self.address(number);
         agent
             .flag("--node-name", &format!("n{number}"))
             .flag("--bind-addr", &address(number))
             .flag("--join", &format!("{},{}", address(1), address(2)))
-            .flag("--encrypt-file", &key.display().to_string())
     }
 }
 

@@ -10,10 +10,15 @@ use super::{agent, program};
 use crate::common::{Agent, DEADLINE, Net, make_key, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
+use std::path::Path;
+use std::time::Duration;
 use tempfile::TempDir;
 
-const NODES: [&str; 4] = ["cluster/n1", "cluster/n2", "cluster/n3", "cluster/n4"];
-const FOUNDERS: [&str; 3] = ["unregistered/n1", "unregistered/n2", "unregistered/n3"];
+/// How long a cluster may take until all follow one leader again.
+pub(crate) const AGAIN_WITHIN: Duration = Duration::from_secs(30);
+
+pub(crate) const NODES: [&str; 4] = ["cluster/n1", "cluster/n2", "cluster/n3", "cluster/n4"];
+pub(crate) const FOUNDERS: [&str; 3] = ["unregistered/n1", "unregistered/n2", "unregistered/n3"];
 
 /// What is asked of a server, beside its jobs.
 const TOGETHER: [&str; 5] =
@@ -46,31 +51,39 @@ fn each_record_of_a_cluster_with_an_unregistered_founder_says_what_it_said() {
     assert_eq!(records[2], "");
 }
 
-/// Starts all nodes, on addresses that they did not have before, and makes the first one lead.
+/// Starts the node with this number on its directory, at an address that it did not have before.
+pub(crate) fn launch(net: &Net, number: usize, key: &Path, dir: &Path) -> Agent {
+    let (tag, expects) = match number {
+        4 => ("role=web".to_owned(), &[][..]),
+        _ => (format!("rack={number}"), &["--bootstrap-expect", "3"][..]),
+    };
+    let agent = agent().flag("--timezone", "UTC").flag("--tag", &tag);
+    net.node(agent, number, key).args(expects.iter().copied()).data_dir(dir).launch()
+}
+
+/// Makes `server`, which has this number, lead.
+#[track_caller]
+pub(crate) fn make_leader(server: &Agent, number: usize) {
+    let client = server.unix();
+    let to = json!({"to": format!("n{number}")}).to_string();
+    wait_until(AGAIN_WITHIN, "it leads", || {
+        if client.get("/v1/isleader").status == 200 {
+            return Some(());
+        }
+        let _ = client.try_request("POST", "/v1/voters/transfer", &[], Some(&to));
+        None
+    });
+}
+
+/// Starts all nodes, and makes the first one lead.
 fn start(dirs: &[TempDir], home: &TempDir) -> Vec<Agent> {
     let net = Net::draw();
     let key = home.path().join("key");
     make_key(&program(), &key);
-    let launch = |(dir, number): (&TempDir, usize)| {
-        let (tag, expects) = match number {
-            4 => ("role=web".to_owned(), &[][..]),
-            _ => (format!("rack={number}"), &["--bootstrap-expect", "3"][..]),
-        };
-        let agent = agent().flag("--timezone", "UTC").flag("--tag", &tag);
-        let builder = net.node(agent, number, &key);
-        builder.args(expects.iter().copied()).data_dir(dir.path()).launch()
-    };
-    let mut agents: Vec<Agent> = dirs.iter().zip(1..).map(launch).collect();
+    let start = |(dir, number): (&TempDir, usize)| launch(&net, number, &key, dir.path());
+    let mut agents: Vec<Agent> = dirs.iter().zip(1..).map(start).collect();
     agents.iter_mut().for_each(Agent::wait_until_ready_again);
-    let client = agents[0].unix();
-    wait_until(DEADLINE, "the first server leads", || {
-        if client.get("/v1/isleader").status == 200 {
-            return Some(());
-        }
-        let to = json!({"to": "n1"}).to_string();
-        let _ = client.try_request("POST", "/v1/voters/transfer", &[], Some(&to));
-        None
-    });
+    make_leader(&agents[0], 1);
     agents
 }
 

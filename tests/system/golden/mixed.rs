@@ -4,8 +4,10 @@
 //! its program.
 
 use super::baselines::{FIFTH, selected};
+use super::cluster::{AGAIN_WITHIN, make_leader};
 use super::program;
 use crate::callbacks::Receivers;
+use crate::callbacks::recipe::Reminder;
 use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
 use crate::notify::incidents::Alerts;
 use crate::processes::callers::{OpenCalls, processes};
@@ -15,13 +17,11 @@ use crate::survival::observer::Observer;
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// How long a cluster may take until all follow one leader again.
-const AGAIN_WITHIN: Duration = Duration::from_secs(30);
 /// Jobs that are due at every second.
 const JOBS: usize = 4;
 
@@ -42,6 +42,12 @@ impl Version {
     }
 }
 
+#[derive(Clone, Copy)]
+enum Key {
+    Shared,
+    None,
+}
+
 /// Three servers and a worker, each with a link to its program.
 struct Cluster {
     agents: Vec<Agent>,
@@ -50,6 +56,10 @@ struct Cluster {
 
 impl Cluster {
     fn found() -> Self {
+        Self::found_with(Key::Shared)
+    }
+
+    fn found_with(keyed: Key) -> Self {
         let home = tempfile::tempdir().expect("a directory can be made");
         let key = home.path().join("key");
         make_key(&Version::Released.program(), &key);
@@ -59,7 +69,10 @@ impl Cluster {
             let link = cluster.link(number - 1);
             symlink(Version::Released.program(), &link).expect("it is new");
             let agent = Agent::builder().program(link).flag("--snapshot-after", "8192");
-            let builder = net.node(agent, number, &key);
+            let builder = match keyed {
+                Key::Shared => net.node(agent, number, &key),
+                Key::None => net.node_without_key(agent, number),
+            };
             let expects = ["--bootstrap-expect", "3"].into_iter().filter(|_| number <= 3);
             cluster.agents.push(builder.args(expects).launch());
             // A released leader may take 20 seconds to notice a node that came during the founding.
@@ -95,16 +108,7 @@ impl Cluster {
 
     /// Makes the server lead.
     fn transfer_to(&self, at: usize) {
-        let name = format!("n{}", at + 1);
-        let client = self.agents[at].unix();
-        wait_until(AGAIN_WITHIN, "it leads", || {
-            if client.get("/v1/isleader").status == 200 {
-                return Some(());
-            }
-            let body = json!({"to": name}).to_string();
-            let _ = client.try_request("POST", "/v1/voters/transfer", &[], Some(&body));
-            None
-        });
+        make_leader(&self.agents[at], at + 1);
     }
 }
 
@@ -120,9 +124,30 @@ fn change(client: &Client, job: &Job, note: &str) {
 
 #[test]
 #[ignore = "needs the released program: make compat"]
-fn servers_of_two_versions_run_each_due_time_once() {
+fn a_rolling_upgrade_with_a_way_back_makes_each_run_and_call_once() {
     use Version::{Released, This};
-    let mut cluster = Cluster::found();
+    let steps = [
+        (0, This),
+        (3, This),
+        (1, This),
+        (0, Released),
+        (3, Released),
+        (0, This),
+        (2, This),
+        (3, This),
+    ];
+    check_rolling(Cluster::found(), &steps);
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn a_rolling_upgrade_without_a_key_makes_each_run_and_call_once() {
+    check_rolling(Cluster::found_with(Key::None), &[0, 3, 1, 2].map(|at| (at, Version::This)));
+}
+
+/// Replaces the program of one node in each step, and then lets each server lead. Meanwhile jobs
+/// are due at every second, one runs on each node, and callbacks wait for their time or a retry.
+fn check_rolling(mut cluster: Cluster, steps: &[(usize, Version)]) {
     let home = cluster.home.path().to_owned();
     let every_second = (0..JOBS).map(|number| every_second(number, &home));
     let jobs: Vec<Job> = every_second.chain([by_hand(&home)]).collect();
@@ -132,12 +157,18 @@ fn servers_of_two_versions_run_each_due_time_once() {
     let names = jobs.iter().map(|job| job.name.clone()).collect();
     let first = &cluster.agents[0];
     let mut observer = Observer::start(first.unix(), names, first.data_dir());
-    // One server stays behind until the end, so that the journal is one that it reads.
-    for (step, (at, version)) in
-        [(0, This), (3, This), (1, This), (0, Released), (3, Released), (0, This), (2, This)]
-            .into_iter()
-            .enumerate()
-    {
+    let long = start_long_runs(first, &home);
+    let mut patient = Reminder::new("patient", 0, 1);
+    patient.job["retry_backoff"] = "5m".into();
+    patient.order(first);
+    patient.wait_for_a_call();
+    let mut reminders = Vec::new();
+    for (step, &(at, version)) in steps.iter().enumerate() {
+        for (delay_s, refusals) in [(0, 1), (1, 0), (2, 0), (3, 1)] {
+            let reminder = Reminder::new(&format!("call-{step}-{delay_s}"), delay_s, refusals);
+            reminder.order(&cluster.agents[step % 3]);
+            reminders.push(reminder);
+        }
         cluster.replace(at, version, step % 2 == 1);
         for leader in 0..3 {
             cluster.transfer_to(leader);
@@ -148,7 +179,14 @@ fn servers_of_two_versions_run_each_due_time_once() {
             pass(Duration::from_millis(1_100));
         }
     }
-    let unix = cluster.agents[1].unix();
+    let server = &cluster.agents[1];
+    // Its retry has waited throughout.
+    server.post("/v1/jobs/patient/rerun", "").expect(200);
+    for reminder in reminders.iter().chain([&patient]) {
+        reminder.check_delivered(server);
+    }
+    fs::write(home.join("go"), "").expect("it is ours");
+    let unix = server.unix();
     for job in &jobs {
         let shown = unix.post(&format!("/v1/jobs/{}/disable", job.name), "").json();
         assert_eq!(shown["disabled"], true, "{shown}");
@@ -156,6 +194,20 @@ fn servers_of_two_versions_run_each_due_time_once() {
     wait_until(AGAIN_WITHIN, "every run has ended", || (!is_busy(&unix)).then_some(()));
     let seen = observer.stop();
     audit(&unix, &jobs, &seen, Losses::None);
+    for witness in long {
+        assert_eq!(fs::read_to_string(witness).expect("it was written"), "begun\nended\n");
+    }
+    assert_eq!(server.get("/v1/jobs/long").json()["success_count"], 4);
+}
+
+/// Starts a run on each node that lasts until `home` has the file `go`. Returns their witnesses.
+fn start_long_runs(server: &Agent, home: &Path) -> [PathBuf; 4] {
+    let command = "echo begun >>$BELLWETHER_NODE_NAME; until [ -e go ]; do sleep 0.5; done; \
+        echo ended >>$BELLWETHER_NODE_NAME";
+    run(server, "long", &json!({"run_on": "all", "cwd": home, "shell": true, "command": command}));
+    let witnesses = ["n1", "n2", "n3", "n4"].map(|node| home.join(node));
+    wait_until(DEADLINE, "all have begun", || witnesses.iter().all(|it| it.exists()).then_some(()));
+    witnesses
 }
 
 /// No two versions run at once here, so `make compat` does this for the earlier releases too.
