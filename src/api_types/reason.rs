@@ -14,7 +14,7 @@ use bellwether_base::text::shortened;
 use bellwether_job::SpecReader;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http;
-use bellwether_job::fields::response::{EmptyingRedirect, Response};
+use bellwether_job::fields::response::{CallResult, EmptyingRedirect};
 use bellwether_job::warnings::lasting;
 use bellwether_scheduler::run::last_line::{quotable, with_last_line};
 use bellwether_scheduler::run::launch::node_name;
@@ -139,22 +139,22 @@ impl Cause {
         let ending = &self.ending;
         if let Some(before) = self.before {
             let failed = Self { ending: before, before: None, ..self.clone() };
-            let failure = failed.request_failure(&[]).map_or_else(|| clause(&before), Cow::from);
+            let failure = failed
+                .request_failure(&CallResult::default())
+                .map_or_else(|| clause(&before), Cow::from);
             return format!("{failure}; its retry did not start: {}", clause(ending));
         }
         let tail = output.unwrap_or_default();
+        let result =
+            if self.needs_output() { CallResult::read(tail) } else { CallResult::default() };
         let known = self.intervention.as_ref().map(|it| it.clause(ending));
         let known = known.or_else(|| self.launcher_message(tail));
-        let known = known.or_else(|| self.request_failure(tail));
+        let known = known.or_else(|| self.request_failure(&result));
         let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
-        if let Some(redirect) = EmptyingRedirect::of(tail)
-            && self.needs_output()
-        {
+        if let Some(redirect) = result.redirect {
             clauses.push(redirect.to_string());
         }
-        if let Some(url) = Response::read(tail).location()
-            && self.needs_output()
-        {
+        if let Some(url) = result.location {
             clauses.push(format!("its redirect to {url} was not followed"));
         }
         clauses.extend(self.timeout_advice());
@@ -193,14 +193,14 @@ impl Cause {
     }
 
     /// Why the request of an HTTP job failed; `None` for all other runs.
-    pub fn request_failure(&self, output: &[u8]) -> Option<String> {
+    pub fn request_failure(&self, result: &CallResult<'_>) -> Option<String> {
         if !self.has_failed() || !http::is_request(&self.spec) {
             return None;
         }
         let spec = self.is_current.then_some(&*self.spec);
         let failure = match (self.ending.exit_code?, self.ending.http_status) {
             (http::UNEXPECTED, Some(status)) => http::unexpected_response(spec, status),
-            (code, _) => http::failure(spec, code, output)?,
+            (code, _) => http::failure(spec, code, result)?,
         };
         Some(shortened(&failure, QUOTE_MAX_BYTES).to_owned())
     }

@@ -5,8 +5,9 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{ChildStderr, ChildStdout, Command, Stdio};
 use std::thread;
 
-use bellwether_job::fields::http::{CURL, SIGNING_KEY, STATUS, config, trust_only};
+use bellwether_job::fields::http::{CURL, SIGNING_KEY, config, trust_only};
 use bellwether_job::fields::request::CurlReport;
+use bellwether_job::fields::response::STATUS;
 
 use super::hop::{Hop, HopEnd, LastBytes, Output};
 use crate::head::{Head, is_interim};

@@ -2,6 +2,8 @@
 
 use std::{fmt, io};
 
+use bellwether_job::fields::response::error_start;
+
 /// An exit code, see EXIT CODES in curl(1).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Code {
@@ -47,10 +49,10 @@ impl Failure {
     }
 }
 
-/// The line in which leaders of all versions look for the reason.
+/// The line in which the leader looks for the reason.
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "curl: ({}) {}", self.code as i32, self.message)
+        writeln!(f, "{}{}", error_start(self.code as i32), self.message)
     }
 }
 

@@ -28,10 +28,13 @@ use std::time::Instant;
 use bellwether_base::exec::{PREFERS_CURL, PROXY_VARIABLES};
 use bellwether_job::fields::expression;
 use bellwether_job::fields::http::{
-    BODY_DIFFERS, BODY_MATCHES, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, SIGNING_KEY, WRITE_FAILED,
+    OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, SIGNING_KEY, WRITE_FAILED,
 };
 use bellwether_job::fields::request::HttpRequest;
-use bellwether_job::fields::response::{self, BODY_END_BYTES, EmptyingRedirect};
+use bellwether_job::fields::response::{
+    self, BODY_DIFFERS, BODY_END_BYTES, BODY_MATCHES, EmptyingRedirect,
+};
+use bellwether_job::fields::url::Url;
 use bellwether_job::response_mask;
 use bellwether_sys::clock;
 
@@ -135,7 +138,8 @@ fn send_hops(
         context.pool = None;
         if request.follow(*status, location) {
             if may_be_emptied && !has_method_or_body(&request) {
-                output.redirect = Some(EmptyingRedirect::new(*status, location));
+                let host = Url::parse(location).map_or("?", |url| url.host());
+                output.redirect = Some(EmptyingRedirect::new(*status, host));
             }
             continue;
         }

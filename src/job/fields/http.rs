@@ -1,11 +1,11 @@
 //! `"executor": "http"`: a job that sends an HTTP request, with Dkron's keys in `executor_config`.
 //!
-//! Its process is this program, see [`request`](super::request), or curl(1) on an older node. Both
-//! read the options of curl from their standard input, so that neither the list of processes nor a
-//! shell ever has a text of the user. After the body of the response, they print the status. The
-//! leader compares both with what the job expects, see [`judge`].
+//! Its process is this program, see [`request`](super::request), which may hand over to curl(1).
+//! Both read the options of curl from their standard input, so that neither the list of processes
+//! nor a shell ever has a text of the user. The leader compares the [`CallResult`] in the output
+//! with what the job expects, see [`judge`].
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bellwether_json::compact::CompactObject;
@@ -13,6 +13,7 @@ use bellwether_json::compact::CompactObject;
 use super::config::{CALLBACK_KEYS, FINAL_CODE, HEADERS, REDIRECTS, URL};
 use super::expression;
 use super::process::Executor;
+use super::response::{CallResult, STATUS};
 use super::url::{Url, is_url};
 use super::value;
 use crate::Gate;
@@ -22,8 +23,6 @@ use crate::spec::reader::SpecReader;
 
 pub use bellwether_base::exec::CURL;
 
-/// The exit code of curl for a body that it cannot decode.
-const BAD_ENCODING: i32 = 61;
 const UNKNOWN_ENCODING: &str = "the response has an unknown Content-Encoding; with the header \
                                 \"Accept-Encoding: identity\", it is taken as it is";
 
@@ -48,23 +47,11 @@ const OLD_LAUNCHER: &str = "the response is too long for a search for expectBody
 const OTHER_BODY: &str = "expectBody does not match the response";
 /// The option with `expectBody`, which is a comment to curl.
 pub(super) const EXPECT_BODY: &str = "#expect-body";
-/// The line after the status if the node has found `expectBody` in the body.
-pub const BODY_MATCHES: &str = "expectBody matches\n";
-/// The line after the status if the node has searched the body in vain.
-pub const BODY_DIFFERS: &str = "expectBody does not match\n";
 
 /// The variable whose secret signs a request.
 pub const SIGNING_KEY: &str = "WEBHOOK_SIGNING_KEY";
-/// How the line before the status begins that has the wait of `Retry-After`, in seconds.
-pub const RETRY_AFTER: &str = "Retry-After: ";
-/// How the line begins that has the target of a redirect which was not followed.
-pub(super) const LOCATION: &str = "Location: ";
-/// No line that the client prints after the body of a job's response is so long.
-pub(super) const LINE_MAX_BYTES: usize = 200;
 
-/// What curl prints after the body of the response, before its status.
-pub const STATUS: &str = "\nHTTP status ";
-/// What it then prints with `debug`. Nothing of this has an unlimited length.
+/// What follows the status with `debug`. Nothing of this has an unlimited length.
 const DETAILS: &str = " over HTTP %{http_version} from %{remote_ip} port %{remote_port}: \
                        %{size_download} bytes in %{time_total} seconds, %{num_redirects} \
                        redirections";
@@ -338,9 +325,8 @@ pub(super) fn statuses(spec: &Spec, key: &str) -> Result<Vec<u16>, DefinitionErr
     codes.collect::<Option<_>>().ok_or_else(error)
 }
 
-/// Whether `finalCode` lists the status in `output`.
-pub fn has_final_status(spec: &Spec, output: &[u8]) -> bool {
-    let Some((_, status)) = status(output) else { return false };
+/// Whether `finalCode` lists `status`.
+pub fn is_final_status(spec: &Spec, status: u16) -> bool {
     statuses(spec, FINAL_CODE).is_ok_and(|codes| codes.contains(&status))
 }
 
@@ -359,87 +345,40 @@ pub(super) fn stops_at_redirect(spec: &Spec) -> bool {
     codes.iter().all(|code| (300..400).contains(code)) && codes.iter().any(|code| *code != 304)
 }
 
-/// How long the server has asked the client to wait before it tries again.
-pub fn retry_after(output: &[u8]) -> Option<Duration> {
-    split_wait(status(output)?.0).1
+/// Whether nobody has read the whole output of a client that has exited with `code`.
+pub fn is_incomplete(code: i32, result: &CallResult<'_>) -> bool {
+    matches!(code, 0 | WRITE_FAILED) && result.status.is_none()
 }
 
-/// What is `before` the line with the status, without the line [`RETRY_AFTER`]; and its wait.
-pub fn split_wait(before: &[u8]) -> (&[u8], Option<Duration>) {
-    if let Some((rest, line)) = split_line(before)
-        && let Some(Ok(seconds)) = line.strip_prefix(RETRY_AFTER).map(str::parse)
-    {
-        return (rest, Some(Duration::from_secs(seconds)));
+/// The end of `output` that explains the exit code `code`.
+pub fn without_body(output: &[u8], code: i32) -> &[u8] {
+    let result = CallResult::read(output);
+    if code == UNEXPECTED {
+        return &output[result.body.len()..];
     }
-    (before, None)
+    result.error_range(code).map_or(&[], |error| &output[error.start..])
 }
 
-/// What is `before` the lines with the wait and the `status`, without the line [`LOCATION`]; and
-/// its URL.
-pub(super) fn split_location(before: &[u8], status: u16) -> (&[u8], Option<&str>) {
-    if (300..400).contains(&status)
-        && let Some((rest, line)) = split_line(before)
-        && let Some(url) = line.strip_prefix(LOCATION)
-    {
-        return (rest, Some(url));
-    }
-    (before, None)
-}
-
-/// What precedes and what follows the last line end; `None` if that is no line of the client.
-pub(super) fn split_line(output: &[u8]) -> Option<(&[u8], &str)> {
-    let length = output.iter().rev().take(LINE_MAX_BYTES).position(|byte| *byte == b'\n')?;
-    let start = output.len() - length;
-    Some((&output[..start - 1], std::str::from_utf8(&output[start..]).ok()?))
-}
-
-/// `output` without the line that says whether the body matches, and what that line says.
-fn split_verdict(output: &[u8]) -> (&[u8], Option<bool>) {
-    if has_status(output) {
-        for (line, matches) in [(BODY_MATCHES, true), (BODY_DIFFERS, false)] {
-            if let Some(rest) = output.strip_suffix(line.as_bytes()) {
-                return (rest, Some(matches));
-            }
-        }
-    }
-    (output, None)
-}
-
-/// The exit code of a run whose curl has exited with `code` and printed `output`, and how many
-/// bytes of that output to show. The status is shown only if it matters.
-pub fn judge(spec: &Spec, code: i32, output: &[u8]) -> (i32, usize) {
-    let (output, matches) = split_verdict(output);
+/// The exit code of a run whose client has exited with `code`, and how many bytes of its output to
+/// show. The status is shown only if it matters.
+pub fn judge(spec: &Spec, code: i32, result: &CallResult<'_>) -> (i32, usize) {
     // The server has done the work, and Go would pass such a body on.
     let needs_body = !get(spec, "expectBody").is_empty();
-    let code = if !needs_body && has_unknown_encoding(code, output) { 0 } else { code };
+    let code = if !needs_body && result.has_unknown_encoding(code) { 0 } else { code };
     let verdict = match code {
-        0 if status(output).is_none_or(|(_, it)| unexpected_status(spec, it).is_some()) => {
+        0 if result.status.is_none_or(|status| unexpected_status(spec, status).is_some()) => {
             Some(UNEXPECTED)
         }
-        0 => match matches.or_else(|| end_matches(spec, output)) {
+        0 => match result.matches.or_else(|| end_matches(spec, result.without_status)) {
             Some(true) => None,
             Some(false) => Some(UNEXPECTED),
             None => Some(NOT_SEARCHED),
         },
         _ => None,
     };
-    match status(output) {
-        Some((before, status)) if verdict.is_none() && !has_debug(spec) => {
-            (code, split_location(split_wait(before).0, status).0.len())
-        }
-        Some(_) | None => (verdict.unwrap_or(code), output.len()),
-    }
-}
-
-/// Whether curl has given up the body because of its `Content-Encoding`, and not for damage.
-fn has_unknown_encoding(code: i32, output: &[u8]) -> bool {
-    code == BAD_ENCODING
-        && String::from_utf8_lossy(output).contains("curl: (61) Unrecognized content encoding")
-}
-
-/// Whether curl has printed the status of the response, which it does at the end.
-pub fn has_status(output: &[u8]) -> bool {
-    status(output).is_some()
+    let shows_status = verdict.is_some() || has_debug(spec);
+    let shown = if shows_status { result.output } else { result.without_status };
+    (verdict.unwrap_or(code), shown.len())
 }
 
 /// Whether the definition with the canonical form `stored` sends a request.
@@ -448,18 +387,16 @@ pub fn is_request(stored: &[u8]) -> bool {
 }
 
 /// Why a request failed whose run exited with `code`, as a clause. `stored` is the canonical form
-/// of the definition that ran. Without it, returns `None` unless `output` is that of curl.
-pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String> {
-    if has_unknown_encoding(code, output) {
+/// of the definition that ran. Without it, returns `None` unless `result` is that of a client.
+pub fn failure(stored: Option<&[u8]>, code: i32, result: &CallResult<'_>) -> Option<String> {
+    if result.has_unknown_encoding(code) {
         return Some(UNKNOWN_ENCODING.to_owned());
     }
     if code != UNEXPECTED {
-        let is_unsearched = code == NOT_SEARCHED && has_status(output);
-        let output = String::from_utf8_lossy(output);
-        if let Some(line) = curl_error(&output, code) {
-            return Some(output[line].to_owned());
+        if let Some(error) = result.error(code) {
+            return Some(error.into_owned());
         }
-        if is_unsearched {
+        if code == NOT_SEARCHED && result.status.is_some() {
             return Some(OLD_LAUNCHER.to_owned());
         }
         let meaning = match code {
@@ -470,7 +407,7 @@ pub fn failure(stored: Option<&[u8]>, code: i32, output: &[u8]) -> Option<String
         };
         return stored.map(|_| format!("curl failed with error {code}{meaning}"));
     }
-    let Some((_, status)) = status(output) else {
+    let Some(status) = result.status else {
         return stored.map(|_| "the response was not as expected".into());
     };
     Some(unexpected_response(stored, status))
@@ -485,26 +422,13 @@ pub fn unexpected_response(stored: Option<&[u8]>, status: u16) -> String {
     }
 }
 
-/// The position of the message with which curl explains its exit code `code`. The message may begin
-/// within a line of the body, and lines of advice may follow it.
-pub fn curl_error(output: &str, code: i32) -> Option<Range<usize>> {
-    let start = output.rfind(&format!("curl: ({code}) "))?;
-    Some(start..start + output[start..].lines().next()?.len())
-}
-
-/// The body of the response, or its end, and the status.
-pub fn status(output: &[u8]) -> Option<(&[u8], u16)> {
-    let at = output.windows(STATUS.len()).rposition(|bytes| bytes == STATUS.as_bytes())?;
-    let code = output.get(at + STATUS.len()..)?.get(..3)?;
-    Some((&output[..at], std::str::from_utf8(code).ok()?.parse().ok()?))
-}
-
-/// Whether `expectBody` is in the end of the body, for a run whose process was plain curl. `None`
-/// if that is not known.
-fn end_matches(spec: &Spec, output: &[u8]) -> Option<bool> {
-    let body = status(output).map(|(body, _)| String::from_utf8_lossy(body)).unwrap_or_default();
-    let text = get(spec, "expectBody");
-    if text.is_empty() { Some(true) } else { expression::search_briefly(text, &body) }
+/// Whether `expectBody` is in the end of the `body`; `None` if that is not known. An old runs log
+/// may have the output of plain curl, which has not searched.
+fn end_matches(spec: &Spec, body: &[u8]) -> Option<bool> {
+    match get(spec, "expectBody") {
+        "" => Some(true),
+        text => expression::search_briefly(text, &String::from_utf8_lossy(body)),
+    }
 }
 
 /// Says which other status the job expects, as a clause; `None` if it expects this one.
@@ -522,6 +446,7 @@ fn unexpected_status(spec: &Spec, status: u16) -> Option<String> {
 mod tests {
     use super::*;
     use crate::Feature;
+    use crate::fields::response::{BODY_DIFFERS, BODY_MATCHES};
     use crate::spec::VALUE_MAX_BYTES;
 
     fn spec(config: &[(&str, &str)]) -> Spec {
@@ -742,14 +667,15 @@ mod tests {
             ),
         ] {
             let spec = with(config);
-            let (judged, length) = judge(&spec, code, output.as_bytes());
+            let (judged, length) = judge(&spec, code, &CallResult::read(output.as_bytes()));
             let shown = if shown.is_empty() && wanted.is_err() { output } else { shown };
             assert_eq!(&output[..length], shown, "{config:?}");
             assert_eq!(judged == 0, wanted.is_ok(), "{config:?} {output}");
             if let Err(why) = wanted {
-                let found = failure(Some(&spec.to_bytes()), judged, shown.as_bytes());
+                let found =
+                    failure(Some(&spec.to_bytes()), judged, &CallResult::read(shown.as_bytes()));
                 assert_eq!(found, Some(why), "{config:?} {output}");
-                assert_eq!(failure(None, judged, b""), None);
+                assert_eq!(failure(None, judged, &CallResult::default()), None);
             }
         }
     }

@@ -1,8 +1,8 @@
 //! An HTTP request in the process that sends it: its secrets, and what a redirect makes of it.
 //!
-//! It is written as the options of curl, because an older node runs plain curl, and a newer one may
-//! hand a request over. curl alone is not enough: after a redirect, it repeats a method such as
-//! `DELETE` even where HTTP wants `GET`, and would send the headers with secrets to any server.
+//! It is written as the options of curl, because the client may hand a request over. curl alone is
+//! not enough: after a redirect, it repeats a method such as `DELETE` even where HTTP wants `GET`,
+//! and would send the headers with secrets to any server.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use bellwether_base::exec::STRICT_REQUEST;
 
 use super::config::{FINAL_CODE, HEADERS};
 use super::http::{
-    self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, STATUS, config, header, header_name,
-    is_header,
+    self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, config, header, header_name, is_header,
 };
 use super::limits::Limits;
+use super::response::STATUS;
 use super::secrets::Secrets;
 use super::url::Url;
 use crate::error::DefinitionError;

@@ -18,6 +18,7 @@ use bellwether_base::ident::RunId;
 use bellwether_job::Spec;
 use bellwether_job::fields::exit_codes::{ExitCodes, ExitMeanings};
 use bellwether_job::fields::http;
+use bellwether_job::fields::response::CallResult;
 use bellwether_scheduler::run::judge::judge_exit;
 use bellwether_scheduler::run::launch::{SKIP_CODES, SUCCESS_CODES, claimed_spec, execution_id};
 use bellwether_scheduler::run::runs_log::RunsRecord;
@@ -110,7 +111,7 @@ impl Background<'_> {
     /// known.
     fn stored_labels(self, run: RunId, tail: &[u8]) -> RunLabels {
         let state = self.replica.state();
-        let is_request = http::has_status(tail);
+        let is_request = CallResult::read(tail).status.is_some();
         let Some(id) = state.open_run(run).or_else(|| state.lost_run(run)) else {
             let execution = format!("{}-{}-{}", run.group, self.local.settings.name, run.attempt);
             return RunLabels { execution, is_request, ..RunLabels::default() };
@@ -259,11 +260,14 @@ fn judge_request<'t>(
     tail: &'t [u8],
 ) -> Option<(Ending, &'t [u8])> {
     let Some(code) = ending.own_exit_code() else { return Some((*ending, tail)) };
-    let body = http::status(tail).map(|(body, _)| body);
-    let (code, length) = match (spec, code, body) {
-        (None, 0, _) | (_, 0 | http::WRITE_FAILED, None) => return None,
-        (None, ..) => (code, body.unwrap_or(tail).len()),
-        (Some(spec), ..) => http::judge(spec, code, tail),
+    let result = CallResult::read(tail);
+    if http::is_incomplete(code, &result) {
+        return None;
+    }
+    let (code, length) = match spec {
+        Some(spec) => http::judge(spec, code, &result),
+        None if code == 0 => return None,
+        None => (code, result.without_status.len()),
     };
     let end = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
     Some((Ending { end, exit_code: Some(code), ..*ending }, tail.get(..length)?))

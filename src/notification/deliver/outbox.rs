@@ -17,8 +17,8 @@ use bellwether_base::ident::{Index, Instance, NodeId, NotificationId, RecipientI
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Mono, Wall};
 use bellwether_job::NotificationKind;
-use bellwether_job::fields::http;
 use bellwether_job::fields::recipient::{Recipient, recipients};
+use bellwether_job::fields::response::CallResult;
 use bellwether_scheduler::store::{
     AddressChange, Notification, NotifiedAlert, SettledNotifications, State,
 };
@@ -257,7 +257,7 @@ impl OpenMessage {
     pub fn obey_retry_after(&mut self, process: &ListedRun, now: Mono) {
         if let Recipient::Webhook(_) = self.recipient
             && let ListedRun::Ended(exit) = process
-            && let Some(wait) = http::retry_after(&exit.tail)
+            && let Some(wait) = CallResult::read(&exit.tail).wait
             && let DeliveryStep::Due(due_at) = self.step
         {
             self.step = DeliveryStep::Due(due_at.max(now + wait.min(RETRY_AFTER_MAX)));

@@ -6,6 +6,7 @@ use bellwether_base::text::shortened;
 use bellwether_job::fields::http;
 use bellwether_job::fields::notify::addresses;
 use bellwether_job::fields::recipient::Recipient;
+use bellwether_job::fields::response::CallResult;
 use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::MASK;
 use bellwether_job::response_mask;
@@ -88,7 +89,7 @@ pub fn is_rejection(process: &ListedRun) -> bool {
     let (ListedRun::Ended(exit) | ListedRun::EndedAbnormally(exit, ..)) = process else {
         return false;
     };
-    let status = http::status(&exit.tail).map_or(0, |(_, status)| status);
+    let status = CallResult::read(&exit.tail).status.unwrap_or(0);
     status >= 400 && !matches!(status, 408 | 429 | 502..=504)
 }
 
@@ -196,7 +197,7 @@ fn of_process(exit: &Exit, output: &[u8]) -> Result<(), String> {
         (_, EndCause::TimedOut) => "timed out".to_owned(),
         (ExitStatus::Signal(signal), _) => format!("signal {signal}"),
         (ExitStatus::Code(code), _) => {
-            if let Some(line) = http::curl_error(&output, code) {
+            if let Some(line) = CallResult::read(output.as_bytes()).error_range(code) {
                 let message = format!("exit code {code}: {}", quote(&output[line.clone()]));
                 // With --fail-with-body, the message is before, within or after the body.
                 let body = [&output[..line.start], &output[line.end..]].concat();

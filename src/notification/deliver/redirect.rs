@@ -4,7 +4,8 @@
 //! that the webhook has moved. So curl posts again after each redirect but a 303, and a 405 to that
 //! request shows that a 302 has led to a mere page.
 
-use bellwether_job::fields::http::{CurlOption, STATUS, split_wait};
+use bellwether_job::fields::http::CurlOption;
+use bellwether_job::fields::response::{CallResult, STATUS};
 
 /// Most redirects that curl follows.
 pub(super) const REDIRECTS_MAX: &str = "10";
@@ -36,12 +37,12 @@ pub(super) struct Exchange<'a> {
 
 impl<'a> Exchange<'a> {
     pub(super) fn read(output: &'a str) -> Self {
-        let (body, end) = output.rsplit_once(STATUS).unwrap_or((output, ""));
-        let mut words = end.split_whitespace();
-        let status = words.next().and_then(|word| word.parse().ok()).unwrap_or(0);
+        let result = CallResult::read(output.as_bytes());
+        let status = result.status.unwrap_or(0);
+        let mut words = str::from_utf8(result.details).unwrap_or_default().split_whitespace();
         let target = words.next().filter(|count| *count != "0").and_then(|_| words.next());
         let target = target.and_then(|url| url.split(['?', '#']).next());
-        let body = &body[..split_wait(body.as_bytes()).0.len()];
+        let body = &output[..result.without_status.len()];
         let mut exchange = Self { status, target, body, ..Self::default() };
         while let Some((status, rest)) = head(exchange.body) {
             exchange.body = rest;

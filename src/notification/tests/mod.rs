@@ -17,6 +17,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_cron::Zone;
 use bellwether_cron::civil::parse_rfc3339;
 use bellwether_job::fields::http;
+use bellwether_job::fields::response::CallResult;
 use bellwether_job::{Concurrency, Executor, NotificationKind, NotificationRule, Spec};
 use bellwether_scheduler::schedule::{Scheduler, earliest_start, timing};
 use bellwether_scheduler::store::{
@@ -161,7 +162,7 @@ impl World {
         if let Some((end, output)) = end {
             let started = at(started);
             let duration_ms = 31 * 60_000;
-            let code = if http::has_status(output) { http::UNEXPECTED } else { 1 };
+            let code = if CallResult::read(output).status.is_some() { http::UNEXPECTED } else { 1 };
             let ending = Ending {
                 exit_code: (end == FinalState::Failed).then_some(code),
                 reason: (end == FinalState::Lost).then_some(Reason::Unreachable),
@@ -207,7 +208,8 @@ impl World {
     fn compose(&self, to: &Recipient, notifications: &[Notification], dropped: u32) -> Delivery {
         let context = self.context();
         let wanted = output_records(&self.state, &notifications.iter().collect::<Vec<_>>());
-        let is_response = |index| self.outputs.get(index).is_some_and(|it| http::has_status(it));
+        let is_response =
+            |index| self.outputs.get(index).is_some_and(|it| CallResult::read(it).status.is_some());
         assert!(wanted.iter().skip(OUTPUTS_MAX).all(is_response));
         let outputs: Vec<_> =
             wanted.into_iter().map(|index| (index, self.outputs.get(&index).cloned())).collect();

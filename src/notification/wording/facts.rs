@@ -13,6 +13,7 @@ use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_cron::{self as cron, Zone};
 use bellwether_job::callback::{receiver, short_receiver};
+use bellwether_job::fields::response::CallResult;
 use bellwether_job::{Gate, NotificationKind, SpecReader};
 use bellwether_scheduler::run::blocked::{Blockage, advice, is_stuck};
 use bellwether_scheduler::run::last_line::{quotable, with_last_line};
@@ -523,8 +524,9 @@ impl<'a> NotificationFacts<'a> {
             let is_lost = self.alert == NotificationKind::Missed;
             return if is_lost { LOST } else { "failed" }.into();
         };
-        let output = self.output.unwrap_or_default();
-        if let Some(failure) = self.cause.as_ref().and_then(|cause| cause.request_failure(output)) {
+        let result = CallResult::read(self.output.unwrap_or_default());
+        if let Some(failure) = self.cause.as_ref().and_then(|cause| cause.request_failure(&result))
+        {
             return shortened(&escape_control(&failure), QUOTE_MAX_BYTES).to_owned();
         }
         match (ending.end, ending.exit_code, ending.signal) {

@@ -9,6 +9,7 @@ use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::ident::RunId;
 use bellwether_job::fields::exit_codes::ExitMeanings;
 use bellwether_job::fields::http;
+use bellwether_job::fields::response::CallResult;
 use bellwether_job::{Executor, Gate, Spec, SpecReader};
 
 use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
@@ -101,22 +102,25 @@ fn judge_response(spec: &Spec, ending: &mut Ending, tail: &mut Vec<u8>) {
         return;
     }
     let Some(code) = ending.own_exit_code() else { return };
-    if matches!(code, 0 | http::WRITE_FAILED) && !http::has_status(tail) {
+    let result = CallResult::read(tail);
+    if http::is_incomplete(code, &result) {
         // Nobody has read the whole response, because the launcher was killed.
         let lost = Ending::decided(FinalState::Lost, Reason::LauncherGone, ending.finished);
         *ending = Ending { started: ending.started, output_bytes: ending.output_bytes, ..lost };
         return;
     }
-    let (code, length) = http::judge(spec, code, tail);
+    let (code, length) = http::judge(spec, code, &result);
     ending.end = if code == 0 { FinalState::Succeeded } else { FinalState::Failed };
     ending.exit_code = Some(code);
     if matches!(code, 0 | http::UNEXPECTED)
-        && let Some((_, status)) = http::status(tail)
+        && let Some(status) = result.status
         && http::STATUSES.contains(&status)
     {
         ending.http_status = Some(status);
     }
-    if code == http::UNEXPECTED && http::has_final_status(spec, tail) {
+    if code == http::UNEXPECTED
+        && result.status.is_some_and(|status| http::is_final_status(spec, status))
+    {
         ending.reason = Some(Reason::FinalStatus);
     }
     ending.output_bytes = ending.output_bytes.saturating_sub((tail.len() - length) as u64);

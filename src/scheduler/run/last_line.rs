@@ -1,8 +1,7 @@
 //! The last line of an output, which usually says why a run has failed.
 
 use bellwether_base::text::escape_control;
-use bellwether_job::fields::http::STATUS;
-use bellwether_job::fields::response::Response;
+use bellwether_job::fields::response::{CallResult, STATUS};
 
 /// Most characters of the line.
 const LINE_MAX_CHARS: usize = 100;
@@ -12,8 +11,8 @@ pub const SEARCHED_BYTES: usize = 1_024;
 /// The last line of `output` that has text, without the sequences for colours and the cursor, and
 /// with other control characters escaped. The start of a response's body follows its status.
 pub fn last_line(output: &[u8]) -> String {
-    let Response { body, status, .. } = Response::read(output);
-    if let Some(status) = status {
+    let CallResult { body, closing_status, .. } = CallResult::read(output);
+    if let Some(status) = closing_status {
         let start = first_words(body);
         let colon = if start.is_empty() { "" } else { ": " };
         return format!("{}{status:03}{colon}{start}", STATUS.trim_start());
@@ -25,17 +24,17 @@ pub fn last_line(output: &[u8]) -> String {
 
 /// `tail`, the end of an output of `total_bytes`, without a response's body whose start is missing.
 pub fn quotable(tail: &[u8], total_bytes: u64) -> &[u8] {
-    let response = Response::read(tail);
+    let result = CallResult::read(tail);
     let is_cut = (tail.len() as u64) < total_bytes;
-    if is_cut && response.status.is_some() { &tail[response.body.len()..] } else { tail }
+    if is_cut && result.closing_status.is_some() { &tail[result.body.len()..] } else { tail }
 }
 
 /// The clause `reason`, followed by the [`last_line`] of `output` unless it has that already.
 pub fn with_last_line(reason: &str, output: &[u8]) -> String {
-    let response = Response::read(output);
-    let line = match response.status {
+    let result = CallResult::read(output);
+    let line = match result.closing_status {
         Some(status) if reason.contains(&format!("the status {status}")) => {
-            first_words(response.body)
+            first_words(result.body)
         }
         Some(_) | None => last_line(output),
     };

@@ -4,6 +4,7 @@ use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::Now;
 use bellwether_job::fields::http;
+use bellwether_job::fields::response::CallResult;
 use bellwether_job::{Executor, Feature, Processors, Spec};
 
 use super::{Dispatch, DispatchTask};
@@ -29,7 +30,7 @@ impl Dispatch {
             self.publish(state, job, run, &spec);
             if spec.executor == Executor::Http
                 && report.ending.exit_code == Some(http::UNEXPECTED)
-                && let Some(wait) = http::retry_after(&report.tail)
+                && let Some(wait) = CallResult::read(&report.tail).wait
             {
                 self.retries.retry_after.insert(run, wait);
             }

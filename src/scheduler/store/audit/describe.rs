@@ -10,7 +10,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
 use bellwether_job::fields::http;
-use bellwether_job::fields::response::EmptyingRedirect;
+use bellwether_job::fields::response::CallResult;
 use bellwether_job::{Feature, Gate};
 
 use super::entry::{AuditAction, AuditDetails, Audited, Overridden};
@@ -64,11 +64,11 @@ impl State {
     /// Keeps for [`State::audit_completion`] what the output in `record` says about a redirect.
     pub(in crate::store) fn note_redirect(&mut self, record: &Record) {
         let Record::Finished(Finished { tail, .. }) = record else { return };
+        let result = CallResult::read(tail);
         // Servers before 0.7.0 see no redirect before such a line, and all servers must agree.
-        let is_hidden = http::retry_after(tail).is_some()
-            && !matches!(http::status(tail), Some((_, 429 | 503)));
+        let is_hidden = result.wait.is_some() && !matches!(result.status, Some(429 | 503));
         if !is_hidden {
-            self.events.redirect = EmptyingRedirect::of(tail);
+            self.events.redirect = result.redirect;
         }
     }
 
