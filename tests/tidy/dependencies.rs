@@ -22,7 +22,7 @@ const KNOWS_JOBS: &str = "src/sys/logger.rs";
 const PLACES: [(&str, &[&str]); 9] = [
     ("flate2", &["src/http_client/request/built_in.rs"]),
     ("httparse", &["src/http/request.rs", "src/http_client/body.rs", "src/http_client/head.rs"]),
-    ("jiff", &["src/cron/"]),
+    ("jiff", &["src/cron/", "src/http_client/request/retry_after.rs"]),
     ("mio", &["src/agent/", "src/launcher/", "src/http_client/tcp.rs"]),
     ("regex_lite", &["src/job/fields/expression.rs"]),
     ("rustls", &["src/tls/engine/"]),

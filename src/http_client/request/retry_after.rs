@@ -1,12 +1,15 @@
 //! Reads the header `Retry-After` (RFC 9110, sections 10.2.3 and 5.6.7).
 
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+
 use bellwether_base::time::Wall;
-use bellwether_cron::civil;
 
 use crate::head::Head;
 
-const MONTHS: [&str; 12] =
-    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+/// The forms of a date, without the weekday and the zone. Some servers write all digits of the year
+/// in the form with dashes.
+const DATE_FORMATS: [&str; 4] = ["%d %b %Y %T", "%d-%b-%y %T", "%d-%b-%Y %T", "%b %d %T %Y"];
 
 /// How many seconds a response asks the client to wait. `now` stands in for a missing `Date`.
 pub(super) fn wait_seconds(head: &Head, now: Wall) -> Option<u32> {
@@ -23,17 +26,9 @@ pub(super) fn wait_seconds(head: &Head, now: Wall) -> Option<u32> {
 }
 
 fn date(text: &str) -> Option<Wall> {
-    let words = Vec::from_iter(text.split([' ', ',', '-']).filter(|word| !word.is_empty()));
-    let ([_, day, month, year, time, "GMT" | "UTC" | "+0000"] | [_, month, day, time, year]) =
-        words[..]
-    else {
-        return None;
-    };
-    let month = MONTHS.iter().position(|name| name.eq_ignore_ascii_case(month))? + 1;
-    let century = match year.len() {
-        2 if year < "70" => "20",
-        2 => "19",
-        _ => "",
-    };
-    civil::parse_rfc3339(&format!("{century}{year}-{month:02}-{day:0>2}T{time}Z"))
+    let (_weekday, text) = text.split_once([',', ' '])?;
+    let zones = ["GMT", "UTC", "+0000"];
+    let text = zones.iter().find_map(|zone| text.strip_suffix(zone)).unwrap_or(text).trim();
+    let date = DATE_FORMATS.iter().find_map(|format| DateTime::strptime(format, text).ok())?;
+    Some(Wall(Offset::UTC.to_timestamp(date).ok()?.as_millisecond()))
 }

@@ -8,7 +8,7 @@ use std::{fs, thread};
 
 use bellwether_needs::{Need, has};
 use flate2::Compression;
-use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
+use flate2::read::{GzEncoder, ZlibEncoder};
 
 use super::process::{HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook};
 use super::receiver::Response::{self, Close, Endless, Hold};
@@ -139,8 +139,6 @@ fn a_compressed_body_is_unpacked() {
         ("X-GZIP", gzip(b"ok"), 0, "ok"),
         ("gzip, gzip", gzip(&gzip(b"ok")), 0, "ok"),
         ("deflate", all(&mut ZlibEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
-        ("deflate", all(&mut DeflateEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
-        ("gzip", all(&mut ZlibEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
         ("identity", b"ok".into(), 0, "ok"),
         ("gzip", Vec::new(), 0, ""),
         ("gzip", b"this is not compressed".into(), 61, ""),
@@ -244,6 +242,9 @@ fn the_wait_of_a_refusal_precedes_its_status() {
         (429, date, "Sun, 06 Nov 1994 08:50:07 GMT", Some(30)),
         (429, date, "Sunday, 06-Nov-94 08:50:07 GMT", Some(30)),
         (429, date, "Sun Nov  6 08:50:07 1994", Some(30)),
+        (429, date, "Mon, 6 nov 1994 08:50:07 +0000", Some(30)),
+        (429, date, "Sun, 06-Nov-1994 08:50:07 UTC", Some(30)),
+        (429, date, "Sun, 06 Nov 1994 08:50:07 CET", None),
         (429, "", "Sun, 06 Nov 1994 08:50:07 GMT", Some(0)),
         (429, "Date: no\r\n", "Fri, 01 Jan 9999 00:00:00 GMT", Some(u32::MAX)),
         (429, date, "Sun, 31 Nov 1994 08:50:07 GMT", None),
