@@ -5,6 +5,11 @@
 
 use crate::codec::fields;
 
+/// The variable in which the launcher lists the variables with secrets, separated by blanks, for a
+/// client of calls. That client masks its output itself: it knows which parts it quotes, and which
+/// are its own lines, from which the result is read.
+pub const MASKED_VARIABLES: &str = "BELLWETHER_MASKED_VARIABLES";
+
 /// What replaces a secret.
 const MASK: &[u8] = b"********";
 
@@ -14,7 +19,7 @@ const LINE_MIN_BYTES: usize = 16;
 const LINES_MAX: usize = 128;
 
 /// The filter for the output of one run. It has no `Debug`, so that no log can show it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct OutputMask {
     needles: Vec<Needle>,
     /// The output that was not passed on yet.
@@ -24,11 +29,13 @@ pub struct OutputMask {
 }
 
 /// A range of the held output.
+#[derive(Clone)]
 struct Match {
     start: u32,
     end: u32,
 }
 
+#[derive(Clone)]
 struct Needle {
     bytes: Vec<u8>,
     /// For each prefix, the length of the longest shorter prefix that is also its end.
@@ -93,6 +100,12 @@ impl OutputMask {
     /// Returns what is held back, at the end of the output.
     pub fn finish(&mut self) -> Vec<u8> {
         self.release(self.held.len() as u32)
+    }
+
+    /// The whole `text` without secrets. This mask must not have got any output.
+    pub fn masked(&self, text: &str) -> String {
+        let mut mask = self.clone();
+        String::from_utf8_lossy(&[mask.push(text.as_bytes()), mask.finish()].concat()).into_owned()
     }
 
     /// Removes the output before `limit`, and the rest of a match that begins there. Returns it

@@ -8,7 +8,7 @@ pub mod request;
 pub mod tcp;
 pub mod trust;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The target of the debug records that `--verbose` shows.
@@ -21,8 +21,12 @@ pub struct Environment(pub Vec<(OsString, OsString)>);
 impl Environment {
     /// The value of a variable, if it is UTF-8.
     fn variable(&self, name: &str) -> Option<String> {
+        self.raw_variable(name)?.to_str().map(str::to_owned)
+    }
+
+    fn raw_variable(&self, name: &str) -> Option<&OsStr> {
         let (_, value) = self.0.iter().find(|(known, _)| known == name)?;
-        value.to_str().map(str::to_owned)
+        Some(value)
     }
 }
 

@@ -132,11 +132,12 @@ impl Progress {
         let received = self.body_bytes;
         match (error.kind(), self.framing) {
             (ErrorKind::TimedOut, Some(Framing::Length(length))) => {
+                let length = hop.mask.masked(&length.to_string());
                 timed_out(hop, &format!(" with {received} out of {length} bytes received"))
             }
             (ErrorKind::TimedOut, _) => timed_out(hop, &format!(" with {received} bytes received")),
             (ErrorKind::UnexpectedEof, Some(Framing::Length(length))) => {
-                let left = length - received;
+                let left = hop.mask.masked(&(length - received).to_string());
                 failed(
                     Code::CutBody,
                     format!("transfer closed with {left} bytes remaining to read"),

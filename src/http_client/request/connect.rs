@@ -60,16 +60,23 @@ pub(super) fn open(hop: &Hop<'_>) -> Result<Prepared, Failure> {
 
 fn connect(hop: &Hop<'_>, target: &Target) -> Result<TcpStream, Failure> {
     let Target { host, port, .. } = target;
+    let mut shown_host = host.clone();
+    let mut shown_port = port.to_string();
+    if hop.request.redirects() > 0 {
+        shown_host = hop.mask.masked(host);
+        shown_port = hop.mask.masked(&shown_port);
+    }
     let is_timeout = |error: &io::Error| error.kind() == ErrorKind::TimedOut;
     let addresses = tcp::resolve(host, *port, hop.deadline()).map_err(|error| {
         if is_timeout(&error) {
             let why = format!("Resolving timed out after {} milliseconds", hop.elapsed_ms());
             return Failure::new(Code::TimedOut, why);
         }
-        Failure::new(Code::UnknownHost, format!("Could not resolve host: {host}"))
+        Failure::new(Code::UnknownHost, format!("Could not resolve host: {shown_host}"))
     })?;
     tcp::connect(&addresses, hop.deadline()).map_err(|error| {
-        let what = format!("Failed to connect to {host} port {port} after {} ms", hop.elapsed_ms());
+        let ms = hop.elapsed_ms();
+        let what = format!("Failed to connect to {shown_host} port {shown_port} after {ms} ms");
         if is_timeout(&error) {
             return Failure::new(Code::TimedOut, format!("{what}: Timeout was reached"));
         }
@@ -82,18 +89,20 @@ fn handshake(
     route: &Route,
     socket: Box<dyn Stream + Send>,
 ) -> Result<Box<dyn Stream + Send>, Failure> {
-    let trusted = trusted(hop, route).map_err(|why| Failure::new(Code::TrustStore, why))?;
-    let identity = identity(hop).map_err(|why| Failure::new(Code::OwnCertificate, why))?;
+    // These messages quote paths, and the names in certificates.
+    let failure = |code, why: String| Failure::new(code, hop.mask.masked(&why));
+    let trusted = trusted(hop, route).map_err(|why| failure(Code::TrustStore, why))?;
+    let identity = identity(hop).map_err(|why| failure(Code::OwnCertificate, why))?;
     let stream = tls::shared_handshake(&route.host, socket, trusted, identity.as_ref());
     stream.map_err(|error| match error {
         _ if hop.deadline().left().is_err() => {
             let why = format!("Connection timed out after {} milliseconds", hop.elapsed_ms());
             Failure::new(Code::TimedOut, why)
         }
-        HandshakeError::Identity(why) => Failure::new(Code::OwnCertificate, why),
-        HandshakeError::Certificate(why) => Failure::new(Code::ServerCertificate, why),
+        HandshakeError::Identity(why) => failure(Code::OwnCertificate, why),
+        HandshakeError::Certificate(why) => failure(Code::ServerCertificate, why),
         HandshakeError::Protocol(why) => {
-            Failure::new(Code::Handshake, format!("{why}; an old server may need curl"))
+            failure(Code::Handshake, format!("{why}; an old server may need curl"))
         }
     })
 }

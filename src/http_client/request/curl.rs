@@ -5,9 +5,10 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{ChildStderr, ChildStdout, Command, Stdio};
 use std::thread;
 
+use bellwether_base::mask::OutputMask;
 use bellwether_job::fields::http::{CURL, SIGNING_KEY, config, trust_only};
 use bellwether_job::fields::request::CurlReport;
-use bellwether_job::fields::response::STATUS;
+use bellwether_job::fields::response::{STATUS, UNKNOWN_ENCODING, error_start};
 
 use super::hop::{Hop, HopEnd, LastBytes, Output};
 use crate::head::{Head, is_interim};
@@ -69,7 +70,18 @@ pub(super) fn finish(hop: &Hop<'_>, curl: Curl, output: &mut Output<'_>) -> io::
     }
     let status_line =
         status_line.replace(&format!("{STATUS}000"), &format!("{STATUS}{:03}", hop.last_status));
-    Ok(HopEnd { code, error: error.into(), redirect, head, status_line })
+    Ok(HopEnd { code, error: masked_error(error, code, hop.mask), redirect, head, status_line })
+}
+
+/// The `error` of a curl that has exited with `code`, without secrets. curl may quote them
+/// anywhere, except in the words by which the error is recognised.
+fn masked_error(error: &str, code: i32, mask: &OutputMask) -> String {
+    for start in [UNKNOWN_ENCODING, &error_start(code)] {
+        if let Some((before, after)) = error.split_once(start) {
+            return [&mask.masked(before), start, &mask.masked(after)].concat();
+        }
+    }
+    mask.masked(error)
 }
 
 fn is_followed(hop: &Hop<'_>, head: &Head) -> bool {

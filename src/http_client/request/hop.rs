@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use bellwether_base::mask::OutputMask;
 use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::EmptyingRedirect;
-use bellwether_job::masked_url;
 
 use super::cancel::Canceller;
 use super::failure::Failure;
@@ -36,6 +35,8 @@ pub(super) struct Context<'a> {
 pub(super) struct Hop<'a> {
     pub(super) request: &'a HttpRequest,
     pub(super) context: Context<'a>,
+    /// For what an error quotes from a server or the environment.
+    pub(super) mask: &'a OutputMask,
     /// The status to report if there is no response.
     pub(super) last_status: u16,
 }
@@ -103,7 +104,7 @@ pub(super) struct Output<'a> {
     pub(super) end: LastBytes,
     /// The redirect that must be named after the body.
     pub(super) redirect: Option<EmptyingRedirect>,
-    /// Or else the URL of a redirect that was not followed.
+    /// Or else the masked URL of a redirect that was not followed.
     pub(super) location: Option<String>,
 }
 
@@ -124,13 +125,6 @@ impl Output<'_> {
     pub(super) fn end_body(&mut self) -> io::Result<()> {
         let rest = self.mask.finish();
         self.print(&rest)
-    }
-
-    /// The `location` without credentials. The body must have ended.
-    pub(super) fn masked_location(&mut self) -> Option<String> {
-        let mut masked = self.mask.push(masked_url(self.location.as_ref()?).as_bytes());
-        masked.extend(self.mask.finish());
-        Some(String::from_utf8_lossy(&masked).into_owned())
     }
 }
 

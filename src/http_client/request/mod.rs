@@ -5,6 +5,9 @@
 //! A request has one *hop* for each URL that it is redirected to. `built_in` sends a hop. If that
 //! cannot `connect`, for a reason that curl may overcome, `curl` gets this hop. No byte of it has
 //! been sent then, so nothing arrives twice.
+//!
+//! The launcher does not mask this output, because a short secret could hide the result. So each
+//! text from a server or from the environment must pass through the mask here.
 
 mod built_in;
 pub mod caller;
@@ -26,6 +29,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use bellwether_base::exec::{PREFERS_CURL, PROXY_VARIABLES};
+use bellwether_base::mask::{MASKED_VARIABLES, OutputMask};
 use bellwether_job::fields::expression;
 use bellwether_job::fields::http::{
     OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, SIGNING_KEY, WRITE_FAILED,
@@ -35,7 +39,7 @@ use bellwether_job::fields::response::{
     self, BODY_DIFFERS, BODY_END_BYTES, BODY_MATCHES, EmptyingRedirect,
 };
 use bellwether_job::fields::url::Url;
-use bellwether_job::response_mask;
+use bellwether_job::{masked_url, response_mask};
 use bellwether_sys::clock;
 
 use crate::Environment;
@@ -46,6 +50,9 @@ use hop::{Context, Hop, HopEnd, LastBytes, Output};
 
 /// How many of the last bytes of a body are searched.
 const BODY_MAX_BYTES: usize = 16 << 20;
+/// The longest wait that is printed although a secret is among its digits, in seconds. No retry
+/// waits so long.
+const UNMASKED_WAIT_MAX: u32 = 99_999;
 
 /// Sends the request on the standard input, and writes the response to `out`.
 pub fn run(environment: &Environment, out: &mut dyn Write) -> ExitCode {
@@ -68,18 +75,17 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
     let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
     let body = LastBytes::new(if expression.is_some() { BODY_MAX_BYTES } else { 0 });
     let prepared = add_secrets(&mut request, context.environment);
-    let url = request.get("url").unwrap_or_default();
-    let mask = response_mask(url, request.headers(), request.secret_values());
+    let mask = mask_for(&request, context.environment);
     let mut output = Output {
         out,
-        mask,
+        mask: mask.clone(),
         body,
         end: LastBytes::new(BODY_END_BYTES),
         redirect: None,
         location: None,
     };
     let end = match prepared {
-        Ok(()) => send_hops(request, context, &mut output)?,
+        Ok(()) => send_hops(request, context, &mask, &mut output)?,
         Err(why) => Failure::new(Code::BadArgument, why).into(),
     };
     output.end_body()?;
@@ -89,11 +95,10 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
         Some(_) => BODY_DIFFERS,
         None => "",
     };
-    let wait_seconds =
-        end.head.and_then(|head| retry_after::wait_seconds(&head, clock::now().wall));
+    let wait_seconds = end.head.and_then(|head| shown_wait(&head, &mask));
     let printed = output.end.text() + &end.error;
-    let lines = match output.masked_location() {
-        Some(url) => response::lines_with_location(&printed, &url, wait_seconds),
+    let lines = match &output.location {
+        Some(url) => response::lines_with_location(&printed, url, wait_seconds),
         None => response::lines(&printed, output.redirect.as_ref(), wait_seconds),
     };
     // In one piece: with the status, the output counts as complete.
@@ -107,10 +112,28 @@ fn add_secrets(request: &mut HttpRequest, environment: &Environment) -> Result<(
     signature::sign(request, &key, clock::now().wall.second())
 }
 
+/// The mask for the credentials of `request`, and for all secrets of the run.
+fn mask_for(request: &HttpRequest, environment: &Environment) -> OutputMask {
+    let url = request.get("url").unwrap_or_default();
+    let mut mask = response_mask(url, request.headers(), request.secret_values());
+    for name in environment.variable(MASKED_VARIABLES).unwrap_or_default().split(' ') {
+        mask.add(environment.raw_variable(name).unwrap_or_default().as_encoded_bytes());
+    }
+    mask
+}
+
+/// The wait that `head` asks for. It must stay a number, so a secret in it is not replaced.
+fn shown_wait(head: &Head, mask: &OutputMask) -> Option<u32> {
+    let seconds = retry_after::wait_seconds(head, clock::now().wall)?;
+    let digits = seconds.to_string();
+    Some(if mask.masked(&digits) == digits { seconds } else { seconds.min(UNMASKED_WAIT_MAX) })
+}
+
 /// Follows the redirects, and returns the end of the last hop.
 fn send_hops(
     mut request: HttpRequest,
     mut context: Context<'_>,
+    mask: &OutputMask,
     output: &mut Output<'_>,
 ) -> io::Result<HopEnd> {
     let needs_curl = why_only_curl(context.environment);
@@ -118,7 +141,7 @@ fn send_hops(
     let mut last_status = 0;
     loop {
         request.make_well_formed(context.pool.is_some() && needs_curl.is_none());
-        let hop = Hop { request: &request, context, last_status };
+        let hop = Hop { request: &request, context, mask, last_status };
         let end = match &needs_curl {
             Some(why) => send_with_curl(&hop, why, output)?,
             None => send_hop(&hop, output)?,
@@ -139,7 +162,7 @@ fn send_hops(
         if request.follow(*status, location) {
             if may_be_emptied && !has_method_or_body(&request) {
                 let host = Url::parse(location).map_or("?", |url| url.host());
-                output.redirect = Some(EmptyingRedirect::new(*status, host));
+                output.redirect = Some(EmptyingRedirect::new(*status, &mask.masked(host)));
             }
             continue;
         }
@@ -153,13 +176,13 @@ fn send_hops(
     }
 }
 
-/// The absolute URL to which the response with this `head` redirects.
+/// The masked, absolute URL to which the response with this `head` redirects.
 fn location_in(head: &Head, hop: &Hop<'_>) -> Option<String> {
     if !(300..400).contains(&head.status) {
         return None;
     }
     let location = head.values("Location").find(|value| !value.is_empty())?;
-    Some(url::resolve(hop.url(), location))
+    Some(hop.mask.masked(&masked_url(&url::resolve(hop.url(), location))))
 }
 
 fn has_method_or_body(request: &HttpRequest) -> bool {

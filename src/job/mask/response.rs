@@ -29,7 +29,6 @@ pub fn response_mask<'a>(
     for line in headers {
         add_header(&mut mask, line);
     }
-    // The launcher would not recognise a secret of which a part is masked.
     for secret in secrets {
         add_value(&mut mask, secret, secret);
     }

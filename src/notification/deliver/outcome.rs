@@ -239,7 +239,7 @@ fn masked(body: &str, url: &str, settings: &NotificationSettings) -> String {
     for secret in halves.filter(|part| part.len() > 1).chain(words) {
         mask.add(secret.as_bytes());
     }
-    String::from_utf8_lossy(&[mask.push(body.as_bytes()), mask.finish()].concat()).into_owned()
+    mask.masked(body)
 }
 
 fn names_media_type(header: &str) -> bool {

@@ -1,9 +1,10 @@
 //! A response that repeats the credentials of its request.
 
+use bellwether::job::fields::response::CallResult;
 use bellwether_needs::{Need, has};
 
 use super::process::{SENDERS, job};
-use super::receiver::Receiver;
+use super::receiver::{Receiver, redirect};
 
 #[test]
 fn the_output_has_no_credential_of_the_request() {
@@ -53,5 +54,66 @@ fn the_output_has_no_credential_of_the_request() {
         for sender in SENDERS {
             assert_eq!(sender.send(&job(&url, &keys), &[]), (0, wanted.clone()), "{sender:?}");
         }
+    }
+}
+
+#[test]
+fn a_secret_is_masked_where_a_server_repeats_it_but_not_in_the_result() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
+    let ok = "200 OK\r\n\r\nok";
+    let wait = |seconds: u32| format!("429 X\r\nRetry-After: {seconds}\r\n\r\n");
+    let moved = "302 X\r\nLocation: http://localhost/Location\r\n\r\n";
+    let none = ("", "");
+    // A star stands for the mask.
+    for (secret, response, key, code, wanted) in [
+        ("200", ok, none, 0, "ok\nHTTP status 200\n"),
+        ("HTTP", "200 OK\r\n\r\nHTTP", none, 0, "*\nHTTP status 200\n"),
+        ("ok", ok, ("expectBody", "ok"), 0, "*\nHTTP status 200\nexpectBody matches\n"),
+        ("e", ok, ("expectBody", "no"), 0, "ok\nHTTP status 200\nexpectBody does not match\n"),
+        ("1", &wait(10), none, 0, "\nRetry-After: 10\nHTTP status 429\n"),
+        ("1234567", &wait(1_234_567), none, 0, "\nRetry-After: 99999\nHTTP status 429\n"),
+        (
+            "Location",
+            moved,
+            ("#no-redirects", ""),
+            0,
+            "\nLocation: http://localhost/*\nHTTP status 302\n",
+        ),
+        (
+            "abc",
+            "200 abc\r\nA: abc\r\n\r\n",
+            ("method", "HEAD"),
+            0,
+            "HTTP/1.1 200 *\r\nA: *\r\n\r\n\nHTTP status 200\n",
+        ),
+        ("1", "200 OK\r\nContent-Length: 9\r\n\r\n1", none, 18, "*curl: (18)\nHTTP status 200\n"),
+    ] {
+        let receiver = Receiver::always(&format!("HTTP/1.1 {response}"));
+        // A key that is no key of a job is an option for the client.
+        let option = if key.0.starts_with('#') { key.0 } else { "#" };
+        let input = format!("{}{option}\n", job(&receiver.url(), &[key]));
+        let env = [("BELLWETHER_MASKED_VARIABLES", "A B"), ("B", secret)];
+        for sender in SENDERS {
+            let wanted = (code, wanted.replace('*', "********"));
+            assert_eq!(sender.send(&input, &env), wanted, "{sender:?} {secret}");
+        }
+    }
+}
+
+#[test]
+fn the_host_of_a_redirect_is_masked() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
+    let target = Receiver::always("HTTP/1.1 200 OK\r\n\r\nok");
+    let moved = Receiver::always(&redirect(302, &target.url()));
+    let env = [("BELLWETHER_MASKED_VARIABLES", "A"), ("A", "127")];
+    for sender in SENDERS {
+        let (_, output) = sender.send(&job(&moved.url(), &[("method", "POST")]), &env);
+        let redirect = CallResult::read(output.as_bytes()).redirect.map(|it| it.to_string());
+        let wanted = "a 302 redirect to ????????.0.0.1 made the request an empty GET";
+        assert_eq!(redirect.as_deref(), Some(wanted), "{sender:?}");
     }
 }
