@@ -24,13 +24,11 @@
 //! | `process` | starts, signals and measures the processes of runs, and callers |
 //! | `unit` | starts and follows units of systemd |
 //! | [`spool`] | writes the output of runs to files |
-//! | `compat` | rewrites replies for an agent of an older version |
 //! | `service` | the event loop that connects all these, and the upgrade in place |
 #![forbid(unsafe_code)]
 
 mod client;
 pub mod command;
-mod compat;
 mod daemon;
 mod policy;
 mod process;

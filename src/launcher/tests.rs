@@ -88,10 +88,6 @@ struct Agent {
 
 impl Agent {
     fn new(dir: &Dir) -> Self {
-        Self::speaking(protocol::VERSION, dir)
-    }
-
-    fn speaking(version: u32, dir: &Dir) -> Self {
         let deadline = Instant::now() + TIMEOUT;
         let mut stream = loop {
             match connect(dir) {
@@ -101,7 +97,7 @@ impl Agent {
             std::thread::yield_now();
         };
         let mut hello = Vec::new();
-        protocol::encode_hello(version, &mut hello);
+        protocol::encode_hello(protocol::VERSION, &mut hello);
         stream.write_all(&hello).unwrap();
         let reader = EventReader::default();
         let mut agent = Self { stream, reader, instance: Instance(0), table: BTreeMap::new() };
@@ -132,7 +128,7 @@ impl Agent {
 
     fn send(&mut self, command: &LauncherCommand) {
         let mut bytes = Vec::new();
-        protocol::encode_command(command, protocol::VERSION, &mut bytes).unwrap();
+        protocol::encode_command(command, &mut bytes).unwrap();
         self.stream.set_nonblocking(false).unwrap();
         self.stream.write_all(&bytes).unwrap();
         self.stream.set_nonblocking(true).unwrap();
@@ -383,12 +379,6 @@ fn a_start_that_fails_says_what_was_wrong_and_what_would_be_right() {
         agent.spawn(SpawnOrder { cwd: Some(cwd.into()), ..order(number, words(&["true"])) });
         assert_eq!(agent.explanation(number), wanted);
     }
-    drop(agent);
-    let mut old = Agent::speaking(1, &rig.dir);
-    assert!(
-        matches!(old.entry(1, |_| true), ListedRun::Failed(_)),
-        "version 1 has no words for it"
-    );
 }
 
 #[test]
@@ -605,12 +595,10 @@ fn a_run_ends_with_its_leader_and_no_zombie_stays() {
 fn a_client_that_violates_the_protocol_is_dropped_and_the_next_is_served() {
     let rig = Rig::new();
     drop(rig.agent());
-    let old = [4, 0, 0, 0, 1, 99, 0, 0, 0];
+    let mismatch = |agent| protocol::ProtocolError::Version { agent, launcher: protocol::VERSION };
     for (bytes, wanted) in [
-        (
-            &old[..],
-            Some(protocol::ProtocolError::Version { agent: 99, launcher: protocol::VERSION }),
-        ),
+        (&[4, 0, 0, 0, 1, 7, 0, 0, 0][..], Some(mismatch(7))),
+        (&[4, 0, 0, 0, 1, 99, 0, 0, 0][..], Some(mismatch(99))),
         (&[0xff; 9][..], None),
         (&[0, 0, 0, 0, 200][..], None),
         (&[0, 0, 0, 0, 3][..], None),

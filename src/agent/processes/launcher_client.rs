@@ -17,13 +17,12 @@ use bellwether_base::exec::order::{
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::exec::{PREFERS_CURL, Tracking, is_delivery};
 use bellwether_base::time::{Mono, Now};
-use bellwether_launcher::protocol::{self, EventReader};
+use bellwether_launcher::protocol::{self, EventReader, ProtocolError};
 use bellwether_launcher::{self as launcher, SpoolLimits};
 use bellwether_settings::DiskBudget;
+use bellwether_sys::clock;
 use bellwether_sys::file::{Access, Dir};
-use bellwether_sys::process::{self, Pid, PidFd, ProcessEnd};
-use bellwether_sys::signal::FatalSignal;
-use bellwether_sys::{clock, unix_socket};
+use bellwether_sys::process::{self, Pid, ProcessEnd};
 
 use super::beats::{BeatTask, Beats};
 use crate::AgentSettings;
@@ -49,16 +48,14 @@ pub(crate) struct LauncherLink {
     path: PathBuf,
     token: Token,
     connection: Option<LauncherStream>,
-    /// The version of the protocol on the next connection.
-    version: u32,
     connecting: Backoff,
     /// The last launcher that this agent has started, and the time of its start.
     started: Option<(Pid, Mono)>,
     starting: Backoff,
     /// Whether the launcher was asked to stop.
     is_stopping: bool,
-    /// Whether this agent has been connected to a launcher.
-    has_met: bool,
+    /// The error that was logged last, if no launcher has sent a welcome since then.
+    logged_error: Option<ProtocolError>,
     /// Whether the last launcher has stopped responding.
     is_silent: bool,
     /// Whether a command was queued since the last flush.
@@ -79,9 +76,7 @@ struct LauncherStream {
     stream: UnixStream,
     reader: EventReader,
     out: Buffer,
-    /// The version of the protocol that this agent has asked for.
-    version: u32,
-    /// `None` until the launcher has sent a beat. Those before version 6 of the protocol never do.
+    /// `None` until the launcher has sent its first beat, which comes before its welcome.
     beats: Option<Beats>,
 }
 
@@ -126,12 +121,11 @@ impl LauncherLink {
             path,
             token,
             connection: None,
-            version: protocol::VERSION,
             connecting,
             started: None,
             starting,
             is_stopping: false,
-            has_met: false,
+            logged_error: None,
             is_silent: false,
             has_new_commands: false,
             job_env,
@@ -189,20 +183,12 @@ impl LauncherLink {
     /// Queues a command; without a connection it is dropped. `now` is the time at which the node
     /// has decided it. Returns the reply to a command that the launcher does not get.
     pub(crate) fn send(&mut self, mut command: LauncherCommand, now: Now) -> Option<LauncherEvent> {
-        let LauncherStream { out, version, beats, .. } = self.connection.as_mut()?;
+        let LauncherStream { out, beats, .. } = self.connection.as_mut()?;
         self.has_new_commands = true;
         if let LauncherCommand::Kill(run) = command
             && beats.as_mut().is_some_and(|beats| beats.held.remove(&run).is_some())
         {
             return Some(LauncherEvent::Refused(run));
-        }
-        if let LauncherCommand::KillOrphan(run, process) = command
-            && *version < protocol::TRACKING_VERSION
-        {
-            // This launcher ends only the process group, and does not say when that is gone.
-            let _ =
-                protocol::encode_command(&LauncherCommand::EndOrphan(process), *version, out.end());
-            return Some(LauncherEvent::OrphanEnded(run));
         }
         if let LauncherCommand::Spawn(order) = &mut command {
             // The launcher uses the last value of a variable.
@@ -211,24 +197,18 @@ impl LauncherLink {
                 let (name, value) = PREFERS_CURL;
                 order.env.push((name.into(), value.into()));
             }
-            if *version < protocol::SPOOL_VERSION {
-                order.extras.output_limit = None;
-            }
         }
         let encoded = match (&command, beats) {
             // A notification is still of use when it is late.
             (LauncherCommand::Spawn(order), Some(beats)) if !is_delivery(order.run) => {
                 let mut frames = Vec::new();
                 protocol::encode_deadline(beats.deadline(now.mono), &mut frames);
-                let encoded = protocol::encode_command(&command, *version, &mut frames);
+                let encoded = protocol::encode_command(&command, &mut frames);
                 encoded.map(|()| drop(beats.held.insert(order.run, frames)))
             }
-            _ => protocol::encode_command(&command, *version, out.end()),
+            _ => protocol::encode_command(&command, out.end()),
         };
         let error = encoded.err()?;
-        if let LauncherCommand::Leftovers(question) = command {
-            return Some(LauncherEvent::Leftovers(question.asker, None));
-        }
         let LauncherCommand::Spawn(order) = command else { return None };
         let failure = StartFailure { stage: StartStage::Refused, errno: 0, at: now.wall };
         let text = error.to_string().into_bytes();
@@ -239,22 +219,8 @@ impl LauncherLink {
     /// own, and starts no other one. The second time, the launcher kills the runs.
     pub(crate) fn stop_launcher(&mut self) {
         self.is_stopping = true;
-        match &mut self.connection {
-            Some(LauncherStream { out, version, .. }) if *version >= protocol::STOP_VERSION => {
-                protocol::encode_stop(out.end());
-            }
-            Some(_) | None => self.terminate_launcher(),
-        }
-    }
-
-    fn terminate_launcher(&self) {
-        let Some(LauncherStream { stream, .. }) = &self.connection else { return };
-        let stop = || match unix_socket::peer_process(stream)?.map(PidFd::open).transpose()? {
-            Some(Some(launcher)) => launcher.signal(FatalSignal::Terminate).map(drop),
-            Some(None) | None => Ok(()),
-        };
-        if let Err(error) = stop() {
-            error!(why:% = error; "cannot stop the launcher");
+        if let Some(connection) = &mut self.connection {
+            protocol::encode_stop(connection.out.end());
         }
     }
 
@@ -300,15 +266,10 @@ impl LauncherLink {
                 Ok(count) if count > 0 => {
                     taken += count;
                     reader.push(&buffer[..count]);
-                    match self.take(events) {
-                        Ok(false) => continue,
-                        Ok(true) => {
-                            info!("a launcher of an older version has no runs and is replaced");
-                            self.terminate_launcher();
-                        }
-                        Err(error) => self.refused(error),
+                    if let Err(error) = self.take(events) {
+                        self.log_once(error);
+                        events.extend(self.gone());
                     }
-                    events.extend(self.gone());
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
@@ -323,12 +284,9 @@ impl LauncherLink {
         self.connection.as_mut()?.reader.take_policy()
     }
 
-    /// How the connected launcher finds the processes of runs, if it has just said so or is too old
-    /// to say it.
+    /// How the connected launcher finds the processes of runs, if it has just said so.
     pub(crate) fn take_tracking(&mut self) -> Option<Tracking> {
-        let LauncherStream { reader, version, .. } = self.connection.as_mut()?;
-        let is_older = *version < protocol::TRACKING_VERSION;
-        reader.take_tracking().or(is_older.then_some(Tracking::ProcessGroup))
+        self.connection.as_mut()?.reader.take_tracking()
     }
 
     /// Reaps the child `pid` if it is a launcher that was started here and has ended. If it has
@@ -364,42 +322,29 @@ impl LauncherLink {
         Ok(String::from_utf8_lossy(&end).lines().last().unwrap_or_default().to_owned())
     }
 
-    /// Reads the events that have arrived. Returns whether the launcher must be replaced.
-    fn take(&mut self, events: &mut Vec<LauncherEvent>) -> Result<bool, protocol::ProtocolError> {
-        let Some(LauncherStream { reader, out, version, beats, .. }) = &mut self.connection else {
-            return Ok(false);
+    /// Reads the events that have arrived.
+    fn take(&mut self, events: &mut Vec<LauncherEvent>) -> Result<(), ProtocolError> {
+        let Some(LauncherStream { reader, out, beats, .. }) = &mut self.connection else {
+            return Ok(());
         };
         while let Some(event) = reader.next()? {
-            if let LauncherEvent::Welcome { table, .. } = &event {
-                if std::mem::take(&mut self.is_silent) {
+            if let LauncherEvent::Welcome { .. } = event {
+                let was_silent = std::mem::take(&mut self.is_silent);
+                if self.logged_error.take().is_some() || was_silent {
                     info!("a launcher responds again");
                 }
-                if *version >= protocol::SPOOL_VERSION {
-                    let mut limits = self.spool;
-                    if matches!(self.dir.metadata(launcher::spool::LINK), Ok(None)) {
-                        limits.bytes = limits.bytes.or(self.budget.spool_bytes());
-                    }
-                    protocol::encode_spool_limits(limits, out.end());
+                let mut limits = self.spool;
+                if matches!(self.dir.metadata(launcher::spool::LINK), Ok(None)) {
+                    limits.bytes = limits.bytes.or(self.budget.spool_bytes());
                 }
-                let program = std::env::current_exe().ok();
-                let program = program.as_ref().and_then(|path| path.to_str());
-                if *version >= protocol::STOP_VERSION
-                    && let Some(program) = program
+                protocol::encode_spool_limits(limits, out.end());
+                if let Ok(program) = std::env::current_exe()
+                    && let Some(program) = program.to_str()
                 {
                     protocol::encode_program(program, out.end());
                 }
                 // Reset the pauses: if this connection ends, the next attempt is due immediately.
                 (self.connecting, self.starting) = (Backoff::default(), Backoff::default());
-                // The node has not seen any launcher yet, so it gives no order that could be lost.
-                let is_first = !std::mem::replace(&mut self.has_met, true);
-                let may_replace = self.has_own_launcher && is_first;
-                // Later versions upgrade themselves.
-                if *version < protocol::STOP_VERSION && table.is_empty() && may_replace {
-                    // The node must see that this launcher has not started the runs that an earlier
-                    // agent had accepted. The next launcher can't know it, and they would be lost.
-                    events.push(event);
-                    return Ok(true);
-                }
             }
             events.push(event);
         }
@@ -416,20 +361,13 @@ impl LauncherLink {
             let why = io::Error::from_raw_os_error(errno);
             error!(run:%, why:%; "cannot end a run; it stays open until its processes have ended");
         }
-        Ok(false)
+        Ok(())
     }
 
-    /// Handles an error in the messages of the launcher. A launcher from before an upgrade of this
-    /// program is asked again in its own version.
-    fn refused(&mut self, error: protocol::ProtocolError) {
-        match error {
-            protocol::ProtocolError::Version { agent, launcher }
-                if (protocol::VERSION_MIN..agent).contains(&launcher) =>
-            {
-                self.version = launcher;
-                self.connecting = Backoff::default();
-            }
-            _ => error!(why:% = error; "the launcher has sent an invalid message"),
+    /// A launcher of another version causes the same error at each attempt to connect.
+    fn log_once(&mut self, error: ProtocolError) {
+        if self.logged_error.replace(error) != Some(error) {
+            error!(why:% = error; "cannot use the launcher, so this node starts no runs");
         }
     }
 
@@ -440,11 +378,9 @@ impl LauncherLink {
             return error!(why:% = error; "cannot wait for the launcher");
         }
         let mut out = Buffer::default();
-        // The launcher after this one may be newer.
-        let version = std::mem::replace(&mut self.version, protocol::VERSION);
-        protocol::encode_hello(version, out.end());
+        protocol::encode_hello(protocol::VERSION, out.end());
         let reader = EventReader::default();
-        self.connection = Some(LauncherStream { stream, reader, out, version, beats: None });
+        self.connection = Some(LauncherStream { stream, reader, out, beats: None });
     }
 
     fn start(&mut self, now: Mono) {
@@ -478,8 +414,7 @@ impl LauncherLink {
 mod tests {
     use mio::Poll;
 
-    use bellwether_base::ident::Instance;
-    use bellwether_launcher::protocol::LauncherReply;
+    use bellwether_sys::unix_socket;
 
     use super::*;
 
@@ -517,64 +452,6 @@ mod tests {
             now = now.max(link.poll_timeout().unwrap());
         }
         assert!(asked <= 20, "{asked} times in {} s", now.since(at(0)).as_secs());
-    }
-
-    /// A launcher from before an upgrade knows only its own version.
-    #[test]
-    fn an_older_launcher_is_asked_again_in_its_own_version() {
-        let (mut link, dir, _temp) = link();
-        let listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
-        let poll = Poll::new().unwrap();
-        for wanted in [protocol::VERSION, protocol::VERSION_MIN, protocol::VERSION] {
-            let now = link.poll_timeout().unwrap();
-            link.tend(poll.registry(), now);
-            assert_eq!(link.flush(false, now), []);
-            let (mut stream, _) = listener.accept().unwrap();
-            let mut hello = [0; 9];
-            stream.read_exact(&mut hello).unwrap();
-            assert_eq!(hello[5..], wanted.to_le_bytes());
-            let mut answer = Vec::new();
-            let launcher = protocol::VERSION_MIN;
-            let refusal = LauncherReply::Mismatch { agent: wanted, launcher };
-            if wanted > launcher {
-                protocol::encode_answer(&refusal, &mut answer);
-            }
-            stream.write_all(&answer).unwrap();
-            drop(stream);
-            let mut events = Vec::new();
-            assert!(!link.read(&mut events));
-            assert_eq!(events, [LauncherEvent::Gone]);
-        }
-    }
-
-    #[test]
-    fn an_older_launcher_without_runs_is_replaced_after_the_node_has_seen_its_table() {
-        for (version, meetings, wanted) in [
-            (protocol::VERSION_MIN, 1, true),
-            (protocol::VERSION_MIN, 2, false),
-            (protocol::STOP_VERSION, 1, false),
-            (protocol::VERSION, 1, false),
-        ] {
-            let (mut link, dir, _temp) = link();
-            let _listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
-            let poll = Poll::new().unwrap();
-            let welcome = LauncherEvent::Welcome { instance: Instance(7), table: Vec::new() };
-            let mut is_replaced = false;
-            for _ in 0..meetings {
-                link.gone();
-                (link.version, link.connecting) = (version, Backoff::default());
-                link.tend(poll.registry(), at(0));
-                let mut bytes = Vec::new();
-                for reply in [LauncherReply::Welcome(Instance(7)), LauncherReply::ListedAll] {
-                    protocol::encode_answer(&reply, &mut bytes);
-                }
-                link.connection.as_mut().unwrap().reader.push(&bytes);
-                let mut events = Vec::new();
-                is_replaced = link.take(&mut events).unwrap();
-                assert_eq!(events.as_slice(), std::slice::from_ref(&welcome));
-            }
-            assert_eq!(is_replaced, wanted, "{version}, {meetings} meetings");
-        }
     }
 
     /// If the launcher that holds the lock has lost its socket, every other one ends at once.

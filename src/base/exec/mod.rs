@@ -29,14 +29,14 @@ pub const REQUEST: [&str; 2] = ["/proc/self/exe", "job-request"];
 /// The same program as a *caller*: a resident process that sends the requests of many runs.
 pub const CALLER: [&str; 2] = ["/proc/self/exe", "job-caller"];
 /// The variable that marks an order for [`REQUEST`] which a caller may carry out. The variables
-/// before it are those of the node. Older launchers ignore it.
+/// before it are those of the node.
 pub const CALL_MARK: &str = "BELLWETHER_CALL";
 /// The value of [`CALL_MARK`] for a call that may share a connection.
 pub const KEEP_ALIVE: &str = "keep-alive";
 /// Begins an input of [`REQUEST`] that must be signed, or must not be redirected. An older client
 /// would ignore that, so it gets no such order.
 pub const STRICT_REQUEST: &str = "#strict\n";
-/// The variable and its value with which [`REQUEST`] leaves all to curl, as older versions do.
+/// The variable and its value with which [`REQUEST`] leaves all to curl.
 pub const PREFERS_CURL: (&str, &str) = ("BELLWETHER_HTTP_CLIENT", "curl");
 /// The variables from which curl takes a proxy.
 pub const PROXY_VARIABLES: [&str; 5] =
@@ -101,7 +101,7 @@ pub enum Tracking {
     Cgroup,
     /// It searches /proc for the session of the run and for its descendants.
     Session,
-    /// It knows only the process group: launchers before version 5 of the protocol.
+    /// It knows only the process group. Only stored registrations have this method.
     ProcessGroup,
 }
 

@@ -18,9 +18,9 @@ use crate::time::{Mono, Wall};
 pub const WORDS_MAX: usize = 4_096;
 /// Most variables in the environment of an order.
 pub const VARIABLES_MAX: usize = 4_096;
-/// Most bytes of [`SpawnExtras::input`] that every launcher accepts.
+/// Most bytes of the [`SpawnExtras::input`] of a job.
 pub const INPUT_MAX_BYTES: usize = 64 * 1024;
-/// The same for a delivery, and the launchers from version 0.5.0 on.
+/// The same for a delivery.
 pub const DELIVERY_INPUT_MAX_BYTES: usize = 900 * 1024;
 /// How many bytes of the output of a run stay on its node, unless the order says another number.
 pub const OUTPUT_KEPT_BYTES: u64 = 16 * 1024 * 1024;
@@ -47,7 +47,7 @@ impl Program {
         self.wraps_curl() || matches!(self, Self::Words(words) if *words == super::CURL)
     }
 
-    /// Whether it is [`REQUEST`](super::REQUEST), which older versions lack.
+    /// Whether it is [`REQUEST`](super::REQUEST).
     pub fn wraps_curl(&self) -> bool {
         matches!(self, Self::Words(words) if *words == super::REQUEST)
     }
@@ -89,13 +89,12 @@ impl SpawnOrder {
     }
 }
 
-/// Properties of a process that version 0.1.0 does not know: see [`SpawnExtras::schema`].
+/// Properties of a process that many orders do without.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SpawnExtras {
     /// The standard input, at most [`INPUT_MAX_BYTES`] for a job.
     pub input: String,
-    /// How many bytes of its output stay on the node, if not [`OUTPUT_KEPT_BYTES`]. Leave this out
-    /// for nodes and launchers that don't know it.
+    /// How many bytes of its output stay on the node, if not [`OUTPUT_KEPT_BYTES`].
     pub output_limit: Option<u64>,
     /// Limits of the process. The niceness is at most [`NICE_MAX`](super::NICE_MAX).
     pub limits: ProcessLimits,
@@ -135,27 +134,29 @@ impl SpawnExtras {
         *self == Self::default()
     }
 
-    /// The oldest version of the launcher protocol that has these properties.
-    pub fn version(&self) -> u16 {
+    /// How many optional parts the encoding has: all up to the last one that is not empty.
+    fn optional_parts(&self) -> u8 {
         if self.kills_leftovers || self.uid.is_some() || !self.unit.is_empty() {
-            6
-        } else if self.run_limits != RunLimits::default() || !self.secrets.is_empty() {
-            5
-        } else if !self.user.is_empty() {
+            4
+        } else if !self.secrets.is_empty() {
             3
-        } else if !self.is_empty() {
+        } else if self.run_limits != RunLimits::default() {
             2
-        } else {
+        } else if !self.user.is_empty() {
             1
+        } else {
+            0
         }
     }
 
     /// The oldest schema of records whose nodes can read an order with these properties.
     pub fn schema(&self) -> u16 {
-        match self.version() {
-            6 => 9,
-            5 => 7,
-            same => same,
+        match self.optional_parts() {
+            0 if self.is_empty() => 1,
+            0 => 2,
+            1 => 3,
+            2 | 3 => 7,
+            _ => 9,
         }
     }
 }
@@ -324,11 +325,6 @@ impl AbnormalEnd {
         ];
         all.into_iter().find(|end| end.to_numbers() == (stage, errno))
     }
-
-    /// Whether a process was killed for lack of memory.
-    pub fn is_memory(self) -> bool {
-        matches!(self, Self::MemoryLimit | Self::OutOfMemory)
-    }
 }
 
 /// Why a process could not be started.
@@ -413,20 +409,22 @@ fields!(SpawnOrder {
     extras: TrailingExtras
 });
 
-/// Each version appends its fields, and an order has only those that its version needs.
+/// Empty parts at the end have no bytes.
 impl Codec for SpawnExtras {
     fn encode(&self, out: &mut Encoder) {
         out.put(&self.input).put(&self.output_limit).put(&self.limits);
-        if self.version() >= 3 {
+        let parts = self.optional_parts();
+        if parts >= 1 {
             out.put(&self.user);
         }
-        if self.version() >= 5 {
+        if parts >= 2 {
             out.put(&self.run_limits);
         }
-        if self.version() >= 6 {
-            out.put(&self.secrets).put(&self.kills_leftovers).put(&self.uid).put(&self.unit);
-        } else if !self.secrets.is_empty() {
+        if parts >= 3 {
             out.put(&self.secrets);
+        }
+        if parts >= 4 {
+            out.put(&self.kills_leftovers).put(&self.uid).put(&self.unit);
         }
     }
 
@@ -437,30 +435,27 @@ impl Codec for SpawnExtras {
             limits: input.get()?,
             ..Self::default()
         };
-        let mut encoded_version = 1;
+        let mut parts = 0;
         if input.remaining() > 0 {
             extras.user = input.get()?;
-            encoded_version = 3;
+            parts = 1;
         }
         if input.remaining() > 0 {
             extras.run_limits = input.get()?;
-            encoded_version = 5;
+            parts = 2;
         }
-        let has_secrets_field = input.remaining() > 0;
-        if has_secrets_field {
+        if input.remaining() > 0 {
             extras.secrets = input.get()?;
+            parts = 3;
         }
         if input.remaining() > 0 {
             extras.kills_leftovers = input.get()?;
             extras.uid = input.get()?;
             extras.unit = input.get()?;
-            encoded_version = 6;
+            parts = 4;
         }
         // Each value has one encoding, so refuse fields that the encoder leaves out.
-        let has_needless_version = extras.version() < encoded_version;
-        let has_needless_secrets =
-            encoded_version < 6 && has_secrets_field && extras.secrets.is_empty();
-        if has_needless_version || has_needless_secrets {
+        if parts != extras.optional_parts() {
             return Err(DecodeError::Invalid("last extra"));
         }
         Ok(extras)
@@ -600,47 +595,33 @@ mod tests {
         }
     }
 
-    /// Version 2 of the launcher's protocol knows all properties but the user.
+    /// Runs logs hold these bytes, and other nodes and running launchers accept no others.
     #[test]
-    fn properties_without_a_user_have_the_bytes_of_version_2() {
+    fn extras_end_after_their_last_part_that_is_not_empty() {
         let limits = ProcessLimits { nice: Some(7), ..ProcessLimits::default() };
-        let old = SpawnExtras {
-            input: "a".into(),
-            output_limit: Some(5),
-            limits,
-            ..SpawnExtras::default()
-        };
-        let bytes = [
-            &[1, 0, 0, 0, b'a', 1, 5, 0, 0, 0, 0, 0, 0, 0][..],
-            &[0, 0, 0, 0, 1, 7, 0, 0, 0, 0, 0, 0, 0],
-        ]
-        .concat();
-        assert_eq!(old.to_bytes(), bytes);
-        let new = SpawnExtras { user: "b".into(), ..old.clone() };
-        assert_eq!(new.to_bytes(), [&bytes[..], &[1, 0, 0, 0, b'b']].concat());
-        let only_user = SpawnExtras { user: "b".into(), ..SpawnExtras::default() };
+        let plain =
+            SpawnExtras { input: "a".into(), output_limit: Some(5), limits, ..Default::default() };
+        let start = b"\x01\0\0\0a\x01\x05\0\0\0\0\0\0\0\0\0\0\0\x01\x07\0\0\0\0\0\0\0";
         let run_limits = RunLimits { tasks: Some(9), ..RunLimits::default() };
-        let limited = SpawnExtras { run_limits, ..SpawnExtras::default() };
-        assert!(SpawnExtras::from_bytes(&[limited.to_bytes(), vec![0; 4]].concat()).is_err());
-        let secrets = vec![SecretRequest { name: "a".into(), variable: None }];
-        let secret = SpawnExtras { secrets, ..SpawnExtras::default() };
-        let killing = SpawnExtras { kills_leftovers: true, ..SpawnExtras::default() };
-        assert!(SpawnExtras::from_bytes(&[secret.to_bytes(), vec![0; 2]].concat()).is_err());
-        for (extras, version) in [
-            (SpawnExtras { kills_leftovers: true, ..secret.clone() }, 6),
-            (killing, 6),
-            (SpawnExtras { uid: Some(0), ..only_user.clone() }, 6),
-            (SpawnExtras::default(), 1),
-            (old, 2),
-            (new, 3),
-            (only_user, 3),
-            (limited, 5),
-            (secret, 5),
+        let secrets = vec![SecretRequest { name: "c".into(), variable: None }];
+        // Each row has the number of zeros for the empty parts, and the bytes that follow them.
+        for (extras, zeros, end) in [
+            (plain.clone(), 0, &b""[..]),
+            (SpawnExtras { user: "b".into(), ..plain.clone() }, 0, b"\x01\0\0\0b"),
+            (SpawnExtras { run_limits, ..plain.clone() }, 4, b"\0\0\x01\x09\0\0\0\0\0\0\0"),
+            (SpawnExtras { secrets, ..plain.clone() }, 7, b"\x01\0\0\0\x01\0\0\0c\0"),
+            (SpawnExtras { kills_leftovers: true, ..plain.clone() }, 11, b"\x01\0\0\0\0\0"),
+            (SpawnExtras { uid: Some(3), ..plain.clone() }, 11, b"\0\x01\x03\0\0\0\0\0\0\0"),
+            (SpawnExtras { unit: "d".into(), ..plain }, 11, b"\0\0\x01\0\0\0d"),
         ] {
-            assert_eq!(SpawnExtras::from_bytes(&extras.to_bytes()).as_ref(), Ok(&extras));
-            assert_eq!(extras.version(), version);
+            let bytes = [&start[..], &vec![0; zeros], end].concat();
+            assert_eq!(extras.to_bytes(), bytes, "{extras:?}");
+            assert_eq!(SpawnExtras::from_bytes(&bytes).as_ref(), Ok(&extras));
+            for more in 1..=17 {
+                let longer = [&bytes[..], &vec![0; more]].concat();
+                assert!(SpawnExtras::from_bytes(&longer).is_err(), "{more} after {extras:?}");
+            }
         }
-        assert!(SpawnExtras::from_bytes(&[&bytes[..], &[0; 4]].concat()).is_err());
     }
 
     #[test]

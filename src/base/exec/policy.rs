@@ -28,12 +28,12 @@ pub struct PolicyStatus {
     pub default_user: Option<String>,
     /// All users and groups that jobs may run as; without a policy, the user of the launcher.
     pub users: Vec<(String, UserState)>,
-    /// `None` without a policy, before version 6 of the protocol, and if there are too many.
+    /// `None` without a policy, and if there are too many.
     pub secrets: Option<GrantedSecrets>,
-    /// Empty before version 6 of the protocol.
+    /// The units that jobs may start.
     pub units: UnitGrants,
     /// The hash of the comment of each moved line in the crontabs of the host, which only root can
-    /// read. `None` without a policy, before version 7, and if they are not known.
+    /// read. `None` without a policy, and if they are not known.
     pub moved_lines: Option<BTreeSet<u64>>,
 }
 
@@ -198,8 +198,7 @@ fn account(name: &str) -> String {
     }
 }
 
-/// The status is always the last part of a message. It ends after the users if it has nothing that
-/// version 6 of the protocol has added, and after the units if it has nothing of version 7.
+/// The status is always the last part of a message. Empty parts at its end have no bytes.
 impl Codec for PolicyStatus {
     fn encode(&self, out: &mut Encoder) {
         out.put(&self.path).put(&self.errors).put(&self.default_user).put(&self.users);

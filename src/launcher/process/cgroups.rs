@@ -313,7 +313,7 @@ fn move_into_leaf(root: &Cgroup) -> io::Result<()> {
         return Err(error);
     }
     leaf.write("cgroup.procs", "0")?;
-    // The runs of an older launcher are here, too. They may fork or end in the meantime.
+    // The runs of an earlier launcher are here, too. They may fork or end in the meantime.
     for _pass in 0..3 {
         for pid in processes_in(root) {
             let _ = leaf.write("cgroup.procs", &pid.get().to_string());

@@ -14,41 +14,18 @@ use bellwether_base::buffer::Buffer;
 use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, fields, variants};
 use bellwether_base::exec::Tracking;
 use bellwether_base::exec::leftover::Leftover;
-use bellwether_base::exec::order::{
-    LauncherCommand, LauncherEvent, ListedRun, Program, SpawnOrder,
-};
+use bellwether_base::exec::order::{LauncherCommand, LauncherEvent, ListedRun};
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::ident::{Instance, NodeId, RunId};
 use bellwether_base::time::Mono;
 
 use crate::spool::SpoolLimits;
 
-/// The newest version of this protocol. An agent may connect to a launcher of an older program
-/// version, because the launcher keeps running after the agent that started it has ended. The agent
-/// then speaks the version of the launcher.
-///
-/// What each version has added:
-///
-/// 2. Orders with extras, [`LauncherRequest::Spool`], [`ListedRun::Explained`],
-///    [`ListedRun::EndedAbnormally`] and [`LauncherReply::Resists`].
-/// 3. Orders with a user, [`LauncherCommand::EndOrphan`], [`LauncherRequest::Stop`],
-///    [`LauncherRequest::Program`] and [`LauncherReply::AnyWriter`].
-/// 4. [`LauncherReply::Policy`].
-/// 5. Orders with secrets or limits of the whole run, [`LauncherCommand::KillOrphan`],
-///    [`LauncherReply::Tracking`], [`LauncherReply::OrphanEnded`], and ends for lack of memory.
-/// 6. Leftover processes, beats, deadlines, orders with a user ID or a unit, and the secrets and
-///    units of a policy.
-/// 7. The end at a shutdown, why a unit has not succeeded, and the moved lines of crontabs.
-/// 8. No frame. The HTTP client can sign a request, and leave a redirect unfollowed.
+/// The version of this protocol. Agent and launcher must have the same one. A launcher outlives its
+/// agent, so an agent also meets the launcher of the previous release.
 pub const VERSION: u32 = 8;
-/// The first version whose launchers find all processes of a run.
-pub const TRACKING_VERSION: u32 = 5;
-/// The first version with [`LauncherRequest::Spool`].
-pub const SPOOL_VERSION: u32 = 2;
-/// The first version with [`LauncherRequest::Stop`] and [`LauncherRequest::Program`].
-pub const STOP_VERSION: u32 = 3;
-/// The oldest version that this program speaks. Each welcome names it, whatever the version.
-pub const VERSION_MIN: u32 = 1;
+/// The number with which each welcome begins. It never changes, because `launcher.ends` has it too.
+const WELCOME_FORMAT: u32 = 1;
 /// Maximum number of bytes in the payload of a frame.
 pub const PAYLOAD_MAX_BYTES: usize = 1024 * 1024;
 /// Maximum number of runs that an agent accepts in one welcome. A launcher keeps fewer runs than
@@ -80,8 +57,6 @@ pub enum ProtocolError {
     Order(u8),
     /// A welcome lists more runs than [`LISTED_MAX`].
     TooMany,
-    /// The launcher is too old for the extras of an order.
-    Extras,
     /// The two sides have different protocol versions.
     Version {
         /// The version of the agent.
@@ -100,14 +75,10 @@ impl fmt::Display for ProtocolError {
             Self::Payload(kind, error) => write!(f, "a frame of kind {kind} {error}"),
             Self::Order(kind) => write!(f, "a frame of kind {kind} comes at the wrong moment"),
             Self::TooMany => write!(f, "a welcome lists more than the {LISTED_MAX} runs allowed"),
-            Self::Extras => f.write_str(
-                "the launcher of this node is older than the agent, and can't start a process with \
-                 all that the job requires: restart the agent when no job is running",
-            ),
             Self::Version { agent, launcher } => write!(
                 f,
-                "the agent speaks version {agent}, the launcher version {launcher}; end the \
-                 launcher when its jobs are done, or start the agent it belongs to"
+                "the launcher speaks protocol {launcher}, but the agent {agent}; run bellwether \
+                 reload --launcher, and if that fails, stop the launcher when its jobs are done"
             ),
         }
     }
@@ -192,17 +163,17 @@ variants!(LauncherReply "kind" {
     Beat = 77 (clock),
 });
 
-/// The instance of a launcher, after [`VERSION_MIN`].
+/// The instance of a launcher, after [`WELCOME_FORMAT`].
 enum Versioned {}
 
 impl Versioned {
     fn encode(instance: &Instance, out: &mut Encoder) {
-        out.u32(VERSION_MIN).put(instance);
+        out.u32(WELCOME_FORMAT).put(instance);
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Instance> {
         match input.u32()? {
-            VERSION_MIN => input.get(),
+            WELCOME_FORMAT => input.get(),
             _ => Err(DecodeError::Invalid("version")),
         }
     }
@@ -238,36 +209,12 @@ pub fn encode_deadline(deadline: Mono, out: &mut Vec<u8>) {
     append(&(DEADLINE, deadline).to_bytes(), out);
 }
 
-/// Appends a command for a launcher that speaks `version`.
+/// Appends a command.
 ///
 /// # Errors
-/// [`ProtocolError::TooLong`] and [`ProtocolError::Extras`] if the launcher would refuse the frame.
-/// Nothing is appended then.
-pub fn encode_command(
-    command: &LauncherCommand,
-    version: u32,
-    out: &mut Vec<u8>,
-) -> Result<(), ProtocolError> {
-    let required_version = match command {
-        LauncherCommand::Spawn(order) if order.is_strict_request() => 8,
-        LauncherCommand::Spawn(order) => u32::from(order.extras.version()),
-        LauncherCommand::EndOrphan(_) => 3,
-        LauncherCommand::KillOrphan(..) => TRACKING_VERSION,
-        LauncherCommand::Leftovers(_) => 6,
-        LauncherCommand::Kill(_) | LauncherCommand::Ack(_) => 1,
-    };
-    if version < required_version {
-        return Err(ProtocolError::Extras);
-    }
-    let bytes = match command {
-        LauncherCommand::Spawn(order)
-            if version < TRACKING_VERSION && order.program.wraps_curl() =>
-        {
-            let program = Program::of(&bellwether_base::exec::CURL);
-            LauncherCommand::Spawn(SpawnOrder { program, ..order.clone() }).to_bytes()
-        }
-        _ => command.to_bytes(),
-    };
+/// [`ProtocolError::TooLong`] if the launcher would refuse the frame. Nothing is appended then.
+pub fn encode_command(command: &LauncherCommand, out: &mut Vec<u8>) -> Result<(), ProtocolError> {
+    let bytes = command.to_bytes();
     let payload_bytes = bytes.len() - 1;
     if payload_bytes > PAYLOAD_MAX_BYTES {
         return Err(ProtocolError::TooLong(payload_bytes));

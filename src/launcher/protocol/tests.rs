@@ -1,17 +1,15 @@
 use bellwether_base::buffer::KEEP_MAX_BYTES;
 use bellwether_base::exec::ProcessLimits;
 use bellwether_base::exec::order::{
-    AbnormalEnd, EndCause, Exit, ExitStatus, Process, Program, SpawnExtras, SpawnOrder,
-    StartFailure, StartStage, TAIL_MAX_BYTES,
+    EndCause, Exit, ExitStatus, Process, Program, SpawnExtras, SpawnOrder, StartFailure,
+    StartStage, TAIL_MAX_BYTES,
 };
 use bellwether_base::exec::policy::UnitGrants;
-use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::BootId;
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Wall;
 
 use super::*;
-use crate::compat::listed_in_version;
 use crate::testing::{order, run};
 
 const SPAWN: u8 = 2;
@@ -78,7 +76,7 @@ fn requests() -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_hello(VERSION, &mut bytes);
     for command in commands().iter() {
-        encode_command(command, VERSION, &mut bytes).unwrap();
+        encode_command(command, &mut bytes).unwrap();
     }
     bytes
 }
@@ -210,31 +208,12 @@ fn hostile_frames_are_refused() {
 fn an_order_that_fits_no_frame_is_not_written() {
     let mut bytes = Vec::new();
     let fits = order(1, Program::Shell("x".repeat(PAYLOAD_MAX_BYTES - 200)));
-    encode_command(&LauncherCommand::Spawn(fits), VERSION, &mut bytes).unwrap();
+    encode_command(&LauncherCommand::Spawn(fits), &mut bytes).unwrap();
     let before = bytes.len();
     let large = order(1, Program::Shell("x".repeat(PAYLOAD_MAX_BYTES)));
-    let reply = encode_command(&LauncherCommand::Spawn(large), VERSION, &mut bytes);
+    let reply = encode_command(&LauncherCommand::Spawn(large), &mut bytes);
     assert!(matches!(reply, Err(ProtocolError::TooLong(_))), "{reply:?}");
     assert_eq!(bytes.len(), before);
-}
-
-/// An older launcher would end the connection, or start the process as another user.
-#[test]
-fn a_launcher_gets_no_order_that_its_version_cannot_read() {
-    let mut spawn = order(1, Program::Shell("cat".into()));
-    for (input, user, version, is_written) in [
-        ("", "", 1, true),
-        ("x", "", 1, false),
-        ("x", "", 2, true),
-        ("", "www-data", 2, false),
-        ("", "www-data", 3, true),
-    ] {
-        (spawn.extras.input, spawn.extras.user) = (input.into(), user.into());
-        let mut bytes = Vec::new();
-        let written = encode_command(&LauncherCommand::Spawn(spawn.clone()), version, &mut bytes);
-        assert_eq!(written.is_ok(), is_written, "{input} {user} {version}");
-        assert_eq!(bytes.is_empty(), !is_written);
-    }
 }
 
 #[test]
@@ -260,7 +239,7 @@ fn a_reader_gives_its_memory_back() {
     let mut bytes = Vec::new();
     encode_hello(VERSION, &mut bytes);
     let big = order(1, Program::Shell("x".repeat(500_000)));
-    encode_command(&LauncherCommand::Spawn(big), VERSION, &mut bytes).unwrap();
+    encode_command(&LauncherCommand::Spawn(big), &mut bytes).unwrap();
     reader.push(&bytes);
     assert!(reader.next().unwrap().is_some() && reader.next().unwrap().is_some());
     assert_eq!(reader.buffered(), 0);
@@ -268,91 +247,17 @@ fn a_reader_gives_its_memory_back() {
 }
 
 #[test]
-fn an_older_launcher_gets_plain_curl_for_a_request() {
-    use bellwether_base::exec::{CURL, REQUEST};
-    let frame = |words: &[&str], version| {
-        let mut out = Vec::new();
-        let command = LauncherCommand::Spawn(order(1, Program::of(words)));
-        encode_command(&command, version, &mut out).map(|()| out).unwrap()
-    };
-    assert_eq!(frame(&REQUEST, TRACKING_VERSION - 1), frame(&CURL, TRACKING_VERSION));
-    assert_ne!(frame(&REQUEST, TRACKING_VERSION), frame(&CURL, TRACKING_VERSION));
-}
-
-#[test]
-fn an_older_launcher_gets_no_request_that_it_would_redirect_or_not_sign() {
-    use bellwether_base::exec::{REQUEST, STRICT_REQUEST};
-    for (words, version, wanted) in [
-        (&REQUEST[..], 7, Err(ProtocolError::Extras)),
-        (&REQUEST, 8, Ok(())),
-        (&["cat"], 7, Ok(())),
+fn a_policy_ends_after_its_last_part_that_is_not_empty() {
+    let secrets = Some(vec![("a".into(), vec!["b".into()])]);
+    let units = UnitGrants { patterns: vec!["c*".into()], timers: Vec::new() };
+    for (status, bytes) in [
+        (PolicyStatus::default(), 11),
+        (PolicyStatus { secrets, units, ..PolicyStatus::default() }, 44),
+        (PolicyStatus { moved_lines: Some([].into()), ..PolicyStatus::default() }, 24),
+        (PolicyStatus { moved_lines: Some([1, 2].into()), ..PolicyStatus::default() }, 40),
     ] {
-        let mut order = order(1, Program::of(words));
-        order.extras.input = STRICT_REQUEST.into();
-        assert_eq!(
-            encode_command(&LauncherCommand::Spawn(order), version, &mut Vec::new()),
-            wanted
-        );
+        let policy = LauncherReply::Policy(status);
+        assert_eq!(policy.to_bytes().len(), bytes, "{policy:?}");
+        assert_eq!(LauncherReply::from_bytes(&policy.to_bytes()), Ok(policy));
     }
-}
-
-/// An older agent would end the connection.
-#[test]
-fn only_an_agent_of_version_6_gets_beats() {
-    for version in VERSION_MIN..=VERSION {
-        assert_eq!(LauncherReply::Beat(Mono(1)).in_version(version).is_some(), version >= 6);
-        let secrets = Some(vec![("a".into(), vec!["b".into()])]);
-        let units = UnitGrants { patterns: vec!["c*".into()], timers: Vec::new() };
-        let policy =
-            LauncherReply::Policy(PolicyStatus { secrets, units, ..PolicyStatus::default() });
-        assert_eq!(LauncherReply::from_bytes(&policy.to_bytes()).as_ref(), Ok(&policy));
-        if let Some(older) = policy.in_version(version) {
-            assert_eq!(older.to_bytes() == [73, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0], version < 6);
-        }
-    }
-}
-
-#[test]
-fn only_an_agent_of_version_7_gets_the_moved_lines() {
-    let plain = LauncherReply::Policy(PolicyStatus::default());
-    for moved_lines in [Some([].into()), Some([1, 2].into())] {
-        let policy = LauncherReply::Policy(PolicyStatus { moved_lines, ..PolicyStatus::default() });
-        assert_eq!(LauncherReply::from_bytes(&policy.to_bytes()).as_ref(), Ok(&policy));
-        for version in 4..=VERSION {
-            let wanted = if version < 7 { &plain } else { &policy };
-            assert_eq!(policy.clone().in_version(version).as_ref(), Some(wanted));
-        }
-    }
-}
-
-#[test]
-fn an_agent_of_version_6_gets_each_newer_end_as_it_did() {
-    let at = Wall(5);
-    let exit = Exit {
-        status: ExitStatus::Code(125),
-        cause: EndCause::Own,
-        started: at,
-        finished: at,
-        duration_ms: 0,
-        cpu_ms: 0,
-        max_rss_bytes: 0,
-        output_bytes: 0,
-        tail: Vec::new(),
-    };
-    let ended = |how| ListedRun::EndedAbnormally(exit.clone(), how, at);
-    let lost = ListedRun::Failed(StartFailure { stage: StartStage::Refused, errno: 0, at });
-    for (how, older) in [
-        (AbnormalEnd::Shutdown, ended(AbnormalEnd::LauncherStopped)),
-        (AbnormalEnd::OutOfMemory, ended(AbnormalEnd::OutOfMemory)),
-        (AbnormalEnd::DeadlinePassed, ListedRun::Ended(exit.clone())),
-        (AbnormalEnd::Unit(UnitFailure::Missing), ListedRun::Ended(exit.clone())),
-        (AbnormalEnd::Unit(UnitFailure::Unknown), lost),
-    ] {
-        assert_eq!(ListedRun::from_bytes(&ended(how).to_bytes()), Ok(ended(how)));
-        assert_eq!(listed_in_version(ended(how), VERSION), ended(how));
-        assert_eq!(listed_in_version(ended(how), 6), older);
-    }
-    let clean = Exit { status: ExitStatus::Code(0), ..exit.clone() };
-    let stopped = ListedRun::EndedAbnormally(clean, AbnormalEnd::Unit(UnitFailure::Stopped), at);
-    assert_eq!(listed_in_version(stopped, 6), ListedRun::Ended(exit));
 }

@@ -157,12 +157,12 @@ impl Service {
         let any_writer = self.policy.any_writer();
         if link.any_writer != any_writer {
             link.any_writer = any_writer;
-            link.push(LauncherReply::AnyWriter(link.any_writer.clone()));
+            link.push(&LauncherReply::AnyWriter(link.any_writer.clone()));
         }
         let status = self.policy.status();
         if link.policy.as_ref() != Some(&status) {
             link.policy = Some(status.clone());
-            link.push(LauncherReply::Policy(status));
+            link.push(&LauncherReply::Policy(status));
         }
     }
 }

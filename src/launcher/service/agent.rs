@@ -63,18 +63,17 @@ impl Service {
 
     fn greet(&mut self, version: u32) {
         let Some(link) = &mut self.link else { return };
-        if !(protocol::VERSION_MIN..=protocol::VERSION).contains(&version) {
-            link.push(LauncherReply::Mismatch { agent: version, launcher: protocol::VERSION });
+        if version != protocol::VERSION {
+            link.push(&LauncherReply::Mismatch { agent: version, launcher: protocol::VERSION });
             // This message fits in the buffer of a new socket.
             let _ = link.flush();
             self.drop_link(&format!("the agent speaks version {version}"));
             return;
         }
-        link.version = version;
         link.greeted = true;
         self.policy.refresh();
-        link.push(LauncherReply::Tracking(self.cgroups.method()));
-        link.push(LauncherReply::Beat(clock::mono()));
+        link.push(&LauncherReply::Tracking(self.cgroups.method()));
+        link.push(&LauncherReply::Beat(clock::mono()));
         self.send_policy();
         self.table.agent_connected();
     }
@@ -131,7 +130,7 @@ impl Service {
         loop {
             while link.has_room() {
                 let Some(reply) = self.table.poll_reply(&identify) else { break };
-                link.push(reply);
+                link.push(&reply);
             }
             let Ok(is_flushed) = link.flush() else {
                 return self.drop_link("the agent has disconnected");

@@ -26,8 +26,6 @@ pub(super) struct AgentLink {
     pub(super) stream: UnixStream,
     /// Whether the agent has sent its hello message.
     pub(super) greeted: bool,
-    /// The version of the protocol that the agent speaks.
-    pub(super) version: u32,
     /// When the connection was accepted.
     pub(super) since: Mono,
     /// The last [`LauncherReply::AnyWriter`] on this connection.
@@ -47,7 +45,6 @@ impl AgentLink {
         Self {
             stream,
             greeted: false,
-            version: protocol::VERSION,
             since,
             any_writer: Vec::new(),
             policy: None,
@@ -103,10 +100,8 @@ impl AgentLink {
     }
 
     /// Queues a reply.
-    pub(super) fn push(&mut self, reply: LauncherReply) {
-        if let Some(reply) = reply.in_version(self.version) {
-            protocol::encode_answer(&reply, self.out.end());
-        }
+    pub(super) fn push(&mut self, reply: &LauncherReply) {
+        protocol::encode_answer(reply, self.out.end());
     }
 
     /// Writes as much output as the socket accepts. Returns whether nothing is left to write.

@@ -556,12 +556,7 @@ mod tests {
             for number in numbers {
                 let order = order(number, Program::Words(vec!["true".into()]));
                 let order = SpawnOrder { instance: self.instance, ..order };
-                protocol::encode_command(
-                    &LauncherCommand::Spawn(order),
-                    protocol::VERSION,
-                    &mut bytes,
-                )
-                .unwrap();
+                protocol::encode_command(&LauncherCommand::Spawn(order), &mut bytes).unwrap();
             }
             self.agent.write_all(&bytes).unwrap();
         }
@@ -613,7 +608,7 @@ mod tests {
                     _ => {}
                 }
                 for command in &commands {
-                    protocol::encode_command(command, protocol::VERSION, &mut bytes).unwrap();
+                    protocol::encode_command(command, &mut bytes).unwrap();
                 }
                 rig.agent.write_all(&bytes).unwrap();
                 if follows == "close" {

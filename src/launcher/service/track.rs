@@ -182,7 +182,7 @@ impl Service {
             if let Some(link) = &mut self.link
                 && link.is_ready()
             {
-                link.push(reply);
+                link.push(&reply);
             }
         })
     }

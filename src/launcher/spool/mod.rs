@@ -58,7 +58,7 @@ pub(super) struct OutputPosition {
     pub(super) limit: u64,
 }
 
-/// The limits under an agent of version 0.1.0, which sets none.
+/// The limits until an agent has set its own.
 const DEFAULT_LIMITS: SpoolLimits = SpoolLimits { bytes: None, reserve_bytes: 48 << 20 };
 
 /// The spool.

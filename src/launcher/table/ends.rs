@@ -15,8 +15,6 @@ use crate::protocol::{self, EventReader};
 
 /// The name of the file.
 pub(crate) const FILE: &str = "launcher.ends";
-/// The version of the messages in the file, which a launcher also reads after a downgrade.
-const PROTOCOL_VERSION: u32 = 6;
 /// The largest file that is read: more than the longest table of a launcher takes.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
@@ -53,9 +51,7 @@ pub(crate) fn write(dir: &Dir, table: &mut Table) {
     let mut bytes = Vec::new();
     table.agent_connected();
     while let Some(reply) = table.poll_reply(&|_| None) {
-        if let Some(reply) = reply.in_version(PROTOCOL_VERSION) {
-            protocol::encode_answer(&reply, &mut bytes);
-        }
+        protocol::encode_answer(&reply, &mut bytes);
     }
     let written = if table.has_unacknowledged_ends() {
         dir.replace(FILE, &bytes)

@@ -291,7 +291,6 @@ fn a_run_at_its_memory_limit_is_killed_whole_and_one_that_is_being_ended_keeps_i
         assert_eq!(bench.effects(), effects);
         let reply = bench.reply().unwrap();
         assert_eq!(show(&reply), format!("run 1 ended Code(0) {wanted}"));
-        assert!(!show(&reply.in_version(4).unwrap()).contains("Memory"));
     }
 }
 
@@ -362,9 +361,7 @@ fn a_run_that_resists_stays_open_until_its_processes_have_ended() {
         bench.table.agent_connected();
         bench.reply();
         let Some(entry) = bench.reply() else { panic!("it is in the table") };
-        let old = entry.clone().in_version(1).map(|reply| show(&reply));
-        assert_eq!(old.as_deref(), Some("list 1 ended Code(0) TimedOut"));
-        assert_eq!(entry.clone().in_version(2), Some(entry));
+        assert_eq!(show(&entry), "list 1 ended Code(0) TimedOut, SignalRefused(1)");
     }
 }
 

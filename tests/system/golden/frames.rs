@@ -110,7 +110,7 @@ fn to_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
             LauncherRequest::Deadline(at) => protocol::encode_deadline(at, &mut out),
             LauncherRequest::Stop => protocol::encode_stop(&mut out),
             LauncherRequest::Command(command) => {
-                protocol::encode_command(&command, 1, &mut out).map_err(text)?;
+                protocol::encode_command(&command, &mut out).map_err(text)?;
             }
         }
     }

@@ -114,7 +114,7 @@ fn an_agent_orders_what_it_ordered() {
     ] {
         let mut out = Vec::new();
         protocol::encode_hello(1, &mut out);
-        protocol::encode_command(&command, 1, &mut out).expect("it is short");
+        protocol::encode_command(&command, &mut out).expect("it is short");
         check("to-launcher", name, &out);
     }
 }

@@ -8,8 +8,9 @@ use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -187,4 +188,28 @@ fn a_launcher_stays_if_the_new_program_cannot_take_over() {
     send(launcher, libc::SIGHUP).expect("it runs");
     wait_for_program(launcher, &program);
     go(&agent, 2);
+}
+
+#[test]
+fn an_agent_names_the_remedy_for_an_older_launcher_and_goes_on_when_that_has_ended() {
+    let data = tempfile::tempdir().expect("a directory");
+    fs::set_permissions(data.path(), Permissions::from_mode(0o700)).expect("it is ours");
+    let launcher = UnixListener::bind(data.path().join("launcher.sock")).expect("a socket");
+    launcher.set_nonblocking(true).expect("a socket");
+    let mut agent = Agent::builder().data_dir(data.path()).launch();
+    for _attempt in 0..3 {
+        let (mut stream, _) = wait_until(DEADLINE, "the agent connects", || launcher.accept().ok());
+        let mut hello = [0; 9];
+        stream.read_exact(&mut hello).expect("a hello");
+        assert_eq!(hello, [4, 0, 0, 0, 1, 8, 0, 0, 0]);
+        let mismatch = [8, 0, 0, 0, 70, 8, 0, 0, 0, 7, 0, 0, 0];
+        stream.write_all(&mismatch).expect("it is open");
+    }
+    drop(launcher);
+    agent.wait_until_ready();
+    assert!(agent.stop().success());
+    let message = "the launcher speaks protocol 7, but the agent 8; run bellwether reload \
+                   --launcher, and if that fails, stop the launcher when its jobs are done";
+    let log = agent.whole_log();
+    assert_eq!(log.matches(message).count(), 1, "{log}");
 }

@@ -5,8 +5,7 @@ use bellwether::codec::Codec;
 use bellwether::exec::order::{LauncherEvent, ListedRun, TAIL_MAX_BYTES};
 use bellwether::launcher::protocol::caller::{CallerReply, CallerRequest};
 use bellwether::launcher::protocol::{
-    self, EventReader, LauncherReply, LauncherRequest, PAYLOAD_MAX_BYTES, RequestReader, VERSION,
-    VERSION_MIN,
+    self, EventReader, LauncherReply, LauncherRequest, PAYLOAD_MAX_BYTES, RequestReader,
 };
 use bellwether::launcher::{
     Grants, ParsedPolicy, ReloadReport, SecretGrant, UpgradeState, decode_reply, parse_policy,
@@ -40,7 +39,7 @@ pub(crate) fn launcher_request(bytes: &[u8]) {
             LauncherRequest::Stop => protocol::encode_stop(&mut encoded),
             LauncherRequest::Program(path) => protocol::encode_program(path, &mut encoded),
             LauncherRequest::Command(command) => {
-                protocol::encode_command(command, VERSION, &mut encoded).expect("it was decoded");
+                protocol::encode_command(command, &mut encoded).expect("it was decoded");
             }
         }
     }
@@ -151,10 +150,6 @@ fn check_reply(reply: &LauncherReply) {
             ListedRun::Running(..) | ListedRun::Failed(_) => 0,
         };
         assert!(tail_bytes <= TAIL_MAX_BYTES);
-    }
-    assert_eq!(reply.clone().in_version(VERSION).as_ref(), Some(reply));
-    for older in (VERSION_MIN..VERSION).filter_map(|version| reply.clone().in_version(version)) {
-        assert_eq!(decode_canonical(&older.to_bytes()), Some(older));
     }
 }
 
