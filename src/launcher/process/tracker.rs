@@ -232,14 +232,6 @@ impl TrackedRun {
         self.phase = self.phase.max(requested);
     }
 
-    /// Notes the last signal that the program before this one has sent.
-    pub(crate) fn set_signalled(&mut self, signal: FatalSignal) {
-        self.phase = match signal {
-            FatalSignal::Terminate => Phase::Grace,
-            FatalSignal::Kill => Phase::Killing,
-        };
-    }
-
     /// Notes that the run has ended, so that the numbers of its group and sessions may be reused.
     pub(crate) fn detach(&mut self) {
         self.leader = 0;

@@ -9,7 +9,7 @@ use bellwether_sys::clock;
 use bellwether_sys::process::{self, Pid};
 
 use super::Service;
-use crate::process::tracker::{SweepResult, TrackedRun, list_processes};
+use crate::process::tracker::{SweepResult, list_processes};
 use crate::process::tree::ProcessList;
 use crate::table::slot::{LeaderExit, Usage};
 
@@ -99,26 +99,6 @@ impl Service {
         }
         if self.leftovers.ended(run, tracked) {
             self.tracker.request_sweep();
-        }
-    }
-
-    /// Tracks the open runs after an upgrade. The program before may have known only their leaders.
-    pub(super) fn resume_tracking(&mut self, known: Vec<(RunId, TrackedRun)>) {
-        let now = clock::mono();
-        for (run, tracked) in known {
-            self.tracker.insert(run, tracked, now);
-        }
-        let signalled = self.table.signalled_runs();
-        for run in self.table.open_runs() {
-            if self.tracker.get(run).is_some() {
-                continue;
-            }
-            let Some(leader) = self.children.pid_of(run) else { continue };
-            let mut tracked = TrackedRun::new(run, leader, false, None);
-            if let Some((_, signal)) = signalled.iter().find(|(other, _)| *other == run) {
-                tracked.set_signalled(*signal);
-            }
-            self.tracker.insert(run, tracked, now);
         }
     }
 

@@ -56,7 +56,9 @@ impl Service {
             let serial = self.children.resume(&saved)?;
             self.watch(serial);
         }
-        self.resume_tracking(upgrade_state.trailer.tracked);
+        for (run, tracked) in upgrade_state.trailer.tracked {
+            self.tracker.insert(run, tracked, clock::mono());
+        }
         self.resume_callers(upgrade_state.header.callers)?;
         // The signals of children that have ended in the meantime were dropped.
         self.reap()
@@ -192,8 +194,7 @@ impl Service {
         let callers = Vec::from_iter(self.callers.iter().filter_map(Caller::save));
         UpgradeState {
             header: Header {
-                // Without an open call, version 0.5.0 can take over again.
-                format: if callers.is_empty() { 3 } else { UpgradeState::FORMAT },
+                format: UpgradeState::FORMAT,
                 callers,
                 kills_leftovers: self.table.kills_leftovers.iter().copied().collect(),
                 leftovers: self.leftovers.runs.clone().into_iter().collect(),

@@ -19,6 +19,9 @@ use crate::rights::AgentIds;
 use crate::spool::SpoolLimits;
 use crate::table::slot::RunSlot;
 
+/// The format that a launcher of 0.7.0 writes while no call is open.
+const FORMAT_WITHOUT_CALLERS: u32 = 3;
+
 /// The state that a launcher passes on in an upgrade.
 #[derive(Debug)]
 pub struct UpgradeState {
@@ -60,44 +63,36 @@ fields!(UpgradeState {
 });
 
 /// The beginning of the state.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Header {
-    /// At most [`UpgradeState::FORMAT`]. Before format 3, nothing else is here.
+    /// [`UpgradeState::FORMAT`], or [`FORMAT_WITHOUT_CALLERS`].
     pub(crate) format: u32,
     pub(crate) kills_leftovers: Vec<RunId>,
     pub(crate) leftovers: Vec<(RunId, LeftoverRun)>,
-    /// From format 4 on.
     pub(crate) callers: Vec<SavedCaller>,
 }
 
 impl Codec for Header {
     fn encode(&self, out: &mut Encoder) {
-        out.put(&self.format);
-        if self.format >= 3 {
-            out.put(&self.kills_leftovers).put(&self.leftovers);
-        }
-        if self.format >= 4 {
+        out.put(&self.format).put(&self.kills_leftovers).put(&self.leftovers);
+        if self.format != FORMAT_WITHOUT_CALLERS {
             out.put(&self.callers);
         }
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
-        let mut header = Self { format: input.get()?, ..Self::default() };
-        if !(1..=UpgradeState::FORMAT).contains(&header.format) {
+        let format = input.get()?;
+        if ![FORMAT_WITHOUT_CALLERS, UpgradeState::FORMAT].contains(&format) {
             return Err(DecodeError::Invalid("number of its format"));
         }
-        if header.format >= 3 {
-            header.kills_leftovers = input.get()?;
-            header.leftovers = input.get()?;
-        }
-        if header.format >= 4 {
-            header.callers = input.get()?;
-        }
-        Ok(header)
+        let kills_leftovers = input.get()?;
+        let leftovers = input.get()?;
+        let callers = if format == FORMAT_WITHOUT_CALLERS { Vec::new() } else { input.get()? };
+        Ok(Self { format, kills_leftovers, leftovers, callers })
     }
 }
 
-/// The end of the state, which format 1 lacks. Empty fields at its end have no bytes.
+/// The end of the state. Empty fields at its end have no bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Trailer {
     /// What is known about the processes of open runs.
@@ -157,5 +152,20 @@ impl UpgradeState {
     /// Those of memfd_create(2).
     pub(crate) fn write(&self) -> io::Result<File> {
         file::in_memory(&self.to_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_formats_3_and_4_are_read() {
+        for (format, lists, is_read) in
+            [(2u32, 0, false), (2, 2, false), (3, 2, true), (4, 3, true), (5, 3, false)]
+        {
+            let bytes = [format.to_bytes(), vec![0; 4 * lists]].concat();
+            assert_eq!(Header::from_bytes(&bytes).is_ok(), is_read, "{format}");
+        }
     }
 }

@@ -113,11 +113,11 @@ pub(crate) fn launcher_policy(bytes: &[u8]) {
     check_subset(&narrowed, &saved);
 }
 
-/// The state that a launcher passes on in an upgrade has one encoding, and no later format is
+/// The state that a launcher passes on in an upgrade has one encoding, and no other format is
 /// accepted.
 pub(crate) fn launcher_upgrade(bytes: &[u8]) {
     if decode_canonical::<UpgradeState>(bytes).is_some() {
-        assert!((1..=UpgradeState::FORMAT).any(|format| bytes.starts_with(&format.to_le_bytes())));
+        assert!((3..=UpgradeState::FORMAT).any(|format| bytes.starts_with(&format.to_le_bytes())));
         assert!(UpgradeState::from_bytes(&bytes[..bytes.len() - 1]).is_err());
     }
 }
