@@ -113,7 +113,6 @@ fn measure(dir: &Dir, started: Wall) -> SystemMeasures {
         responses: [0; 4],
         certificate_expiry: None,
         invalid_job_files: None,
-        old_handshakes: None,
         cpu: Some(clock::processor_time()),
         resident_bytes: process::resident_bytes().ok(),
         open_files: process::open_files().ok(),

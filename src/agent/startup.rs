@@ -202,7 +202,6 @@ pub(super) fn peers(
     registry: &Registry,
     now: Now,
 ) -> Result<Option<PeerSockets>, StartupError> {
-    let refuses_old_handshake = settings.values.refuses_old_handshake;
     let AgentSettings { peers: Some(peers), node_name, .. } = settings else { return Ok(None) };
     let port = Port::open(peers.bind).map_err(|error| {
         let mut failure =
@@ -232,11 +231,8 @@ pub(super) fn peers(
     let join = dns::exact(&peers.join);
     let me = LocalNode { identity, meta, ring, join, agreed };
     let randoms = randoms().map_err(|error| format!("cannot draw random numbers: {error}"))?;
-    let mut mesh = Mesh::new(me, randoms, now)
+    let mesh = Mesh::new(me, randoms, now)
         .map_err(|error| format!("cannot announce this node: its description {error}"))?;
-    if refuses_old_handshake {
-        mesh.refuse_old_handshake();
-    }
     let sockets = PeerSockets::new(port, mesh, node, peers, registry);
     let mut sockets = sockets.map_err(|error| StartupError::of("wait for other nodes", &error))?;
     sockets.set_voters(&datadir::voters::last(&opened.dir, &opened.files.hard), now.mono);

@@ -281,13 +281,7 @@ settings! {
          the servers have a server-key. Requires encrypt-file.",
     );
     text("old-handshake", "POLICY", ValueKind::Word(&["accept", "refuse"], &[]))
-        .parsed_by(|word| Some(word == "refuse"))
-        .or("accept")
-        .help(
-            "Whether this node connects with nodes of 0.6.0 or earlier, whose handshake has no \
-             forward secrecy. Set refuse when all nodes are upgraded.",
-        )
-        => refuses_old_handshake: bool = false;
+        .help("Has no effect: nodes with a key never connect with 0.6.0 or earlier.");
     flag("insecure").or("false").gives_access().help(
         "Communicates with other hosts without a key. Anyone who can reach this node can then run \
          any command on every node.",

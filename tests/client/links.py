@@ -384,15 +384,10 @@ def wrong_inputs() -> dict[str, dict[str, bytes]]:
     return {"a wrong PSK": {"psk": os.urandom(32)}, "an empty prologue": {"prologue": b""}}
 
 
-def check_old_hello(plain: Agent, strict: Agent, gossip: Key) -> None:
-    hello = message(gossip.hello(mark=os.urandom(len(MARK))))
-    with Link.to(strict, gossip) as link:
-        link.socket.sendall(hello)
-        link.assert_closes_silently("an old hello with old-handshake = refuse")
-    with Link.to(plain, gossip) as link:
-        link.socket.sendall(hello)
-        head = link.read_message()[:4]
-        assert head == gossip.head(version=1), f"an old hello gets the head {head!r}"
+def check_old_hello(agent: Agent, gossip: Key) -> None:
+    with Link.to(agent, gossip) as link:
+        link.socket.sendall(message(gossip.hello(mark=os.urandom(len(MARK)))))
+        link.assert_closes_silently("a hello without the mark")
 
 
 def main(program: str) -> None:
@@ -410,11 +405,11 @@ def main(program: str) -> None:
             return stack.enter_context(run_agent(program, directory / name, *options))
 
         plain = start("plain")
-        strict = start("strict", f"--server-key={server_file}", "--old-handshake=refuse")
+        strict = start("strict", f"--server-key={server_file}")
         check_dialing(plain, strict, gossip, server, worker)
         check_frames(strict, gossip)
         check_secrets_as_dialer(plain, gossip)
-        check_old_hello(plain, strict, gossip)
+        check_old_hello(plain, gossip)
 
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         listener.settimeout(WAIT_SECONDS)

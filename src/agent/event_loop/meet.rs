@@ -126,9 +126,6 @@ fn log_mesh_event(event: MeshLogEvent, join: &[String]) {
         MeshLogEvent::CannotRefute => {
             error!("another process sends messages in the name of this node; restart it");
         }
-        MeshLogEvent::OldHandshake(node, name, address) => {
-            info!(name, node:%, address:%; "a node uses the old handshake");
-        }
         MeshLogEvent::Seeks => info!(by = join.join(", "); "looks for a cluster to join"),
         MeshLogEvent::Waits(seen, expected, missing) => {
             let message = "waits for servers to found a cluster with";

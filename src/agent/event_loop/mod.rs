@@ -474,14 +474,8 @@ impl Agent<'_> {
             let certificate_expiry = self.conns.tls().map(|tls| tls.lifetime().validity.until);
             let responses = self.conns.responses;
             let invalid_job_files = self.files.invalid();
-            let old_handshakes = self.peers.as_ref().map(|peers| peers.mesh.old_handshakes());
-            let measures = SystemMeasures {
-                responses,
-                certificate_expiry,
-                invalid_job_files,
-                old_handshakes,
-                ..measures
-            };
+            let measures =
+                SystemMeasures { responses, certificate_expiry, invalid_job_files, ..measures };
             self.input(Input::Measured(request, Box::new(measures)));
         }
     }

@@ -271,7 +271,7 @@ impl PeerSockets {
             match self.listener.accept() {
                 Ok((tcp, from)) => {
                     if let Some((random, ephemeral)) = fresh()
-                        && let Some(id) = self.mesh.accepted_with(from, random, ephemeral, now)
+                        && let Some(id) = self.mesh.accepted(from, random, ephemeral, now)
                     {
                         self.add(id, tcp, true, registry);
                     }
@@ -329,7 +329,7 @@ impl PeerSockets {
                 }
             }
             match fresh() {
-                Some((random, key)) => self.mesh.connected_with(id, random, key, now.mono),
+                Some((random, key)) => self.mesh.connected(id, random, key, now.mono),
                 None => return self.end(id),
             }
         }

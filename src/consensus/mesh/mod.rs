@@ -189,8 +189,6 @@ pub enum MeshLogEvent {
     /// This node waits for other servers, to found a cluster with them: how many it has found, how
     /// many it needs, and the names of those that have not agreed yet.
     Waits(usize, u8, Vec<String>),
-    /// The node with this name and address has used the handshake of 0.6.0 or earlier.
-    OldHandshake(NodeId, String, IpAddr),
 }
 
 /// The network of one node.
@@ -207,9 +205,6 @@ pub struct Mesh {
     /// Accepted streams whose handshake is not complete, oldest first, and when they are closed.
     unproved: VecDeque<(Mono, LinkId)>,
     unproved_max: usize,
-    refuses_old_handshake: bool,
-    /// The nodes that were reported for the old handshake.
-    old_peers: BTreeSet<NodeId>,
     links: BTreeMap<LinkId, PeerLink>,
     next_link: u64,
     /// The streams that carry the frames for each node.
@@ -274,8 +269,6 @@ impl Mesh {
             ring,
             unproved: VecDeque::new(),
             unproved_max: streams::UNPROVED_MAX,
-            refuses_old_handshake: false,
-            old_peers: BTreeSet::new(),
             links: BTreeMap::new(),
             next_link: 0,
             current: BTreeMap::new(),

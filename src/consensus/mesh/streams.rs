@@ -12,7 +12,7 @@ use bellwether_base::ident::{ClusterId, Epoch, Index, NodeId};
 use bellwether_base::time::{Mono, Now};
 
 use super::link::{LinkStage, PeerLink, StreamPurpose, Taken};
-use super::{Lane, LinkId, MET_MAX, Mesh, MeshAction, MeshLogEvent, NodeIdentity, ProvenRole};
+use super::{Lane, LinkId, Mesh, MeshAction, NodeIdentity, ProvenRole};
 use crate::cluster::wire::FrameHeader;
 use crate::mesh::seal::{Ephemeral, Handshake, Proof, RANDOM_BYTES};
 
@@ -82,51 +82,21 @@ impl Mesh {
         self.unproved_max = descriptors.clamp(UNPROVED_MIN, UNPROVED_MAX);
     }
 
-    /// Refuses the old handshake on all later streams, whichever node opens them.
-    pub fn refuse_old_handshake(&mut self) {
-        self.refuses_old_handshake = true;
-    }
-
-    /// The number of open streams that have a key, but do not use Noise.
-    pub fn old_handshakes(&self) -> usize {
-        let sessions = self.links.values().filter_map(PeerLink::session);
-        sessions.filter(|session| session.has_old_handshake()).count()
-    }
-
-    /// Handles a stream that another node has opened, with the old handshake. `random` must never
-    /// have been used before. Returns `None` if there are too many streams, or this node is
-    /// superseded.
+    /// Handles a stream that another node has opened. See [`Handshake::accept`] for the arguments.
+    /// Returns `None` if there are too many streams, or this node is superseded.
     pub fn accepted(
-        &mut self,
-        from: SocketAddr,
-        random: [u8; RANDOM_BYTES],
-        now: Mono,
-    ) -> Option<LinkId> {
-        self.add_accepted(from, Handshake::accept(self.me, random), now)
-    }
-
-    /// The same, but with Noise if the other node offers it.
-    pub fn accepted_with(
         &mut self,
         from: SocketAddr,
         random: [u8; RANDOM_BYTES],
         ephemeral: Ephemeral,
         now: Mono,
     ) -> Option<LinkId> {
-        self.add_accepted(from, Handshake::accept_with(self.me, random, ephemeral), now)
-    }
-
-    fn add_accepted(
-        &mut self,
-        from: SocketAddr,
-        handshake: Handshake,
-        now: Mono,
-    ) -> Option<LinkId> {
         if self.is_superseded || !self.make_room() {
             return None;
         }
         let id = self.add(from, StreamPurpose::Accepted);
-        self.begin_proving(id, handshake);
+        let handshake = Handshake::accept(self.me, random, ephemeral);
+        self.links.get_mut(&id)?.stage = LinkStage::Proving(Box::new(handshake));
         self.unproved.push_back((now + OPEN_WITHIN, id));
         if self.unproved.len() > self.unproved_max {
             self.close(self.unproved[0].1);
@@ -134,28 +104,13 @@ impl Mesh {
         Some(id)
     }
 
-    /// Notes that the stream of [`MeshAction::Connect`] is open, and begins the old handshake.
-    /// `random` must never have been used before.
-    pub fn connected(&mut self, id: LinkId, random: [u8; RANDOM_BYTES], now: Mono) {
-        self.send_hello(id, random, None, now);
-    }
-
-    /// The same, but offers Noise.
-    pub fn connected_with(
+    /// Notes that the stream of [`MeshAction::Connect`] is open, and begins its handshake. See
+    /// [`Handshake::initiate`] for the arguments.
+    pub fn connected(
         &mut self,
         id: LinkId,
         random: [u8; RANDOM_BYTES],
         ephemeral: Ephemeral,
-        now: Mono,
-    ) {
-        self.send_hello(id, random, Some(ephemeral), now);
-    }
-
-    fn send_hello(
-        &mut self,
-        id: LinkId,
-        random: [u8; RANDOM_BYTES],
-        ephemeral: Option<Ephemeral>,
         now: Mono,
     ) {
         let Some(link) = self.links.get_mut(&id) else { return };
@@ -165,15 +120,10 @@ impl Mesh {
             StreamPurpose::List => (None, Proof::Gossip),
             StreamPurpose::Accepted => return,
         };
-        let ring = &self.ring;
         let out = link.output.end();
-        let begun = match ephemeral {
-            Some(key) => Handshake::initiate_with(self.me, expected, proof, ring, random, key, out),
-            None => Handshake::initiate(self.me, expected, proof, ring, random, out),
-        };
-        match begun {
+        match Handshake::initiate(self.me, expected, proof, &self.ring, random, ephemeral, out) {
             Ok(handshake) => {
-                self.begin_proving(id, handshake);
+                link.stage = LinkStage::Proving(Box::new(handshake));
                 self.actions.push_back(MeshAction::Write(id));
             }
             Err(error) => {
@@ -181,15 +131,6 @@ impl Mesh {
                 self.refused(address, format!("a stream to it is {error}"), now);
                 self.close(id);
             }
-        }
-    }
-
-    fn begin_proving(&mut self, id: LinkId, mut handshake: Handshake) {
-        if self.refuses_old_handshake {
-            handshake.refuse_old();
-        }
-        if let Some(link) = self.links.get_mut(&id) {
-            link.stage = LinkStage::Proving(Box::new(handshake));
         }
     }
 
@@ -374,20 +315,8 @@ impl Mesh {
         for oldest in theirs.into_iter().take(too_many) {
             self.close(oldest);
         }
-        self.report_old_handshake(id);
         self.end_detours(id);
         self.met(&peer, &role);
-    }
-
-    /// Names the peer of a stream with the old handshake, once.
-    fn report_old_handshake(&mut self, id: LinkId) {
-        let Some(link) = self.links.get(&id) else { return };
-        let Some(session) = link.session().filter(|it| it.has_old_handshake()) else { return };
-        let node = session.peer.node;
-        let address = link.address.ip();
-        if self.old_peers.len() < MET_MAX && self.old_peers.insert(node) {
-            self.notify(MeshLogEvent::OldHandshake(node, self.name_of(node), address));
-        }
     }
 
     /// Whether frames for a node with the role `wanted` may be sent over a stream. A server may get

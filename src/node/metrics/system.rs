@@ -27,10 +27,6 @@ const INVALID: Metric = Metric::gauge(
     "bellwether_invalid_job_files",
     "Files in jobs-dir and cron-dir of this node that have an error.",
 );
-const OLD_HANDSHAKES: Metric = Metric::gauge(
-    "bellwether_old_handshake_connections",
-    "Connections with other nodes that use the handshake of 0.6.0 or earlier.",
-);
 const EXPIRY: Metric = Metric::gauge(
     "bellwether_certificate_expiry_timestamp_seconds",
     "When the TLS certificate that the API uses expires.",
@@ -46,9 +42,6 @@ pub struct SystemMeasures {
     /// The files and directories with jobs that do not take effect because of an error.
     /// `None` if the node reads no directory.
     pub invalid_job_files: Option<usize>,
-    /// The connections with other nodes that have a key, but do not use Noise. `None` if the node
-    /// has no port for other nodes.
-    pub old_handshakes: Option<usize>,
     /// Processor time of the process.
     pub cpu: Option<Duration>,
     /// Resident memory, in bytes.
@@ -87,10 +80,6 @@ impl SystemMeasures {
         INVALID.describe(out);
         if let Some(count) = self.invalid_job_files {
             INVALID.sample(out, &[], count as f64);
-        }
-        OLD_HANDSHAKES.describe(out);
-        if let Some(count) = self.old_handshakes {
-            OLD_HANDSHAKES.sample(out, &[], count as f64);
         }
         EXPIRY.describe(out);
         if let Some(at) = self.certificate_expiry {

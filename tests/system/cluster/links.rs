@@ -1,19 +1,30 @@
 //! The port for other nodes: crowds, strangers, and nodes with the old handshake.
 
 use super::Cluster;
-use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, Net, crowd, pass, raise_descriptors, say, wait_until};
-use bellwether::mesh::seal::{Handshake, Proof};
+use bellwether::mesh::seal::{Ephemeral, Handshake, Keyring, Proof, generate};
+use ring::rand::SystemRandom;
 use serde_json::json;
 use std::collections::VecDeque;
+use std::fs::{self, Permissions};
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 const WORKERS: usize = 1_200;
-const GAUGE: &str = "\nbellwether_old_handshake_connections ";
+const UPGRADE: &str = "a stream is with a node of 0.6.0 or earlier, which lacks the handshake of \
+                       this version; upgrade that node";
+
+fn hello(ring: &Keyring) -> Vec<u8> {
+    let key = Ephemeral::generate(&SystemRandom::new()).expect("random bytes");
+    let mut hello = Vec::new();
+    Handshake::initiate(crowd::identity(1), None, Proof::Gossip, ring, [0; 32], key, &mut hello)
+        .expect("a key");
+    hello
+}
 
 #[test]
 fn twelve_hundred_distant_workers_connect_at_their_first_attempt() {
@@ -57,11 +68,9 @@ fn silent_strangers_keep_no_node_out_and_leave_descriptors_for_jobs_and_the_api(
         server.post("/v1/jobs", job).expect(201);
         let runs = server.post("/v1/jobs/a/run?wait=20s", "").expect(200).json();
         assert_eq!([&runs[0]["state"], &runs[1]["state"]], ["succeeded"; 2]);
-        let used = std::fs::read_dir(format!("/proc/{}/fd", server.pid()));
+        let used = fs::read_dir(format!("/proc/{}/fd", server.pid()));
         // Only root sees the descriptors of a process that forbids core dumps.
         assert!(used.map_or(0, Iterator::count) < DESCRIPTORS / 2);
-        let metrics = server.get("/metrics").expect(200).text();
-        assert!(metrics.contains(&format!("{GAUGE}0\n")), "new nodes use Noise: {metrics}");
         is_over.store(true, Ordering::Relaxed);
     });
 }
@@ -71,12 +80,7 @@ fn each_connection_gets_another_ephemeral_key_even_for_the_same_hello() {
     let home = tempfile::tempdir().expect("a directory");
     let address = Net::draw().address(1);
     let _server = crowd::server(Agent::builder(), &address, home.path());
-    let ring = crowd::keyring(home.path());
-    let mut random = [0; 32];
-    random[24..].copy_from_slice(b"bw-noise");
-    let mut hello = Vec::new();
-    Handshake::initiate(crowd::identity(1), None, Proof::Gossip, &ring, random, &mut hello)
-        .expect("a key");
+    let hello = hello(&crowd::keyring(home.path()));
     let public_key = || {
         let mut tcp = TcpStream::connect(&address).expect("it listens");
         tcp.write_all(&hello).expect("it is open");
@@ -89,33 +93,41 @@ fn each_connection_gets_another_ephemeral_key_even_for_the_same_hello() {
 }
 
 #[test]
-fn the_old_handshake_is_counted_and_logged_or_else_refused() {
+fn an_old_node_that_dials_is_to_be_upgraded_whatever_the_setting_says() {
     for policy in ["accept", "refuse"] {
         let home = tempfile::tempdir().expect("a directory");
         let address = Net::draw().address(1);
         let builder = Agent::builder().flag("--old-handshake", policy);
         let mut server = crowd::server(builder, &address, home.path());
-        let ring = crowd::keyring(home.path());
-        let mut said = Vec::new();
-        let me = crowd::identity(0xabc);
-        let begun = Handshake::initiate(me, None, Proof::Gossip, &ring, [1; 32], &mut said);
+        let hello = hello(&crowd::keyring(home.path()));
+        let start = hello.strip_suffix(b"bw-noise").expect("the mark");
         let mut tcp = TcpStream::connect(&address).expect("it listens");
         tcp.set_read_timeout(Some(DEADLINE)).expect("a socket");
-        tcp.write_all(&std::mem::take(&mut said)).expect("it is open");
-        let mut reply = [0; 256];
-        let count = tcp.read(&mut reply).expect("a reply, or the end");
-        if policy == "refuse" {
-            assert_eq!(count, 0);
-            server.wait_for_log("this node has old-handshake = refuse");
-            continue;
-        }
-        let session = begun.expect("a key").take(&ring, &mut &reply[..count], &mut said);
-        assert!(session.expect("the reply is good").is_some());
-        tcp.write_all(&said).expect("it is open");
-        let line = server.wait_for_log("a node uses the old handshake");
-        assert!(line.contains(" node=00000abc address=127."), "{line}");
-        wait_for_text(&server, "api /metrics", &format!("{GAUGE}1\n"));
-        drop(tcp);
-        wait_for_text(&server, "api /metrics", &format!("{GAUGE}0\n"));
+        tcp.write_all(&[start, &[0; 8]].concat()).expect("it is open");
+        assert_eq!(tcp.read(&mut [0; 256]).expect("the end"), 0);
+        let line = server.wait_for_log(UPGRADE);
+        assert!(line.contains(" address=127."), "{line}");
     }
+}
+
+#[test]
+fn an_old_node_that_accepts_is_to_be_upgraded() {
+    let home = tempfile::tempdir().expect("a directory");
+    let key = home.path().join("key");
+    fs::write(&key, generate([1; 32])).expect("it can be written");
+    fs::set_permissions(&key, Permissions::from_mode(0o600)).expect("it is ours");
+    let net = Net::draw();
+    let old = TcpListener::bind(net.address(1)).expect("a free address");
+    old.set_nonblocking(true).expect("a socket");
+    let mut agent = Agent::builder()
+        .flag("--encrypt-file", key.to_str().expect("UTF-8"))
+        .flag("--bind-addr", &net.address(2))
+        .flag("--join", &net.address(1))
+        .launch();
+    let (mut tcp, _) = wait_until(DEADLINE, "the agent dials", || old.accept().ok());
+    tcp.read_exact(&mut [0; 44]).expect("a hello");
+    let reply = [&108u32.to_le_bytes()[..], b"bs\x01\x01", &[0; 104]].concat();
+    tcp.write_all(&reply).expect("it is open");
+    let line = agent.wait_for_log(UPGRADE);
+    assert!(line.contains(&format!(" address={}", net.address(1))), "{line}");
 }

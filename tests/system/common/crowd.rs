@@ -80,7 +80,7 @@ impl Attempt {
         let mut unsent = Vec::new();
         let key = Ephemeral::generate(&SystemRandom::new()).expect("random bytes");
         let proof = Proof::Gossip;
-        let begun = Handshake::initiate_with(me, None, proof, ring, [1; 32], key, &mut unsent);
+        let begun = Handshake::initiate(me, None, proof, ring, [1; 32], key, &mut unsent);
         let handshake = begun.expect("there is a key");
         let tcp = TcpStream::connect(server).expect("a socket");
         let began = Instant::now();

@@ -150,7 +150,7 @@ fn from_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
     if out.len() == bytes.len() { Ok(out) } else { Err("not whole frames".into()) }
 }
 
-fn bytes_of(hex: &str) -> Vec<u8> {
+pub(super) fn bytes_of(hex: &str) -> Vec<u8> {
     let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("two digits");
     (0..hex.len()).step_by(2).map(byte).collect()
 }

@@ -8,7 +8,7 @@ use ring::digest::{SHA256, digest};
 const RECORDED: &str = include_str!("../../testdata/links/noise");
 
 #[allow(deprecated, reason = "ring makes a fixed key in no other way")]
-fn ephemeral(byte: u8) -> Ephemeral {
+pub(super) fn ephemeral(byte: u8) -> Ephemeral {
     Ephemeral::generate(&ring::test::rand::FixedByteRandom { byte }).expect("it does not fail")
 }
 
@@ -21,8 +21,8 @@ fn line(name: &str, bytes: &[u8]) -> String {
 fn stream(name: &str, proof: Proof, ours: &Keyring, theirs: &Keyring) -> String {
     let mut hello = Vec::new();
     let me = identity(1);
-    let dialer = Handshake::initiate_with(me, None, proof, ours, [1; 32], ephemeral(3), &mut hello);
-    let mut acceptor = Handshake::accept_with(identity(2), [2; 32], ephemeral(4));
+    let dialer = Handshake::initiate(me, None, proof, ours, [1; 32], ephemeral(3), &mut hello);
+    let mut acceptor = Handshake::accept(identity(2), [2; 32], ephemeral(4));
     let mut reply = Vec::new();
     acceptor.take(theirs, &mut hello.as_slice(), &mut reply).expect("the hello is good");
     let mut finish = Vec::new();

@@ -3,10 +3,13 @@
 
 use super::baselines::FIRST;
 use super::compare::check;
+use super::frames::bytes_of;
+use super::noise::ephemeral;
 use super::program;
 use bellwether::ident::{Boot, ClusterId, Lineage, NodeId, StoreId};
 use bellwether::mesh::seal::{
-    Cookies, Handshake, KeyPurpose, Keyring, Keys, NodeIdentity, Opener, Proof, Sealer, generate,
+    Cookies, Handshake, KeyPurpose, Keyring, Keys, NodeIdentity, Opener, Proof, SealError, Sealer,
+    generate,
 };
 use bellwether::time::Mono;
 use std::fs::{self, Permissions};
@@ -39,19 +42,31 @@ fn line(name: &str, bytes: &[u8]) -> String {
     format!("{name} {hex}\n")
 }
 
-/// All that both ends of a stream say: the handshake, and two frames from each.
-fn stream(name: &str, proof: Proof, (ours, theirs): (&Keyring, &Keyring)) -> String {
+/// The recorded lines whose name begins with `start`.
+fn recorded(start: &str) -> String {
+    let all = fs::read_to_string(FIRST.path("sealed")).expect("it was recorded");
+    all.split_inclusive('\n').filter(|line| line.starts_with(start)).collect()
+}
+
+/// Both ends of a stream. The hello is appended to `said`.
+fn begin(proof: Proof, ring: &Keyring, said: &mut Vec<u8>) -> (Handshake, Handshake) {
+    let begun =
+        Handshake::initiate(identity(1), Some(node(2)), proof, ring, [1; 32], ephemeral(3), said);
+    (begun.expect("the ring has the key"), Handshake::accept(identity(2), [2; 32], ephemeral(4)))
+}
+
+/// All that both ends of a stream without keys say: the handshake, and two frames from each.
+fn clear_stream() -> String {
+    let ring = &Keyring::default();
     let mut said = Vec::new();
     let mut answered = Vec::new();
-    let begun = Handshake::initiate(identity(1), Some(node(2)), proof, ours, [1; 32], &mut said);
-    let mut initiator = begun.expect("the ring has the key");
-    let mut acceptor = Handshake::accept(identity(2), [2; 32]);
-    let first = acceptor.take(theirs, &mut said.as_slice(), &mut answered);
+    let (mut initiator, mut acceptor) = begin(Proof::Clear, ring, &mut said);
+    let first = acceptor.take(ring, &mut said.as_slice(), &mut answered);
     assert!(matches!(first, Ok(None)), "{first:?}");
     let hello = said.len();
-    let mine = initiator.take(ours, &mut answered.as_slice(), &mut said);
+    let mine = initiator.take(ring, &mut answered.as_slice(), &mut said);
     let mut mine = mine.expect("the answer is good").expect("it is complete");
-    let yours = acceptor.take(theirs, &mut &said[hello..], &mut Vec::new());
+    let yours = acceptor.take(ring, &mut &said[hello..], &mut Vec::new());
     let mut yours = yours.expect("the last message is good").expect("it is complete");
     assert_eq!((&mine.peer, &yours.peer), (&identity(2), &identity(1)));
     for frame in [&b"first"[..], b""] {
@@ -61,7 +76,7 @@ fn stream(name: &str, proof: Proof, (ours, theirs): (&Keyring, &Keyring)) -> Str
         assert_eq!(yours.open(&mut &said[before.0..]), Ok(Some(frame.to_vec())));
         assert_eq!(mine.open(&mut &answered[before.1..]), Ok(Some(frame.to_vec())));
     }
-    line(&format!("{name}-initiator"), &said) + &line(&format!("{name}-acceptor"), &answered)
+    line("clear-initiator", &said) + &line("clear-acceptor", &answered)
 }
 
 /// Datagrams from one to the other and back, until each knows that the other is alive.
@@ -90,24 +105,40 @@ fn datagrams(name: &str, keys: Option<Keys>) -> String {
 }
 
 #[test]
-fn what_is_sealed_has_the_bytes_that_it_had() {
+fn datagrams_and_streams_without_keys_have_the_bytes_that_they_had() {
+    assert_eq!(clear_stream() + &datagrams("clear-datagram", None), recorded("clear-"));
+    assert_eq!(datagrams("sealed-datagram", keys(1, KeyPurpose::Gossip)), recorded("sealed-"));
+}
+
+#[test]
+fn a_node_with_a_key_but_without_noise_gets_no_byte_and_is_to_be_upgraded() {
     let gossip = keys(1, KeyPurpose::Gossip);
     let server = keys(2, KeyPurpose::Server);
     let worker = server.as_ref().map(|keys| keys.worker_line("w1"));
     let worker = worker.and_then(|line| Keys::parse(&line, KeyPurpose::Worker).ok());
-    let none = Keyring::default();
     let node = Keyring { gossip: gossip.clone(), ..Keyring::default() };
     let server = Keyring { gossip: gossip.clone(), server, worker: None };
-    let worker = Keyring { gossip: gossip.clone(), server: None, worker };
-    let all = [
-        stream("clear", Proof::Clear, (&none, &none)),
-        stream("gossip", Proof::Gossip, (&node, &server)),
-        stream("server", Proof::Server, (&server, &server)),
-        stream("worker", Proof::Worker("w1".into()), (&worker, &server)),
-        datagrams("clear-datagram", None),
-        datagrams("sealed-datagram", gossip),
-    ];
-    check(&FIRST, "sealed", &all.concat());
+    let worker = Keyring { gossip, server: None, worker };
+    for (name, proof, ring) in [
+        ("gossip", Proof::Gossip, &node),
+        ("server", Proof::Server, &server),
+        ("worker", Proof::Worker("w1".into()), &worker),
+    ] {
+        let (initiator, acceptor) = begin(proof, ring, &mut Vec::new());
+        for (mut end, ring, peer) in
+            [(initiator, ring, "acceptor"), (acceptor, &server, "initiator")]
+        {
+            let line = recorded(&format!("{name}-{peer}"));
+            let (_, hex) = line.trim_end().split_once(' ').expect("two words");
+            let mut out = Vec::new();
+            let taken = end.take(ring, &mut bytes_of(hex).as_slice(), &mut out);
+            assert_eq!(
+                (taken.err(), out),
+                (Some(SealError::OldHandshake), vec![]),
+                "{name}-{peer}"
+            );
+        }
+    }
 }
 
 #[test]

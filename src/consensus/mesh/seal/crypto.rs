@@ -72,14 +72,6 @@ impl Cipher {
         }
     }
 
-    /// How many bytes sealing adds.
-    pub(super) fn overhead(&self) -> usize {
-        match self {
-            Self::Clear => 0,
-            Self::Sealed(_) => TAG_BYTES,
-        }
-    }
-
     /// Seals the bytes of `out` after `header`, and appends the tag. The header stays readable, and
     /// is authenticated. A `counter` must be used only once with a key.
     pub(super) fn seal(&self, counter: u64, out: &mut Vec<u8>, header: Range<usize>) {
@@ -196,7 +188,7 @@ mod tests {
         assert_eq!(out, [header.as_slice(), &sealed].concat());
         let opened = cipher.open(counter, &header, &mut out[12..]).map(|text| text.to_vec());
         assert_eq!(opened.as_deref(), Some(text.as_bytes()));
-        assert_eq!(cipher.overhead(), sealed.len() - text.len());
+        assert_eq!(TAG_BYTES, sealed.len() - text.len());
     }
 
     #[test]

@@ -6,7 +6,7 @@ use bellwether_base::ident::{ClusterId, NodeId};
 
 use super::keys::KeyId;
 
-/// The version of datagrams, of the hello, and of the old handshake.
+/// The version of datagrams, of the hello, and of the handshake without keys.
 pub(super) const VERSION: u8 = 1;
 
 /// Why a datagram must be ignored or could not be created, or why a stream must be closed. The
@@ -53,7 +53,7 @@ pub enum SealError {
     /// The datagram comes from a new sender, but the list of known senders is full, and all of them
     /// have sent something recently.
     Full,
-    /// The peer has chosen the old handshake, which this node refuses.
+    /// The peer uses a key, but not Noise.
     OldHandshake,
 }
 
@@ -84,7 +84,8 @@ impl fmt::Display for SealError {
             Self::Replayed => f.write_str("opened before, or too old to know"),
             Self::Full => f.write_str("from one sender more than are remembered"),
             Self::OldHandshake => f.write_str(
-                "with the handshake of 0.6.0 or earlier, but this node has old-handshake = refuse",
+                "with a node of 0.6.0 or earlier, which lacks the handshake of this version; \
+                 upgrade that node",
             ),
         }
     }

@@ -4,9 +4,9 @@
 //! [`Sealer`] and [`Opener`] handle datagrams. [`Handshake`] begins a stream, and [`SealedSession`]
 //! is the stream after that. All of them are pure: random numbers and the time are arguments.
 //!
-//! The keys are shared in advance. Streams use Noise, and have forward secrecy, except with a node
-//! of 0.6.0 or earlier. Datagrams have none. An attacker who has the gossip key can forge gossip
-//! messages of any node. An attacker who has a server key has full control of the cluster.
+//! The keys are shared in advance. Streams use Noise, and have forward secrecy. Datagrams have
+//! none. An attacker who has the gossip key can forge gossip messages of any node. An attacker who
+//! has a server key has full control of the cluster.
 //!
 //! `crypto` contains the primitives, `noise` connects `snow` with them, `keys` reads the keys
 //! files, and `stream` defines which key proves which role.

@@ -1,14 +1,14 @@
 //! Frames on a stream after its handshake.
 //!
-//! Each direction has its own key and counts its frames. Therefore, the stream ends if a frame is
-//! changed, dropped, repeated, reflected or reordered. The length of a frame is not hidden.
+//! With Noise, each direction has its own key and counts its frames. So the stream ends if a frame
+//! is changed, dropped, repeated, reflected or reordered. The length of a frame is not hidden.
 //!
 //! A message of Noise is short, so a long frame takes several. A full message means that more
-//! follows; a shorter or empty one ends the frame.
+//! follows; a shorter or empty one ends the frame. Without keys, a frame is one message.
 
 use std::fmt;
 
-use super::crypto::{Cipher, TAG_BYTES};
+use super::crypto::TAG_BYTES;
 use super::error::SealError;
 use super::keys::KeyId;
 use super::noise::{MESSAGE_MAX_BYTES, NoiseTransport, PAYLOAD_MAX_BYTES};
@@ -18,50 +18,6 @@ use crate::mesh::NodeIdentity;
 
 /// Size of the length field of a frame, in bytes.
 pub(super) const LENGTH_BYTES: usize = 4;
-
-/// One direction of a session after the old handshake.
-pub(super) struct SessionDirection {
-    cipher: Cipher,
-    next: Option<u64>,
-}
-
-impl SessionDirection {
-    fn new(cipher: Cipher) -> Self {
-        Self { cipher, next: Some(0) }
-    }
-
-    fn count(&mut self) -> Result<u64, SealError> {
-        let counter = self.next.ok_or(SealError::Exhausted)?;
-        self.next = counter.checked_add(1);
-        Ok(counter)
-    }
-
-    fn seal(&mut self, frame: &[u8], out: &mut Vec<u8>) -> Result<(), SealError> {
-        let counter = self.count()?;
-        let start = out.len();
-        let length = (frame.len() + self.cipher.overhead()) as u32;
-        out.extend_from_slice(&length.to_le_bytes());
-        out.extend_from_slice(frame);
-        self.cipher.seal(counter, out, start..start + LENGTH_BYTES);
-        Ok(())
-    }
-
-    fn open(
-        &mut self,
-        partial: &mut Partial,
-        input: &mut &[u8],
-    ) -> Result<Option<Vec<u8>>, SealError> {
-        let max = FRAME_MAX_BYTES + self.cipher.overhead();
-        let Some(SealedFrame { length, mut body }) = partial.take(input, max)? else {
-            return Ok(None);
-        };
-        let counter = self.count()?;
-        let opened = self.cipher.open(counter, &length, &mut body);
-        let length = opened.ok_or(SealError::Forged)?.len();
-        body.truncate(length);
-        Ok(Some(body))
-    }
-}
 
 /// Both directions of a session after the handshake of Noise.
 pub(super) struct NoiseFrames {
@@ -89,11 +45,11 @@ impl NoiseFrames {
         input: &mut &[u8],
     ) -> Result<Option<Vec<u8>>, SealError> {
         while let Some(message) = partial.take(input, MESSAGE_MAX_BYTES)? {
-            self.noise.read(&message.body, &mut self.collected)?;
+            self.noise.read(&message, &mut self.collected)?;
             if self.collected.len() > FRAME_MAX_BYTES {
                 return Err(SealError::TooLong(self.collected.len()));
             }
-            if message.body.len() < MESSAGE_MAX_BYTES {
+            if message.len() < MESSAGE_MAX_BYTES {
                 return Ok(Some(std::mem::take(&mut self.collected)));
             }
         }
@@ -104,16 +60,12 @@ impl NoiseFrames {
 /// How the frames of a session are sealed.
 pub(super) enum Transport {
     Noise(NoiseFrames),
-    Old { sends: SessionDirection, receives: SessionDirection },
+    Clear,
 }
 
 impl Transport {
     pub(super) fn noise(noise: NoiseTransport) -> Self {
         Self::Noise(NoiseFrames { noise, collected: Vec::new() })
-    }
-
-    pub(super) fn old(sends: Cipher, receives: Cipher) -> Self {
-        Self::Old { sends: SessionDirection::new(sends), receives: SessionDirection::new(receives) }
     }
 }
 
@@ -140,11 +92,6 @@ impl SealedSession {
         Self { peer, proof, key, transport, partial: Partial::default(), is_broken: false }
     }
 
-    /// Whether the session has a key, but does not use Noise.
-    pub fn has_old_handshake(&self) -> bool {
-        self.key.is_some() && matches!(self.transport, Transport::Old { .. })
-    }
-
     /// Appends the sealed `frame` to `out`.
     ///
     /// # Errors
@@ -154,11 +101,12 @@ impl SealedSession {
         if frame.len() > FRAME_MAX_BYTES {
             return Err(SealError::TooLong(frame.len()));
         }
-        let start = out.len();
-        let sealed = match &mut self.transport {
-            Transport::Noise(frames) => frames.seal(frame, out),
-            Transport::Old { sends, .. } => sends.seal(frame, out),
+        let Transport::Noise(frames) = &mut self.transport else {
+            append_message(frame, out);
+            return Ok(());
         };
+        let start = out.len();
+        let sealed = frames.seal(frame, out);
         if sealed.is_err() {
             out.truncate(start);
         }
@@ -176,18 +124,10 @@ impl SealedSession {
         }
         let opened = match &mut self.transport {
             Transport::Noise(frames) => frames.open(&mut self.partial, input),
-            Transport::Old { receives, .. } => receives.open(&mut self.partial, input),
+            Transport::Clear => self.partial.take(input, FRAME_MAX_BYTES),
         };
         self.is_broken = opened.is_err();
         opened
-    }
-
-    /// Continues with `counter` in both directions of an old session.
-    #[cfg(test)]
-    pub(super) fn jump_to(&mut self, counter: u64) {
-        let Transport::Old { sends, receives } = &mut self.transport else { panic!("it is Noise") };
-        sends.next = Some(counter);
-        receives.next = Some(counter);
     }
 }
 
@@ -197,16 +137,14 @@ impl fmt::Debug for SealedSession {
     }
 }
 
-/// A frame as it is on the wire.
-pub(super) struct SealedFrame {
-    /// The bytes of its length.
-    pub(super) length: [u8; LENGTH_BYTES],
-    /// The bytes that follow.
-    pub(super) body: Vec<u8>,
+/// Appends a message: its length, and `body`.
+pub(super) fn append_message(body: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(&(body.len() as u32).to_le_bytes());
+    out.extend_from_slice(body);
 }
 
-/// A frame that has not arrived completely. It uses memory only for the received bytes, not for the
-/// announced length.
+/// A message that has not arrived completely. It uses memory only for the received bytes, not for
+/// the announced length.
 #[derive(Default)]
 pub(super) struct Partial {
     length: Vec<u8>,
@@ -214,13 +152,13 @@ pub(super) struct Partial {
 }
 
 impl Partial {
-    /// Takes the bytes of the frame from `input`, and returns the frame when it is complete. A
+    /// Takes the bytes of the message from `input`, and returns its body when it is complete. A
     /// length above `max` is refused at once.
     pub(super) fn take(
         &mut self,
         input: &mut &[u8],
         max: usize,
-    ) -> Result<Option<SealedFrame>, SealError> {
+    ) -> Result<Option<Vec<u8>>, SealError> {
         move_bytes(input, &mut self.length, LENGTH_BYTES);
         let Some(length) = self.length.first_chunk::<LENGTH_BYTES>().copied() else {
             return Ok(None);
@@ -234,7 +172,7 @@ impl Partial {
             return Ok(None);
         }
         self.length.clear();
-        Ok(Some(SealedFrame { length, body: std::mem::take(&mut self.body) }))
+        Ok(Some(std::mem::take(&mut self.body)))
     }
 }
 

@@ -33,9 +33,17 @@ fn streams(from: &Server, to: &Server, nth: u8) -> Result<(), (NodeIdentity, Sea
     let proof = if from.ring.server.is_some() { Proof::Server } else { Proof::Clear };
     let random = |of: &Server| [nth.wrapping_mul(16) + of.me.node.get() as u8; RANDOM_BYTES];
     let expected = Some(to.me.node);
-    let begun = Handshake::initiate(from.me, expected, proof, &from.ring, random(from), &mut sent);
+    let begun = Handshake::initiate(
+        from.me,
+        expected,
+        proof,
+        &from.ring,
+        random(from),
+        ephemeral(1),
+        &mut sent,
+    );
     let mut one = begun.map_err(|error| (from.me, error))?;
-    let mut other = Handshake::accept(to.me, random(to));
+    let mut other = Handshake::accept(to.me, random(to), ephemeral(2));
     let closes = |of: &Server| {
         let me = of.me;
         move |error| (me, error)

@@ -1,7 +1,6 @@
 //! Meshes in one thread, with a network that loses datagrams and breaks streams.
 
 mod stolen_keys;
-mod upgrade;
 
 use bellwether_base::ident::{Boot, Epoch, Index, Lineage, StoreId};
 use bellwether_base::rng::Rng;
@@ -36,30 +35,17 @@ struct Machine {
     dies_until: u64,
     superseded_by: Option<SocketAddr>,
     is_turned_away: bool,
-    /// Whether it knows only the old handshake.
-    is_old: bool,
 }
 
 impl Machine {
     /// `number` is a random one.
     fn accept(&mut self, from: SocketAddr, number: u64, now: Mono) -> Option<LinkId> {
-        let mesh = self.mesh.as_mut()?;
-        let random = [number as u8; 32];
-        if self.is_old {
-            mesh.accepted(from, random, now)
-        } else {
-            mesh.accepted_with(from, random, ephemeral(number), now)
-        }
+        self.mesh.as_mut()?.accepted(from, [number as u8; 32], ephemeral(number), now)
     }
 
     fn connected(&mut self, id: LinkId, number: u64, now: Mono) {
         let Some(mesh) = &mut self.mesh else { return };
-        let random = [number as u8; 32];
-        if self.is_old {
-            mesh.connected(id, random, now);
-        } else {
-            mesh.connected_with(id, random, ephemeral(number), now);
-        }
+        mesh.connected(id, [number as u8; 32], ephemeral(number), now);
     }
 }
 
@@ -171,7 +157,6 @@ impl World {
             dies_until: 0,
             superseded_by: None,
             is_turned_away: false,
-            is_old: false,
         });
         self.start(at);
         at
@@ -676,7 +661,7 @@ fn a_flood_of_streams_closes_the_oldest_and_never_a_new_one() {
         mesh.limit_unproved(descriptors);
         let before = open(mesh).len();
         for count in 1..=LINKS_MAX {
-            accepted.push(mesh.accepted(address(9), [1; 32], now.mono).unwrap());
+            accepted.push(mesh.accepted(address(9), [1; 32], ephemeral(1), now.mono).unwrap());
             assert_eq!(open(mesh), accepted[accepted.len() - max.min(before + count)..]);
         }
     }

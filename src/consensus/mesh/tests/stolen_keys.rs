@@ -103,12 +103,11 @@ fn streams_are_closed_when_their_key_is_removed() {
 fn a_key_is_revoked_at_each_step_of_a_handshake() {
     // Each step takes a millisecond.
     for steps in 0..6 {
-        for (revoker, is_old) in [(0, false), (1, false), (0, true), (1, true)] {
+        for revoker in [0, 1] {
             let thief = 1 - revoker;
             let mut world = World::new(8);
-            for at in [0, 1] {
+            for _ in 0..2 {
                 world.add(0, true, 5, server_key(7));
-                world.machines[at].is_old = is_old && at == thief;
             }
             world.pass(10 * SECOND);
             world.send(0, 1, 0);
@@ -181,10 +180,11 @@ fn a_worker_that_takes_all_streams_does_not_keep_servers_apart() {
     let mesh = mesh.as_mut().unwrap();
     for number in 0..LINKS_MAX as u32 {
         let me = NodeIdentity { node: NodeId::new(100 + number).unwrap(), ..*identity };
-        let Some(id) = mesh.accepted(address(9), [1; 32], now.mono) else { break };
+        let Some(id) = mesh.accepted(address(9), [1; 32], ephemeral(1), now.mono) else { break };
         let mut sent = Vec::new();
         let proof = Proof::Worker("w".into());
-        let mut own = Handshake::initiate(me, None, proof, &ring, [2; 32], &mut sent).unwrap();
+        let mut own =
+            Handshake::initiate(me, None, proof, &ring, [2; 32], ephemeral(2), &mut sent).unwrap();
         mesh.received(id, &std::mem::take(&mut sent), now);
         own.take(&ring, &mut mesh.output(id), &mut sent).unwrap().unwrap();
         mesh.received(id, &sent, now);

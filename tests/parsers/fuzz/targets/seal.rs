@@ -16,27 +16,17 @@ const FRAMES: [&[u8]; 2] = [b"first", b""];
 /// understands, and no more of it than is allowed.
 pub(crate) fn seal_open(bytes: &[u8]) {
     let Some((choice, rest)) = bytes.split_first() else { return };
-    match choice % 12 {
+    match choice % 9 {
         0 => any_datagram(rest),
-        1 => any_stream(Offer::Old, &sealed_ring(), rest),
-        2 => any_stream(Offer::Noise, &Keyring::default(), rest),
-        3 => any_frames(Offer::Old, rest),
+        1 => any_stream(&sealed_ring(), rest),
+        2 => any_stream(&Keyring::default(), rest),
+        3 => any_frames(rest),
         4 => changed_datagram(rest),
-        5 => changed_stream(Offer::Old, rest),
+        5 => changed_stream(rest),
         6 => any_keys(&String::from_utf8_lossy(rest)),
-        7 => any_stream(Offer::Noise, &sealed_ring(), rest),
-        8 => any_frames(Offer::Noise, rest),
-        9 => changed_stream(Offer::Noise, rest),
-        10 => changed_reply(rest),
+        7 => changed_reply(rest),
         _ => frames_in_pieces(rest),
     }
-}
-
-/// The handshake that the dialer offers.
-#[derive(Clone, Copy)]
-enum Offer {
-    Old,
-    Noise,
 }
 
 fn any_datagram(bytes: &[u8]) {
@@ -56,8 +46,8 @@ fn any_datagram(bytes: &[u8]) {
 }
 
 /// Each end of a handshake gets the bytes. Without keys they may be a handshake.
-fn any_stream(offer: Offer, ring: &Keyring, bytes: &[u8]) {
-    let begun = begin(offer, ring, &mut Vec::new());
+fn any_stream(ring: &Keyring, bytes: &[u8]) {
+    let begun = begin(ring, &mut Vec::new());
     let waiting = accept();
     for (me, mut handshake) in [(node(1), begun), (node(2), waiting)] {
         let mut input = bytes;
@@ -73,8 +63,8 @@ fn any_stream(offer: Offer, ring: &Keyring, bytes: &[u8]) {
     }
 }
 
-fn any_frames(offer: Offer, bytes: &[u8]) {
-    let mut session = talk(offer).acceptor;
+fn any_frames(bytes: &[u8]) {
+    let mut session = talk().acceptor;
     let (frames, _) = read_all(&mut session, bytes);
     assert!(frames.is_empty(), "nobody sealed it");
 }
@@ -96,9 +86,9 @@ fn changed_datagram(edits: &[u8]) {
 }
 
 /// The same with all that an initiator says, two frames included.
-fn changed_stream(offer: Offer, edits: &[u8]) {
+fn changed_stream(edits: &[u8]) {
     let ring = sealed_ring();
-    let Talk { bytes: good, handshake_bytes: said, .. } = talk(offer);
+    let Talk { bytes: good, handshake_bytes: said, .. } = talk();
     let bytes = edited(&good, edits);
     let mut input = bytes.as_slice();
     let mut acceptor = accept();
@@ -118,7 +108,7 @@ fn changed_stream(offer: Offer, edits: &[u8]) {
 fn changed_reply(edits: &[u8]) {
     let ring = sealed_ring();
     let mut hello = Vec::new();
-    let mut dialer = begin(Offer::Noise, &ring, &mut hello);
+    let mut dialer = begin(&ring, &mut hello);
     let mut good = Vec::new();
     assert!(matches!(accept().take(&ring, &mut hello.as_slice(), &mut good), Ok(None)));
     let bytes = edited(&good, edits);
@@ -129,7 +119,7 @@ fn changed_reply(edits: &[u8]) {
 /// Each three bytes are a frame near a multiple of what a message holds, and the size of the pieces
 /// in which it arrives.
 fn frames_in_pieces(plan: &[u8]) {
-    let Talk { bytes, handshake_bytes, mut dialer, mut acceptor } = talk(Offer::Noise);
+    let Talk { bytes, handshake_bytes, mut dialer, mut acceptor } = talk();
     assert_eq!(read_all(&mut acceptor, &bytes[handshake_bytes..]).0, FRAMES);
     for step in plan.chunks_exact(3).take(4) {
         let &[messages, rest, piece] = step else { continue };
@@ -168,10 +158,10 @@ struct Talk {
     acceptor: SealedSession,
 }
 
-fn talk(offer: Offer) -> Talk {
+fn talk() -> Talk {
     let ring = sealed_ring();
     let mut said = Vec::new();
-    let mut initiator = begin(offer, &ring, &mut said);
+    let mut initiator = begin(&ring, &mut said);
     let mut acceptor = accept();
     let mut reply = Vec::new();
     let first = acceptor.take(&ring, &mut said.as_slice(), &mut reply);
@@ -188,19 +178,15 @@ fn talk(offer: Offer) -> Talk {
     Talk { bytes: said, handshake_bytes: handshake, dialer: ours, acceptor: theirs }
 }
 
-fn begin(offer: Offer, ring: &Keyring, out: &mut Vec<u8>) -> Handshake {
+fn begin(ring: &Keyring, out: &mut Vec<u8>) -> Handshake {
     let proof = ring.best("n");
     assert_eq!(proof == Proof::Clear, ring.is_empty());
-    let me = identity(1);
-    let begun = match offer {
-        Offer::Old => Handshake::initiate(me, None, proof, ring, [1; 32], out),
-        Offer::Noise => Handshake::initiate_with(me, None, proof, ring, [1; 32], key(3), out),
-    };
+    let begun = Handshake::initiate(identity(1), None, proof, ring, [1; 32], key(3), out);
     begun.expect("the ring has the key")
 }
 
 fn accept() -> Handshake {
-    Handshake::accept_with(identity(2), [2; 32], key(4))
+    Handshake::accept(identity(2), [2; 32], key(4))
 }
 
 #[allow(deprecated, reason = "ring makes a fixed key in no other way")]

@@ -1,4 +1,4 @@
-//! What only Noise does, and how two nodes choose it.
+//! What only Noise does, and when two nodes use it.
 
 use super::*;
 use crate::mesh::seal::noise::{MESSAGE_MAX_BYTES, PAYLOAD_MAX_BYTES};
@@ -7,7 +7,7 @@ use crate::mesh::seal::noise::{MESSAGE_MAX_BYTES, PAYLOAD_MAX_BYTES};
 const RANDOM_END: usize = 44;
 
 #[test]
-fn two_nodes_use_noise_exactly_if_both_know_it_and_have_a_key() {
+fn two_nodes_use_noise_exactly_if_they_have_a_key() {
     let name = "x".repeat(NAME_MAX_BYTES);
     for (one, two, proof) in [
         (Keyring::default(), Keyring::default(), Proof::Clear),
@@ -15,77 +15,29 @@ fn two_nodes_use_noise_exactly_if_both_know_it_and_have_a_key() {
         (server(&[2]), server(&[2]), Proof::Server),
         (worker(&[2], &name), server(&[2]), Proof::Worker(name.clone())),
     ] {
-        for (dialer, acceptor) in [(Old, Old), (Old, New), (New, Old), (New, New)] {
-            let case = format!("{proof:?} from {dialer:?} to {acceptor:?}");
-            let begun = dialer.initiate(1, &one, proof.clone(), 0);
-            let mut done = complete(begun, acceptor.accept(2, &two, 0)).expect(&case);
-            let has_key = proof != Proof::Clear;
-            let is_noise = has_key && (dialer, acceptor) == (New, New);
-            let is_marked = done.messages[0][..RANDOM_END].ends_with(b"bw-noise");
-            assert_eq!(is_marked, has_key && dialer == New, "{case}");
-            assert_eq!(done.messages[1][6], if is_noise { 2 } else { 1 }, "{case}");
-            for end in [&done.first, &done.second] {
-                assert_eq!(end.has_old_handshake(), has_key && !is_noise, "{case}");
-            }
-            let there = sealed(&mut done.first, b"there");
-            assert_eq!(opened(&mut done.second, &there), Ok(Some(b"there".to_vec())), "{case}");
-        }
-    }
-}
-
-#[test]
-fn nobody_between_two_nodes_can_make_them_use_the_old_handshake() {
-    let ring = server(&[2]);
-    let (mut dialer, mut hello) = New.initiate(1, &ring, Proof::Server, 0);
-    hello[RANDOM_END - 1] ^= 1;
-    let (reply, _) = New.accept(2, &ring, 0).feed(&hello).unwrap();
-    assert_eq!(reply[6], 1, "the mark is gone");
-    assert_eq!(dialer.error(&reply), SealError::Forged);
-}
-
-#[test]
-fn the_old_handshake_is_refused_before_anything_is_sealed_with_it() {
-    let ring = server(&[2]);
-    let (mut dialer, hello) = New.initiate(1, &ring, Proof::Server, 0);
-    let (reply, _) = Old.accept(2, &ring, 0).feed(&hello).unwrap();
-    let mut acceptor = New.accept(2, &ring, 0);
-    let (_, old_hello) = Old.initiate(1, &ring, Proof::Server, 0);
-    for (end, bytes) in [(&mut dialer, reply), (&mut acceptor, old_hello)] {
-        end.handshake.refuse_old();
-        let mut out = Vec::new();
-        let taken = end.handshake.take(&ring, &mut bytes.as_slice(), &mut out);
-        assert_eq!((taken.map(drop), out), (Err(SealError::OldHandshake), Vec::new()));
-    }
-    for ring in [ring, Keyring::default()] {
-        let (mut dialer, hello) = New.initiate(1, &ring, ring.best(""), 0);
-        let mut acceptor = New.accept(2, &ring, 0);
-        dialer.handshake.refuse_old();
-        acceptor.handshake.refuse_old();
-        assert!(complete((dialer, hello), acceptor).is_ok(), "{ring:?}");
+        let has_key = proof != Proof::Clear;
+        let [hello, reply, _] = shake(&one, &two, proof.clone(), 0).unwrap().messages;
+        assert_eq!(hello[..RANDOM_END].ends_with(b"bw-noise"), has_key, "{proof:?}");
+        assert_eq!(reply[6], if has_key { 2 } else { 1 }, "{proof:?}");
     }
 }
 
 /// The thief plays the acceptor again, with the key and all that was readable.
 #[test]
-fn a_stolen_key_opens_a_recording_only_of_the_old_handshake() {
+fn a_stolen_key_opens_no_recording() {
     let ring = server(&[2]);
-    for (age, is_opened) in [(Old, true), (New, false)] {
-        let mut done = age.shaken(0);
-        let recorded = sealed(&mut done.first, b"secret");
-        let mut thief = age.accept(2, &ring, 0);
-        thief.handshake.ephemeral = thief.handshake.ephemeral.map(|_| ephemeral(99));
-        thief.feed(&done.messages[0]).unwrap();
-        let session = thief.feed(&done.messages[2]).ok().and_then(|(_, session)| session);
-        let read = session.and_then(|mut session| opened(&mut session, &recorded).ok()?);
-        assert_eq!(read.is_some(), is_opened, "{age:?}");
-    }
+    let [hello, _, finish] = shaken(0).messages;
+    let handshake = Handshake::accept(id(2), random(2, 0), ephemeral(99));
+    let mut thief = End { ring, handshake };
+    thief.feed(&hello).unwrap();
+    assert_eq!(thief.error(&finish), SealError::Forged);
 }
 
 #[test]
 fn a_frame_takes_as_many_messages_as_it_needs() {
     let full = PAYLOAD_MAX_BYTES;
     assert_eq!(full, 65_519);
-    let Done { mut first, mut second, .. } = New.shaken(0);
+    let Done { mut first, mut second, .. } = shaken(0);
     for (length, messages) in
         [(0, 1), (full - 1, 1), (full, 2), (full + 1, 2), (2 * full, 3), (FRAME_MAX_BYTES, 17)]
     {
@@ -107,7 +59,7 @@ fn a_frame_takes_as_many_messages_as_it_needs() {
 #[test]
 fn a_dropped_or_reordered_part_of_a_frame_is_refused() {
     for order in [&[0, 2][..], &[1, 0, 2], &[0, 0], &[2]] {
-        let Done { mut first, mut second, .. } = New.shaken(0);
+        let Done { mut first, mut second, .. } = shaken(0);
         let bytes = sealed(&mut first, &vec![7; 2 * PAYLOAD_MAX_BYTES + 1]);
         let parts: Vec<&[u8]> = bytes.chunks(LENGTH_BYTES + MESSAGE_MAX_BYTES).collect();
         let changed: Vec<u8> = order.iter().flat_map(|&at| parts[at]).copied().collect();
@@ -118,12 +70,13 @@ fn a_dropped_or_reordered_part_of_a_frame_is_refused() {
 #[test]
 fn a_peer_with_the_key_cannot_send_a_longer_frame_in_parts() {
     let ring = server(&[2]);
-    let (_, hello) = New.initiate(1, &ring, Proof::Server, 0);
-    let mut acceptor = New.accept(2, &ring, 0);
+    let (_, hello) = initiate(1, &ring, Proof::Server, 0);
+    let mut acceptor = accept(2, &ring, 0);
     let (reply, _) = acceptor.feed(&hello).unwrap();
     let key = ring.server.as_ref().unwrap().first();
     let head = noise_head(&Proof::Server);
-    let mut noise = begin_noise(Side::Responder, key, &hello, head, ephemeral(1)).unwrap();
+    let mut noise =
+        begin_noise(Side::Responder, key, &hello[LENGTH_BYTES..], head, ephemeral(1)).unwrap();
     noise.read(&reply[LENGTH_BYTES + head.len()..]).unwrap();
     let mut finish = Vec::new();
     append_message(&noise.write(&id(1).to_bytes()).unwrap(), &mut finish);
@@ -142,11 +95,12 @@ fn a_peer_with_the_key_cannot_send_a_longer_frame_in_parts() {
 #[test]
 fn the_key_is_needed_even_if_the_hello_is_right() {
     let ring = server(&[2]);
-    let (mut dialer, hello) = New.initiate(1, &ring, Proof::Server, 0);
+    let (mut dialer, hello) = initiate(1, &ring, Proof::Server, 0);
     let other = server(&[3]).server.unwrap();
     let head = noise_head(&Proof::Server);
     let mut noise =
-        begin_noise(Side::Initiator, other.first(), &hello, head, ephemeral(1)).unwrap();
+        begin_noise(Side::Initiator, other.first(), &hello[LENGTH_BYTES..], head, ephemeral(1))
+            .unwrap();
     let mut reply = Vec::new();
     append_message(&[&head[..], &noise.write(&id(2).to_bytes()).unwrap()].concat(), &mut reply);
     assert_eq!(dialer.error(&reply), SealError::Forged);
