@@ -15,7 +15,7 @@ use bellwether_base::codec::{Codec, Encoder, fields};
 use bellwether_base::exec::order::{Process, SpawnOrder};
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
 use bellwether_base::ident::RunId;
-use bellwether_base::mask::OutputMask;
+use bellwether_base::mask::{MASKED_VARIABLES, OutputMask};
 use bellwether_base::text::BYTE_ORDER_MARK;
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{self, Access, Dir, TMPFS_MAGIC};
@@ -110,6 +110,12 @@ impl RunSecrets {
                 Ok(assignment) => set_variable(env, assignment),
                 Err(why) => return Err(format!("secrets.{}: {why}", request.name)),
             }
+        }
+        if order.program.wraps_curl()
+            && let Some(assignment) = masked_variables(&order.extras.secrets)
+        {
+            set_variable(env, assignment);
+            self.release(order.run);
         }
         Ok(())
     }
@@ -254,6 +260,16 @@ fn is_in_use(directory: &Path) -> bool {
     let bytes = fs::read(directory.join(PROCESS_FILE)).unwrap_or_default();
     let Ok(leader) = Process::from_bytes(&bytes) else { return false };
     process::is_alive(leader.pid, leader.start_ticks, leader.boot).unwrap_or(true)
+}
+
+/// The assignment of [`MASKED_VARIABLES`]; `None` unless there are `secrets`, all in variables.
+fn masked_variables(secrets: &[SecretRequest]) -> Option<CString> {
+    let names: Vec<&str> =
+        secrets.iter().map(|it| it.variable.as_deref()).collect::<Option<_>>()?;
+    if names.is_empty() {
+        return None;
+    }
+    CString::new(format!("{MASKED_VARIABLES}={}", names.join(" "))).ok()
 }
 
 /// Adds `NAME=value` to `env`, in place of another value of that variable.

@@ -1,7 +1,7 @@
 //! How a launcher has HTTP requests sent by a [`Caller`], in place of a process for each.
 //!
-//! Such a *call* is a run like any other: the table has its timeout, and its output is masked and
-//! spooled here. If no caller takes an order, for whatever reason, it gets a process of its own.
+//! Such a *call* is a run like any other: the table has its timeout, and its output is spooled
+//! here. If no caller takes an order, for whatever reason, it gets a process of its own.
 
 use std::io;
 use std::os::fd::AsRawFd;

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 
-use super::{text, users, wait_for_state, wait_until_alone};
-use crate::callbacks::receiver::OK;
+use super::{run_to_end, text, users, wait_for_state, wait_until_alone};
+use crate::callbacks::receiver::{OK, Receiver, redirect};
 use crate::common::server::read_request;
 use crate::common::{Agent, DEADLINE, Pid, alive, raise_descriptors, send, wait_until};
 
@@ -106,6 +106,61 @@ fn add_secret(agent: &Agent, name: &str, value: &str) {
     fs::create_dir_all(&dir).expect("room");
     fs::write(dir.join(name), value).expect("room");
     fs::set_permissions(dir.join(name), Permissions::from_mode(0o600)).expect("it is ours");
+}
+
+#[test]
+fn a_short_secret_is_masked_and_does_not_change_the_result() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
+    let response = |rest: &str| format!("HTTP/1.1 {rest}");
+    let ok = response("200 OK\r\n\r\nok");
+    let encoded = response("200 OK\r\nContent-Encoding: utf-8\r\n\r\nok");
+    let cut = response("200 OK\r\nContent-Length: 9\r\n\r\nok");
+    // Nothing listens at the port of a connection's client.
+    let open = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let client = TcpStream::connect(open.local_addr().expect("it listens")).expect("it listens");
+    let closed = client.local_addr().expect("it is connected");
+    let port = closed.port().to_string();
+    let none = json!({});
+    // A star stands for the mask.
+    let rows = [
+        ("200", ok.clone(), &none, "succeeded", "ok"),
+        ("HTTP", response("200 OK\r\n\r\n<HTTP>"), &none, "succeeded", "<*>"),
+        ("ok", ok.clone(), &json!({"expectBody": "ok"}), "succeeded", "*"),
+        ("e", ok.clone(), &json!({"expectBody": "match"}), "failed", "does not match the response"),
+        ("e", encoded, &none, "succeeded", "curl: (61) Unrecognized content encoding"),
+        ("1", response("429 X\r\nRetry-After: 10\r\n\r\n1"), &none, "failed", "*\nRetry-After: 10"),
+        ("curl", cut, &none, "failed", "okcurl: (18) "),
+        (
+            "Location",
+            redirect(302, "http://localhost/Location"),
+            &json!({"redirects": "false"}),
+            "failed",
+            "its redirect to http://localhost/* was not followed",
+        ),
+        (&port, redirect(307, &format!("http://{closed}/")), &none, "failed", "port *"),
+    ];
+    for client in ["built-in", "curl"] {
+        let agent = Agent::builder().flag("--http-client", client).start();
+        for (row, (secret, response, config, state, wanted)) in rows.iter().enumerate() {
+            add_secret(&agent, "key", secret);
+            let receiver = Receiver::always(response);
+            // A job with a secret in a variable has a process of its own.
+            for how in ["header:X-Key", "env:KEY"] {
+                let name = format!("{row}-{}", &how[..3]);
+                let mut job = json!({"name": name, "schedule": "@manually", "executor": "http",
+                    "executor_config": config, "secrets": {"key": how}});
+                job["executor_config"]["url"] = receiver.url().into();
+                agent.post("/v1/jobs", job).expect(201);
+                let run = run_to_end(&agent, &name);
+                let shown = [text(&run, "output"), text(&run, "reason")].join("\n");
+                assert_eq!(text(&run, "state"), *state, "{client} {how} {secret}: {shown}");
+                let wanted = wanted.replace('*', "********");
+                assert!(shown.contains(&wanted), "{client} {how} {secret}: {shown}");
+            }
+        }
+    }
 }
 
 #[test]
