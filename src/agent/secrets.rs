@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::StatVfsMountFlags;
 
 use bellwether_api::ApiToken;
-use bellwether_base::text::{escape_control, other_format};
+use bellwether_base::text::{NotUtf8, escape_control, undecoded_lines, utf8, without_bom};
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keyring, Keys};
 use bellwether_sys::file::read_limited;
 use bellwether_sys::{self as sys, user};
@@ -132,11 +132,11 @@ pub struct TokenFile {
 /// Reads the tokens in one file, which must be private.
 pub fn read_token_file(path: &Path, reader: Reader) -> TokenFile {
     let (bytes, error) = read_bytes(path, reader).unwrap_or_else(|error| (Vec::new(), Some(error)));
-    if let Some(format) = other_format(&bytes) {
-        let errors = error.into_iter().chain([format!("{}: {format}", shown(path))]);
+    if let Err(not_utf8) = undecoded_lines(&bytes) {
+        let errors = error.into_iter().chain([not_utf8.in_file(&shown(path))]);
         return TokenFile { tokens: Vec::new(), errors: errors.collect() };
     }
-    let (tokens, in_lines) = ApiToken::parse_file(&without_marks(&String::from_utf8_lossy(&bytes)));
+    let (tokens, in_lines) = ApiToken::parse_file(&String::from_utf8_lossy(&without_marks(&bytes)));
     let in_lines = in_lines.iter().map(|error| format!("{}:{error}", shown(path)));
     TokenFile { tokens, errors: error.into_iter().chain(in_lines).collect() }
 }
@@ -159,7 +159,7 @@ pub(crate) fn shown(path: &Path) -> String {
 /// # Errors
 /// A message that describes what is wrong with the file and how to correct it.
 pub fn read_private(path: &Path, reader: Reader) -> Result<String, String> {
-    text_of(&read_private_bytes(path, reader)?).map_err(|why| format!("{}: {why}", shown(path)))
+    text_of(&read_private_bytes(path, reader)?).map_err(|error| error.in_file(&shown(path)))
 }
 
 /// The same for a file in any encoding.
@@ -171,16 +171,13 @@ pub(super) fn read_private_bytes(path: &Path, reader: Reader) -> Result<Vec<u8>,
 /// The text in a file with keys, a token or a password.
 ///
 /// # Errors
-/// A clause that says what it is instead, and shows none of its bytes.
-pub fn text_of(bytes: &[u8]) -> Result<String, &'static str> {
-    if let Some(format) = other_format(bytes) {
-        return Err(format);
-    }
-    str::from_utf8(bytes).map(without_marks).map_err(|_| "is not UTF-8")
+/// If it is not UTF-8.
+pub fn text_of(bytes: &[u8]) -> Result<String, NotUtf8> {
+    utf8(&without_marks(bytes)).map(str::to_owned)
 }
 
-fn without_marks(text: &str) -> String {
-    text.split_inclusive('\n').map(|line| line.trim_start_matches('\u{feff}')).collect()
+fn without_marks(bytes: &[u8]) -> Vec<u8> {
+    bytes.split_inclusive(|byte| *byte == b'\n').flat_map(without_bom).copied().collect()
 }
 
 /// The content of a file, and an error message if its permissions are wrong.
@@ -418,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn byte_order_marks_are_ignored_and_utf_16_is_named() {
+    fn byte_order_marks_are_ignored_and_utf_16_is_refused() {
         let me = Reader::Myself;
         let joined = |lines: [String; 2]| {
             file(&lines.map(|line| format!("\u{feff}{line}\r\n")).concat(), 0o600)
@@ -431,8 +428,8 @@ mod tests {
         let password = file("\u{feff} a\u{feff}b\r\n", 0o600);
         assert_eq!(read_password(password.path(), me).unwrap(), " a\u{feff}b");
         let wide = file("a\0b\0", 0o600);
-        assert!(read_password(wide.path(), me).unwrap_err().contains("this is UTF-16"));
-        assert!(read_token_file(wide.path(), me).errors.concat().contains("this is UTF-16"));
+        assert!(read_password(wide.path(), me).unwrap_err().contains(":1: this is not UTF-8"));
+        assert!(read_token_file(wide.path(), me).errors.concat().contains(":1: this is not UTF-8"));
     }
 
     #[test]

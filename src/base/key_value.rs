@@ -54,10 +54,10 @@ pub fn parse<'a, K: Key>(
     bytes: &'a [u8],
     find: FindKey<K>,
 ) -> (Vec<Assignment<'a, K>>, Vec<Error>) {
-    let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
-    if let Err(why) = check_file(bytes, content) {
-        return (Vec::new(), vec![Error { line: 0, column: 0, message: format!("{name}: {why}") }]);
-    }
+    let content = match file_content(name, bytes) {
+        Ok(content) => content,
+        Err(message) => return (Vec::new(), vec![Error { line: 0, column: 0, message }]),
+    };
     let mut assignments: Vec<Assignment<'a, K>> = Vec::new();
     let mut errors = Vec::new();
     for (line, bytes) in (1..).zip(lines(content)) {
@@ -73,18 +73,16 @@ pub fn parse<'a, K: Key>(
     (assignments, errors)
 }
 
-/// Checks the size and the format of a whole file. `content` is `bytes` without a byte order mark.
-fn check_file(bytes: &[u8], content: &[u8]) -> Result<(), String> {
+/// Checks the size and the format of a whole file, and returns its lines.
+fn file_content<'a>(name: &str, bytes: &'a [u8]) -> Result<&'a [u8], String> {
     if bytes.len() > FILE_MAX_BYTES {
-        return Err(format!("is larger than {FILE_MAX_BYTES} bytes"));
+        return Err(format!("{name}: is larger than {FILE_MAX_BYTES} bytes"));
     }
-    if let Some(why) = text::other_format(bytes) {
-        return Err(why.to_owned());
+    let content = text::undecoded_lines(bytes).map_err(|error| error.in_file(name))?;
+    match format_of_dkron(content) {
+        Some(why) => Err(format!("{name}: {why}")),
+        None => Ok(content),
     }
-    if let Some(why) = format_of_dkron(content) {
-        return Err(why.to_owned());
-    }
-    Ok(())
 }
 
 /// The lines without their ends, which are LF, CR LF or CR.
@@ -185,7 +183,7 @@ fn without_comment(bytes: &[u8]) -> Result<&str, LineError> {
         return Err(LineError { column: LINE_MAX_BYTES + 1, what });
     }
     let line = text::utf8(&bytes[..comment_start(bytes)])
-        .map_err(|(at, what)| LineError { column: at + 1, what })?;
+        .map_err(|error| LineError { column: error.column, what: text::NOT_UTF8.into() })?;
     if let Some((at, c)) = line.char_indices().find(|&(_, c)| c.is_control() && c != '\t') {
         let what = format!("{} is not allowed", text::character(c));
         return Err(LineError { column: at + 1, what });

@@ -161,9 +161,11 @@ pub fn deceptive(c: char) -> Option<String> {
     Some(format!("{name} (U+{:04X})", u32::from(c)))
 }
 
+/// Longest character in UTF-8, in bytes.
+pub const CHAR_MAX_BYTES: usize = 4;
+
 /// The character with which `bytes` begin; U+FFFD if they are not UTF-8.
 pub fn first_char(bytes: &[u8]) -> Option<char> {
-    const CHAR_MAX_BYTES: usize = 4;
     let start = &bytes[..bytes.len().min(CHAR_MAX_BYTES)];
     String::from_utf8_lossy(start).chars().next()
 }
@@ -186,49 +188,69 @@ pub fn is_invisible(c: char) -> bool {
     spaces || marks || letters || others
 }
 
+/// What is wrong with a text in another encoding, and with other binary data.
+pub const NOT_UTF8: &str = "this is not UTF-8: save it as plain text in UTF-8";
+
+/// The position of the first byte that is not text. Both numbers count from 1.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct NotUtf8 {
+    /// The line.
+    pub line: usize,
+    /// The byte within the line.
+    pub column: usize,
+}
+
+impl NotUtf8 {
+    fn after(before: &[u8]) -> Self {
+        let lines = before.split(|byte| *byte == b'\n');
+        Self { line: lines.clone().count(), column: lines.last().map_or(0, <[u8]>::len) + 1 }
+    }
+
+    /// The message about the file `name`.
+    pub fn in_file(self, name: &str) -> String {
+        format!("{name}:{}: {NOT_UTF8}", self.line)
+    }
+}
+
 /// `bytes` as text, without a byte-order mark at the beginning.
 ///
 /// # Errors
-/// The position of the first byte that is not UTF-8, counted after the byte-order mark, and a
-/// clause that names the encoding or the format that the bytes probably have.
-pub fn utf8(bytes: &[u8]) -> Result<&str, (usize, String)> {
-    if let Some(other) = other_format(bytes) {
-        return Err((0, other.into()));
+/// If they are not UTF-8, or have a NUL. UTF-16 is often valid UTF-8, but full of NULs.
+pub fn utf8(bytes: &[u8]) -> Result<&str, NotUtf8> {
+    let bytes = without_bom(bytes);
+    let end = bytes.iter().position(|byte| *byte == 0).unwrap_or(bytes.len());
+    match str::from_utf8(&bytes[..end]) {
+        Ok(text) if end == bytes.len() => Ok(text),
+        Ok(_) => Err(NotUtf8::after(&bytes[..end])),
+        Err(error) => Err(NotUtf8::after(&bytes[..error.valid_up_to()])),
     }
-    let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
-    str::from_utf8(bytes).map_err(|error| {
-        let at = error.valid_up_to();
-        let byte = bytes.get(at).copied().unwrap_or_default();
-        // Windows-1252 has the characters of Latin-1 here.
-        let guess = match byte {
-            0xa1..=0xff => format!(" ('{}' in Windows-1252)", char::from(byte)),
-            _ => String::new(),
-        };
-        (at, format!("byte 0x{byte:02x}{guess} is not UTF-8: save the text as UTF-8"))
-    })
 }
 
-/// What comes before a text in UTF-8 that some editors and spreadsheets save.
+/// Like [`utf8`], for a file whose comments may have any bytes. The caller decodes its lines.
+///
+/// # Errors
+/// If the first text outside of comments has a NUL, or the byte 0xff of a byte-order mark that is
+/// not UTF-8.
+pub fn undecoded_lines(bytes: &[u8]) -> Result<&[u8], NotUtf8> {
+    let bytes = without_bom(bytes);
+    let mut start = 0;
+    for line in bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
+        let entry = line.split(|byte| matches!(byte, b'#' | b';')).next().unwrap_or_default();
+        if !entry.trim_ascii().is_empty() {
+            let is_text = !entry.contains(&0) && !entry.contains(&0xff);
+            return if is_text { Ok(bytes) } else { Err(NotUtf8::after(&bytes[..start])) };
+        }
+        start += line.len();
+    }
+    Ok(bytes)
+}
+
+/// What comes before a text in UTF-8 that some editors save.
 pub const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// How many bytes [`other_format`] looks at.
-pub const FORMAT_BYTES: usize = 4;
-
-/// What `bytes` are if their beginning shows that they are no UTF-8, and what to do.
-pub fn other_format(bytes: &[u8]) -> Option<&'static str> {
-    Some(match bytes {
-        [0xff, 0xfe, 0, 0, ..]
-        | [0, 0, 0xfe, 0xff, ..]
-        | [1..=0xff, 0, 0, 0, ..]
-        | [0, 0, 0, 1..=0xff, ..] => "this is UTF-32, not UTF-8: save it as UTF-8",
-        [0xff, 0xfe, ..]
-        | [0xfe, 0xff, ..]
-        | [1..=0xff, 0, 1..=0xff, 0, ..]
-        | [0, 1..=0xff, 0, 1..=0xff, ..] => "this is UTF-16, not UTF-8: save it as UTF-8",
-        [0x1f, 0x8b, ..] => "this is compressed with gzip: unpack it first",
-        [b'P', b'K', 3, 4, ..] => "this is a ZIP archive or a spreadsheet: save it as plain text",
-        _ => return None,
-    })
+/// `bytes` without a byte-order mark at the beginning.
+pub fn without_bom(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
 }
 
 /// `json` with the control characters escaped that JSON itself allows in strings, such as U+009B,
@@ -385,31 +407,38 @@ mod tests {
     }
 
     #[test]
-    fn other_encodings_than_utf_8_are_named() {
-        let utf16 = |text: &str, little: bool| -> Vec<u8> {
-            let bytes = |unit: u16| if little { unit.to_le_bytes() } else { unit.to_be_bytes() };
-            text.encode_utf16().flat_map(bytes).collect()
-        };
-        let is_utf16 = "this is UTF-16, not UTF-8: save it as UTF-8";
-        for little in [true, false] {
-            for text in ["\u{feff}{}", "{}", "\u{feff}"] {
-                assert_eq!(utf8(&utf16(text, little)), Err((0, is_utf16.into())), "{text:?}");
-            }
-        }
-        let refused = |at, what: &str| Err((at, what.to_owned()));
+    fn only_utf_8_without_a_nul_is_text() {
+        let refused = |line, column| Err(NotUtf8 { line, column });
         for (bytes, wanted) in [
             (&b""[..], Ok("")),
-            (b"\xef\xbb\xbfa\xc3\xa9", Ok("aé")),
-            (b"\xff\xfe\0\0a\0\0\0", refused(0, "this is UTF-32, not UTF-8: save it as UTF-8")),
-            (b"\x1f\x8b\x08", refused(0, "this is compressed with gzip: unpack it first")),
-            (
-                b"caf\xe9",
-                refused(3, "byte 0xe9 ('é' in Windows-1252) is not UTF-8: save the text as UTF-8"),
-            ),
-            (b"\xef\xbb\xbfa\x93", refused(1, "byte 0x93 is not UTF-8: save the text as UTF-8")),
+            (b"\xef\xbb\xbfa\xc3\xa9\r\n", Ok("aé\r\n")),
+            (b"\x1f\x8b\x08", refused(1, 2)),
+            (b"caf\xe9\0", refused(1, 4)),
+            (b"\xef\xbb\xbfa\n\x93", refused(2, 1)),
+            (b"a\r\nb\0\xe9", refused(2, 2)),
         ] {
             assert_eq!(utf8(bytes), wanted, "{}", bytes.escape_ascii());
         }
+    }
+
+    #[test]
+    fn utf_16_and_utf_32_are_refused_even_if_comments_may_have_any_bytes() {
+        for text in ["a", "#\na", "\na", "; b\ra", "\r\n# b\r\na", "# 備份\na"] {
+            for text in [text.to_owned(), format!("\u{feff}{text}")] {
+                let encodings: [Vec<u8>; 4] = [
+                    text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+                    text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+                    text.chars().map(u32::from).flat_map(u32::to_le_bytes).collect(),
+                    text.chars().map(u32::from).flat_map(u32::to_be_bytes).collect(),
+                ];
+                for bytes in encodings {
+                    assert!(utf8(&bytes).is_err(), "{}", bytes.escape_ascii());
+                    assert!(undecoded_lines(&bytes).is_err(), "{}", bytes.escape_ascii());
+                }
+            }
+        }
+        let lines = b"# \0\xe9\n ;\0\n\xe9 # \0\xff\n\0";
+        assert_eq!(undecoded_lines(lines), Ok(&lines[..]));
     }
 
     #[test]

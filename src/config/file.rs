@@ -12,8 +12,9 @@ use super::given::{GivenSetting, SettingError, SettingSource};
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
 pub fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
     let (mut entries, mut errors) = key_value::parse(name, bytes, setting);
-    let content = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
-    if is_of_dkron(bytes, content)
+    if bytes.len() <= key_value::FILE_MAX_BYTES
+        && let Ok(content) = text::undecoded_lines(bytes)
+        && key_value::format_of_dkron(content).is_some()
         && let Some(error) = errors.first_mut()
     {
         error.message += &dkron::translation(&String::from_utf8_lossy(content));
@@ -49,13 +50,6 @@ fn has_next_entry(entry: &Assignment<'_, Setting>) -> bool {
             after.starts_with(" = ") || after.starts_with('=') && setting.name.contains('-');
         !before.is_empty() && has_sign
     })
-}
-
-/// Whether a file is refused only for being YAML or JSON. `content` lacks the byte order mark.
-fn is_of_dkron(bytes: &[u8], content: &[u8]) -> bool {
-    bytes.len() <= key_value::FILE_MAX_BYTES
-        && text::other_format(bytes).is_none()
-        && key_value::format_of_dkron(content).is_some()
 }
 
 /// The setting of an agent with this key.

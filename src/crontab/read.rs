@@ -68,8 +68,8 @@ pub fn read_lines(bytes: &[u8], rules: &ImportRules, follows_cron: bool) -> Cron
         above: Comments::default(),
         free_bytes: JOBS_MAX_BYTES,
     };
-    if let Some(why) = unreadable(bytes) {
-        reader.found.leave_out(1, &why);
+    if let Some((line, why)) = unreadable(bytes) {
+        reader.found.leave_out(line, &why);
         return reader.found;
     }
     let ignored = if rules.reads_past_errors { None } else { why_ignored(bytes, rules) };
@@ -97,15 +97,16 @@ pub fn beyond_limits(bytes: &[u8]) -> Option<String> {
     beyond.map(|_| format!("the file has more than {LINES_MAX} lines"))
 }
 
-fn unreadable(bytes: &[u8]) -> Option<String> {
+/// Why nothing of the file is read, with the number of the line that shows it.
+fn unreadable(bytes: &[u8]) -> Option<(usize, String)> {
     if let Some(why) = beyond_limits(bytes) {
-        Some(why)
-    } else if let Some(format) = text::other_format(bytes) {
-        Some(format.into())
+        Some((1, why))
+    } else if let Err(error) = text::undecoded_lines(bytes) {
+        Some((error.line, text::NOT_UTF8.into()))
     } else if bytes.contains(&b'\r') && !bytes.contains(&b'\n') {
         let why = "the lines end in carriage returns, so that cron never ran them; convert the \
                    file to Unix line ends";
-        Some(why.into())
+        Some((1, why.into()))
     } else {
         None
     }
@@ -116,8 +117,7 @@ struct RawLine<'a> {
     number: usize,
     /// The line without its LF, with a substitute for each byte that is not UTF-8.
     text: Cow<'a, str>,
-    /// Which byte is not UTF-8.
-    encoding_error: Option<String>,
+    is_utf8: bool,
     has_end: bool,
 }
 
@@ -126,12 +126,11 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = RawLine<'_>> {
         let bytes = whole.strip_suffix(b"\n").unwrap_or(whole);
         let has_end = bytes.len() < whole.len();
         if let Ok(text) = str::from_utf8(bytes) {
-            return RawLine { number, text: text.into(), encoding_error: None, has_end };
+            return RawLine { number, text: text.into(), is_utf8: true, has_end };
         }
         let chunks = bytes.utf8_chunks();
         let text = chunks.map(|it| it.valid().to_owned() + &"\x1a".repeat(it.invalid().len()));
-        let encoding_error = text::utf8(bytes).err().map(|(_, why)| why);
-        RawLine { number, text: text.collect(), encoding_error, has_end }
+        RawLine { number, text: text.collect(), is_utf8: false, has_end }
     })
 }
 
@@ -221,7 +220,7 @@ impl Reader<'_> {
         match *line {
             Line::Comment(comment) => self.comment(raw, comment.trim()),
             Line::Variable(variable) => {
-                let remark = self.variables.set(variable, raw.encoding_error.is_none());
+                let remark = self.variables.set(variable, raw.is_utf8);
                 if let Some(remark) = remark {
                     self.found.remark(raw.number, &remark);
                 }
@@ -250,7 +249,7 @@ impl Reader<'_> {
             self.above.name = Some(name);
         } else {
             let has_words = comment.contains(char::is_alphanumeric) && !comment.contains('\0');
-            self.above.note = if has_words && raw.encoding_error.is_none() {
+            self.above.note = if has_words && raw.is_utf8 {
                 Some(text::shortened(comment, NOTE_MAX_BYTES).to_owned())
             } else {
                 None
@@ -283,9 +282,10 @@ impl Reader<'_> {
             self.found.random_times.extend(RandomTimes::new(raw.number, schedule, delay, zone));
         }
         let mut remarks = Vec::new();
-        let job = match &raw.encoding_error {
-            Some(why) => Err(why.clone()),
-            None => self.job(raw.number, entry, is_disabled, &mut remarks),
+        let job = if raw.is_utf8 {
+            self.job(raw.number, entry, is_disabled, &mut remarks)
+        } else {
+            Err(text::NOT_UTF8.into())
         };
         match job {
             Ok(job) => {

@@ -63,7 +63,7 @@ pub(super) fn sections(
     options: &LineOptions,
     found: &mut CheckedFile,
 ) -> Vec<FileJob> {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let bytes = bellwether_base::text::without_bom(bytes);
     let crontab = read_lines(bytes, rules, options.follows_cron);
     let at_boot = BTreeSet::from_iter(crontab.boot_units.iter().map(|(line, _)| *line));
     for Remark { line, text, is_left_out, is_comment } in crontab.remarks {

@@ -99,14 +99,11 @@ pub fn read(bytes: &[u8]) -> Result<Value, JsonError> {
         let length = bytes.len();
         return Err(at_start(format!("{length} bytes are too many, at most {MAX_BYTES} are read")));
     }
-    if let Some(other) = text::other_format(bytes) {
-        return Err(at_start(other.into()));
-    }
-    let bytes = bytes.strip_prefix(text::BYTE_ORDER_MARK).unwrap_or(bytes);
+    let bytes = text::without_bom(bytes);
     if bytes.trim_ascii().is_empty() {
         return Err(at_start("the input is empty; a JSON value is required".into()));
     }
-    let placed = |error| placed(error, bytes);
+    let placed = |error| not_utf8(bytes).unwrap_or_else(|| placed(error, bytes));
     let values_left = Cell::new(MAX_VALUES);
     let mut input = serde_json::Deserializer::from_slice(bytes);
     let value = Strict { values_left: &values_left }.deserialize(&mut input).map_err(placed)?;
@@ -145,27 +142,29 @@ fn placed(error: serde_json::Error, json: &[u8]) -> JsonError {
     let line = error.line();
     let column = error.column();
     let text = error.to_string();
+    let found = json
+        .split(|&byte| byte == b'\n')
+        .nth(line.saturating_sub(1))
+        .and_then(|line| text::first_char(line.get(column.checked_sub(1)?..)?));
     let message = match text.strip_suffix(&format!(" at line {line} column {column}")) {
         Some("recursion limit exceeded") => format!("nesting is deeper than {MAX_DEPTH}"),
-        Some("invalid unicode code point") => return not_utf8(json),
         Some(message) => message.to_owned(),
         None => text,
     };
-    let wrong = json.split(|&byte| byte == b'\n').nth(line.saturating_sub(1)).and_then(|line| {
-        let rest = line.get(column.checked_sub(1)?..)?;
-        text::deceptive(text::first_char(rest)?)
-    });
-    let wrong = wrong.map(|name| format!("; there is {name}")).unwrap_or_default();
-    JsonError { message: message + &wrong, line, column }
+    // An error elsewhere must not depend on how much of the later text has arrived.
+    if (found == Some('\0') || message == "invalid unicode code point")
+        && let Some(error) = not_utf8(json)
+    {
+        return error;
+    }
+    let wrong = found.and_then(text::deceptive).map(|name| format!("; there is {name}"));
+    JsonError { message: message + &wrong.unwrap_or_default(), line, column }
 }
 
 /// The error for the first byte of `json` that is not UTF-8.
-fn not_utf8(json: &[u8]) -> JsonError {
-    let (at, message) = text::utf8(json).err().unwrap_or_default();
-    let before = json.get(..at).unwrap_or_default();
-    let line_start = before.iter().rposition(|&byte| byte == b'\n').map_or(0, |end| end + 1);
-    let line = 1 + before.iter().filter(|&&byte| byte == b'\n').count();
-    JsonError { message, line, column: at - line_start + 1 }
+fn not_utf8(json: &[u8]) -> Option<JsonError> {
+    let text::NotUtf8 { line, column } = text::utf8(json).err()?;
+    Some(JsonError { message: text::NOT_UTF8.into(), line, column })
 }
 
 struct StrictObject(Map<String, Value>);
@@ -315,11 +314,14 @@ mod tests {
         ] {
             refused(text, message);
         }
-        let not_utf8 = "byte 0xe9 ('é' in Windows-1252) is not UTF-8: save the text as UTF-8";
-        refused(b"[\n\"caf\xe9\"]", &format!("{not_utf8} (line 2 column 5)"));
-        let utf16 = "this is UTF-16, not UTF-8: save it as UTF-8 (line 1 column 1)";
-        refused(b"\xff\xfe{\0}\0", utf16);
-        refused(b"{\0}\0", utf16);
+        for (bytes, position) in [
+            (&b"[\n\"caf\xe9\"]"[..], "line 2 column 5"),
+            (b"\xff\xfe{\0}\0", "line 1 column 1"),
+            (b"{\0}\0", "line 1 column 2"),
+            (b"\x1f\x8b\x08", "line 1 column 2"),
+        ] {
+            refused(bytes, &format!("{} ({position})", text::NOT_UTF8));
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The assignments in a unit file and its drop-ins, by the rules of systemd.syntax(7).
 
-use bellwether_base::text::{BYTE_ORDER_MARK, other_format, quoted, shown_name};
+use bellwether_base::text::{quoted, shown_name, undecoded_lines};
 
 use super::name::UnitName;
 
@@ -68,11 +68,13 @@ impl Unit {
     pub fn add(&mut self, path: &str, bytes: &[u8]) {
         self.is_masked |= self.files.is_empty() && bytes.is_empty();
         self.files.push(path.to_owned());
-        if let Some(why) = other_format(bytes) {
-            self.error.get_or_insert(format!("{path}: {why}"));
-            return;
-        }
-        let text = String::from_utf8_lossy(bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes));
+        let text = match undecoded_lines(bytes) {
+            Ok(lines) => String::from_utf8_lossy(lines),
+            Err(error) => {
+                self.error.get_or_insert(error.in_file(path));
+                return;
+            }
+        };
         let mut section = Section::BeforeFirst;
         for LogicalLine { number, text } in logical_lines(&text) {
             if let Err(why) = self.add_line(text.trim_matches(BLANKS), number, &mut section) {

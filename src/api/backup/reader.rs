@@ -9,8 +9,7 @@ use std::fmt;
 
 use serde_json::{Map, Value};
 
-use bellwether_base::text;
-use bellwether_base::text::BYTE_ORDER_MARK;
+use bellwether_base::text::{self, CHAR_MAX_BYTES};
 use bellwether_json as json;
 
 use crate::error::{ApiError, ErrorCode};
@@ -92,8 +91,6 @@ pub struct ObjectReader {
     /// The number of bytes of the next object that must arrive before it is parsed again.
     wanted: usize,
     is_complete: bool,
-    /// Whether the text was found not to begin like one in another encoding.
-    is_utf8: bool,
     /// Whether the text may end after any object that has a line of its own.
     may_end: bool,
 }
@@ -114,7 +111,6 @@ impl ObjectReader {
             expected: if form.is_some() { Expected::FormHead } else { Expected::Start },
             wanted: 0,
             is_complete: false,
-            is_utf8: false,
             may_end: false,
         }
     }
@@ -151,18 +147,10 @@ impl ObjectReader {
     pub fn next(&mut self) -> Result<NextObject, ApiError> {
         loop {
             let Some(&byte) = self.text.get(self.at) else { return self.at_end() };
-            if self.expected == Expected::Start && !self.is_utf8 {
-                let rest = &self.text[self.at..];
-                if rest.len() < text::FORMAT_BYTES && !self.is_complete {
-                    return Ok(ReadStep::NeedsMore);
-                }
-                if let Some(other) = text::other_format(rest) {
-                    return Err(ApiError::new(ErrorCode::Malformed, other));
-                }
-                self.is_utf8 = true;
-                if rest.starts_with(BYTE_ORDER_MARK) {
-                    self.at += BYTE_ORDER_MARK.len();
-                }
+            let rest = &self.text[self.at..];
+            let mark_bytes = rest.len() - text::without_bom(rest).len();
+            if self.expected == Expected::Start && mark_bytes > 0 {
+                self.at += mark_bytes;
                 continue;
             }
             let separator = if self.is_array() { b',' } else { b'\n' };
@@ -220,8 +208,12 @@ impl ObjectReader {
     /// Refuses the next character, when all of its bytes have arrived.
     fn refuse(&self, why: &str) -> Result<NextObject, ApiError> {
         let rest = &self.text[self.at..];
-        if rest.len() < text::FORMAT_BYTES && !self.is_complete {
+        if rest.len() < CHAR_MAX_BYTES && !self.is_complete {
             return Ok(ReadStep::NeedsMore);
+        }
+        let start = rest.get(..CHAR_MAX_BYTES).unwrap_or(rest);
+        if start.contains(&0) || str::from_utf8(start).is_err_and(|it| it.error_len().is_some()) {
+            return Err(malformed(self.position, text::NOT_UTF8));
         }
         let found = text::first_char(rest).map(text::character);
         let found = found.map(|name| format!("; there is {name}")).unwrap_or_default();
@@ -315,7 +307,7 @@ impl ObjectReader {
 /// Whether fewer bytes follow the position of `error` than a character may have.
 fn is_near_end(error: &json::JsonError, bytes: &[u8]) -> bool {
     let lines = bytes.split_inclusive(|&byte| byte == b'\n').take(error.line.saturating_sub(1));
-    lines.map(<[u8]>::len).sum::<usize>() + error.column + text::FORMAT_BYTES > bytes.len()
+    lines.map(<[u8]>::len).sum::<usize>() + error.column + CHAR_MAX_BYTES > bytes.len()
 }
 
 fn not_one_file() -> ApiError {
@@ -406,7 +398,11 @@ mod tests {
                 "job 2 (line 1): a JSON object is required; there is a no-break space (U+00A0)",
             ],
         ),
-        (None, "[\0{\0}\0]\0", &["this is UTF-16, not UTF-8: save it as UTF-8"]),
+        (
+            None,
+            "[\0{\0}\0]\0",
+            &["job 1 (line 1): this is not UTF-8: save it as plain text in UTF-8"],
+        ),
         (None, "{}\n{\"x\":[", &["line 1 {}", CUT]),
         (None, "{}\n7", &["line 1 {}", "line 2: a JSON object is required; there is '7'"]),
         (None, "{}\n{\n\n7}", &["line 1 {}", "line 4: key must be a string (column 1)"]),

@@ -122,7 +122,7 @@ fn a_line_that_no_job_can_follow_is_left_out_alone() {
         (b"0 0 3 * * MON-FRI x", "no field for seconds"),
         (b"@monthly 45 month echo x", "anacron"),
         (b"@daily -x y", "no command begins with \"-\""),
-        (b"@daily /srv/m\xfcll", "byte 0xfc"),
+        (b"@daily /srv/m\xfcll", "this is not UTF-8"),
         (b"@daily x\r", "ends in a carriage return"),
         (b"@daily run-parts /etc/cron.daily", "belongs to the system"),
         (b"A=m\xfcll\n@daily x\nA=b\nA=\"\"", "the value of A is not UTF-8"),
@@ -134,7 +134,7 @@ fn a_line_that_no_job_can_follow_is_left_out_alone() {
         }
     }
     check(&debian(), "#\r\r0 3 * * * x\r", "", &["end in carriage returns"]);
-    check(&debian(), "0\0 \0", "", &["left out: this is UTF-16"]);
+    check(&debian(), "0\0 \0", "", &["left out: this is not UTF-8"]);
 }
 
 #[test]

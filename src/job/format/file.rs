@@ -144,14 +144,14 @@ const COMMENT: &str = "the # and the rest are part of the value; give a comment 
 fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<FileJob> {
     let mut jobs = Vec::<FileJob>::new();
     let content = if bytes.len() <= FILE_MAX_BYTES {
-        text::utf8(bytes)
+        text::utf8(bytes).map_err(|error| (error.line, text::NOT_UTF8.into()))
     } else {
-        Err((0, format!("the file is larger than {FILE_MAX_BYTES} bytes")))
+        Err((1, format!("the file is larger than {FILE_MAX_BYTES} bytes")))
     };
     let content = match content {
         Ok(content) => content,
-        Err((at, what)) => {
-            mistakes.push((bytes[..at].iter().filter(|byte| **byte == b'\n').count() + 1, what));
+        Err(mistake) => {
+            mistakes.push(mistake);
             return jobs;
         }
     };

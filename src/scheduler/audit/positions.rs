@@ -13,6 +13,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use bellwether_base::ident::Digest;
+use bellwether_base::text::utf8;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
 
@@ -123,7 +124,8 @@ impl FromStr for Positions {
     type Err = usize;
 
     fn from_str(text: &str) -> Result<Self, usize> {
-        let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
+        let text = utf8(text.as_bytes()).map_err(|error| error.line)?;
+        let mut lines = text.lines().map(str::trim).zip(1..);
         let (first, _) = lines.next().ok_or(1_usize)?;
         let (word, node) = first.split_once(' ').unwrap_or((first, ""));
         let mut kinds = [PositionsKind::Cursor, PositionsKind::Head].into_iter();

@@ -7,7 +7,7 @@
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use bellwether_base::text::{BYTE_ORDER_MARK, from_base64, other_format};
+use bellwether_base::text::{from_base64, without_bom};
 
 use super::der::{self, CONTEXT, OID, SEQUENCE};
 use super::x509::{Certificate, subject_of};
@@ -135,10 +135,8 @@ impl<'a> Contents<'a> {
     /// Looks at text outside the blocks, which may say anything in any encoding.
     fn add_text(&mut self, text: &[u8], line: usize) {
         if let Some(at) = text.iter().position(|byte| *byte == 0) {
-            let what = other_format(text).unwrap_or(
-                "this is binary, not PEM: convert DER with openssl x509 or openssl pkey, and \
-                 PKCS #12 with openssl pkcs12",
-            );
+            let what = "this is binary, not PEM: save a text as UTF-8, convert DER with openssl \
+                        x509 or openssl pkey, and PKCS #12 with openssl pkcs12";
             self.skip(line + line_ends(&text[..at]), what);
         } else if let Some(at) = REMAINS.iter().filter_map(|word| find(text, word)).min() {
             let what = "a block must begin with five hyphens, BEGIN and a space";
@@ -248,7 +246,7 @@ impl<'a> Block<'a> {
 /// not find it admitted.
 fn ends_in_comment(text: &[u8]) -> bool {
     let line = text.rsplit(|byte| b"\r\n".contains(byte)).next().unwrap_or_default();
-    let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line).trim_ascii_start();
+    let line = without_bom(line).trim_ascii_start();
     COMMENTS.iter().any(|mark| line.starts_with(mark))
 }
 
@@ -317,7 +315,7 @@ mod tests {
             ("\n----BEGIN CERTIFICATE-----\nAA==\n<K>", "4 key, 2 warning a block must begin"),
             ("AA==\n-----END X-----", "2 warning a block must begin"),
             ("<K>\n0\u{2}\u{3}\u{1}\0", "1 key, 4 warning this is binary"),
-            ("-\0-\0-\0", "1 warning this is UTF-16"),
+            ("-\0-\0-\0", "1 warning this is binary, not PEM: save a text as UTF-8"),
             ("-----BEGIN CERTIFICATE-----\nAA\n<K>", "3 key, 1 error the block is truncated"),
             ("-----BEGIN A-----\nAA==\n-----END B-----", "1 error the block is truncated"),
             ("<K>\n-----BEGIN ", "1 key, 4 error the block is truncated"),

@@ -133,7 +133,7 @@ fn the_log_says_who_changed_which_keys_and_what_was_refused() {
         ("audit verify /dev/null", 1, "no entry"),
         ("audit verify /dev/zero", 1, "/dev/zero: a line is too long"),
         ("version; yes | bellwether audit verify /dev/stdin", 1, "not an entry"),
-        ("audit -o json | gzip > a.gz; bellwether audit verify a.gz", 1, "unpack it first"),
+        ("audit -o json | gzip > a.gz; bellwether audit verify a.gz", 1, "plain text"),
         ("audit --job payrol", 0, "no entry matches"),
         ("audit --since 2001-02 --until 2001-03", 0, "no entry matches"),
         ("audit --since 1mo", 0, "create  a1"),

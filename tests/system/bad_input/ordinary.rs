@@ -22,12 +22,12 @@ fn a_file_in_another_encoding_is_refused_by_the_name_of_the_cause() {
     let marked = [&b"\xff\xfe"[..], &utf16].concat();
     let windows: Vec<u8> = JOB.chars().map(|c| u8::try_from(c).expect("Latin-1")).collect();
     let zipped = b"\x1f\x8b\x08\0\0\0\0\0".to_vec();
-    let utf16_part = "this is UTF-16, not UTF-8: save it as UTF-8";
+    let not_utf8 = "this is not UTF-8: save it as plain text in UTF-8";
     for (body, part) in [
-        (utf16, utf16_part),
-        (marked, utf16_part),
-        (windows, "byte 0xe9 ('é' in Windows-1252) is not UTF-8: save the text as UTF-8"),
-        (zipped, "this is compressed with gzip: unpack it first"),
+        (utf16, not_utf8),
+        (marked, not_utf8),
+        (windows, not_utf8),
+        (zipped, not_utf8),
         (JOB.replace(":\"@", ":\u{a0}\"@").into(), "there is a no-break space (U+00A0)"),
         (JOB.replace("@daily", "0 5\u{a0}* * *").into(), "there is a no-break space (U+00A0)"),
         (JOB.replace("\"x\"", "\"x\u{200b}\"").into(), "has a zero-width space (U+200B)"),

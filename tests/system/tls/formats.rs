@@ -77,7 +77,7 @@ fn the_agent_uses_each_block_or_names_its_line() {
         ("cat ca.crt leaf.crt > tls.crt", 2, &format!("line {} first", length("ca.crt") + 1)),
         ("head -n 3 root.crt >> tls.crt", 2, &format!("tls.crt:{third}: the block is truncated")),
         ("sed -i '3s/./?/' tls.crt", 2, "tls.crt:3: has a character that is not of base64"),
-        ("iconv -t utf-16 leaf.crt > tls.crt", 2, "this is UTF-16"),
+        ("iconv -t utf-16 leaf.crt > tls.crt", 2, "save a text as UTF-8"),
         ("openssl x509 -in leaf.crt -outform der > tls.crt", 2, "convert DER with openssl"),
         ("openssl ec -in ca.key -no_public > tls.key", 2, "is not the key of the first"),
         (

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use bellwether_api_types::types::Member;
 use bellwether_base::sort::StableSort;
-use bellwether_base::text::{escape_control, other_format, quoted};
+use bellwether_base::text::{NOT_UTF8, escape_control, quoted, undecoded_lines};
 use bellwether_cron::civil;
 use bellwether_scheduler::audit::{
     Bound, Finding, LogEntry, LogName, PAGE_BYTES, Positions, PositionsKind, Verifier,
@@ -225,15 +225,14 @@ fn each_line(path: &str, take: &mut dyn FnMut(&[u8]) -> ControlFlow<()>) -> Resu
     let refused = |why: &str| Failure::refused(format!("{}: {why}", escape_control(path)));
     let failed = |error: io::Error| refused(&error.to_string());
     let mut file = BufReader::new(File::open(path).map_err(failed)?);
-    if let Some(why) = other_format(file.fill_buf().map_err(failed)?) {
-        return Err(refused(why));
-    }
     let mut line = Vec::new();
     loop {
+        let is_first = line.is_empty();
         line.clear();
         let read = (&mut file).take(PAGE_BYTES as u64).read_until(b'\n', &mut line);
         match read.map_err(failed)? {
             PAGE_BYTES => return Err(refused("a line is too long for an entry of the audit log")),
+            1.. if is_first && undecoded_lines(&line).is_err() => return Err(refused(NOT_UTF8)),
             1.. if take(line.trim_ascii_end()).is_continue() => {}
             _ => return Ok(()),
         }

@@ -27,10 +27,7 @@ pub(crate) fn config_read(bytes: &[u8]) {
     let lines: Vec<&[u8]> = bellwether::key_value::lines(bytes).collect();
     if lines.iter().all(|line| line.len() + 2 <= bellwether::key_value::LINE_MAX_BYTES) {
         let commented = lines.join(&b" #\r\n"[..]);
-        // The first bytes of a file decide whether it is taken for UTF-16.
-        if bellwether::text::other_format(&commented).is_none() {
-            assert_eq!(load_checked(Vec::new(), &commented), Ok(settings));
-        }
+        assert_eq!(load_checked(Vec::new(), &commented), Ok(settings));
     }
     assert!(load_checked(Vec::new(), &[bytes, b"\nno-such-key = 1"].concat()).is_err());
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use bellwether_base::key_value::FILE_MAX_BYTES;
-use bellwether_base::text::escape_control;
+use bellwether_base::text::{NOT_UTF8, escape_control};
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
 use bellwether_settings::{CONFIG_FILE, PEERS_PORT};
 use bellwether_sys::file::read_limited;
@@ -219,11 +219,12 @@ pub(super) fn new_key() -> Result<String, Failure> {
 
 fn read_text(file: impl Read) -> io::Result<String> {
     let bytes = read_limited(file, FILE_MAX_BYTES as u64)?;
-    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not UTF-8"))
+    String::from_utf8(bytes).map_err(|_| io::Error::other(NOT_UTF8))
 }
 
 fn read_key(file: impl Read) -> io::Result<String> {
-    secrets::text_of(&read_limited(file, FILE_MAX_BYTES as u64)?).map_err(io::Error::other)
+    secrets::text_of(&read_limited(file, FILE_MAX_BYTES as u64)?)
+        .map_err(|_| io::Error::other(NOT_UTF8))
 }
 
 fn write(path: &Path, text: &str, owner: (u32, u32), mode: u32) -> Result<(), Failure> {
