@@ -136,29 +136,15 @@ pub fn escape_control(text: &str) -> String {
     out
 }
 
-/// The name of a character that people can't see, or that they take for another one: word
-/// processors put these in the place of a space, a quote or a hyphen. `None` for all others, and
-/// for ASCII.
+/// [`character`], if `c` is neither ASCII nor a usual letter. Word processors put such characters
+/// in the place of a space, a quote or a hyphen.
 pub fn deceptive(c: char) -> Option<String> {
-    let name = match c {
-        c if c.is_ascii() => return None,
-        '\u{85}' | '\u{2028}' | '\u{2029}' => "a line end",
-        '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
-        '\u{200b}' => "a zero-width space",
-        '\u{feff}' => "a byte-order mark",
-        '\u{ad}' => "a soft hyphen",
-        // Some languages and emoji need these two, so they are not always invisible.
-        '\u{200c}' | '\u{200d}' => "a zero-width joiner",
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => "a dash",
-        '\u{2018}'..='\u{201f}' | '«' | '»' => "a curly quote",
-        '\u{ff01}'..='\u{ff5e}' => "a full-width character",
-        '\u{300}'..='\u{36f}' => "an accent apart from its letter",
-        c if c.is_control() => "a control character",
-        c if is_invisible(c) => "an invisible character",
-        c if c.is_whitespace() => "an unusual space",
-        _ => return None,
-    };
-    Some(format!("{name} (U+{:04X})", u32::from(c)))
+    if is_plain(c) { None } else { Some(character(c)) }
+}
+
+fn is_plain(c: char) -> bool {
+    let is_full_width = ('Ａ'..='ｚ').contains(&c);
+    c.is_ascii() || c.is_alphabetic() && !is_invisible(c) && !is_full_width
 }
 
 /// Longest character in UTF-8, in bytes.
@@ -170,11 +156,12 @@ pub fn first_char(bytes: &[u8]) -> Option<char> {
     String::from_utf8_lossy(start).chars().next()
 }
 
-/// `c` for an error message: in quotes, or by its name if it is [`deceptive`].
+/// `c` for an error message: in quotes, and with its number if it may look like another character.
 pub fn character(c: char) -> String {
-    match deceptive(c) {
-        Some(name) => name,
-        None => format!("'{}'", escape_control(&c.to_string())),
+    if is_plain(c) || c.escape_debug().len() > 1 {
+        format!("{c:?}")
+    } else {
+        format!("'{}' (U+{:04X})", escape_control(&c.to_string()), u32::from(c))
     }
 }
 
@@ -385,23 +372,24 @@ mod tests {
     }
 
     #[test]
-    fn characters_that_deceive_are_named() {
-        for (c, name) in [
-            ('\u{a0}', "a no-break space (U+00A0)"),
-            ('\u{200b}', "a zero-width space (U+200B)"),
-            ('\u{feff}', "a byte-order mark (U+FEFF)"),
-            ('\u{202e}', "an invisible character (U+202E)"),
-            ('\u{2009}', "an unusual space (U+2009)"),
-            ('\u{2013}', "a dash (U+2013)"),
-            ('“', "a curly quote (U+201C)"),
-            ('’', "a curly quote (U+2019)"),
-            ('＊', "a full-width character (U+FF0A)"),
-            ('\n', "'\\n'"),
-            ('\u{1b}', "'\\x1b'"),
-            ('é', "'é'"),
-            (' ', "' '"),
+    fn a_character_can_be_told_from_those_that_look_like_it() {
+        for (c, shown, is_deceptive) in [
+            ('\u{a0}', "'\\u{a0}'", true),
+            ('\u{feff}', "'\\u{feff}'", true),
+            ('\u{202e}', "'\\u{202e}'", true),
+            ('\u{301}', "'\\u{301}'", true),
+            ('\u{3164}', "'\\u{3164}' (U+3164)", true),
+            ('–', "'–' (U+2013)", true),
+            ('“', "'“' (U+201C)", true),
+            ('５', "'５' (U+FF15)", true),
+            ('ｈ', "'ｈ' (U+FF48)", true),
+            ('µ', "'µ'", false),
+            ('\n', "'\\n'", false),
+            ('\u{1b}', "'\\u{1b}'", false),
+            (' ', "' '", false),
         ] {
-            assert_eq!(character(c), name);
+            assert_eq!(character(c), shown);
+            assert_eq!(deceptive(c).is_some(), is_deceptive, "{shown}");
         }
         assert_eq!(escape_control("a\u{200b}b\u{a0}\u{202e}c"), "a\\u{200b}b\\u{a0}\\u{202e}c");
     }

@@ -442,9 +442,9 @@ mod tests {
             ("cd /tmp && ls", name("its word 1")),
             ("source /etc/profile", name("its word 1")),
             ("cdrecord cd", vec![]),
-            ("ls \u{2013}l", deceptive("a dash (U+2013)")),
-            ("echo \u{201c}a b\u{201d}", deceptive("a curly quote (U+201C)")),
-            ("ls\u{a0}-l", deceptive("a no-break space (U+00A0)")),
+            ("ls \u{2013}l", deceptive("'–' (U+2013)")),
+            ("echo \u{201c}a b\u{201d}", deceptive("'“' (U+201C)")),
+            ("ls\u{a0}-l", deceptive("'\\u{a0}'")),
             ("echo été 日本 \u{2014} it\u{2019}s '\u{2013}l'", vec![]),
             ("a\r\n", vec![]),
             ("echo $HOME", argument("its word 2")),
@@ -466,7 +466,7 @@ mod tests {
         for (command, wanted) in [
             ("cd /tmp && ls $HOME > x", vec![]),
             ("a\r\nb\r\n", vec![returns.to_owned()]),
-            ("ls | wc \u{2013}l", deceptive("a dash (U+2013)")),
+            ("ls | wc \u{2013}l", deceptive("'–' (U+2013)")),
         ] {
             assert_eq!(about_command(command, &Shell::Standard), wanted, "{command:?}");
         }

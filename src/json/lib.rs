@@ -285,15 +285,9 @@ mod tests {
             ("", "the input is empty; a JSON value is required (line 1 column 1)"),
             (" \n", "the input is empty; a JSON value is required (line 1 column 1)"),
             ("\u{feff}", "the input is empty; a JSON value is required (line 1 column 1)"),
-            ("{“a”:1}", "key must be a string; there is a curly quote (U+201C) (line 1 column 2)"),
-            (
-                "{\"a\":\n\u{a0}1}",
-                "expected value; there is a no-break space (U+00A0) (line 2 column 1)",
-            ),
-            (
-                "{}\u{200b}",
-                "trailing characters; there is a zero-width space (U+200B) (line 1 column 3)",
-            ),
+            ("{“a”:1}", "key must be a string; there is '“' (U+201C) (line 1 column 2)"),
+            ("{\"a\":\n\u{a0}1}", "expected value; there is '\\u{a0}' (line 2 column 1)"),
+            ("{}\u{200b}", "trailing characters; there is '\\u{200b}' (line 1 column 3)"),
             ("{\"a\":1,\n \"a\":2}", "the key \"a\" appears twice (line 2 column 4)"),
             ("{\"a\":1,\"\\u0061\":2}", "the key \"a\" appears twice (line 1 column 15)"),
             ("{\"a\":{\"b\":1,\"b\":1}}", "the key \"b\" appears twice (line 1 column 15)"),

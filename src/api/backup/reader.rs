@@ -393,10 +393,7 @@ mod tests {
         (
             None,
             "[{},\u{a0}{}]",
-            &[
-                "job 1 (line 1) {}",
-                "job 2 (line 1): a JSON object is required; there is a no-break space (U+00A0)",
-            ],
+            &["job 1 (line 1) {}", "job 2 (line 1): a JSON object is required; there is '\\u{a0}'"],
         ),
         (
             None,

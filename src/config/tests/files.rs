@@ -72,11 +72,11 @@ fn each_wrong_line_is_named_with_its_place() {
         (b"node-name = caf\xe9", &["f:1:16: this is not UTF-8: save it as plain text in UTF-8"]),
         (b"\xff\xfen\0o\0", &["f:1: this is not UTF-8: save it as plain text in UTF-8"]),
         (b"n\0o\0d\0e\0", &["f:1: this is not UTF-8: save it as plain text in UTF-8"]),
-        (b"tag = a\x1bb", &["f:1:8: '\\x1b' is not allowed"]),
+        (b"tag = a\x1bb", &["f:1:8: '\\u{1b}' is not allowed"]),
         (b"work = true\ntag = a\0", &["f:2:8: this is not UTF-8: save it as plain text in UTF-8"]),
         (
             "data\u{2013}dir = /x".as_bytes(),
-            &["f:1:1: \"data\u{2013}dir\" is not a setting; it has a dash (U+2013); did you mean \
+            &["f:1:1: \"data\u{2013}dir\" is not a setting; it has '–' (U+2013); did you mean \
                data-dir?"],
         ),
         (

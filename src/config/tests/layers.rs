@@ -491,11 +491,11 @@ fn paths_that_only_a_shell_expands_are_refused_with_the_path_to_write() {
 #[test]
 fn invisible_characters_in_values_are_named() {
     for (flag, text, what) in [
-        ("--data-dir", "/srv\u{200b}/bw", "a zero-width space (U+200B)"),
-        ("--data-dir", "/srv/my\u{a0}data", "a no-break space (U+00A0)"),
-        ("--leave-timeout", "15s\u{200b}", "a zero-width space (U+200B)"),
-        ("--max-running", "\u{feff}5", "a byte-order mark (U+FEFF)"),
-        ("--tag", "city=a\u{202e}b", "an invisible character (U+202E)"),
+        ("--data-dir", "/srv\u{200b}/bw", "'\\u{200b}'"),
+        ("--data-dir", "/srv/my\u{a0}data", "'\\u{a0}'"),
+        ("--leave-timeout", "15s\u{200b}", "'\\u{200b}'"),
+        ("--max-running", "\u{feff}5", "'\\u{feff}'"),
+        ("--tag", "city=a\u{202e}b", "'\\u{202e}'"),
     ] {
         let errors = load(&[flag, text], &[]).unwrap_err();
         assert!(errors[0].contains(what), "{errors:?}");

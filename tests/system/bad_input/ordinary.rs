@@ -28,10 +28,10 @@ fn a_file_in_another_encoding_is_refused_by_the_name_of_the_cause() {
         (marked, not_utf8),
         (windows, not_utf8),
         (zipped, not_utf8),
-        (JOB.replace(":\"@", ":\u{a0}\"@").into(), "there is a no-break space (U+00A0)"),
-        (JOB.replace("@daily", "0 5\u{a0}* * *").into(), "there is a no-break space (U+00A0)"),
-        (JOB.replace("\"x\"", "\"x\u{200b}\"").into(), "has a zero-width space (U+200B)"),
-        (JOB.replace("\"x\"", "“x”").into(), "there is a curly quote (U+201C)"),
+        (JOB.replace(":\"@", ":\u{a0}\"@").into(), "there is '\\u{a0}'"),
+        (JOB.replace("@daily", "0 5\u{a0}* * *").into(), "there is '\\u{a0}'"),
+        (JOB.replace("\"x\"", "\"x\u{200b}\"").into(), "has '\\u{200b}'"),
+        (JOB.replace("\"x\"", "“x”").into(), "there is '“' (U+201C)"),
     ] {
         for path in ["/v1/jobs", "/v1/restore"] {
             let reply = ask(&calm.agent, &format!("POST {path} HTTP/1.1"), HOST, &body);
