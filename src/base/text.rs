@@ -1,8 +1,9 @@
 //! Text from outside in messages: positions, quoting and escaping. Also patterns for names,
-//! checks of UTF-8, and the encodings for URLs and base64.
+//! UTF-8, hexadecimal digits, and the encodings for URLs and base64.
 
 use std::borrow::Borrow;
-use std::fmt;
+use std::fmt::{self, Write};
+use std::ops::RangeInclusive;
 
 /// A half-open range of bytes in some text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -254,17 +255,63 @@ pub fn escape_json(json: &str) -> String {
     out
 }
 
+/// `bytes` as pairs of hexadecimal digits in lower case.
+pub fn to_hex(bytes: &[u8]) -> String {
+    let mut hex = String::with_capacity(2 * bytes.len());
+    for byte in bytes {
+        let _ = write!(hex, "{byte:02x}");
+    }
+    hex
+}
+
+/// The bytes of exactly `N` pairs of hexadecimal digits, in any case.
+pub fn from_hex<const N: usize>(hex: &[u8]) -> Option<[u8; N]> {
+    if hex.len() != 2 * N {
+        return None;
+    }
+    let mut bytes = [0; N];
+    for (byte, pair) in bytes.iter_mut().zip(hex.chunks(2)) {
+        let high = char::from(pair[0]).to_digit(16)?;
+        let low = char::from(pair[1]).to_digit(16)?;
+        *byte = (high * 16 + low) as u8;
+    }
+    Some(bytes)
+}
+
 /// `text` as a part of a path or a query of a URL.
 pub fn percent_encoded(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
+    percent_encode(text.as_bytes(), |byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte))
+}
+
+/// `bytes` with `%XX` for each one that is not plain. Only ASCII may be plain.
+pub fn percent_encode(bytes: &[u8], is_plain: fn(u8) -> bool) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for &byte in bytes {
+        if is_plain(byte) {
+            text.push(char::from(byte));
         } else {
-            out.push_str(&format!("%{byte:02X}"));
+            let _ = write!(text, "%{byte:02X}");
         }
     }
-    out
+    text
+}
+
+/// `text` without its percent-encoding. Like curl, this keeps a `%` that begins no escape.
+pub fn percent_decoded(text: &str) -> Vec<u8> {
+    decode_escapes(text, "%", 0..=u8::MAX)
+}
+
+/// Replaces each `mark` and its two hexadecimal digits by their byte, if that is in `range`.
+pub fn decode_escapes(text: &str, mark: &str, range: RangeInclusive<u8>) -> Vec<u8> {
+    let mut parts = text.split(mark).map(str::as_bytes);
+    let mut bytes = parts.next().unwrap_or_default().to_vec();
+    for part in parts {
+        match part.get(..2).and_then(from_hex) {
+            Some([byte]) if range.contains(&byte) => bytes.extend([byte].iter().chain(&part[2..])),
+            Some(_) | None => bytes.extend(mark.as_bytes().iter().chain(part)),
+        }
+    }
+    bytes
 }
 
 /// The standard alphabet of base64 (RFC 4648, section 4).
@@ -368,6 +415,20 @@ mod tests {
             [("nightly-backup_2.x", "nightly-backup_2.x"), ("a/b c?&é", "a%2Fb%20c%3F%26%C3%A9")]
         {
             assert_eq!(percent_encoded(text), wanted);
+            assert_eq!(percent_decoded(wanted), text.as_bytes());
+        }
+        for no_escape in ["%", "%4", "%+4", "%4g", "%%", "%4é"] {
+            assert_eq!(percent_decoded(no_escape), no_escape.as_bytes());
+        }
+    }
+
+    #[test]
+    fn only_whole_pairs_of_hexadecimal_digits_are_read() {
+        assert_eq!(to_hex(&[0x0a, 0xff]), "0aff");
+        for (hex, bytes) in
+            [("0aFf", Some([0x0a, 0xff])), ("0af", None), ("0aff00", None), ("+aff", None)]
+        {
+            assert_eq!(from_hex(hex.as_bytes()), bytes, "{hex}");
         }
     }
 

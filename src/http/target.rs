@@ -4,6 +4,8 @@
 //! Each part is percent-decoded once, after the target was split, so that an escaped `/` or `&`
 //! never separates parts.
 
+use bellwether_base::text::{from_hex, percent_decoded};
+
 use std::fmt;
 
 use super::error::HttpError;
@@ -101,7 +103,7 @@ pub(super) fn segments(path: &str) -> Result<Vec<String>, TargetError> {
     }
     path.split('/')
         .map(|segment| {
-            let segment = decode(segment, false)?;
+            let segment = decode(segment)?;
             if matches!(segment.as_str(), "." | "..") {
                 return Err(TargetError::DotSegment);
             }
@@ -110,41 +112,29 @@ pub(super) fn segments(path: &str) -> Result<Vec<String>, TargetError> {
         .collect()
 }
 
-/// The decoded pairs of `query`, in order. A key without `=` has an empty value.
+/// The decoded pairs of `query`, in order. A key without `=` has an empty value, and `+` stands for
+/// a space.
 pub(super) fn pairs(query: &str) -> Result<Vec<(String, String)>, TargetError> {
     query
         .split('&')
         .filter(|pair| !pair.is_empty())
         .map(|pair| {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            Ok((decode(key, true)?, decode(value, true)?))
+            Ok((decode(&key.replace('+', " "))?, decode(&value.replace('+', " "))?))
         })
         .collect()
 }
 
-/// Percent-decodes `text`. In a query, `+` stands for a space.
-fn decode(text: &str, plus_is_space: bool) -> Result<String, TargetError> {
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        decoded.push(match byte {
-            b'%' => {
-                let high = bytes.next().and_then(hex_value).ok_or(TargetError::BadEscape)?;
-                let low = bytes.next().and_then(hex_value).ok_or(TargetError::BadEscape)?;
-                high << 4 | low
-            }
-            b'+' if plus_is_space => b' ',
-            byte => byte,
-        });
+fn decode(text: &str) -> Result<String, TargetError> {
+    let is_escape = |part: &str| part.as_bytes().get(..2).and_then(from_hex::<1>).is_some();
+    if !text.split('%').skip(1).all(is_escape) {
+        return Err(TargetError::BadEscape);
     }
+    let decoded = percent_decoded(text);
     if decoded.contains(&0) {
         return Err(TargetError::Nul);
     }
     String::from_utf8(decoded).map_err(|_| TargetError::NotUtf8)
-}
-
-fn hex_value(digit: u8) -> Option<u8> {
-    char::from(digit).to_digit(16).and_then(|value| u8::try_from(value).ok())
 }
 
 fn without_scheme(target: &str) -> Option<&str> {

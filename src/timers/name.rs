@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bellwether_base::exec::unit::NAME_MAX_BYTES;
-use bellwether_base::text::quoted;
+use bellwether_base::text::{decode_escapes, quoted};
 
 /// A name such as `backup.timer`, `dump@.service` or `dump@shop.service`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -130,15 +130,6 @@ impl fmt::Display for UnitName {
 
 /// Undoes systemd-escape(1).
 fn unescaped(text: &str) -> String {
-    let text = text.replace('-', "/");
-    let mut parts = text.split("\\x");
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2).unwrap_or_default();
-        match u8::from_str_radix(digits, 16) {
-            Ok(byte) => bytes.extend([&[byte], rest.as_bytes()].concat()),
-            Err(_) => bytes.extend(format!("\\x{part}").bytes()),
-        }
-    }
+    let bytes = decode_escapes(&text.replace('-', "/"), "\\x", 0..=u8::MAX);
     String::from_utf8_lossy(&bytes).into_owned()
 }

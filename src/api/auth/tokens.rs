@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use ring::digest::{SHA256, digest};
 
 use bellwether_base::ident;
+use bellwether_base::text::{from_hex, to_hex};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::{format_utc, parse_rfc3339_strict};
 
@@ -64,8 +65,7 @@ impl TokenRights {
 
     /// What follows the name in a line of a token file.
     pub(super) fn to_line(&self, hash: &[u8]) -> String {
-        let hash: String = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-        let mut line = format!("{} {hash}", self.role.name());
+        let mut line = format!("{} {}", self.role.name(), to_hex(hash));
         if !self.scope.patterns().is_empty() {
             line += &format!(" jobs={}", self.scope.patterns().join(","));
         }
@@ -188,7 +188,7 @@ fn read_token(line: &str) -> Result<ApiToken, String> {
         );
     };
     let role = Role::from_name(role).ok_or("the role must be read, audit, run, write or admin")?;
-    let hash = from_hex(hash).ok_or(
+    let hash = from_hex(hash.as_bytes()).ok_or(
         "the SHA-256 of a token has 64 hexadecimal digits; \"bellwether keygen token\" prints it",
     )?;
     check_token_name(name).map_err(|why| format!("the name {why}"))?;
@@ -251,17 +251,4 @@ pub(crate) fn hash_of(token: impl AsRef<[u8]>) -> TokenHash {
     let mut hash = [0; 32];
     hash.copy_from_slice(digest(&SHA256, token.as_ref()).as_ref());
     hash
-}
-
-fn from_hex(text: &str) -> Option<TokenHash> {
-    let mut hash = [0; 32];
-    if text.len() != 2 * hash.len() {
-        return None;
-    }
-    for (byte, pair) in hash.iter_mut().zip(text.as_bytes().chunks(2)) {
-        let high = char::from(pair[0]).to_digit(16)?;
-        let low = char::from(pair[1]).to_digit(16)?;
-        *byte = (high * 16 + low) as u8;
-    }
-    Some(hash)
 }

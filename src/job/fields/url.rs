@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use bellwether_base::text::percent_encode;
+
 /// The characters that end the user, the password, the host and the port.
 pub(crate) const ENDS: [char; 3] = ['/', '?', '#'];
 
@@ -110,20 +112,9 @@ impl<'a> Url<'a> {
     /// query that are not ASCII.
     pub fn escaped_path(&self) -> String {
         let path_bytes = self.path.find(['?', '#']).unwrap_or(self.path.len());
-        let mut text = String::new();
-        for (at, byte) in self.path.bytes().enumerate() {
-            let is_allowed = if at < path_bytes {
-                byte.is_ascii_graphic() && !b"\"<>\\^`{|}".contains(&byte)
-            } else {
-                byte.is_ascii()
-            };
-            if is_allowed {
-                text.push(char::from(byte));
-            } else {
-                text += &format!("%{byte:02X}");
-            }
-        }
-        text
+        let (path, rest) = self.path.as_bytes().split_at(path_bytes);
+        let is_of_path = |byte: u8| byte.is_ascii_graphic() && !b"\"<>\\^`{|}".contains(&byte);
+        percent_encode(path, is_of_path) + &percent_encode(rest, |byte| byte.is_ascii())
     }
 
     /// The URL in a spelling that every version of curl splits in the same way.
@@ -146,24 +137,7 @@ pub(crate) fn password_in(credentials: &str) -> Option<Range<usize>> {
     if found.is_empty() { None } else { Some(found) }
 }
 
-/// `text` without its percent-encoding. Like curl, this keeps a `%` that begins no escape.
-pub(crate) fn decoded(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        if let Some((digits, rest)) = part.split_at_checked(2)
-            && !digits.starts_with('+')
-            && let Ok(byte) = u8::from_str_radix(digits, 16)
-        {
-            bytes.push(byte);
-            bytes.extend(rest.bytes());
-        } else {
-            bytes.push(b'%');
-            bytes.extend(part.bytes());
-        }
-    }
-    bytes
-}
+pub(crate) use bellwether_base::text::percent_decoded as decoded;
 
 pub(crate) fn host_and_port(server: &str) -> (&str, Option<&str>) {
     // An IPv6 address has colons within its brackets.

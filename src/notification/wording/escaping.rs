@@ -5,7 +5,7 @@
 
 use serde::de::IgnoredAny;
 
-use bellwether_base::text::percent_encoded;
+use bellwether_base::text::{decode_escapes, percent_encoded};
 use bellwether_json::write::push_text;
 
 use super::readable::visible;
@@ -188,18 +188,8 @@ fn key_and_value(field: &str) -> impl Iterator<Item = &str> {
 
 /// The JSON in a part of a form, with its structure decoded.
 fn json_in_field(part: &str) -> Option<String> {
-    let mut pieces = part.split('%');
-    let mut text = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let byte = piece.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        match byte.filter(|byte| (b' '..=b'~').contains(byte)) {
-            Some(byte) => {
-                text.push(char::from(byte));
-                text.extend(piece.chars().skip(2));
-            }
-            None => text.extend(["%", piece]),
-        }
-    }
+    let bytes = decode_escapes(part, "%", b' '..=b'~');
+    let text = String::from_utf8_lossy(&bytes);
     Some(text.replace('+', " ")).filter(|text| is_json(text))
 }
 

@@ -1,11 +1,10 @@
 //! The hash chain. The last key of each line is the SHA-256 of the line before it, without the
 //! newline. The first line of a log has zeros there.
 
-use std::fmt::Write as _;
-
 use ring::digest::{SHA256, digest};
 
 use bellwether_base::ident::{DIGEST_BYTES, Digest};
+use bellwether_base::text::{from_hex, to_hex};
 
 /// What the first entry of a log names as its predecessor.
 pub(super) const ORIGIN: Digest = [0; DIGEST_BYTES];
@@ -36,25 +35,4 @@ pub(super) fn unlink(line: &[u8]) -> Option<(&[u8], Digest)> {
     let rest = line.strip_suffix(END)?;
     let (rest, hex) = rest.split_at_checked(rest.len().checked_sub(2 * DIGEST_BYTES)?)?;
     Some((rest.strip_suffix(KEY)?, from_hex(hex)?))
-}
-
-pub(super) fn to_hex(hash: &Digest) -> String {
-    let mut hex = String::with_capacity(2 * DIGEST_BYTES);
-    for byte in hash {
-        let _ = write!(hex, "{byte:02x}");
-    }
-    hex
-}
-
-pub(super) fn from_hex(hex: &[u8]) -> Option<Digest> {
-    if hex.len() != 2 * DIGEST_BYTES {
-        return None;
-    }
-    let mut hash = [0; DIGEST_BYTES];
-    for (byte, pair) in hash.iter_mut().zip(hex.chunks(2)) {
-        let high = char::from(pair[0]).to_digit(16)?;
-        let low = char::from(pair[1]).to_digit(16)?;
-        *byte = (high * 16 + low) as u8;
-    }
-    Some(hash)
 }

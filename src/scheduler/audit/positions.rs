@@ -13,11 +13,11 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use bellwether_base::ident::Digest;
-use bellwether_base::text::utf8;
+use bellwether_base::text::{from_hex, to_hex, utf8};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
 
-use super::chain::{from_hex, hash, to_hex, unlink};
+use super::chain::{hash, unlink};
 use super::{LogEntry, LogName};
 
 /// The first word in the line of a landmark.

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 use bellwether_base::ident::RecipientId;
+use bellwether_base::text::percent_encoded;
 use bellwether_cron as cron;
 use bellwether_job::fields::recipient::{recipients, rules};
 use bellwether_job::fields::value::Texts;
@@ -122,16 +122,7 @@ fn schedule_words(view: &ApiView<'_>, job: &Job) -> Option<String> {
 
 /// The path of a job as a URL, in which letters beyond ASCII are percent-encoded.
 pub(crate) fn location(name: &str) -> String {
-    let mut path = String::from("/v1/jobs/");
-    for byte in name.bytes() {
-        if byte.is_ascii() {
-            path.push(char::from(byte));
-        } else {
-            // Writing to a string can't fail.
-            let _ = write!(path, "%{byte:02X}");
-        }
-    }
-    path
+    format!("/v1/jobs/{}", percent_encoded(name))
 }
 
 /// Whether a registered node can run jobs with these tags, which have their stored form.

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use bellwether_api::{self as api, Role, Scope, TokenRights};
 use bellwether_base::ident;
-use bellwether_base::text::quoted;
+use bellwether_base::text::{quoted, to_hex};
 use bellwether_base::time::Wall;
 use bellwether_consensus::mesh::seal::{KeyPurpose, generate};
 use bellwether_cron::Zone;
@@ -138,6 +138,5 @@ pub(crate) fn make_token(
 pub(crate) fn new_token() -> Result<String, String> {
     let mut secret = [0; TOKEN_BYTES];
     random::fill(&mut secret).map_err(|error| format!("cannot draw random numbers: {error}"))?;
-    let digits: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
-    Ok(format!("bw_{digits}"))
+    Ok(format!("bw_{}", to_hex(&secret)))
 }
