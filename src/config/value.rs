@@ -168,7 +168,7 @@ pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
         ValueKind::Size(range) => size(text, range).map(Value::Count),
         ValueKind::Duration(range) => time(text, range).map(|time| Value::Duration(Some(time))),
         ValueKind::DurationOrNever if text == "never" => Ok(Value::Duration(None)),
-        ValueKind::DurationOrNever => match duration::parse(text) {
+        ValueKind::DurationOrNever => match duration::parse_human(text) {
             Ok(time) => Ok(Value::Duration(Some(time))),
             Err(error) => Err(format!("{error}, or never")),
         },

@@ -7,6 +7,7 @@
 //! are restricted, one of them begins with `*` exactly when both must match.
 
 use super::calendar::{Calendar, Field, Spread};
+use super::duration::format_short;
 use super::{Expression, ExpressionKind, Schedule, civil};
 use std::fmt;
 
@@ -25,7 +26,7 @@ impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             ExpressionKind::Calendar(calendar) => write_calendar(calendar, f),
-            ExpressionKind::Every(seconds) => write_every(seconds.get(), f),
+            ExpressionKind::Every(seconds) => write!(f, "@every {}", format_short(seconds.get())),
             ExpressionKind::At(at) => write!(f, "@at {}", civil::format_utc(at.wall())),
             ExpressionKind::After(after) => {
                 write!(
@@ -38,16 +39,6 @@ impl fmt::Display for Schedule {
             ExpressionKind::Manually => f.write_str("@manually"),
         }
     }
-}
-
-fn write_every(seconds: u64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    f.write_str("@every ")?;
-    for (count, unit) in [(seconds / 3_600, 'h'), (seconds / 60 % 60, 'm'), (seconds % 60, 's')] {
-        if count > 0 {
-            write!(f, "{count}{unit}")?;
-        }
-    }
-    Ok(())
 }
 
 fn write_calendar(calendar: &Calendar, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,10 +1,13 @@
-//! Parses and formats durations in Go's format, such as `90s`, `1m30s` or `1.5h`.
+//! Parses and formats durations.
 //!
-//! The grammar is that of Go's `time.ParseDuration`, but negative durations are refused. The output
-//! is that of `time.Duration.String`. The caller must check any further limits.
+//! [`parse_human`] reads what people write, such as `90s`, `1h 30m` or `2 days`. [`parse`] reads
+//! only Go's `time.ParseDuration`, as Dkron does, and [`format()`] writes `time.Duration.String`.
+//! That form is the one that is stored. No duration is negative; the caller checks further limits.
 
 use std::fmt;
 use std::time::Duration;
+
+use bellwether_base::english::any_of;
 
 /// Longest text of a duration, in bytes.
 pub const TEXT_MAX_BYTES: usize = 1_024;
@@ -12,18 +15,32 @@ pub const TEXT_MAX_BYTES: usize = 1_024;
 /// The largest duration in Go, about 292 years.
 const NANOS_MAX: u64 = i64::MAX as u64;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
+const DAY_SECONDS: u64 = 86_400;
+const YEAR_SECONDS: u64 = 365 * DAY_SECONDS;
 
-/// Each unit in nanoseconds. The two characters µ are different: the micro sign and the Greek
-/// letter.
-const UNITS: [(&str, u64); 8] = [
-    ("ns", 1),
-    ("us", 1_000),
-    ("µs", 1_000),
-    ("μs", 1_000),
-    ("ms", 1_000_000),
-    ("s", NANOS_PER_SECOND),
-    ("m", 60 * NANOS_PER_SECOND),
-    ("h", 3_600 * NANOS_PER_SECOND),
+/// The names of each unit, and its length.
+pub type Units = [(&'static [&'static str], Duration)];
+
+/// The two characters µ are different: the micro sign and the Greek letter.
+const GO_UNITS: &Units = &[
+    (&["ns"], Duration::from_nanos(1)),
+    (&["us", "µs", "μs"], Duration::from_micros(1)),
+    (&["ms"], Duration::from_millis(1)),
+    (&["s"], Duration::from_secs(1)),
+    (&["m"], Duration::from_secs(60)),
+    (&["h"], Duration::from_secs(3_600)),
+];
+
+/// The other units that people write. `M` is not among them, as it may mean minutes or months.
+const HUMAN_UNITS: &Units = &[
+    (&["msec", "millisecond", "milliseconds"], Duration::from_millis(1)),
+    (&["sec", "secs", "second", "seconds"], Duration::from_secs(1)),
+    (&["min", "mins", "minute", "minutes"], Duration::from_secs(60)),
+    (&["hr", "hrs", "hour", "hours"], Duration::from_secs(3_600)),
+    (&["d", "day", "days"], Duration::from_secs(DAY_SECONDS)),
+    (&["w", "week", "weeks"], Duration::from_secs(7 * DAY_SECONDS)),
+    (&["mo", "month", "months"], Duration::from_secs(30 * DAY_SECONDS)),
+    (&["y", "year", "years"], Duration::from_secs(YEAR_SECONDS)),
 ];
 
 /// An error in the text of a duration. [`Display`](fmt::Display) writes a clause that follows the
@@ -44,21 +61,27 @@ impl fmt::Display for DurationError {
 
 impl std::error::Error for DurationError {}
 
-/// Parses a duration that may begin with years of 365 days, months of 30 days, weeks, and days of
-/// 24 hours, in this order: `1y`, `1mo`, `2w3d` or `1d12h`. `None` for any other text that
-/// [`parse`] refuses.
-pub fn parse_with_days(text: &str) -> Option<Duration> {
-    let mut days = 0;
+/// Parses a duration as people write it: Go's form, also with spaces, longer units and words.
+///
+/// # Errors
+/// If the text is not a duration. A number without a unit is none, except `0`.
+pub fn parse_human(text: &str) -> Result<Duration, DurationError> {
+    let max = Duration::from_secs(u64::from(u32::MAX) * YEAR_SECONDS);
+    parse(text).or_else(|_| sum(text, 0, &[GO_UNITS, HUMAN_UNITS].concat(), max))
+}
+
+/// Whether `text` is a duration only for [`parse_human`]: it is not Go's form, which may follow
+/// whole numbers of `y`, `mo`, `w` and `d` in this order.
+pub fn is_informal(text: &str) -> bool {
     let mut rest = text;
-    for (unit, length) in [("y", 365), ("mo", 30), ("w", 7), ("d", 1)] {
-        if let Some((count, after)) = rest.split_once(unit) {
-            days += u64::from(count.parse::<u32>().ok()?) * length;
+    for unit in ["y", "mo", "w", "d"] {
+        if let Some((count, after)) = rest.split_once(unit)
+            && count.parse::<u32>().is_ok()
+        {
             rest = after;
         }
     }
-    let rest =
-        if rest.is_empty() && !text.is_empty() { Duration::ZERO } else { parse(rest).ok()? };
-    Some(Duration::from_secs(days * 86_400) + rest)
+    !rest.is_empty() && parse(rest).is_err() && parse_human(text).is_ok()
 }
 
 /// Parses a duration in Go's format. A number without a unit is an error, except `0`.
@@ -66,54 +89,85 @@ pub fn parse_with_days(text: &str) -> Option<Duration> {
 /// # Errors
 /// If the text is not a duration, or if the duration is negative or longer than about 292 years.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
-    let wrong = |at, message: &str| Err(DurationError { at, message: message.into() });
+    let start = if text.starts_with(['+', '-']) { 1 } else { 0 };
+    if &text[start..] == "0" {
+        return Ok(Duration::ZERO);
+    }
+    if let Some(at) = text[start..].find(is_separator) {
+        return wrong(start + at, "an interval has no space or plus sign inside");
+    }
+    let length = sum(text, start, GO_UNITS, Duration::from_nanos(NANOS_MAX))?;
+    if text.starts_with('-') && !length.is_zero() {
+        return wrong(0, "an interval is not negative");
+    }
+    Ok(length)
+}
+
+/// Adds up the numbers with their `units` in `text`, from the byte `start`. Spaces may follow a
+/// number or a unit, and a plus sign may precede a number.
+///
+/// # Errors
+/// If the text has anything else, or the sum exceeds `max`.
+pub fn sum(
+    text: &str,
+    start: usize,
+    units: &Units,
+    max: Duration,
+) -> Result<Duration, DurationError> {
     if text.len() > TEXT_MAX_BYTES {
         return wrong(0, "the interval string is too long");
     }
-    let mut at = if text.starts_with(['+', '-']) { 1 } else { 0 };
-    if text.get(at..) == Some("0") {
-        return Ok(Duration::ZERO);
-    }
-    let mut nanos: u64 = 0;
+    let is_number = |c: char| c == '.' || c.is_ascii_digit();
+    let mut total = Duration::ZERO;
+    let mut rest = text.get(start..).unwrap_or_default();
     loop {
-        let rest = text.get(at..).unwrap_or_default();
-        let is_number = |c: char| c == '.' || c.is_ascii_digit();
-        let (number, rest) = rest.split_at(rest.find(|c| !is_number(c)).unwrap_or(rest.len()));
-        let (unit, _) = rest.split_at(rest.find(is_number).unwrap_or(rest.len()));
+        let at = text.len() - rest.len();
+        let (number, after) =
+            split_before(rest.strip_prefix('+').unwrap_or(rest), |c| !is_number(c));
+        let (name, after) =
+            split_before(after.trim_ascii_start(), |c| is_number(c) || is_separator(c));
         if !number.bytes().any(|byte| byte.is_ascii_digit()) {
             return wrong(at, "a number is missing");
         }
-        let Some((_, factor)) = UNITS.iter().find(|(name, _)| *name == unit) else {
-            let what = match unit {
+        let Some((_, unit)) = units.iter().find(|(names, _)| names.contains(&name)) else {
+            let what = match name {
                 "" => format!("\"{number}\" has no unit"),
-                _ if unit.chars().all(|c| c.is_alphabetic() || c == ' ') => {
-                    format!("unknown unit \"{unit}\"")
-                }
+                _ if name.chars().all(char::is_alphabetic) => format!("unknown unit \"{name}\""),
                 _ => "unknown unit".into(),
             };
-            return wrong(at + number.len(), &format!("{what} (ns, us, ms, s, m or h)"));
+            let known = any_of(units.iter().map(|(names, _)| names[0]));
+            return wrong(at + number.len(), &format!("{what} ({known})"));
         };
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         if fraction.contains('.') {
             return wrong(at, &format!("\"{number}\" has two points"));
         }
-        nanos = nanos.saturating_add(scaled(whole, fraction, *factor));
-        if nanos > NANOS_MAX {
-            return wrong(at, "the interval is above 292 years");
+        total = total.saturating_add(scaled(whole, fraction, *unit));
+        if total > max {
+            let years = max.as_secs() / YEAR_SECONDS;
+            return wrong(at, &format!("the interval is above {years} years"));
         }
-        at += number.len() + unit.len();
-        if at == text.len() {
-            break;
+        rest = after.trim_ascii_start();
+        if rest.is_empty() {
+            return Ok(total);
         }
     }
-    if text.starts_with('-') && nanos > 0 {
-        return wrong(0, "an interval is not negative");
-    }
-    Ok(Duration::from_nanos(nanos))
 }
 
-/// The nanoseconds of `whole.fraction` units, rounded down as in Go.
-fn scaled(whole: &str, fraction: &str, unit: u64) -> u64 {
+fn wrong(at: usize, message: &str) -> Result<Duration, DurationError> {
+    Err(DurationError { at, message: message.into() })
+}
+
+fn is_separator(c: char) -> bool {
+    c == '+' || c.is_ascii_whitespace()
+}
+
+fn split_before(text: &str, is_end: impl Fn(char) -> bool) -> (&str, &str) {
+    text.split_at(text.find(is_end).unwrap_or(text.len()))
+}
+
+/// `whole.fraction` units, rounded down to nanoseconds as in Go.
+fn scaled(whole: &str, fraction: &str, unit: Duration) -> Duration {
     let number = |digits: &str| {
         digits.bytes().fold(0_u128, |sum, digit| {
             sum.saturating_mul(10).saturating_add(u128::from(digit - b'0'))
@@ -121,9 +175,10 @@ fn scaled(whole: &str, fraction: &str, unit: u64) -> u64 {
     };
     // Further digits are worth less than a nanosecond in every unit.
     let fraction = fraction.get(..18).unwrap_or(fraction);
-    let part = number(fraction) * u128::from(unit) / 10_u128.pow(fraction.len() as u32);
-    let nanos = number(whole).saturating_mul(u128::from(unit)).saturating_add(part);
-    u64::try_from(nanos).unwrap_or(u64::MAX)
+    let part = number(fraction) * unit.as_nanos() / 10_u128.pow(fraction.len() as u32);
+    let nanos = number(whole).saturating_mul(unit.as_nanos()).saturating_add(part);
+    let seconds = u64::try_from(nanos / u128::from(NANOS_PER_SECOND)).unwrap_or(u64::MAX);
+    Duration::new(seconds, (nanos % u128::from(NANOS_PER_SECOND)) as u32)
 }
 
 /// Converts a number of seconds from JSON; `None` if it is negative or too large.
@@ -154,6 +209,12 @@ pub fn format(duration: Duration) -> String {
         (0, _) => format!("{minutes}m{rest}s"),
         (_, _) => format!("{hours}h{minutes}m{rest}s"),
     }
+}
+
+/// Formats whole seconds in Go's form without the parts that are zero: `1h30m`.
+pub fn format_short(seconds: u64) -> String {
+    let parts = [(seconds / 3_600, 'h'), (seconds / 60 % 60, 'm'), (seconds % 60, 's')];
+    parts.iter().filter(|(count, _)| *count > 0).map(|(count, it)| format!("{count}{it}")).collect()
 }
 
 /// Formats `value / unit` as a decimal number without trailing zeros. `unit` must be a power of
@@ -211,9 +272,12 @@ mod tests {
             ("s", Err("a number is missing")),
             (".s", Err("a number is missing")),
             ("5x", Err("unknown unit \"x\" (ns, us, ms, s, m or h)")),
-            ("5 s", Err("unknown unit \" s\" (ns, us, ms, s, m or h)")),
+            ("5 s", Err("an interval has no space or plus sign inside")),
+            ("1m+5s", Err("an interval has no space or plus sign inside")),
+            ("-+0s", Err("an interval has no space or plus sign inside")),
+            ("30min", Err("unknown unit \"min\" (ns, us, ms, s, m or h)")),
             ("1d", Err("unknown unit \"d\" (ns, us, ms, s, m or h)")),
-            ("5s ", Err("unknown unit \"s \" (ns, us, ms, s, m or h)")),
+            ("5s ", Err("an interval has no space or plus sign inside")),
             ("--5s", Err("a number is missing")),
             ("5é", Err("unknown unit \"é\" (ns, us, ms, s, m or h)")),
         ] {
@@ -225,24 +289,38 @@ mod tests {
     }
 
     #[test]
-    fn years_weeks_and_days_may_come_first() {
-        for (text, hours) in [
-            ("2h", Some(2)),
-            ("1d12h", Some(36)),
-            ("1w", Some(7 * 24)),
-            ("1y", Some(365 * 24)),
-            ("1y2w3d4h", Some((365 + 14 + 3) * 24 + 4)),
-            ("4294967295y", Some(4_294_967_295 * 365 * 24)),
-            ("4294967296y", None),
-            ("1mo", Some(30 * 24)),
-            ("1y2mo60m", Some((365 + 60) * 24 + 1)),
-            ("1d1w", None),
-            ("1.5w", None),
-            ("w", None),
-            ("", None),
+    fn people_may_write_spaces_longer_units_and_words() {
+        const DAY: u64 = DAY_SECONDS;
+        for (text, seconds, informal) in [
+            ("0", 0, false),
+            ("1h30m", 5_400, false),
+            ("1d12h", 36 * 3_600, false),
+            ("1y2w3d4h", (365 + 14 + 3) * DAY + 4 * 3_600, false),
+            ("1y2mo60m", (365 + 60) * DAY + 3_600, false),
+            ("4294967295y", 4_294_967_295 * 365 * DAY, false),
+            ("30min", 1_800, true),
+            ("1h 30m", 5_400, true),
+            ("1 hour", 3_600, true),
+            ("1 hour 30 minutes", 5_400, true),
+            ("2hrs 5mins", 7_500, true),
+            ("90 sec", 90, true),
+            ("2000 msec", 2, true),
+            ("2 days", 2 * DAY, true),
+            ("2days", 2 * DAY, true),
+            ("1d ", DAY, true),
+            ("1d1w", 8 * DAY, true),
+            ("1.5d", 36 * 3_600, true),
+            ("3 weeks", 21 * DAY, true),
+            ("1 month", 30 * DAY, true),
+            ("1 year", 365 * DAY, true),
         ] {
-            let wanted = hours.map(|hours: u64| Duration::from_secs(hours * 3_600));
-            assert_eq!(parse_with_days(text), wanted, "{text}");
+            assert_eq!(parse_human(text), Ok(Duration::from_secs(seconds)), "{text}");
+            assert_eq!(is_informal(text), informal, "{text}");
+        }
+        let refused = "| |w|90|1h 30|1 000s|1,5h|1M|-2d|1h -5m|hour|an hour|1:30|2 days ago|\
+                       1 fortnight|1.2.3s|4294967296y";
+        for text in refused.split('|') {
+            assert!(parse_human(text).is_err() && !is_informal(text), "{text}");
         }
     }
 

@@ -103,12 +103,12 @@ pub fn parse(
     Ok(Moment { at: moment.at.clamp(FIRST.wall(), Wall(LAST.plus(1).wall().0 - 1)), ..moment })
 }
 
-/// Parses `now`, or a duration that may begin with days of 24 hours.
+/// Parses `now`, or a duration.
 fn distance_ms(text: &str) -> Option<i64> {
     if text.eq_ignore_ascii_case("now") {
         return Some(0);
     }
-    i64::try_from(duration::parse_with_days(text)?.as_millis()).ok()
+    i64::try_from(duration::parse_human(text).ok()?.as_millis()).ok()
 }
 
 /// The nearest instant in `direction` at which a clock shows `text`.
@@ -232,6 +232,7 @@ mod tests {
             ("tomorrow", Past, "2026-03-29T22:00:00Z"),
             ("0", Past, "2026-03-29T10:00:00Z"),
             ("90m", Past, "2026-03-29T08:30:00Z"),
+            ("1 hour 30min", Past, "2026-03-29T08:30:00Z"),
             ("2d", Past, "2026-03-27T10:00:00Z"),
             ("1d12h", Future, "2026-03-30T22:00:00Z"),
             ("4294967295d", Past, "0001-01-01T00:00:00Z"),

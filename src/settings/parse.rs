@@ -74,7 +74,7 @@ fn whole(text: &str) -> Option<u64> {
 
 /// A duration in `range`.
 pub fn time(text: &str, range: &RangeInclusive<Duration>) -> Result<Duration, String> {
-    match duration::parse(text).or_else(|error| duration::parse_with_days(text).ok_or(error)) {
+    match duration::parse_human(text) {
         Ok(time) if range.contains(&time) => Ok(time),
         Ok(_) => {
             let from = duration::format(*range.start());

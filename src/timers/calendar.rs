@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use bellwether_base::text::quoted;
 use bellwether_base::time::Second;
 
-use super::span::scaled;
+use super::span;
 
 pub(super) type Values = BTreeSet<u64>;
 
@@ -35,7 +35,6 @@ pub(super) enum Field {
 pub(super) const FROM_END: u64 = 100;
 pub(super) const WEEKDAYS: [&str; 7] =
     ["MONDAY", "TUESDAY", "WEDNESDAY", "THURSDAY", "FRIDAY", "SATURDAY", "SUNDAY"];
-const MICROSECONDS: u64 = 1_000_000;
 
 const SHORTHANDS: [(&[&str], &str); 8] = [
     (&["minutely"], "*:*"),
@@ -237,10 +236,10 @@ fn value(field: Field, text: &str) -> Result<u64, &'static str> {
 
 fn number(field: Field, text: &str) -> Result<u64, &'static str> {
     let is_plain = text.starts_with(|c: char| c.is_ascii_digit())
-        && (field == Field::Second || !text.contains('.'));
-    let microseconds = if is_plain { scaled(text, MICROSECONDS) } else { None };
-    match microseconds {
-        Some(value) if value % MICROSECONDS == 0 => Ok(value / MICROSECONDS),
+        && text.chars().all(|c| c.is_ascii_digit() || c == '.' && field == Field::Second);
+    let length = if is_plain { span::parse(text) } else { None };
+    match length {
+        Some(length) if length.subsec_nanos() == 0 => Ok(length.as_secs()),
         Some(_) => Err("has a fraction, but jobs are due at whole seconds"),
         None => Err("is none of *, 5, 5..9, 5/2 and 5..9/2"),
     }

@@ -7,6 +7,7 @@ use bellwether_base::exec::unit::NAME_MAX_BYTES;
 use bellwether_base::key_value;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::Second;
+use bellwether_cron::duration::format_short;
 use bellwether_cron::{self as cron, Expression, Zone, civil};
 use bellwether_job::format::file::entry;
 use bellwether_job::node_files::Source;
@@ -15,7 +16,6 @@ use bellwether_job::{Context, Spec};
 use super::calendar::Field;
 use super::name::UnitName;
 use super::schedule::{self, Times};
-use super::span;
 use super::timer::{Rhythm, Timer, check_service};
 use super::unit::Unit;
 use bellwether_job_files::{FileKind, LineOptions, check};
@@ -190,7 +190,7 @@ impl<'a> Import<'a> {
         match timer.rhythm(self.host.context.zones, self.host.zone)? {
             Rhythm::Interval(seconds) => {
                 let mut job = self.begin(timer, &jobs);
-                job.set("schedule", format!("@every {}", span::format(seconds)));
+                job.set("schedule", format!("@every {}", format_short(seconds)));
                 job.catch_up();
                 jobs.push(job);
             }
@@ -291,16 +291,16 @@ impl<'a> Import<'a> {
     fn spread(&self, job: &mut Job, delay: u64) {
         let fits = |seconds| {
             let mut job = job.clone();
-            job.set("spread", span::format(seconds));
+            job.set("spread", format_short(seconds));
             self.validate(&job).is_ok()
         };
         let seconds =
             if delay == 0 || fits(delay) { delay } else { schedule::largest(delay, fits) };
         if seconds > 0 {
-            job.set("spread", span::format(seconds));
+            job.set("spread", format_short(seconds));
         }
         if seconds < delay {
-            let wanted = span::format(delay);
+            let wanted = format_short(delay);
             job.remarks
                 .push(format!("the random delay of {wanted} is more than this job can spread"));
         }

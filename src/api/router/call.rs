@@ -99,10 +99,8 @@ impl<'a> Call<'a> {
     /// 400 if the value is not a duration.
     pub(crate) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
         let Some(text) = self.text(param) else { return Ok(None) };
-        match duration::parse_with_days(text) {
-            Some(duration) => Ok(Some(duration)),
-            None => Err(param.invalid("must be a duration such as 90s or 15m")),
-        }
+        let invalid = |_| param.invalid("must be a duration such as 90s or 15m");
+        duration::parse_human(text).map(Some).map_err(invalid)
     }
 
     /// The number of `param`; `None` if it is missing or empty.

@@ -12,7 +12,7 @@ fn an_end_is_a_duration_or_a_time_in_the_next_year() {
         (r#""until":"6:00""#, "200 | ~ until\":\"2026-06-02T06:00:00Z\""),
         (r#""for":"367d""#, "400 | ~ at most 366 days"),
         (r#""for":"0s""#, "400 | ~ must end in the future"),
-        (r#""for":"2 hours""#, "400 | ~ \"field\":\"for\""),
+        (r#""for":"a while""#, "400 | ~ \"field\":\"for\""),
         (r#""for":60"#, "400 | ~ must be a string"),
         (r#""until":"yesterday""#, "400 | ~ must end in the future, not at 2026-05-31T00:00:00Z"),
         (r#""until":"soon""#, "400 | ~ \"field\":\"until\""),

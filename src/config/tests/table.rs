@@ -90,6 +90,8 @@ fn values_are_read_by_their_kind() {
         ("leave-timeout", "1h", seconds(3_600)),
         ("idle-exit", "never", Value::Duration(None)),
         ("idle-exit", "2m", seconds(120)),
+        ("idle-exit", "2 min", seconds(120)),
+        ("leave-timeout", "1 minute 30s", seconds(90)),
         ("http-addr", "127.0.0.1:0", exact("127.0.0.1:0")),
         ("http-addr", "[::1]:8080", exact("[::1]:8080")),
         ("http-addr", "localhost:81", exact("127.0.0.1:81")),

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 
 use bellwether_base::text::to_base64;
-use bellwether_cron::civil;
+use bellwether_cron::{civil, duration};
 use bellwether_json::write::push_text;
 
 use super::as_sent::{CONFIG, push_json};
@@ -135,8 +135,12 @@ fn are_processors(processors: &Map<String, Value>) -> bool {
     !processors.is_empty() && !is_stored_form && processors.values().all(has_form)
 }
 
-/// Whether reading `value` gives the value that `spec` has.
+/// Whether reading `value` gives the value that `spec` has, on every server of the cluster. Clients
+/// post a job as they have read it, and a server of 0.7.0 refuses an informal duration.
 fn is_read_as(field: &JobField, value: &Value, spec: &Spec) -> bool {
+    if value.as_str().is_some_and(|text| duration::is_informal(text.trim())) {
+        return false;
+    }
     let mut other = spec.clone();
     (field.reset)(&mut other);
     let is_read = value == "" || (field.read)(&mut other, field.key, value).is_ok();
@@ -234,5 +238,37 @@ fn is_shown(field: &JobField, spec: &Spec) -> bool {
         "limits" => spec.limits.mem_limit().is_some(),
         "shell" => true,
         _ => !(field.is_same)(spec, &STORED_DEFAULTS),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::format::request::Draft;
+    use crate::testing::context;
+
+    #[test]
+    fn an_informal_duration_is_stored_only_in_canonical_form() {
+        for (sent, seconds, is_kept) in [
+            ("90s", 90, true),
+            ("2d", 172_800, true),
+            ("30min", 1_800, false),
+            ("1h 30m", 5_400, false),
+            ("1 hour", 3_600, false),
+            ("1.5d", 129_600, false),
+        ] {
+            let own = json!({"name": "a", "schedule": "@daily", "command": "a", "timeout": sent});
+            let dkrons = json!({"name": "a", "schedule": "@daily", "executor": "shell",
+                "executor_config": {"command": "a", "timeout": sent}});
+            for body in [own, dkrons] {
+                let draft = Draft::parse(body.to_string().as_bytes()).unwrap();
+                let spec = draft.finish(None, Mode::Replace, None, &context()).unwrap().spec;
+                assert_eq!(spec.timeout.map(|timeout| timeout.as_secs()), Some(seconds), "{body}");
+                let stored = String::from_utf8_lossy(&spec.to_bytes()).into_owned();
+                assert_eq!(stored.contains(sent), is_kept, "{stored}");
+            }
+        }
     }
 }

@@ -230,12 +230,12 @@ impl FieldType for Option<u32> {
 impl FieldType for Duration {
     type Bounds = RangeInclusive<Self>;
 
-    /// Accepts a duration in Go's format, which may begin with days, or a number of seconds.
+    /// Accepts a duration as people write it, or a number of seconds.
     fn read(&mut self, json: &Value, range: &Self::Bounds) -> Result<(), Invalid> {
         let read = match json {
             Value::String(text) => match text.parse::<u64>() {
                 Ok(seconds) => duration::from_seconds(seconds as f64),
-                Err(_) => duration::parse_with_days(text),
+                Err(_) => duration::parse_human(text).ok(),
             },
             Value::Number(number) => {
                 duration::from_seconds(number.as_f64().unwrap_or(f64::INFINITY))

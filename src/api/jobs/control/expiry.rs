@@ -58,7 +58,7 @@ pub(super) fn take_end_after(
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => return Err(invalid("for and until exclude each other")),
         (Some(text), None) => {
-            let length = duration::parse_with_days(&text).ok_or_else(|| {
+            let length = duration::parse_human(&text).map_err(|_| {
                 invalid("must be a duration such as 90m or 2d").in_field(ENDS_AFTER.key)
             })?;
             (ENDS_AFTER.key, start + length.min(2 * AHEAD_MAX))

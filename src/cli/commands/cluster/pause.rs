@@ -59,7 +59,7 @@ fn check_note(cx: &Context<'_>, words: &str) -> Result<(), Failure> {
              to suspend all jobs: bellwether pause --reason TEXT"
         )));
     }
-    if bellwether_cron::duration::parse_with_days(first).is_some() {
+    if bellwether_cron::duration::parse_human(first).is_ok() {
         return Err(Failure::usage(format!(
             "pause takes \"{first}\" as its note, and would not end; nothing was changed\n\
              to pause for that time: bellwether pause --for {first}"

@@ -20,7 +20,7 @@ pub(crate) fn time_parse(bytes: &[u8]) {
         Ok(parsed) => {
             assert!(i64::try_from(parsed.as_nanos()).is_ok());
             assert_eq!(duration::parse(&duration::format(parsed)), Ok(parsed));
-            assert_eq!(duration::parse_with_days(&text), Some(parsed));
+            assert_eq!(duration::parse_human(&text), Ok(parsed));
         }
         Err(error) => {
             assert!(text.is_char_boundary(error.at), "{error:?}");
