@@ -42,9 +42,27 @@ pub struct Wall(pub i64);
 newtype!(Wall, |wall: &Wall| Printed::Time(wall.0));
 
 impl Wall {
-    /// The time in UTC, as in `2026-01-02T03:04:05.006Z`, within the range of [`Second::utc`].
+    /// The time in UTC, as in `2026-01-02T03:04:05.006Z`, limited to the years 1970 to 9999. It is
+    /// for the launcher, which must not contain a library of dates; others have `cron::civil`.
     pub fn rfc3339(self) -> String {
-        let UtcTime { year, month, day, hour, minute, second, .. } = self.second().utc();
+        const LAST_SECOND_OF_9999: i64 = 253_402_300_799;
+        const DAYS_PER_ERA: i64 = 146_097;
+        let seconds = self.second().0.clamp(0, LAST_SECOND_OF_9999);
+        // This is Howard Hinnant's `civil_from_days`. An era has 400 years. Years begin in March
+        // here, so that a leap day is the last day of its year.
+        let days_since_year_0 = seconds / 86_400 + 719_468;
+        let era = days_since_year_0 / DAYS_PER_ERA;
+        let day_of_era = days_since_year_0 % DAYS_PER_ERA;
+        let leap_days = day_of_era / 1_460 - day_of_era / 36_524 + day_of_era / 146_096;
+        let year_of_era = (day_of_era - leap_days) / 365;
+        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+        let months_since_march = (5 * day_of_year + 2) / 153;
+        let month = (months_since_march + 2) % 12 + 1;
+        let year = era * 400 + year_of_era + i64::from(month <= 2);
+        let day = day_of_year - (153 * months_since_march + 2) / 5 + 1;
+        let hour = seconds / 3_600 % 24;
+        let minute = seconds / 60 % 60;
+        let second = seconds % 60;
         let ms = self.0.rem_euclid(MS_PER_SECOND);
         let fraction = if ms == 0 { String::new() } else { format!(".{ms:03}") };
         format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z")
@@ -96,49 +114,6 @@ impl Second {
     pub fn plus(self, seconds: i64) -> Self {
         Self(self.0.saturating_add(seconds))
     }
-
-    /// The date and time in UTC. Times outside the years 1970 to 9999 are replaced by the first or
-    /// the last second of that range.
-    pub fn utc(self) -> UtcTime {
-        const LAST_SECOND_OF_9999: i64 = 253_402_300_799;
-        const DAYS_PER_ERA: i64 = 146_097;
-        let seconds = self.0.clamp(0, LAST_SECOND_OF_9999);
-        let days = seconds / 86_400;
-        let second_of_day = seconds % 86_400;
-        // This is Howard Hinnant's `civil_from_days`. An era has 400 years. Years begin in March
-        // here, so that a leap day is the last day of its year.
-        let days_since_year_0 = days + 719_468;
-        let era = days_since_year_0 / DAYS_PER_ERA;
-        let day_of_era = days_since_year_0 % DAYS_PER_ERA;
-        let leap_days = day_of_era / 1_460 - day_of_era / 36_524 + day_of_era / 146_096;
-        let year_of_era = (day_of_era - leap_days) / 365;
-        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        let months_since_march = (5 * day_of_year + 2) / 153;
-        let month = (months_since_march + 2) % 12 + 1;
-        UtcTime {
-            year: era * 400 + year_of_era + i64::from(month <= 2),
-            month,
-            day: day_of_year - (153 * months_since_march + 2) / 5 + 1,
-            // 1970 began on a Thursday.
-            weekday: (days + 4) % 7,
-            hour: second_of_day / 3_600,
-            minute: second_of_day / 60 % 60,
-            second: second_of_day % 60,
-        }
-    }
-}
-
-/// A date and a time of day in UTC. `month` and `day` begin at 1; `weekday` is 0 on Sundays.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[allow(missing_docs)]
-pub struct UtcTime {
-    pub year: i64,
-    pub month: i64,
-    pub day: i64,
-    pub weekday: i64,
-    pub hour: i64,
-    pub minute: i64,
-    pub second: i64,
 }
 
 impl Sub for Second {

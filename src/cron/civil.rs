@@ -1,12 +1,14 @@
-//! Reads and writes dates and times in RFC 3339 format.
+//! Reads and writes dates and times: in RFC 3339 format, for HTTP and mail, and for people.
 //!
-//! The format can only represent the years 0001 to 9999. Earlier and later times are replaced by
+//! RFC 3339 can only represent the years 0001 to 9999. Earlier and later times are replaced by
 //! the first or last time of that range.
 
 use super::Zone;
+use super::zone::timestamp;
 use bellwether_base::time::{MS_PER_SECOND, Second, Wall};
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time};
+use jiff::fmt::rfc2822::DateTimePrinter;
 
 /// 0001-01-01T00:00:00Z, the first second that the format can represent.
 pub const FIRST: Second = Second(-62_135_596_800);
@@ -67,6 +69,42 @@ pub fn utc_offset_minutes(at: Second, zone: &Zone) -> i64 {
     zone.span_at(at.0).offset / 60
 }
 
+/// What the clocks of `zone` show, as the second at which those in UTC show the same.
+pub fn local_second(at: Second, zone: &Zone) -> Second {
+    at.plus(utc_offset_minutes(at, zone) * 60)
+}
+
+/// Formats a time as in `Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, section 5.6.7).
+pub fn format_http(at: Second) -> String {
+    let at = timestamp(at.max(FIRST).0);
+    DateTimePrinter::new().timestamp_to_rfc9110_string(&at).unwrap_or_default()
+}
+
+/// How many days [`format_near`] names by their day of the week, before and after today.
+pub const NEAR_DAYS: u64 = 6;
+
+/// `03:31` for a time of today, `Mon 03:31` within [`NEAR_DAYS`], and otherwise `2026-12-17 03:31`.
+pub fn format_near(at: Second, now: Second, zone: &Zone) -> String {
+    let dated = format_minute(at, zone);
+    let (_, time) = dated.split_once(' ').unwrap_or_default();
+    match days_apart(at, now, zone) {
+        0 => time.to_owned(),
+        1..=NEAR_DAYS => format!("{:.3} {time}", format_http(local_second(at, zone))),
+        _ => dated,
+    }
+}
+
+/// The date and the time in `zone` without seconds: `2026-12-17 03:31`.
+pub fn format_minute(at: Second, zone: &Zone) -> String {
+    format!("{:.16}", format_in(at, zone)).replace('T', " ")
+}
+
+/// By how many days the dates of two times differ in `zone`.
+pub fn days_apart(one: Second, other: Second, zone: &Zone) -> u64 {
+    let day = |at| local_second(at, zone).0.div_euclid(86_400);
+    day(one).abs_diff(day(other))
+}
+
 /// The date and the time in `zone` for people, such as `2026-10-25 02:30`. The offset follows if
 /// the clocks show that time twice, and the name of the zone if the `reader` has another time.
 pub fn format_local(at: Second, zone: &Zone, reader: Option<&Zone>) -> String {
@@ -88,26 +126,17 @@ pub fn format_local(at: Second, zone: &Zone, reader: Option<&Zone>) -> String {
 /// which may follow a space. Digits after the milliseconds are ignored. `None` for any other text,
 /// for a text without an offset, and for the leap second 60.
 pub fn parse_rfc3339(text: &str) -> Option<Wall> {
-    let bytes = text.as_bytes();
-    let (stamp, rest) = bytes.split_at_checked(DATE_TIME_BYTES)?;
-    let [y0, y1, y2, y3, b'-', m0, m1, b'-', d0, d1, b'T' | b't' | b' ', time @ ..] = stamp else {
-        return None;
+    let (stamp, rest) = text.split_at_checked(DATE_TIME_BYTES)?;
+    let (fraction, offset) = rest.split_at(rest.find([' ', '+', '-', 'Z', 'z'])?);
+    let ms: i64 = match fraction.strip_prefix('.') {
+        None if fraction.is_empty() => 0,
+        Some(digits) if !digits.is_empty() && digits.bytes().all(|it| it.is_ascii_digit()) => {
+            format!("{digits:0<3.3}").parse().ok()?
+        }
+        Some(_) | None => return None,
     };
-    let [h0, h1, b':', n0, n1, b':', s0, s1] = time else {
-        return None;
-    };
-    let year = number(&[*y0, *y1, *y2, *y3])?;
-    let month = two_digits(*m0, *m1)?;
-    let day = two_digits(*d0, *d1)?;
-    let hour = two_digits(*h0, *h1)?;
-    let minute = two_digits(*n0, *n1)?;
-    let second = two_digits(*s0, *s1)?;
-    let date = Date::new(year, month, day).ok()?;
-    let time = Time::new(hour, minute, second, 0).ok()?;
-    let local = date.to_datetime(time).duration_since(EPOCH).as_secs();
-    let (ms, rest) = fraction(rest)?;
-    let offset = offset_seconds(rest.strip_prefix(b" ").unwrap_or(rest))?;
-    let utc = Second(local - offset);
+    let offset = offset_seconds(offset.strip_prefix(' ').unwrap_or(offset))?;
+    let utc = Second(parse_date_time(stamp)? - offset);
     if utc < FIRST || utc > LAST {
         return None;
     }
@@ -148,55 +177,25 @@ fn digits_of(local: DateTime) -> [u8; DATE_TIME_BYTES] {
     text
 }
 
-/// Parses an optional fraction such as `.123` to milliseconds. Also returns the rest of the text.
-fn fraction(bytes: &[u8]) -> Option<(i64, &[u8])> {
-    let Some(digits) = bytes.strip_prefix(b".") else {
-        return Some((0, bytes));
-    };
-    let len = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    if len == 0 {
-        return None;
-    }
-    let (digits, rest) = digits.split_at_checked(len)?;
-    let mut ms = 0;
-    for (digit, weight) in digits.iter().zip([100, 10, 1]) {
-        ms += i64::from(digit - b'0') * weight;
-    }
-    Some((ms, rest))
+/// Parses `2026-01-02T03:04:05` to seconds since 1970 on the same clock.
+fn parse_date_time(text: &str) -> Option<i64> {
+    let local: DateTime = text.parse().ok()?;
+    // jiff also reads the other forms of ISO 8601, and leap seconds.
+    let is_plain = text.replace(['t', ' '], "T").as_bytes() == digits_of(local);
+    is_plain.then(|| local.duration_since(EPOCH).as_secs())
 }
 
 /// Parses `Z`, `+01:00`, `+0100` or `+01` to seconds ahead of UTC.
-pub(super) fn offset_seconds(bytes: &[u8]) -> Option<i64> {
-    let (sign, digits) = match bytes {
-        [b'Z' | b'z'] => return Some(0),
-        [b'+', digits @ ..] => (1, digits),
-        [b'-', digits @ ..] => (-1, digits),
+pub(super) fn offset_seconds(text: &str) -> Option<i64> {
+    let (sign, digits) = match text.split_at_checked(1)? {
+        ("Z" | "z", "") => return Some(0),
+        ("+", digits) => (1, digits),
+        ("-", digits) => (-1, digits),
         _ => return None,
     };
-    let (hours, minutes) = match *digits {
-        [h0, h1] => (two_digits(h0, h1)?, 0),
-        [h0, h1, m0, m1] | [h0, h1, b':', m0, m1] => (two_digits(h0, h1)?, two_digits(m0, m1)?),
-        _ => return None,
-    };
-    if hours >= 24 || minutes >= 60 {
-        return None;
-    }
-    Some(sign * (i64::from(hours) * 3_600 + i64::from(minutes) * 60))
-}
-
-fn two_digits(tens: u8, ones: u8) -> Option<i8> {
-    i8::try_from(number(&[tens, ones])?).ok()
-}
-
-fn number(digits: &[u8]) -> Option<i16> {
-    let mut sum: i16 = 0;
-    for &byte in digits {
-        if !byte.is_ascii_digit() {
-            return None;
-        }
-        sum = sum.checked_mul(10)?.checked_add(i16::from(byte - b'0'))?;
-    }
-    Some(sum)
+    let (hours, rest) = digits.split_at_checked(2)?;
+    let minutes = if rest.is_empty() { "00" } else { rest.strip_prefix(':').unwrap_or(rest) };
+    Some(sign * parse_date_time(&format!("1970-01-01T{hours}:{minutes}:00"))?)
 }
 
 #[cfg(test)]
@@ -208,6 +207,32 @@ mod tests {
         let days = (0..150_000).map(|day| day * 86_399_999);
         for at in days.chain([1, 1_000, 951_782_400_000, 253_402_300_799_999]).map(Wall) {
             assert_eq!(at.rfc3339(), format_utc(at));
+        }
+    }
+
+    #[test]
+    fn dates_for_http_have_the_format_of_rfc_9110() {
+        for (seconds, text) in [
+            (784_111_777, "Sun, 06 Nov 1994 08:49:37 GMT"),
+            (i64::MIN, "Mon, 01 Jan 0001 00:00:00 GMT"),
+            (i64::MAX, "Thu, 30 Dec 9999 22:00:00 GMT"),
+        ] {
+            assert_eq!(format_http(Second(seconds)), text);
+        }
+    }
+
+    #[test]
+    fn a_time_is_shown_as_short_as_its_distance_allows() {
+        let at = |text: &str| parse_rfc3339(text).unwrap().second();
+        for (time, shown) in [
+            ("2026-12-17T03:31:59Z", "04:31"),
+            ("2026-12-16T22:59:00Z", "Wed 23:59"),
+            ("2026-12-17T23:00:00Z", "Fri 00:00"),
+            ("2026-12-11T11:00:00Z", "Fri 12:00"),
+            ("2026-12-10T11:00:00Z", "2026-12-10 12:00"),
+            ("1969-12-31T11:00:00Z", "1969-12-31 12:00"),
+        ] {
+            assert_eq!(format_near(at(time), at("2026-12-17T12:00:00Z"), &Zone::paris()), shown);
         }
     }
 
@@ -226,7 +251,12 @@ mod tests {
             ("1969-12-31T23:59:59.999Z", Some(-1)),
             ("0001-01-01T00:00:00Z", Some(-62_135_596_800_000)),
             ("9999-12-31T23:59:59.999Z", Some(253_402_300_799_999)),
+            ("2026-01-02T03:04:05.678999999999Z", Some(1_767_323_045_678)),
             ("", None),
+            ("20260102T030405.678Z", None),
+            ("2026-01-02T03:04+01Z", None),
+            ("2026-01-02T03:04:05+01:00:00", None),
+            ("2026-01-02T03:04:05Z[UTC]", None),
             ("2026-01-02", None),
             ("2026-01-02T03:04:05", None),
             ("2026-01-02T03:04Z", None),

@@ -173,13 +173,12 @@ impl Clock {
         let (hour, rest) = time.split_once(':').filter(|(hour, _)| !hour.is_empty())?;
         let seconds = if rest.contains(':') { "" } else { ":00" };
         let Wall(ms) = civil::parse_rfc3339(&format!("1970-01-01T{hour:0>2}:{rest}{seconds}Z"))?;
-        let offset_seconds = match offset.trim_start().as_bytes() {
+        let offset = offset.trim_start();
+        let offset_seconds = match offset.as_bytes() {
             [] => None,
             // A plus sign that is not percent-encoded arrives as a space.
-            digits @ [b'0'..=b'9', _, _, ..] => {
-                Some(civil::offset_seconds(&[b"+", digits].concat())?)
-            }
-            signed => Some(civil::offset_seconds(signed)?),
+            [b'0'..=b'9', _, _, ..] => Some(civil::offset_seconds(&format!("+{offset}"))?),
+            _ => Some(civil::offset_seconds(offset)?),
         };
         Some(Self { ms, offset_seconds })
     }

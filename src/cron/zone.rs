@@ -165,7 +165,7 @@ pub fn check_zone_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn timestamp(second: i64) -> Timestamp {
+pub(super) fn timestamp(second: i64) -> Timestamp {
     let end = if second < 0 { Timestamp::MIN } else { Timestamp::MAX };
     Timestamp::from_second(second).unwrap_or(end)
 }

@@ -6,7 +6,8 @@
 use std::io::Write as _;
 
 use bellwether_base::ident::StreamId;
-use bellwether_base::time::{UtcTime, Wall};
+use bellwether_base::time::Wall;
+use bellwether_cron::civil::format_http;
 
 /// The fields that only the connection writes.
 const OWN_FIELDS: [&str; 5] =
@@ -104,7 +105,7 @@ pub(super) fn encode_head(
     if !response.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("content-type")) {
         push_field(out, "Content-Type", "application/json; charset=utf-8");
     }
-    push_date(out, now);
+    push_field(out, "Date", &format_http(now.second()));
     push_field(out, "X-Whom", whom);
     for (name, value) in &response.headers {
         if !OWN_FIELDS.iter().any(|own| own.eq_ignore_ascii_case(name)) {
@@ -135,22 +136,6 @@ fn push_field(out: &mut Vec<u8>, name: &str, value: &str) {
         out.extend_from_slice(value.replace(char::is_control, " ").as_bytes());
     }
     out.extend_from_slice(b"\r\n");
-}
-
-/// Writes the time as in `Date: Sun, 06 Nov 1994 08:49:37 GMT` (RFC 9110, section 5.6.7). Times
-/// outside the years 1970 to 9999 are replaced by the first or the last second of that range.
-fn push_date(out: &mut Vec<u8>, at: Wall) {
-    const WEEKDAYS: [&str; 7] = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let UtcTime { year, month, day, weekday, hour, minute, second } = at.second().utc();
-    let name = |names: &[&'static str], at: i64| names[at as usize % names.len()];
-    let weekday = name(&WEEKDAYS, weekday);
-    let month = name(&MONTHS, month - 1);
-    let _ = write!(
-        out,
-        "Date: {weekday}, {day:02} {month} {year:04} {hour:02}:{minute:02}:{second:02} GMT\r\n"
-    );
 }
 
 /// The usual phrase for a status. Clients ignore it.
@@ -185,31 +170,5 @@ fn reason(status: u16) -> &'static str {
         504 => "Gateway Timeout",
         505 => "HTTP Version Not Supported",
         _ => "",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn dates_have_the_format_of_rfc_9110() {
-        for (seconds, text) in [
-            (0, "Thu, 01 Jan 1970 00:00:00 GMT"),
-            (784_111_777, "Sun, 06 Nov 1994 08:49:37 GMT"),
-            (951_782_400, "Tue, 29 Feb 2000 00:00:00 GMT"),
-            (951_868_800, "Wed, 01 Mar 2000 00:00:00 GMT"),
-            (1_709_251_199, "Thu, 29 Feb 2024 23:59:59 GMT"),
-            (1_767_225_599, "Wed, 31 Dec 2025 23:59:59 GMT"),
-            (1_767_225_600, "Thu, 01 Jan 2026 00:00:00 GMT"),
-            (4_107_542_400, "Mon, 01 Mar 2100 00:00:00 GMT"),
-            (253_402_300_799, "Fri, 31 Dec 9999 23:59:59 GMT"),
-            (i64::MAX / 1_000, "Fri, 31 Dec 9999 23:59:59 GMT"),
-            (-1, "Thu, 01 Jan 1970 00:00:00 GMT"),
-        ] {
-            let mut field = Vec::new();
-            push_date(&mut field, Wall(seconds * 1_000));
-            assert_eq!(field, format!("Date: {text}\r\n").as_bytes());
-        }
     }
 }

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use bellwether_base::text::quoted;
 use bellwether_base::time::Second;
+use bellwether_cron::civil::format_utc;
 
 use super::span;
 
@@ -128,11 +129,12 @@ impl Calendar {
             Ok(seconds) => seconds.min(1 << 40) as i64,
             Err(_) => i64::MAX,
         };
-        let at = Second(seconds).utc();
+        let at = format_utc(Second(seconds).wall());
+        let (date, time) = at.trim_end_matches('Z').split_once('T').unwrap_or_default();
         self.zone.get_or_insert("UTC".into());
-        self.read_date(&format!("{}-{}-{}", at.year, at.month, at.day))
+        self.read_date(date)
             .map_err(|_| format!("{} is not a number of seconds since 1970", quoted(text)))?;
-        self.read_time(&format!("{}:{}:{}", at.hour, at.minute, at.second))
+        self.read_time(time)
     }
 
     fn read_date(&mut self, text: &str) -> Result<(), String> {

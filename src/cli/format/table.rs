@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::terminal::Content;
 use bellwether_api_types::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
-use bellwether_cron::{Zone, civil, duration};
+use bellwether_cron::{civil, duration};
 use bellwether_scheduler::store::FinalState;
 use bellwether_sys::terminal_columns;
 use std::time::Duration;
@@ -360,7 +360,8 @@ impl Context<'_> {
                 civil::format_in(at.second(), self.zone())
             }
             Some(at) => {
-                format!("{} ({})", clock_time(at, self.now, self.zone()), distance(at, self.now))
+                let time = civil::format_near(at.second(), self.now.second(), self.zone());
+                format!("{time} ({})", distance(at, self.now))
             }
         }
     }
@@ -374,24 +375,6 @@ pub(crate) fn shortened(mut text: String, max: usize) -> String {
         text.push('…');
     }
     text
-}
-
-/// The time of day in `zone`, after the day of the week or the date unless that is today.
-fn clock_time(at: Wall, now: Wall, zone: &Zone) -> String {
-    const DAY_MS: i64 = 86_400_000;
-    const FROM_EPOCH: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-    let full = civil::format_in(at.second(), zone);
-    let (date, rest) = full.split_once('T').unwrap_or_default();
-    let time = rest.get(..5).unwrap_or_default();
-    if civil::format_in(now.second(), zone).starts_with(date) {
-        return time.to_owned();
-    }
-    match civil::parse_rfc3339(&format!("{date}T00:00:00Z")) {
-        Some(day) if at.ms_since(now).abs() < 6 * DAY_MS => {
-            format!("{} {time}", FROM_EPOCH[(day.0 / DAY_MS).rem_euclid(7) as usize])
-        }
-        Some(_) | None => format!("{date} {time}"),
-    }
 }
 
 /// How far `at` is from `now`, in its largest unit.
@@ -446,15 +429,6 @@ mod tests {
     fn a_duration_is_rounded_for_people() {
         for (ms, text) in [(37, "37ms"), (9_184, "9.2s"), (90_400, "1m30s"), (4_499_184, "1h15m")] {
             assert_eq!(rounded(ms), text);
-        }
-    }
-
-    #[test]
-    fn a_clock_time_has_a_date_unless_it_is_today() {
-        for (hours, text) in
-            [(23, "23:00"), (24, "Fri 00:00"), (-1, "Wed 23:00"), (7 * 24, "1970-01-08 00:00")]
-        {
-            assert_eq!(clock_time(Wall(3_600_000 * hours), Wall(0), &Zone::utc()), text);
         }
     }
 

@@ -188,20 +188,16 @@ fn tell(calendar: &Calendar, changes: &[(ClockChange, i64)]) -> Option<String> {
             format!("shows {local} twice: an hour field that begins with * fires both times")
         }
     };
-    let dates: Vec<String> = changes.iter().skip(1).map(|(_, first)| date(*first)).collect();
+    let dates: Vec<String> =
+        changes.iter().skip(1).map(|(_, first)| date_time(*first).date().to_string()).collect();
     let again = match dates.as_slice() {
         [] => String::new(),
         dates if dates.len() < DATES_MAX => format!(" (again on {})", dates.join(", ")),
         dates => format!(" (again on {} …)", dates[..DATES_MAX - 1].join(", ")),
     };
     let goes = if before < after { "forward" } else { "back" };
-    let date = date(*first);
+    let date = date_time(*first).date();
     Some(format!("on {date} the clock goes {goes} from {from} to {to} and {what}{again}"))
-}
-
-fn date(local: i64) -> String {
-    let date = date_time(local).date();
-    format!("{:04}-{:02}-{:02}", date.year(), date.month(), date.day())
 }
 
 /// Formats a time such as `02:30`, with seconds only if they are not 0.

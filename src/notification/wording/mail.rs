@@ -2,6 +2,7 @@
 
 use bellwether_base::ident::NotificationId;
 use bellwether_base::text::{escape_control, shortened, to_base64};
+use bellwether_cron::civil::format_http;
 use bellwether_job::SpecReader;
 use bellwether_job::fields::mailbox::{Mailbox, is_html, mailboxes, sender};
 
@@ -9,7 +10,7 @@ use super::cluster::ClusterFacts;
 use super::facts::NotificationFacts;
 use super::message::{self, MessageLimits, NotificationMessage};
 use super::output::output_text;
-use super::readable::{indented, last_lines, mail_date};
+use super::readable::{indented, last_lines};
 
 /// Most bytes of a mail.
 pub(crate) const MAIL_MAX_BYTES: usize = 10 * 1024;
@@ -55,7 +56,8 @@ impl NotificationMail {
                 "Subject",
                 encoded_words(shortened(&escape_control(subject.trim()), SUBJECT_MAX_BYTES)),
             ),
-            ("Date", mail_date(message.context.now)),
+            // RFC 5322 calls the names of zones obsolete.
+            ("Date", format_http(message.context.now.second()).replace("GMT", "+0000")),
             ("Message-ID", id(message.id)),
             ("Auto-Submitted", "auto-generated".into()),
         ];

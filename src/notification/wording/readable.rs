@@ -3,15 +3,9 @@
 use std::time::Duration;
 
 use bellwether_base::text::escape_control;
-use bellwether_base::time::{Second, Wall};
+use bellwether_base::time::Wall;
 use bellwether_cron::Zone;
-use bellwether_cron::civil::{format_in, parse_rfc3339};
-
-const DAY: i64 = 86_400;
-/// 1970-01-01 was a Thursday.
-const WEEKDAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-const MONTHS: [&str; 12] =
-    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+use bellwether_cron::civil::{NEAR_DAYS, days_apart, format_minute, format_near};
 
 /// Shows times in the zone of a job, as short as the distance from now allows.
 pub(crate) struct LocalClock {
@@ -26,44 +20,20 @@ impl LocalClock {
 
     /// A time with the name of its zone.
     pub(crate) fn show(&self, at: Wall) -> String {
-        format!("{} ({})", self.short(at), self.zone.name())
-    }
-
-    /// `03:31` for a time of today, `Mon 03:31` within six days, and otherwise `2026-12-17 03:31`.
-    fn short(&self, at: Wall) -> String {
-        let text = format_in(at.second(), &self.zone);
-        let time = text.get(11..16).unwrap_or_default();
-        let today = day(self.now.second(), &self.zone);
-        let day = day(at.second(), &self.zone);
-        match day.abs_diff(today) {
-            0 => time.to_owned(),
-            1..=6 => format!("{} {time}", weekday(day)),
-            _ => self.show_with_date(at),
-        }
+        let time = format_near(at.second(), self.now.second(), &self.zone);
+        format!("{time} ({})", self.zone.name())
     }
 
     /// `from A to B`. If one of the times needs its date, both have it.
     pub(crate) fn show_period(&self, from: Wall, until: Wall) -> String {
-        let today = day(self.now.second(), &self.zone);
-        let is_far = |at: Wall| day(at.second(), &self.zone).abs_diff(today) > 6;
-        let show = if is_far(from) || is_far(until) { Self::show_with_date } else { Self::short };
-        format!("from {} to {} ({})", show(self, from), show(self, until), self.zone.name())
+        let Self { zone, now } = self;
+        let times = [from.second(), until.second()];
+        let is_far = times.iter().any(|at| days_apart(*at, now.second(), zone) > NEAR_DAYS);
+        let [from, until] = times.map(|at| {
+            if is_far { format_minute(at, zone) } else { format_near(at, now.second(), zone) }
+        });
+        format!("from {from} to {until} ({})", zone.name())
     }
-
-    fn show_with_date(&self, at: Wall) -> String {
-        format_in(at.second(), &self.zone).get(..16).unwrap_or_default().replace('T', " ")
-    }
-}
-
-/// The local date as a number of days since 1970.
-fn day(at: Second, zone: &Zone) -> i64 {
-    let local = format_in(at, zone).get(..19).map(|text| format!("{text}Z"));
-    let local = local.and_then(|text| parse_rfc3339(&text));
-    local.map_or(0, |local| local.second().0.div_euclid(DAY))
-}
-
-fn weekday(day: i64) -> &'static str {
-    WEEKDAYS[day.rem_euclid(7) as usize]
 }
 
 /// A duration in its largest unit that is not too coarse: `40s`, `31m`, `5h 20m`, `2 days`.
@@ -85,19 +55,6 @@ pub(crate) fn spoken(duration: Duration) -> String {
 /// The time between two moments; zero if `later` is not later.
 pub(crate) fn between(earlier: Wall, later: Wall) -> Duration {
     Duration::from_millis(u64::try_from(later.ms_since(earlier)).unwrap_or(0))
-}
-
-/// A time as the header `Date` of a mail has it (RFC 5322, section 3.3).
-pub(crate) fn mail_date(at: Wall) -> String {
-    let utc = Zone::utc();
-    let text = format_in(at.second(), &utc);
-    let part = |from: usize, to: usize| text.get(from..to).unwrap_or_default();
-    let month = part(5, 7).parse().ok().and_then(|month: usize| MONTHS.get(month - 1));
-    let weekday = weekday(day(at.second(), &utc));
-    let month = month.copied().unwrap_or_default();
-    let year = part(0, 4);
-    let time = part(11, 19);
-    format!("{weekday}, {} {month} {year} {time} +0000", part(8, 10))
 }
 
 /// The last lines of an output, at most `lines` of them and about `max` bytes, indented.
@@ -152,24 +109,6 @@ fn without_colours(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_time_is_shown_as_short_as_its_distance_allows() {
-        let at = |text: &str| parse_rfc3339(text).unwrap();
-        let clock = LocalClock::new(Zone::utc(), at("2026-12-17T12:00:00Z"));
-        for (time, shown) in [
-            ("2026-12-17T03:31:59Z", "03:31"),
-            ("2026-12-16T23:59:00Z", "Wed 23:59"),
-            ("2026-12-18T00:00:00Z", "Fri 00:00"),
-            ("2026-12-11T12:00:00Z", "Fri 12:00"),
-            ("2026-12-10T12:00:00Z", "2026-12-10 12:00"),
-            ("1969-12-31T12:00:00Z", "1969-12-31 12:00"),
-        ] {
-            assert_eq!(clock.show(at(time)), format!("{shown} (UTC)"), "{time}");
-        }
-        assert_eq!(mail_date(at("2026-12-17T03:31:05Z")), "Thu, 17 Dec 2026 03:31:05 +0000");
-        assert_eq!(mail_date(Wall(i64::MIN)), "Mon, 01 Jan 0001 00:00:00 +0000");
-    }
 
     #[test]
     fn a_duration_is_shown_in_one_or_two_units() {

@@ -161,7 +161,7 @@ fn size(variable: &str, default: usize) -> usize {
 fn with_many_jobs(program: &Path) -> Fleet {
     let fleet = Fleet::new(|server| server.program(program));
     let count = size("BENCH_JOBS", JOBS);
-    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
+    let hour = (bellwether::sys::clock::now().wall.second().0 / 3_600 + 3) % 24;
     for first in (0..count).step_by(SENT_AT_ONCE) {
         let jobs = (first..count.min(first + SENT_AT_ONCE)).map(|number| {
             json!({
@@ -186,7 +186,7 @@ fn with_many_jobs(program: &Path) -> Fleet {
 /// A server with 25 jobs, of which one has failed, and callbacks for the next 30 days.
 fn with_waiting_callbacks(program: &Path) -> Agent {
     let agent = Agent::builder().program(program).start();
-    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
+    let hour = (bellwether::sys::clock::now().wall.second().0 / 3_600 + 3) % 24;
     for number in 0..25 {
         let schedule = format!("{number} {hour} * * *");
         let job =

@@ -125,6 +125,6 @@ fn restrict(path: &Path, mode: u32) {
 
 /// The keys of a schedule that is not due during a test.
 pub(super) fn nightly() -> String {
-    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
+    let hour = (bellwether::sys::clock::now().wall.second().0 / 3_600 + 3) % 24;
     format!("schedule = 0 {hour} * * *\ntimezone = UTC")
 }

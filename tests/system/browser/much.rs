@@ -30,7 +30,7 @@ fn every_view_stays_small_with_many_jobs() {
     let wanted = std::env::var("BROWSER_JOBS").ok().and_then(|jobs| jobs.parse().ok());
     let jobs = wanted.unwrap_or(JOBS);
     // No job may become due during the test.
-    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 12) % 24;
+    let hour = (bellwether::sys::clock::now().wall.second().0 / 3_600 + 12) % 24;
     for first in (0..jobs).step_by(SENT_AT_ONCE) {
         let jobs = (first..first + SENT_AT_ONCE).map(|number| {
             let schedule = format!("0 {} {hour} * * *", number % 60);

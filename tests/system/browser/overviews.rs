@@ -147,7 +147,7 @@ fn long_names_show_both_ends_and_are_copied_whole() {
 fn now_counts_the_due_times_that_it_leaves_out() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
-    let hour = (bellwether::sys::clock::now().wall.second().utc().hour + 3) % 24;
+    let hour = (bellwether::sys::clock::now().wall.second().0 / 3_600 + 3) % 24;
     for number in 1..=7 {
         let job = json!({
             "name": format!("job-{number}"), "schedule": format!("0 0 {hour} * * *"),

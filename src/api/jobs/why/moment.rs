@@ -105,12 +105,8 @@ pub(super) fn last_before(
 /// Whether the local time at `at` matches the schedule, although it is not due then. So a change of
 /// the clocks has moved the due time.
 pub(super) fn is_skipped(schedule: &Schedule, traits: &JobTraits<'_>, at: Second) -> bool {
-    let local = civil::format_in(at, traits.zone);
-    let local = local.get(..19).and_then(|text| civil::parse_rfc3339(&format!("{text}Z")));
+    let local = civil::local_second(at, traits.zone);
     let utc = Zone::utc();
     let traits = JobTraits { zone: &utc, ..*traits };
-    local.is_some_and(|local| {
-        let local = local.second();
-        !schedule.is_every() && schedule.next_after(local.plus(-1), &traits) == Some(local)
-    })
+    !schedule.is_every() && schedule.next_after(local.plus(-1), &traits) == Some(local)
 }
