@@ -11,6 +11,8 @@ use std::fmt::Write;
 use bellwether_settings as settings;
 use bellwether_settings::types::{Fallback, Setting, Support, ValueKind};
 
+use crate::format::wrap::wrap_indented;
+
 /// Longest line of help, in characters.
 const COLUMNS: usize = 80;
 
@@ -166,24 +168,8 @@ fn example(setting: &Setting) -> &'static str {
 
 /// `text` in lines of at most [`COLUMNS`] characters, each of which begins with `indent`.
 pub(super) fn wrapped(text: &str, indent: &str) -> String {
-    let mut out = String::new();
-    let mut width = 0;
-    for word in text.split_whitespace() {
-        let length = word.chars().count();
-        if width > 0 && width + 1 + length <= COLUMNS {
-            out.push(' ');
-            width += 1 + length;
-        } else {
-            if width > 0 {
-                out.push('\n');
-            }
-            out.push_str(indent);
-            width = indent.len() + length;
-        }
-        out.push_str(word);
-    }
-    out.push('\n');
-    out
+    let line = Vec::from_iter(text.split_whitespace()).join(" ");
+    wrap_indented(&format!("{indent}{line}"), COLUMNS, indent)
 }
 
 /// The options themselves, with blanks between.
