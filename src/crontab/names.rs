@@ -231,7 +231,8 @@ fn split_scripts(word: &str) -> String {
 }
 
 /// The words of each command of `script`, without quotes, redirections and substitutions. This is
-/// not the whole grammar of a shell, but enough for a name.
+/// not the whole grammar of a shell, but enough for a name. Stored names depend on where it differs
+/// from `shell_words`: it drops `$1` even between single quotes, and accepts open quotes.
 pub(super) fn simple_commands(script: &str) -> Vec<Vec<String>> {
     let mut commands = Vec::new();
     let mut words = Vec::new();

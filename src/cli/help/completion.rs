@@ -7,6 +7,7 @@ use bellwether_settings as settings;
 use bellwether_settings::types::{Setting, ValueKind};
 
 use crate::command::{Command, Kind, Opt};
+use crate::format::shell::shell_word;
 use crate::parser::{action_list, actions};
 use crate::{commands, help, table};
 
@@ -214,7 +215,7 @@ fn compgen_words(words: &[&str]) -> String {
 fn zsh(scope: &Scope) -> String {
     let mut text = format!("        {})\n", scope.names.join(" | "));
     for Subcommand { word, summary } in &scope.subcommands {
-        let item = zsh_quoted(&format!("{word}:{summary}"));
+        let item = shell_word(&format!("{word}:{summary}"));
         let _ = writeln!(text, "            subcommands+=({item})");
     }
     let mut specs: Vec<String> = scope.options.iter().flat_map(zsh_specs).collect();
@@ -228,7 +229,7 @@ fn zsh(scope: &Scope) -> String {
     specs.push(format!("*: :{args}"));
     text.push_str("            _arguments :");
     for spec in specs {
-        let _ = write!(text, " \\\n                {}", zsh_quoted(&spec));
+        let _ = write!(text, " \\\n                {}", shell_word(&spec));
     }
     text + " ;;\n"
 }
@@ -263,10 +264,6 @@ fn zsh_action(candidates: Candidates) -> String {
         Candidates::Directories => "_files -/".into(),
         Candidates::Values => "_bellwether_values".into(),
     }
-}
-
-fn zsh_quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "'\\''"))
 }
 
 fn fish(scope: &Scope) -> String {
