@@ -233,12 +233,9 @@ pub fn undecoded_lines(bytes: &[u8]) -> Result<&[u8], NotUtf8> {
     Ok(bytes)
 }
 
-/// What comes before a text in UTF-8 that some editors save.
-pub const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
-
-/// `bytes` without a byte-order mark at the beginning.
+/// `bytes` without the byte-order mark that some editors put before a text in UTF-8.
 pub fn without_bom(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
+    bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)
 }
 
 /// `json` with the control characters escaped that JSON itself allows in strings, such as U+009B,

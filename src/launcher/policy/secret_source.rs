@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use bellwether_base::codec::fields;
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, is_name};
-use bellwether_base::text::BYTE_ORDER_MARK;
+use bellwether_base::text::without_bom;
 use bellwether_sys::file::read_limited;
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::user;
@@ -109,8 +109,7 @@ fn read(path: &Path, owner: PathOwner) -> io::Result<Vec<u8>> {
         ));
     }
     let value = read_limited(handle.open_for_reading(path)?, VALUE_MAX_BYTES)?;
-    let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&value);
-    if content.trim_ascii().is_empty() {
+    if without_bom(&value).trim_ascii().is_empty() {
         return Err(io::Error::other("is empty"));
     }
     Ok(value)

@@ -16,7 +16,7 @@ use bellwether_base::exec::order::{Process, SpawnOrder};
 use bellwether_base::exec::secret::{DIRECTORY_VARIABLE, SecretRequest};
 use bellwether_base::ident::RunId;
 use bellwether_base::mask::{MASKED_VARIABLES, OutputMask};
-use bellwether_base::text::BYTE_ORDER_MARK;
+use bellwether_base::text::without_bom;
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{self, Access, Dir, TMPFS_MAGIC};
 use bellwether_sys::{process, random, user};
@@ -204,7 +204,7 @@ impl RunSecrets {
             return Err(format!("the open runs would have over {HELD_MAX_BYTES} bytes of secrets"));
         }
         let held = self.runs.entry(run).or_default();
-        let content = value.strip_prefix(BYTE_ORDER_MARK).unwrap_or(value);
+        let content = without_bom(value);
         held.mask.add(content);
         let assignment = if let Some(variable) = &request.variable {
             [variable.as_bytes(), b"=", trim_line_ends(content)].concat()
