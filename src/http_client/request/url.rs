@@ -2,6 +2,7 @@
 
 use std::net::Ipv6Addr;
 
+use bellwether_base::text::percent_encode;
 use bellwether_job::fields::url::Url;
 
 #[derive(PartialEq, Eq, Debug)]
@@ -52,7 +53,7 @@ impl Target {
 
 /// The absolute URL for the header `Location` in the response to the valid URL `base`.
 pub(super) fn resolve(base: &str, location: &[u8]) -> String {
-    let location = encoded(location);
+    let location = percent_encode(location, |byte| byte.is_ascii_graphic());
     let Ok(url) = Url::parse(base) else { return location };
     if has_scheme(&location) {
         return location;
@@ -104,19 +105,6 @@ fn without_dots(path: &str) -> String {
     format!("/{}", segments.join("/"))
 }
 
-/// Percent-encodes all that is not visible ASCII.
-fn encoded(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for &byte in bytes {
-        if byte.is_ascii_graphic() {
-            text.push(char::from(byte));
-        } else {
-            text.push_str(&format!("%{byte:02x}"));
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use bellwether_base::rng::Rng;
@@ -136,7 +124,7 @@ mod tests {
             ("@o", "https://u:p@h/a/b/@o"),
             ("//o/x", "https://o/x"),
             ("HTTP://o", "HTTP://o"),
-            ("/\u{e4} \r\nA: b", "https://u:p@h/%c3%a4%20%0d%0aA:%20b"),
+            ("/\u{e4} \r\nA: b", "https://u:p@h/%C3%A4%20%0D%0AA:%20b"),
         ] {
             assert_eq!(resolve("https://u:p@h/a/b/c?q/r#f", location.as_bytes()), wanted);
         }

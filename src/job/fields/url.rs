@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bellwether_base::text::percent_encode;
+use bellwether_base::text::{percent_decoded, percent_encode};
 
 /// The characters that end the user, the password, the host and the port.
 pub(crate) const ENDS: [char; 3] = ['/', '?', '#'];
@@ -97,8 +97,8 @@ impl<'a> Url<'a> {
     pub fn basic_credentials(&self) -> Option<Vec<u8>> {
         match self.credentials {
             "" => None,
-            pair if pair.contains(':') => Some(decoded(pair)),
-            user => Some(decoded(&format!("{user}:"))),
+            pair if pair.contains(':') => Some(percent_decoded(pair)),
+            user => Some(percent_decoded(&format!("{user}:"))),
         }
     }
 
@@ -136,8 +136,6 @@ pub(crate) fn password_in(credentials: &str) -> Option<Range<usize>> {
     };
     if found.is_empty() { None } else { Some(found) }
 }
-
-pub(crate) use bellwether_base::text::percent_decoded as decoded;
 
 pub(crate) fn host_and_port(server: &str) -> (&str, Option<&str>) {
     // An IPv6 address has colons within its brackets.

@@ -1,10 +1,10 @@
 //! Finds the credentials of a request, in the forms in which a response may repeat them.
 
 use bellwether_base::mask::OutputMask;
-use bellwether_base::text::{from_base64, percent_encoded, to_base64};
+use bellwether_base::text::{from_base64, percent_decoded, percent_encoded, to_base64};
 
 use super::passwords::{ends_in_name, passwords, signatures};
-use crate::fields::url::{Url, decoded, password_in};
+use crate::fields::url::{Url, password_in};
 
 /// A shorter value, such as that of `auth=true`, is masked only together with its name.
 const VALUE_MIN_BYTES: usize = 6;
@@ -81,7 +81,7 @@ fn add_value(mask: &mut OutputMask, with_name: &str, value: &str) {
     if value.len() < VALUE_MIN_BYTES {
         return mask.add(with_name.as_bytes());
     }
-    let plain = decoded(value);
+    let plain = percent_decoded(value);
     add_spellings(mask, value);
     add_spellings(mask, &String::from_utf8_lossy(&plain));
     add_spellings(mask, &to_base64(&plain));
