@@ -4,7 +4,6 @@
 //! status, the cause takes its place.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use bellwether_base::english::counted;
 use bellwether_base::ident::JobId;
@@ -15,6 +14,7 @@ use bellwether_job::fields::value::Word;
 use bellwether_scheduler::run::last_line::gist;
 use bellwether_scheduler::store::Job;
 
+use super::fold::{Fold, FoldedJobs};
 use crate::ApiView;
 use crate::jobs::read::stage;
 use crate::runs::outcomes::reason_of;
@@ -27,6 +27,8 @@ pub(crate) const EXAMINED_MAX: usize = if cfg!(test) { 500 } else { 10_000 };
 pub(crate) const ROWS_MAX: usize = 10;
 /// Most callbacks that a row names.
 const NAMED_MAX: usize = 10;
+/// The filter for the stage of a [`Key`] that is `retrying`.
+pub(super) const RETRYING: &str = "running,retrying";
 
 /// Whether `job` is folded with others. The jobs of a group have their own row already.
 pub(crate) fn is_folded(view: &ApiView<'_>, job: &Job) -> bool {
@@ -35,7 +37,7 @@ pub(crate) fn is_folded(view: &ApiView<'_>, job: &Job) -> bool {
 
 /// Callbacks in parts. `S` is what tells their states apart, the worst first.
 pub(super) struct Parts<S> {
-    parts: BTreeMap<(S, Key), Part>,
+    fold: Fold<(S, Key), FirstCallback>,
     examined: usize,
     unexamined: usize,
 }
@@ -59,28 +61,16 @@ pub(super) enum Answer {
     NoAttempt(String),
 }
 
-pub(super) struct Part {
-    pub(super) first: JobId,
-    /// The cause of the first one, as a clause.
+/// The callback with which a part begins.
+struct FirstCallback {
+    id: JobId,
+    /// Its cause, as a clause.
     reason: String,
-    pub(super) count: usize,
-    names: Vec<JsonStr<'static>>,
-    since: Option<Wall>,
-}
-
-/// The largest parts, and the number of all other callbacks.
-pub(super) struct Folded<S> {
-    pub(super) parts: Vec<(S, Key, Part)>,
-    pub(super) others: usize,
-    /// The worst state of the others, as far as they were examined.
-    pub(super) worst_other: Option<S>,
-    /// Whether some of the others may belong to the parts.
-    pub(super) is_incomplete: bool,
 }
 
 impl<S> Default for Parts<S> {
     fn default() -> Self {
-        Self { parts: BTreeMap::new(), examined: 0, unexamined: 0 }
+        Self { fold: Fold::default(), examined: 0, unexamined: 0 }
     }
 }
 
@@ -110,50 +100,58 @@ impl<S: Ord + Copy> Parts<S> {
             stage => stage.unwrap_or(Stage::Missed),
         };
         let key = Key { receiver: receiver(&job.spec).unwrap_or_default(), stage, answer };
-        let empty = Part { first: job.id, reason, count: 0, names: Vec::new(), since };
-        let part = self.parts.entry((state, key)).or_insert(empty);
-        part.count += 1;
-        part.since = part.since.into_iter().chain(since).min();
-        if part.names.len() < NAMED_MAX {
-            part.names.push(job.name.to_string().into());
-        }
+        let place = self.fold.place((state, key), FirstCallback { id: job.id, reason });
+        self.fold.parts[place].add(&job.name, since);
     }
 
     /// The number of all callbacks.
     pub(super) fn count(&self) -> usize {
-        self.unexamined + self.parts.values().map(|part| part.count).sum::<usize>()
+        self.unexamined + self.fold.parts.iter().map(|part| part.names.len()).sum::<usize>()
     }
 
     /// How many are retried after the same `status` of one `receiver`.
     pub(super) fn retrying(&self, receiver: &str, status: Option<u16>) -> usize {
         let mut count = 0;
-        for ((_, key), part) in &self.parts {
+        for FoldedJobs { key: (_, key), names, .. } in &self.fold.parts {
             let has_status = match key.answer {
                 Answer::Status(own) => status == Some(own),
                 Answer::NoResponse(_) => status.is_none(),
                 Answer::NoAttempt(_) => false,
             };
             if key.stage == Stage::Retrying && has_status && key.receiver == receiver {
-                count += part.count;
+                count += names.len();
             }
         }
         count
     }
 
-    pub(super) fn fold(self) -> Folded<S> {
-        let mut parts = Vec::new();
-        for ((state, key), part) in self.parts {
-            parts.push((state, key, part));
+    /// The rows of the largest parts, the worst first, and the worst state of the other parts.
+    /// `row_of` gives the row of a single callback. The rows begin at `position` of their list.
+    pub(super) fn rows(
+        self,
+        position: usize,
+        row_of: impl Fn(S, JobId) -> Option<TriageRow>,
+    ) -> (Vec<TriageRow>, Option<S>) {
+        let mut parts = self.fold.parts;
+        parts.stable_sort_by_cached_key(|part| (Reverse(part.names.len()), part.key.clone()));
+        let worst_other = parts.iter().skip(ROWS_MAX).map(|part| part.key.0).min();
+        parts.truncate(ROWS_MAX);
+        parts.stable_sort_by_key(|part| part.key.0);
+        let least = if self.unexamined > 0 { "at least " } else { "" };
+        let mut rows = Vec::new();
+        for FoldedJobs { key: (state, key), first, mut names, since } in parts {
+            let Some(mut row) = row_of(state, first.id) else { continue };
+            let count = names.len();
+            if count > 1 || self.unexamined > 0 {
+                let cause =
+                    format!("{least}{} {}", counted(count, "callback"), key.what(&first.reason));
+                names.truncate(NAMED_MAX);
+                row = key.row(count, position + rows.len(), row);
+                row = TriageRow { cause: cause.into(), job_names: names, since, ..row };
+            }
+            rows.push(row);
         }
-        parts.stable_sort_by_key(|(_, _, part)| Reverse(part.count));
-        let rest = parts.split_off(parts.len().min(ROWS_MAX));
-        parts.stable_sort_by_key(|(state, ..)| *state);
-        Folded {
-            parts,
-            others: self.unexamined + rest.iter().map(|(_, _, part)| part.count).sum::<usize>(),
-            worst_other: rest.iter().map(|(state, ..)| *state).min(),
-            is_incomplete: self.unexamined > 0,
-        }
+        (rows, worst_other)
     }
 }
 
@@ -171,8 +169,7 @@ fn answer_of(view: &ApiView<'_>, job: &Job, reason: &str) -> (Answer, String) {
 impl Key {
     /// The filters that select `count` such callbacks, if they need no attention.
     fn set(&self, count: usize) -> CallbackSet {
-        let stage =
-            if self.stage == Stage::Retrying { "running,retrying" } else { self.stage.as_str() };
+        let stage = if self.stage == Stage::Retrying { RETRYING } else { self.stage.as_str() };
         let http_status = match self.answer {
             Answer::Status(status) => status.to_string(),
             Answer::NoResponse(_) => NO_STATUS.to_owned(),
@@ -208,30 +205,10 @@ impl Key {
             ..like
         }
     }
-}
-
-impl Part {
-    /// The row of the part, which is `first`, that of its first callback, unless it has several.
-    pub(super) fn row(
-        self,
-        key: &Key,
-        position: usize,
-        is_incomplete: bool,
-        first: TriageRow,
-    ) -> TriageRow {
-        if self.count == 1 && !is_incomplete {
-            return first;
-        }
-        let least = if is_incomplete { "at least " } else { "" };
-        let cause = format!("{least}{} {}", counted(self.count, "callback"), self.what(key));
-        let row = key.row(self.count, position, first);
-        TriageRow { cause: cause.into(), job_names: self.names, since: self.since, ..row }
-    }
 
     /// What has happened to the callbacks, as the words after their number.
-    fn what(&self, key: &Key) -> String {
-        let reason = &self.reason;
-        match (key.stage, &key.answer) {
+    fn what(&self, reason: &str) -> String {
+        match (self.stage, &self.answer) {
             (Stage::Retrying, Answer::Status(status)) => format!("retrying after {status}"),
             (Stage::Retrying, Answer::NoResponse(_)) => format!("retrying: {reason}"),
             (Stage::Retrying, Answer::NoAttempt(_)) => "with an open call".into(),

@@ -7,16 +7,15 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use bellwether_base::ident::{JobId, RunId};
+use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
-use bellwether_base::time::Wall;
 use bellwether_job::fields::value::Word;
-use bellwether_scheduler::run::last_line::gist;
 use bellwether_scheduler::schedule::Budget;
 use bellwether_scheduler::store::{
     Execution, FinalState, GroupName, IncidentKind, Job, Reason, State,
 };
 
+use super::fold::{CauseKey, Fold, FoldedJobs, OTHER_CAUSES};
 use super::standing;
 use crate::ApiView;
 use crate::index::Pending;
@@ -24,18 +23,17 @@ use crate::index::order::RankedJob;
 use crate::jobs::read::stage;
 use crate::jobs::read::state::{name_of, problems_of};
 use crate::response::incremental::next_within;
-use crate::types::{GroupPart, JobGroup, JobProblems, JobStateName, MISCONFIGURED, Stage};
+use crate::types::{GroupPart, JobGroup, JobStateName, MISCONFIGURED, Stage};
 
 /// With this many parts, jobs with a new cause share one part, "other causes", for each state.
 pub(crate) const CAUSES_MAX: usize = 10;
-pub(super) const OTHER_CAUSES: &str = "other causes";
 
 /// Counts the jobs of a group, in steps.
 pub(crate) struct GroupTally {
     name: Rc<GroupName>,
     unread: std::vec::IntoIter<JobId>,
-    parts: Vec<Part>,
-    /// A cache of the position in `parts` for each kind of failure. Finding the kind takes far less
+    fold: Fold<PartKey, GroupPart>,
+    /// A cache of the position in `fold` for each kind of failure. Finding the kind takes far less
     /// time than computing the states of a job.
     failures: Vec<(FailureKind, usize)>,
     /// The schedule of the first job, see [`schedule_of`].
@@ -43,64 +41,12 @@ pub(crate) struct GroupTally {
     schedules_differ: bool,
 }
 
-struct Part {
-    key: PartKey,
-    first: JobProblems,
-    nodes: Vec<String>,
-    since: Option<Wall>,
-    count: u32,
-}
-
-impl Part {
-    fn add(&mut self, job: &Job, node: &str) {
-        self.nodes.push(node.to_owned());
-        for incident in job.active_incidents() {
-            if self.key.condition == Condition::Problem(name_of(incident.kind)) {
-                let since = if incident.is_unstarted() {
-                    incident.due.first.wall()
-                } else {
-                    incident.since
-                };
-                self.since = Some(self.since.map_or(since, |known| known.min(since)));
-                self.count = self.count.max(incident.count());
-            }
-        }
-    }
-}
-
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct PartKey {
     condition: Condition,
     is_silenced: bool,
     is_held: bool,
     cause: CauseKey,
-}
-
-/// What is equal for problems with the same cause, on whichever nodes.
-#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct CauseKey {
-    text: String,
-    last_line: Option<u64>,
-}
-
-impl CauseKey {
-    /// The key for the problem `state` that `job` has on `node`. `run` is its last failed run.
-    pub(super) fn of(
-        view: &ApiView<'_>,
-        job: &Job,
-        state: JobStateName,
-        reason: &str,
-        run: Option<RunId>,
-        node: &str,
-    ) -> Self {
-        // `gist` removes numbers, such as the ID of a run. A failure keeps them, because another
-        // exit code is another cause.
-        if state != JobStateName::Failing {
-            return Self { text: gist(reason, node), last_line: None };
-        }
-        let last_line = run.and_then(|run| view.overview.last_lines.digest(job.id, run));
-        Self { text: reason.replace(node, ""), last_line }
-    }
 }
 
 /// Worst first.
@@ -174,7 +120,7 @@ impl GroupTally {
         Self {
             name: Rc::clone(name),
             unread,
-            parts: Vec::new(),
+            fold: Fold::default(),
             failures: Vec::new(),
             schedule: None,
             schedules_differ: false,
@@ -206,7 +152,7 @@ impl GroupTally {
                     part
                 }
             };
-            self.parts[part].add(job, node);
+            add(&mut self.fold.parts[part], job, node);
         }
         Ok(self.finish())
     }
@@ -241,52 +187,59 @@ impl GroupTally {
                 key.condition = Condition::Misconfigured;
             }
         }
-        let is_new = self.parts.iter().all(|part| part.key != key);
-        if is_new
-            && self.parts.len() >= CAUSES_MAX
+        if self.fold.lacks_room(&key, CAUSES_MAX)
             && let Some(worst) = first.states.first_mut()
         {
-            key.cause = CauseKey { text: OTHER_CAUSES.into(), last_line: None };
+            key.cause = CauseKey::other();
             worst.reason = OTHER_CAUSES.into();
             worst.execution_id = "".into();
         }
-        self.parts.iter().position(|part| part.key == key).unwrap_or_else(|| {
-            self.parts.push(Part { key, first, nodes: Vec::new(), since: None, count: 0 });
-            self.parts.len() - 1
-        })
+        let state = key.condition.word().into();
+        self.fold.place(key, GroupPart { first, state, ..GroupPart::default() })
     }
 
     fn finish(&mut self) -> JobGroup {
-        let mut parts = std::mem::take(&mut self.parts);
+        let mut parts = std::mem::take(&mut self.fold).parts;
         parts.stable_sort_by_key(|part| {
             let PartKey { condition, is_silenced, .. } = part.key;
-            (condition, is_silenced, std::cmp::Reverse(part.nodes.len()))
+            (condition, is_silenced, std::cmp::Reverse(part.names.len()))
         });
         let mut counts = BTreeMap::<Condition, usize>::new();
         for part in &parts {
-            *counts.entry(part.key.condition).or_default() += part.nodes.len();
+            *counts.entry(part.key.condition).or_default() += part.names.len();
         }
         let jobs = counts.values().sum();
         if jobs == 1 {
-            return parts.remove(0).first.into();
+            return parts.remove(0).first.first.into();
         }
-        let object = |part: Part| GroupPart {
-            first: part.first,
-            state: part.key.condition.word().into(),
-            nodes: part.nodes.into_iter().map(Into::into).collect(),
-            began_at: part.since,
-            due_times: part.count.into(),
-        };
+        let parts = parts.into_iter().map(|FoldedJobs { first, names, since, .. }| GroupPart {
+            nodes: names,
+            began_at: since,
+            ..first
+        });
         JobGroup {
             name: self.name.section.clone().into(),
             file: self.name.file.clone().into(),
             jobs,
             text: in_words(counts, jobs).into(),
             schedules_differ: self.schedules_differ,
-            parts: parts.into_iter().map(object).collect(),
+            parts: parts.collect(),
             ..JobGroup::default()
         }
     }
+}
+
+fn add(part: &mut FoldedJobs<PartKey, GroupPart>, job: &Job, node: &str) {
+    let mut since = None;
+    for incident in job.active_incidents() {
+        if part.key.condition == Condition::Problem(name_of(incident.kind)) {
+            let began =
+                if incident.is_unstarted() { incident.due.first.wall() } else { incident.since };
+            since = Some(began.min(since.unwrap_or(began)));
+            part.first.due_times = part.first.due_times.max(incident.count().into());
+        }
+    }
+    part.add(node, since);
 }
 
 /// What the jobs of a group are compared by to see whether their schedules differ: the schedule and

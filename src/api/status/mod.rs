@@ -4,12 +4,13 @@
 //! For the summary, `problems` finds the jobs that need attention, `blocked` the jobs that wait for
 //! a node, and `visible` the standing problems. `triage` makes one list of all these problems.
 //! `attention` says since when a job is failing, late or long. `groups` sums up a job group, and
-//! `callbacks` those with the same problem. `period` is the time that the lanes cover, and `plan`
-//! what happens at an upcoming due time.
+//! `callbacks` those with the same problem, both by `fold`. `period` is the time that the lanes
+//! cover, and `plan` what happens at an upcoming due time.
 
 pub(super) mod attention;
 pub(super) mod blocked;
 pub(super) mod callbacks;
+mod fold;
 pub(super) mod groups;
 pub(super) mod incidents;
 pub(super) mod lanes;

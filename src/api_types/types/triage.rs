@@ -5,7 +5,10 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::keyword::keywords;
-use super::{CallbackSet, JobRemedy, JobState, JsonStr, Keyword};
+use super::{
+    CallbackSet, GroupPart, JobGroup, JobRemedy, JobState, JsonStr, Keyword, MISCONFIGURED,
+    StandingProblemItem,
+};
 
 keywords! {
     /// What a [`TriageRow`] is about.
@@ -137,6 +140,34 @@ json_struct! {
 }
 
 impl TriageRow {
+    /// The row of `part` of `group`, without what only the server knows; `None` without a problem.
+    pub fn of_part(group: &JobGroup, part: &GroupPart) -> Option<Self> {
+        let worst = part.first.states.first()?;
+        let mut row = Self {
+            id: format!("job/{}", part.first.job_name.raw()).into(),
+            kind: RowKind::Job.into(),
+            state: worst.state.to_string().into(),
+            name: group.name.clone(),
+            cause: worst.reason.clone(),
+            advice: worst.advice.clone(),
+            job_name: part.first.job_name.clone(),
+            execution_id: worst.execution_id.clone(),
+            states: part.first.states.clone(),
+            since: part.began_at.or(worst.first_scheduled_for).or(worst.since),
+            count: part.due_times.max(worst.count.unwrap_or(0)),
+            more: worst.more,
+            until: part.first.silenced_until,
+            ..Self::default()
+        };
+        if group.jobs > 1 {
+            row.kind = RowKind::Group.into();
+            row.file = group.file.clone();
+            row.group_jobs = group.jobs;
+            row.nodes = part.nodes.clone();
+        }
+        Some(row)
+    }
+
     /// The number of jobs that have the problem.
     pub fn job_count(&self) -> usize {
         match (self.kind.known(), &self.callbacks) {
@@ -156,6 +187,24 @@ impl TriageRow {
                 JsonStr::all(self.nodes.iter().map(|node| format!("{group}.{}", node.raw())))
             }
             Some(_) | None => self.job_names.clone(),
+        }
+    }
+}
+
+impl From<StandingProblemItem> for TriageRow {
+    fn from(item: StandingProblemItem) -> Self {
+        let message = item.message.raw();
+        let cause = message.strip_prefix(&format!("{}: ", item.job_name.raw())).unwrap_or(message);
+        Self {
+            id: format!("standing/{}", item.id.raw()).into(),
+            kind: RowKind::Standing.into(),
+            state: MISCONFIGURED.into(),
+            name: item.job_name.clone(),
+            cause: cause.to_owned().into(),
+            nodes: item.nodes,
+            job_name: item.job_name,
+            since: Some(item.since),
+            ..Self::default()
         }
     }
 }

@@ -14,36 +14,33 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::jobs::read::state::{problems_of, stage_text};
-use crate::status::callbacks::{Answer, Key, Parts, ROWS_MAX, others_row};
+use crate::status::callbacks::{Answer, Key, Parts, RETRYING, ROWS_MAX, others_row};
 use crate::status::problems::Problems;
 use crate::types::{ATTENTION, JobGroup, JobStateName, JsonStr, RowKind, Stage, TriageRow};
 
 /// The rows of `parts`.
 pub(super) fn with_problem(view: &ApiView<'_>, parts: Parts<JobStateName>) -> Vec<TriageRow> {
-    let folded = parts.fold();
-    let mut rows = Vec::new();
-    for (state, key, part) in folded.parts {
-        let Some(mut first) = row_of(view, part.first) else { continue };
-        // The first one may have changed since it was examined.
-        first.state = state.as_str().into();
-        let mut row = part.row(&key, rows.len(), folded.is_incomplete, first);
+    let count = parts.count();
+    // The first one may have changed since it was examined.
+    let (mut rows, worst_other) = parts
+        .rows(0, |state, id| Some(TriageRow { state: state.as_str().into(), ..row_of(view, id)? }));
+    for row in &mut rows {
         if let Some(callbacks) = &mut row.callbacks {
             let silenced = JobStateName::Silenced.as_str();
             if row.until.is_some() {
                 callbacks.state = silenced.into();
                 callbacks.except_state = JsonStr::default();
             } else {
-                callbacks.state = state.as_str().into();
+                callbacks.state = row.state.clone();
                 callbacks.except_state = silenced.into();
             }
-            row.can_rerun |= key.stage == Stage::Retrying && view.state.paused().is_none();
+            row.can_rerun |= callbacks.stage == RETRYING && view.state.paused().is_none();
             row.remedies.clear();
         }
-        rows.push(row);
     }
-    if folded.others > 0 {
-        let state = folded.worst_other.unwrap_or(JobStateName::Failing);
-        rows.push(others_row(folded.others, state.as_str(), ATTENTION));
+    if let others @ 1.. = count.saturating_sub(rows.iter().map(TriageRow::job_count).sum()) {
+        let state = worst_other.unwrap_or(JobStateName::Failing);
+        rows.push(others_row(others, state.as_str(), ATTENTION));
     }
     rows
 }

@@ -12,7 +12,7 @@ use bellwether_scheduler::store::Impairment::{DiskFull, DiskLow, NoLauncher, NoR
 use bellwether_scheduler::store::{Member, MemberState, StandingProblem};
 
 use crate::ApiView;
-use crate::types::{JsonStr, MISCONFIGURED, RowKind, StandingProblemItem, TriageRow};
+use crate::types::{JsonStr, RowKind, StandingProblemItem, TriageRow};
 
 const SEVERAL_LOST: &str =
     "Start the agents there. If a host is lost for good, see: bellwether nodes";
@@ -106,24 +106,11 @@ pub(super) fn standing_problem(
     problem: &StandingProblem,
     item: StandingProblemItem,
 ) -> TriageRow {
-    let name = if item.job_name.is_empty() {
-        title(view.state, problem).into()
-    } else {
-        item.job_name.clone()
-    };
-    let message = item.message.raw();
-    let cause = message.strip_prefix(&format!("{}: ", item.job_name.raw())).unwrap_or(message);
-    TriageRow {
-        id: format!("standing/{}", item.id.raw()).into(),
-        kind: RowKind::Standing.into(),
-        state: MISCONFIGURED.into(),
-        name,
-        cause: cause.to_owned().into(),
-        nodes: item.nodes,
-        job_name: item.job_name,
-        since: Some(item.since),
-        ..TriageRow::default()
+    let mut row = TriageRow::from(item);
+    if row.job_name.is_empty() {
+        row.name = title(view.state, problem).into();
     }
+    row
 }
 
 /// The row of an undelivered notification. Its ID has the `position` in the list, because masked

@@ -23,7 +23,7 @@ use crate::runs::history::id_of;
 use crate::runs::outcomes::node_of;
 use crate::runs::render::HistoryEntry;
 use crate::status::callbacks::{Parts, is_folded};
-use crate::status::groups::{CauseKey, OTHER_CAUSES};
+use crate::status::fold::{CauseKey, Fold, FoldedJobs, OTHER_CAUSES};
 use crate::status::incidents::state_of;
 use crate::types::{IncidentState, JsonStr, RowKind, TriageRow};
 
@@ -93,16 +93,11 @@ impl EndedList {
     }
 
     fn add_callback_rows(&mut self, view: &ApiView<'_>) {
-        let folded = std::mem::take(&mut self.callbacks).fold();
-        for (_, key, part) in folded.parts {
+        let (rows, _) = std::mem::take(&mut self.callbacks).rows(self.rows.len(), |_, id| {
             let budget = &mut Budget::step();
-            let first = Tally::new(view, part.first, budget).step(view, budget);
-            let Some(first) = first.ok().and_then(|parts| parts.into_iter().next()) else {
-                continue;
-            };
-            let position = self.rows.len();
-            self.rows.push(part.row(&key, position, folded.is_incomplete, first.into_row()));
-        }
+            Tally::new(view, id, budget).step(view, budget).ok()?.into_iter().next().map(into_row)
+        });
+        self.rows.extend(rows);
     }
 
     /// Adds all rows of a job or a group, or none: nothing would tell that some are missing.
@@ -112,12 +107,12 @@ impl EndedList {
             return;
         }
         for part in parts {
-            for job in BTreeSet::from_iter(part.counts.keys().map(|(job, _)| *job)) {
+            for job in BTreeSet::from_iter(part.first.counts.keys().map(|(job, _)| *job)) {
                 if !self.shown.insert(job) {
                     self.jobs += 1;
                 }
             }
-            self.rows.push(part.into_row());
+            self.rows.push(into_row(part));
         }
     }
 }
@@ -128,34 +123,33 @@ struct Tally {
     group: Option<Rc<GroupName>>,
     group_jobs: usize,
     unread: std::vec::IntoIter<JobId>,
-    parts: Vec<Part>,
+    fold: Fold<Option<EndedKey>, EndedRow>,
 }
 
-/// What becomes one row.
-struct Part {
-    /// `None` for the part with the other causes.
-    key: Option<PartKey>,
+/// What becomes one row. The part with the other causes has no key.
+type Part = FoldedJobs<Option<EndedKey>, EndedRow>;
+
+struct EndedRow {
     row: TriageRow,
     /// The numbers of due times, by job and node.
     counts: BTreeMap<(JobId, Option<NodeId>), u64>,
 }
 
-impl Part {
-    fn into_row(self) -> TriageRow {
-        let mut row = self.row;
-        // Not the sum: a due time that has failed on three nodes counts once.
-        row.count = self.counts.into_values().max().unwrap_or(0);
-        row.nodes.sort_unstable();
-        row.nodes.dedup();
-        row
-    }
+fn into_row(Part { first, mut names, since, .. }: Part) -> TriageRow {
+    // Not the sum: a due time that has failed on three nodes counts once.
+    let count = first.counts.into_values().max().unwrap_or(0);
+    names.retain(|node| !node.is_empty());
+    names.sort_unstable();
+    names.dedup();
+    TriageRow { nodes: names, since, count, ..first.row }
 }
 
-#[derive(PartialEq, Eq)]
-struct PartKey {
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct EndedKey {
     kind: IncidentKind,
-    /// `None` for a recovery, by whichever run.
-    closure: Option<Closure>,
+    state: IncidentState,
+    /// The author and the reason of an acknowledgement.
+    words: [JsonStr<'static>; 2],
     cause: CauseKey,
 }
 
@@ -172,7 +166,7 @@ impl Tally {
             group: if jobs.len() > 1 { group.cloned() } else { None },
             group_jobs: jobs.len(),
             unread: jobs.into_iter(),
-            parts: Vec::new(),
+            fold: Fold::default(),
         }
     }
 
@@ -189,7 +183,7 @@ impl Tally {
                 }
             }
         }
-        Ok(std::mem::take(&mut self.parts))
+        Ok(std::mem::take(&mut self.fold).parts)
     }
 
     fn add(&mut self, view: &ApiView<'_>, job: &Job, incident: &Incident, share: Share) {
@@ -198,36 +192,32 @@ impl Tally {
             Some(group) => group.node_of(job),
             None => own_node.unwrap_or(&share.node),
         };
-        let node = JsonStr::from(node.to_owned());
-        let end = incident.end.as_ref();
-        let closure = end.map(|end| &end.closure).filter(|it| !matches!(it, Closure::Recovered(_)));
+        let mut row = self.row_of(job);
+        let mut own = row.clone();
+        describe(&mut own, incident, &share);
         let state = name_of(incident.kind);
-        let cause = CauseKey::of(view, job, state, &share.reason, incident.last.run(), node.raw());
-        let mut key = Some(PartKey { kind: incident.kind, closure: closure.cloned(), cause });
-        if self.parts.len() >= CAUSES_MAX && self.parts.iter().all(|part| part.key != key) {
+        let mut key = Some(EndedKey {
+            kind: incident.kind,
+            state: state_of(incident),
+            words: [own.author.clone(), own.note.clone()],
+            cause: CauseKey::of(view, job, state, &share.reason, incident.last.run(), node),
+        });
+        if self.fold.lacks_room(&key, CAUSES_MAX) {
             key = None;
+        } else {
+            row = own;
         }
-        let known = self.parts.iter().position(|part| part.key == key);
-        let at = known.unwrap_or(self.parts.len());
-        if known.is_none() {
-            let mut row = self.row_of(job);
-            if key.is_some() {
-                describe(&mut row, incident, &share);
-            }
-            self.parts.push(Part { key, row, counts: BTreeMap::new() });
-        }
-        let Part { key, row, counts } = &mut self.parts[at];
+        let place = self.fold.place(key, EndedRow { row, counts: BTreeMap::new() });
+        let part = &mut self.fold.parts[place];
+        part.add(node, Some(share.since));
+        let EndedRow { row, counts } = &mut part.first;
         *counts.entry((job.id, incident.node)).or_default() += u64::from(share.count);
-        row.since = Some(row.since.map_or(share.since, |known| known.min(share.since)));
-        row.ended_at = row.ended_at.max(end.map(|end| end.at));
+        row.ended_at = row.ended_at.max(incident.end.as_ref().map(|end| end.at));
         row.more |= share.more;
-        if share.may_have_other_causes && key.is_some() {
+        if share.may_have_other_causes && part.key.is_some() {
             row.cause = format!("the last time, {}", share.reason).into();
             row.job_name = job.name.to_string().into();
             row.execution_id = share.execution_id;
-        }
-        if !node.is_empty() {
-            row.nodes.push(node);
         }
     }
 
@@ -242,8 +232,8 @@ impl Tally {
             job_name: job.name.to_string().into(),
             ..TriageRow::default()
         };
-        if self.parts.iter().any(|part| part.row.id == row.id) {
-            row.id = format!("job/{}/{}", job.name, self.parts.len()).into();
+        if self.fold.parts.iter().any(|part| part.first.row.id == row.id) {
+            row.id = format!("job/{}/{}", job.name, self.fold.parts.len()).into();
         }
         if let Some(group) = &self.group {
             row.kind = RowKind::Group.into();

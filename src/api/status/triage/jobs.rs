@@ -46,30 +46,12 @@ impl JobRow {
         let remedies = remedies::of_job(view, job);
         budget.read_state(view.scheduler, job);
         let mut row = TriageRow {
-            id: format!("job/{}", job.name).into(),
-            kind: RowKind::Job.into(),
-            state: state.as_str().into(),
-            name: group.name.clone(),
-            cause: worst.reason.clone(),
-            advice: worst.advice.clone(),
-            job_name: part.first.job_name.clone(),
-            execution_id: worst.execution_id.clone(),
-            states: part.first.states.clone(),
-            since: part.began_at.or(worst.first_scheduled_for).or(worst.since),
-            count: part.due_times.max(worst.count.unwrap_or(0)),
-            more: worst.more,
             can_acknowledge: ends_by_acknowledgement(view, job, state),
             can_rerun: remedies.iter().any(|remedy| remedy.kind.is(RemedyKind::Rerun)),
             remedies,
-            until: part.first.silenced_until,
-            ..TriageRow::default()
+            ..TriageRow::of_part(group, part)?
         };
-        if group.jobs > 1 {
-            row.kind = RowKind::Group.into();
-            row.file = group.file.clone();
-            row.group_jobs = group.jobs;
-            row.nodes = part.nodes.clone();
-        } else {
+        if group.jobs == 1 {
             row.nodes = nodes_of(view, job, worst);
         }
         if let Some(silence) = job.silence_at(view.now.wall) {
