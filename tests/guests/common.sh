@@ -59,7 +59,7 @@ block() {
         awk -v wanted="${3:-1}" '/^```/ { n++; next } n == 2 * wanted - 1'
 }
 
-standing() { { bellwether status --all || :; } | sed -En '/[0-9]+ standing problem/,$p'; }
+standing() { { bellwether status --all || :; } | sed -n '/^misconfigured /p'; }
 has_kind() { bellwether api /v1/summary | grep "\"kind\":\"$1\""; }
 
 # stands SECONDS KIND TEXT: status shows this standing problem.

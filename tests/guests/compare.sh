@@ -24,10 +24,10 @@ mend    | half     | finish  | runs              | half.conf         | that file
 files   | typo     | mistype | runs( the old.*)? | typo.conf:2       | a schedule gets a typo
 files   | misnamed | misname | runs              | misnamed.conf.txt | a new file has .txt after its name
 files   | stranger | orphan  | runs( the old.*)? | ghost             | the user does not exist
-upgrade | upgrade  | :       | runs              | upgrade.*missed   | the scheduler is upgraded across a due time
-reboot  | asleep   | :       | runs              | asleep.*missed    | the machine is off for a minute at a daily time
+upgrade | upgrade  | :       | runs              | missed.*upgrade   | the scheduler is upgraded across a due time
+reboot  | asleep   | :       | runs              | missed.*asleep    | the machine is off for a minute at a daily time
 full    | full     | :       | runs              | more runs         | root fills the disk and keeps writing, and a job is due that cleans it
-forward | forward  | :       | runs              | forward.*missed   | the clock is set forward by an hour, across a daily time
+forward | forward  | :       | runs              | missed.*forward   | the clock is set forward by an hour, across a daily time
 back    | back     | :       | runs              | the clock shows   | the clock is set back by a minute, over a daily time that has run
 '
 

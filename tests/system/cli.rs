@@ -73,7 +73,8 @@ fn status_and_api_ask_the_agent_and_exit_as_it_answers() {
     wait_until(DEADLINE, "the run has failed", || {
         let (code, shown) = run(&["status"], "");
         assert_eq!(code, Some(0), "{shown}");
-        shown.contains("1 job needs attention:\n  a  failing since ").then_some(())
+        let has_row = shown.contains("\nfailing  a ");
+        (has_row && shown.contains("1 problem needs attention:\n")).then_some(())
     });
     assert_eq!(run(&["status", "--quiet"], ""), (Some(0), String::new()));
     assert_eq!(run(&["api", "HEAD", "/v1/jobs"], ""), (Some(0), String::new()));

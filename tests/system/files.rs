@@ -1,7 +1,7 @@
 //! Jobs that files define, with real agents and the commands of their manual. `make vm-test` tries
 //! the package with Ansible.
 
-use crate::common::commands::{command, wait_for_text};
+use crate::common::commands::{command, wait_for_rows, wait_for_text};
 use crate::common::{
     Agent, Builder, DEADLINE, Net, leader_of, make_key, pass, program, wait_until,
 };
@@ -144,7 +144,7 @@ fn the_same_file_on_a_server_and_a_worker_defines_jobs_for_each() {
     etc.run(Some(&server), "bellwether status; bellwether why dump.n2", 0, &["Standing problem"]);
     etc.write("jobs.d/own.conf", "x\n");
     etc.run(Some(&server), "reload", 1, &[]);
-    wait_for_text(&server, "status", "2 standing problems:");
+    wait_for_rows(&server, "misconfigured", 2);
     let status = etc.run(Some(&server), "bellwether status", 1, &["own.conf:1", &problem]);
     assert_eq!(status.matches("has an error").count(), 2, "{status}");
     assert_eq!(server.get("/v1/jobs/dump.n2").json()["version"], job["version"]);
@@ -278,8 +278,13 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
         ),
     ] {
         etc.run(Some(&agent), &format!("{cause}; reload || true"), 0, &[]);
-        let status = wait_for_text(&agent, "status", "1 standing problem:");
-        assert_eq!(status.matches(message).count(), 1, "{cause}: {status}");
+        let status = wait_for_rows(&agent, "misconfigured", 1);
+        // The row has the name of the job in a column of its own.
+        assert_eq!(
+            status.matches(message.trim_start_matches("a: ")).count(),
+            1,
+            "{cause}: {status}"
+        );
         assert!(!status.contains("No job needs"), "{status}");
         let sample = format!("bellwether_standing_problems{{kind=\"{kind}\"}} 1\n");
         assert!(agent.unix().get("/metrics").text().contains(&sample), "{cause}");

@@ -33,7 +33,7 @@ fn failures_that_the_history_has_dropped_are_shown_and_repeated_with_their_value
     let agent = agent_after_runs(&[1, 3, 5, 2, 4]);
     let incidents = agent.get("/v1/incidents").expect(200).json();
     let id = incidents[0]["execution_id"].as_str().expect("a run");
-    let remedies = ["3 times, last with N=\"5\"", "bellwether rerun JOB", "bellwether ack JOB"];
+    let remedies = [" 3× ", "with N=\"5\": ", "bellwether rerun pay\n", "bellwether ack pay "];
     check(&agent, &["status"], 0, &remedies, &[]);
     check(&agent, &["jobs"], 0, &["failed 3 times, last with N=\"5\" at "], &[]);
     check(&agent, &["why", "pay"], 0, &["with N=\"1\"", id, "bellwether rerun pay\n"], &[]);
@@ -74,7 +74,7 @@ fn an_acknowledgement_survives_a_restart_with_its_author_and_reason() {
         &agent,
         &["status"],
         0,
-        &["No job needs attention", "pay  failing", " by ", ": on it\n"],
+        &["No job needs attention", "\nfailing  pay ", " by ", ": on it\n"],
         &[],
     );
     check(&agent, &["ack", "pay"], 2, &[], &["--reason"]);
@@ -92,5 +92,5 @@ fn an_acknowledgement_survives_a_restart_with_its_author_and_reason() {
     check(&agent, &["why", "pay"], 0, &["It was acknowledged at ", "\"paid by hand\""], &[]);
     wait_for_text(&agent, "audit", "acknowledge  pay: paid by hand");
     check(&agent, &["run", "pay", "-f", "-p", "N=1"], 1, &[], &[]);
-    check(&agent, &["status"], 0, &["pay  failing"], &[]);
+    check(&agent, &["status"], 0, &["\nfailing  pay "], &[]);
 }

@@ -56,7 +56,7 @@ suspended, the open runs, and what is due next. The text is for people, and may 
   bellwether status
   watch -n 5 bellwether status
 
-At a terminal, each problem is one row, and a consequence stands below its cause. FOR is its
+Each problem is one row, and a consequence stands below its cause. FOR is its
 age, and N the number of its due times. Silenced jobs do not count.
 
 KEY=VALUE and tags.KEY=VALUE select jobs as for the command jobs. All nodes are still shown. It is

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{Cluster, with_a_worker};
-use crate::common::commands::{command, screen, wait_for_text};
+use crate::common::commands::{command, screen, wait_for_rows, wait_for_text};
 use crate::common::{Agent, DEADLINE, wait_until};
 use crate::notify::serve;
 
@@ -51,7 +51,7 @@ fn a_worker_that_reboots_as_the_manual_says_catches_up_without_a_message() {
     wait_for_text(server, "api /metrics", "bellwether_expected_absences{voter=\"false\"} 1");
     wait_for_text(server, "api /metrics", "bellwether_job_alerts_held{job_name=\"export\"} 1");
     wait_for_text(server, "runs export", "succeeded");
-    wait_for_text(server, "status", "No job needs attention. Silenced or expected:");
+    wait_for_text(server, "status", "No job needs attention.\nHeld back, ");
     wait_for_text(server, "status", "due to an expected absence");
     let shown = screen(server, "status");
     assert!(
@@ -77,12 +77,13 @@ fn a_run_on_too_few_nodes_is_no_problem_during_a_timed_drain() {
     assert_eq!(command(server, "node drain n2 --for 1h").0, Some(0));
     let job = json!({"name": "a", "schedule": "@every 2s", "command": "true", "run_on": 2});
     server.post("/v1/jobs", job).expect(201);
-    let text = wait_for_text(server, "status", "an expected absence:\n  a did not run on n2");
-    assert!(text.contains("No job needs attention.") && !text.contains("standing"), "{text}");
+    let text = wait_for_text(server, "status", "due to an expected absence:\n");
+    assert!(text.contains("a did not run on n2"), "{text}");
+    assert!(text.contains("No job needs attention.") && !text.contains("misconfigured"), "{text}");
     let shown = screen(server, "status");
     assert!(shown.contains("Held:    a (missed), due to"), "{shown}");
     assert_eq!(command(server, "node drain n2").0, Some(0));
-    wait_for_text(server, "status", "2 standing problems:");
+    wait_for_rows(server, "misconfigured", 2);
 }
 
 #[test]

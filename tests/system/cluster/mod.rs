@@ -10,7 +10,7 @@ mod returns;
 mod stops;
 mod undone;
 
-use crate::common::commands::{command, wait_for_text};
+use crate::common::commands::{command, row_of, wait_for_text};
 use crate::common::{Agent, Builder, DEADLINE, Net, Seed, make_key, pass, wait_until};
 use crate::notify::outputs::{Sendmail, numbers};
 use crate::survival::audit;
@@ -536,8 +536,10 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     agents[0].get(&format!("/v1/jobs/a/executions/{}", text(&known))).expect(200);
     check(&agents[0], "runs a", 0, &["lost"]);
     check(&agents[0], "why c", 0, &["the cluster was recovered"]);
-    let status = wait_for_text(&agents[0], "status", "b  failing");
-    assert!(status.contains("was recovered and has") && status.contains(" in a row"), "{status}");
+    let status = wait_for_text(&agents[0], "status", "\nfailing ");
+    assert!(status.contains("was recovered and has"), "{status}");
+    let row = row_of(&status, "b").expect(&status);
+    assert!(row.starts_with("failing ") && row.contains('×'), "{status}");
     let preview = agents[0].get("/v1/jobs/a/rerun?since=1h").expect(200).text();
     assert!(!preview.contains("complete_since\":\""), "{preview}");
 

@@ -2,7 +2,7 @@
 //! both catch up the same due times.
 
 use super::{AGAIN_WITHIN, with_a_worker};
-use crate::common::commands::command;
+use crate::common::commands::{command, row_of};
 use crate::common::{Agent, pass, wait_until};
 use crate::survival::jobs::is_busy;
 use bellwether::cron::civil::parse_rfc3339;
@@ -132,7 +132,7 @@ fn check_caught_up(agent: &Agent, (name, keys, wanted): &Row, first: i64) {
     // Under `latest`, the success of the newest due time ends the incident.
     let has_misses = keys["catchup"] != "latest" && wanted.len() < DUE_S.len();
     let (_, status) = command(agent, "status");
-    let is_listed = status.lines().any(|line| line.trim_start().starts_with(name));
+    let is_listed = row_of(&status, name).is_some();
     assert_eq!(is_listed, has_misses, "{name}: {status}");
     if has_misses {
         agent.delete(&format!("/v1/jobs/{name}"), "").expect(200);

@@ -14,6 +14,7 @@ mod selectors;
 mod starts;
 mod verbose;
 
+use crate::common::commands::{row_of, wait_for_rows};
 use crate::common::{Agent, DEADLINE, NOBODY, Net, copy_program, make_key, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::json;
@@ -212,7 +213,7 @@ fn the_status_names_what_needs_someone_and_why() {
         &agent,
         &["status"],
         0,
-        &["1 job needs attention:\n  bad  failing since ", " 2 times in a row: ", needs],
+        &["1 problem needs attention:\n", "\nfailing  bad ", " 2× ", needs],
         &[],
     );
     check(&agent, &["status"], 0, &["Next:    bad at ", "m); 2 jobs in the next"], &[]);
@@ -225,7 +226,7 @@ fn the_status_names_what_needs_someone_and_why() {
 #[test]
 fn the_status_names_a_recipient_that_cannot_be_reached() {
     let agent = Agent::builder().flag("--notify-command", "/usr/bin/no-such").start();
-    crate::common::commands::wait_for_text(&agent, "status", "1 standing problem:");
+    wait_for_rows(&agent, "misconfigured", 1);
     check(&agent, &["status"], 0, &["notify: nothing reaches \"/usr/bin/no-such\""], &[]);
 }
 
@@ -468,7 +469,9 @@ fn following_runs_on_three_nodes_says_how_each_ended() {
         agents[0].post("/v1/jobs", json!(job)).expect(201);
         check(&agents[1], &["run", name, "-f"], code, &[], err);
     }
-    check(&agents[1], &["status"], 0, &["on n3 (1 of 3 nodes): it exited with status 125"], &[]);
+    let status = status_with(&agents[1], "it exited with status 125");
+    let row = row_of(&status, "own").expect(&status);
+    assert!(row.starts_with("failing own n3 ") && row.contains("status 125"), "{status}");
     check(&agents[1], &["jobs", "--failing", "-o", "name"], 0, &["own\n"], &[]);
     check(
         &agents[1],
@@ -559,8 +562,10 @@ fn status_and_voters_count_the_nodes_that_respond() {
     let leader = (0..3).find(|at| leader == format!("n{}", at + 1)).expect("a server leads");
     agents[3].kill9();
     agents[(leader + 1) % 3].kill9();
-    let text = status_with(&agents[leader], "n4 do not respond\n");
-    for part in ["a  blocked: run ", " --forget, or bellwether node remove n4\n", "2 of 3 voters"] {
+    let text = wait_for_rows(&agents[leader], "node", 2);
+    assert!(row_of(&text, "n4").is_some_and(|row| row.ends_with("does not respond")), "{text}");
+    assert!(row_of(&text, "a").is_some_and(|row| row.starts_with("blocked a n4 ")), "{text}");
+    for part in ["  run ", " --forget, or bellwether node remove n4\n", "2 of 3 voters"] {
         assert!(text.contains(part), "{part}: {text}");
     }
     let rows = agents[leader].get("/v1/summary").json()["triage"]["open"].take();

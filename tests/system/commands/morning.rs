@@ -110,7 +110,7 @@ fn bad_night(agents: &mut [Agent]) {
     }
     wait_for_text(server, "api /v1/summary", "backup, logs");
     wait_for_text(server, "jobs --state late -o name", "heartbeat");
-    wait_for_text(server, "status", "standing problem");
+    wait_for_text(server, "status", "\nmisconfigured ");
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn a_selector_hides_no_node_and_stays_in_a_suggested_command() {
     }
     agents[3].kill9();
     let server = &agents[0];
-    wait_for_text(server, "status tags.node=n1", "n4 does not respond");
+    wait_for_text(server, "status tags.node=n1", "  does not respond");
     wait_for_text(server, "api /v1/members", "no_response");
     check_seen(server, "status tags.node=n1", 80, &["node +n4 "]);
     check_seen(server, "status tags.node=n2", 80, &["rerun cert-renew.n2$"]);

@@ -105,13 +105,13 @@ fn status_shows_with_all_what_it_otherwise_counts() {
         add(&agent, &format!("busy{number}"), json!({"command": "exec sleep 600", "lock": "db"}));
         succeed(&agent, &format!("run bad{number} busy{number}"), &[], &[]);
     }
-    status_with(&agent, "23 jobs need attention");
+    status_with(&agent, "23 problems need attention");
     check_seen(&agent, "status", 80, &[r"^  and \d+ more: failing$", "^Running: 23 open runs"]);
     succeed(&agent, "silence --all --for 1h", &[], &[]);
     let short = status_with(&agent, "No job needs attention");
     let all = piped(&agent, "status --all");
     for (part, shown, count) in [
-        ("  failing since", 10, 23),
+        ("\nfailing ", 20, 23),
         // One command has made all of them.
         ("silenced since", 1, 46),
         (" and 43 more  silenced", 1, 0),
@@ -121,6 +121,24 @@ fn status_shows_with_all_what_it_otherwise_counts() {
         assert_eq!(short.matches(part).count(), shown, "{part}: {short}");
         assert_eq!(all.matches(part).count(), count, "{part}: {all}");
     }
+}
+
+#[test]
+fn status_shows_with_all_the_problems_for_which_the_summary_has_no_room() {
+    let agent = Agent::start();
+    for number in 0..125 {
+        // The last ones have a standing problem too.
+        let command = if number < 100 { "false" } else { "false | true" };
+        let job = json!({"name": format!("bad{number}"), "schedule": "@manually",
+            "command": command, "shell": false});
+        agent.post("/v1/jobs?runoncreate", job).expect(201);
+    }
+    wait_until(DEADLINE, "each problem has one row", || {
+        let all = piped(&agent, "status --all");
+        let counts = ["\nfailing ", "\nmisconfigured "].map(|row| all.matches(row).count());
+        (counts == [125, 25]).then_some(())
+    });
+    succeed(&agent, "status", &["More than 120 problems need attention", "and 30 more"], &[]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use super::{Agent, at_terminal, program, wait_until};
+use super::{Agent, DEADLINE, at_terminal, program, wait_until};
 
 /// A cluster may have to notice a failure first.
 const PRINTS_WITHIN: Duration = Duration::from_secs(30);
@@ -33,4 +33,23 @@ pub(crate) fn screen(agent: &Agent, words: &str) -> String {
     command.args(words.split(' ')).env("NO_COLOR", "1").env("PAGER", "");
     command.env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
     at_terminal(&mut command, COLUMNS).1
+}
+
+/// The row about `name` in what `status` has printed into a pipe, with single spaces.
+pub(crate) fn row_of(status: &str, name: &str) -> Option<String> {
+    for line in status.lines().filter(|line| line.starts_with(char::is_lowercase)) {
+        let words = Vec::from_iter(line.split_whitespace().filter(|word| *word != "└"));
+        if words.get(1) == Some(&name) {
+            return Some(words.join(" "));
+        }
+    }
+    None
+}
+
+/// Waits until `status` has `count` rows with this `state`, and returns its output.
+pub(crate) fn wait_for_rows(agent: &Agent, state: &str, count: usize) -> String {
+    wait_until(2 * DEADLINE, &format!("status has {count} rows with {state}"), || {
+        let (_, status) = command(agent, "status");
+        (status.matches(&format!("\n{state} ")).count() == count).then_some(status)
+    })
 }

@@ -56,12 +56,13 @@ fn a_server_with_a_full_disk_is_named_gets_no_runs_and_does_not_count_as_a_voter
     };
     grow_journal_until(NEARLY_FULL);
     for server in &servers {
-        wait_for_status(server, "n3 has had a nearly full disk");
-        wait_for_status(server, "more runs. Free space");
+        for part in [" node n3 ", "has a nearly full disk; ", "more runs", "Free space"] {
+            wait_for_status(server, part);
+        }
     }
     check_that_others_get_the_runs(&witness);
     grow_journal_until(FULL);
-    wait_for_status(&servers[0], "n3 has had a full disk");
+    wait_for_status(&servers[0], "has a full disk");
     wait_for_status(&servers[0], "2 of 3 voters can write; if another fails, nothing is started");
     check(&servers[0], &["nodes"], 0, &["alive, disk full"], &[]);
     check(&servers[0], &["voters", "remove", "n2"], 1, &[], &["no due time would start"]);

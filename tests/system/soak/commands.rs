@@ -2,6 +2,7 @@
 //! `rerun --since` must do the work that is missing, and no other.
 
 use super::work::{self, Job, Outcome, PERIOD_S, Work, outcome, problems, second_of, time_of};
+use crate::common::commands::row_of;
 use crate::common::{Agent, DEADLINE, pass, program, wait_until};
 use serde_json::{Value, json};
 use std::cell::Cell;
@@ -113,7 +114,7 @@ impl Commands {
                 shown.remove("late");
             }
             assert_eq!(shown, wanted, "{name} in {summary}: {work:?}");
-            let has_line = status.lines().any(|line| line.split_whitespace().next() == Some(name));
+            let has_line = row_of(&status, name).is_some();
             let may_be_late = wanted.is_empty() && !lacking(work).is_empty();
             assert!(has_line != wanted.is_empty() || may_be_late, "{name}, {wanted:?}: {status}");
             let is_listed = failing.lines().any(|line| line == name);

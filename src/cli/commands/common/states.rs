@@ -23,8 +23,6 @@ pub(crate) enum Detail {
     Known,
     /// The reason as far as the output of the run tells it, and for people its last line.
     Reason,
-    /// Also since when the job has been failing.
-    Since,
 }
 
 /// A [`clause`] for each of the `states` of the job `name`. A cause is given only once.
@@ -63,27 +61,18 @@ pub(crate) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
         Some(JobStateName::Blocked) => return format!("blocked: {reason}{}", advice(state)),
         // Other values may have succeeded in between, and since.
         Some(JobStateName::Failing) if !state.params.is_empty() => {
-            let word = if detail == Detail::Since { "failing" } else { "failed" };
             let last = if times.is_empty() { times } else { format!("{times}, last") };
             let place = place(cx, &JobState { overtaken: false, ..state.clone() });
             let at = cx.time(state.scheduled_for);
             let cause = cause(cx, name, state, detail);
-            return format!("{word}{last}{} at {at}{place}: {cause}", values(state));
+            return format!("failed{last}{} at {at}{place}: {cause}", values(state));
         }
         // A list has the time of the last run in another column.
-        Some(JobStateName::Failing) if detail != Detail::Since => {
+        Some(JobStateName::Failing) => {
             let count = state.count.filter(|count| *count > 1);
             let times = count.map_or(String::new(), |count| format!(", {count} in a row"));
             return format!(
                 "failed{}{times}: {}",
-                place(cx, state),
-                cause(cx, name, state, detail)
-            );
-        }
-        Some(JobStateName::Failing) => {
-            let in_a_row = if times.is_empty() { times } else { format!(",{times} in a row") };
-            return format!(
-                "failing{since}{}{in_a_row}: {}",
                 place(cx, state),
                 cause(cx, name, state, detail)
             );

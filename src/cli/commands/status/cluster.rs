@@ -1,37 +1,20 @@
 //! The part of `status` about the nodes.
 
-use std::collections::BTreeMap;
-
 use bellwether_api::host::ProblemKind;
 use bellwether_api::listed;
 use bellwether_api_types::types::{
     AgentStatus, Member, MemberRole, MemberStatus, NodeStatus, Readiness, VoterList,
 };
-use bellwether_base::english::{counted, plural};
+use bellwether_base::english::plural;
 use bellwether_base::text::escape_control;
-use bellwether_scheduler::store::Impairment;
 
-use super::lines::shown_max;
 use crate::client::failure::Failure;
 use crate::commands::cluster::voters;
 use crate::context::Context;
 
-/// How many of each are shown without `--all`.
-const NODES_SHOWN: usize = 3;
-const FILES_SHOWN: usize = 3;
-
-/// The servers and workers, which of them do not respond, and what loss the voters survive. It
-/// names the files with an error and the impaired nodes, unless the list of problems does.
-pub(super) fn cluster(
-    cx: &Context<'_>,
-    ready: &Readiness<'_>,
-    lists_files: bool,
-    lists_nodes: bool,
-) -> Result<String, Failure> {
-    let mut members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
-    if members.iter().any(lacks_runs_left) {
-        members = cx.client.get("/v1/members?cluster").unwrap_or(members);
-    }
+/// The servers and workers, which of them are out of service, and what loss the voters survive.
+pub(super) fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
+    let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
     let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
     let quorum = voters::quorum(&voters, &members);
     let leader = match members.iter().find(|node| node.role.is(MemberRole::Leader)) {
@@ -60,11 +43,7 @@ pub(super) fn cluster(
     let (servers, server_text) = count(false);
     let (workers, worker_text) = count(true);
     let workers = if workers == 0 { String::new() } else { format!(", {worker_text}") };
-    let mut notes = impaired(cx, &members, lists_nodes);
-    if !lists_files {
-        notes.extend(invalid_files(cx, ready, &members)?);
-    }
-    notes.extend(out_of_service(cx, &members));
+    let mut notes = out_of_service(cx, &members);
     if quorum.working() < quorum.voters && quorum.is_worth_naming() {
         notes.push(quorum.describe());
         notes.extend(voters.warnings.iter().map(ToString::to_string));
@@ -85,88 +64,16 @@ pub(super) fn cluster(
     Ok(cx.cut(format!("Cluster: {server_text}, {leader}{workers}")) + "\n" + &notes)
 }
 
-/// Whether only the leader can say how many runs `node` has left.
-fn lacks_runs_left(node: &Member<'_>) -> bool {
-    let condition = node.condition.as_ref();
-    condition.is_some_and(|it| it.cause.is(Impairment::DiskLow) && it.runs_left.is_none())
-}
-
-/// What is wrong with the nodes. The first ones that respond get a remedy.
-fn impaired(cx: &Context<'_>, members: &[Member<'_>], only_expected: bool) -> Vec<String> {
-    let mut notes = Vec::new();
-    let mut failed = Vec::new();
-    let mut away = Vec::new();
-    let mut others = Vec::new();
-    for node in members {
-        match node.impairment() {
-            _ if node.expected_absence => away.push(node.name.raw()),
-            _ if only_expected => {}
-            Some(Impairment::NoResponse) => failed.push(node.name.raw()),
-            _ if node.status.is(MemberStatus::Failed) => failed.push(node.name.raw()),
-            Some(cause) => others.extend(node.condition.as_ref().map(|it| (node, cause, it))),
-            None => {}
-        }
-    }
-    if !failed.is_empty() {
-        failed.sort_unstable();
-        let what = Impairment::NoResponse.said_of(failed.len());
-        notes.push(format!("{} {what}", escape_control(&listed(&failed))));
-    }
-    if !away.is_empty() {
-        away.sort_unstable();
-        let verb = if away.len() == 1 { "is" } else { "are" };
-        notes.push(format!("{} {verb} away, as expected", escape_control(&listed(&away))));
-    }
-    for (node, cause, condition) in others.iter().take(shown_max(cx, NODES_SHOWN)) {
-        let name = node.name.to_string();
-        let remedy = cause.remedy(&name).unwrap_or_default();
-        let mut note = format!("{name} {} {}", cause.lasting(), cx.since(condition.since));
-        if let Some(outlook) = cause.outlook(condition.runs_left) {
-            note += &format!("; {outlook}");
-        }
-        notes.push(format!("{note}. {remedy}"));
-    }
-    if let more @ 1.. = others.len().saturating_sub(shown_max(cx, NODES_SHOWN)) {
-        notes.push(format!("and {more} more; see: bellwether nodes"));
-    }
-    notes
-}
-
-/// The files with an error, each with its nodes. Those of this node are among its warnings.
-fn invalid_files(
-    cx: &Context<'_>,
-    ready: &Readiness<'_>,
-    members: &[Member<'_>],
-) -> Result<Vec<String>, Failure> {
-    let mut has_warned = None;
-    if ready.warnings.iter().any(|code| *code == ProblemKind::JobFileInvalid.code()) {
-        has_warned = Some(cx.client.get::<NodeStatus<'_>>("/v1")?.agent.name);
-    }
-    let mut nodes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for node in members.iter().filter(|node| Some(&node.name) != has_warned.as_ref()) {
-        for path in &node.invalid_files {
-            nodes.entry(path.to_string()).or_default().push(node.name.raw());
-        }
-    }
-    let more = nodes.len().saturating_sub(shown_max(cx, FILES_SHOWN));
-    let mut notes = Vec::new();
-    for (path, mut names) in nodes.into_iter().take(shown_max(cx, FILES_SHOWN)) {
-        names.sort_unstable();
-        let names = escape_control(&listed(&names));
-        notes.push(format!("{path} has an error on {names}; the log there names it"));
-    }
-    if more > 0 {
-        notes.push(format!("and {} with an error", counted(more, "more file")));
-    }
-    Ok(notes)
-}
-
 /// The nodes that get no runs because somebody wants that.
 fn out_of_service(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
     let has_left = |node: &Member<'_>| node.status.is(MemberStatus::Left);
+    let mut away = Vec::new();
     let mut drained = Vec::new();
     let mut left = Vec::new();
     for node in members {
+        if node.expected_absence {
+            away.push(node.name.raw());
+        }
         let is_successor = |other: &Member<'_>| other.name == node.name && !has_left(other);
         if has_left(node) && !members.iter().any(is_successor) {
             left.push(node.name.raw());
@@ -181,9 +88,11 @@ fn out_of_service(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
         notes.push(format!("{} is drained until {}", escape_control(name), cx.time(end)));
         drained.clear();
     }
-    for (mut names, one, several) in
-        [(drained, "is drained", "are drained"), (left, "has left", "have left")]
-    {
+    for (mut names, one, several) in [
+        (away, "is away, as expected", "are away, as expected"),
+        (drained, "is drained", "are drained"),
+        (left, "has left", "have left"),
+    ] {
         names.sort_unstable();
         names.dedup();
         if !names.is_empty() {

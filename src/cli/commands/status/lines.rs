@@ -8,6 +8,11 @@ pub(super) fn shown_max(cx: &Context<'_>, limit: usize) -> usize {
     if cx.line.has("all") { usize::MAX } else { limit }
 }
 
+/// Whether the output need not fit on a screen.
+pub(super) fn is_unlimited(cx: &Context<'_>) -> bool {
+    cx.line.has("all") || cx.columns() == usize::MAX
+}
+
 /// The line that ends a part which shows only some of its `count` items.
 pub(super) fn rest_line(cx: &Context<'_>, count: usize, shown: usize) -> String {
     match count.saturating_sub(shown) {

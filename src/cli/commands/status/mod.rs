@@ -3,7 +3,7 @@
 mod cluster;
 mod ended;
 mod lines;
-mod problems;
+mod omitted;
 mod runs;
 mod screen;
 mod suspensions;
@@ -22,15 +22,12 @@ use bellwether_scheduler::store::ProblemCause;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{Request, read_json};
-use crate::commands::common::receivers::Receivers;
 use crate::commands::common::selection::{check_selectors, narrowed, selector_words};
 use crate::context::Context;
 use crate::format::table::{Format, copy};
 use crate::terminal::Content;
 use cluster::{cluster, worker};
-use problems::{has_kind, needs, notified};
-use runs::{NEXT_REACH, next, retrying, running};
-use suspensions::{paused, suspended};
+use suspensions::paused;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,11 +46,6 @@ const REASONS: [(&str, &str); 11] = [
     ("clock_set_back", "the clock was set back; jobs at fixed times wait until it has caught up"),
     ("anonymous", "callers without a token have a role; see the setting anonymous"),
 ];
-
-const STALLED: &str = "Without a leader, nothing is started. For the jobs: bellwether status";
-
-/// Gives some lines of the output.
-type Part<'a> = &'a dyn Fn(&Context<'_>) -> Result<String, Failure>;
 
 /// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
 /// could not load one of its files.
@@ -82,53 +74,50 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.print(warnings(cx, &ready, &[]).as_bytes())?;
         return Ok(code);
     }
-    // An error is reported by the part that needs the summary.
-    let target = narrowed(cx, "/v1/summary?without-next");
-    let summary = if is_ready { cx.client.get::<Summary<'_>>(&target).ok() } else { None };
-    let standing = summary.as_ref().map(|it| &it.standing_problems);
-    let has_files = standing.is_some_and(|all| has_kind(all, ProblemCause::FileInvalid));
+    let summary = cx.client.get::<Summary<'_>>(&narrowed(cx, "/v1/summary?without-next"));
     let mut listed = Vec::new();
-    if standing.is_some() {
+    if is_ready && let Ok(summary) = &summary {
         listed.extend([ProblemKind::TimerActive, ProblemKind::Standing]);
-    }
-    let triage = summary.as_ref().map(|it| &it.triage).filter(|it| screen::suits(cx, it));
-    // This one decides the exit code, so it must be shown even before it is recorded.
-    if has_files && triage.is_none_or(|it| it.open.len() <= screen::ROWS_MIN) {
-        listed.push(ProblemKind::JobFileInvalid);
+        // This one decides the exit code, so it must be shown even before it has a row.
+        let shows_all = lines::is_unlimited(cx) || summary.triage.open.len() <= screen::ROWS_MIN;
+        if shows_all && screen::has_standing(summary, ProblemCause::FileInvalid) {
+            listed.push(ProblemKind::JobFileInvalid);
+        }
     }
     let warnings = warnings(cx, &ready, &listed);
     cx.print(warnings.as_bytes())?;
-    let cluster = |cx: &Context<'_>| -> Result<String, Failure> {
-        Ok(cluster(cx, &ready, has_files, triage.is_some())? + &selected)
-    };
-    let ended = |_: &Context<'_>| Ok(ended.clone());
-    if let Some((summary, triage)) = summary.as_ref().zip(triage) {
-        let fitted = |cx: &Context<'_>| {
-            let head = paused(cx)? + &cluster(cx)?;
-            let used = warnings.lines().count() + head.lines().count();
-            Ok(head + &screen::screen(cx, summary, triage, used)?)
-        };
-        return print_parts(cx, &ready, &[&fitted, &ended]).map(|()| code);
+    match print_report(cx, &ready, summary, &selected, warnings.lines().count()) {
+        Ok(()) => cx.print(ended.as_bytes())?,
+        Err(failure) if is_denied(&failure) => report_denial(cx, is_ready, &failure)?,
+        Err(failure) if failure.is(ErrorCode::NotAServer) => {
+            cx.print(worker(cx, &ready)?.as_bytes())?;
+        }
+        Err(failure) if failure.code == REFUSED || !is_ready => log::warn!("{}", failure.message),
+        Err(failure) => return Err(failure),
     }
-    // The jobs would push the one thing that matters off the screen.
-    if cx.is_terminal && !cx.line.has("all") && ready.reasons.iter().any(|it| *it == "no_leader") {
-        let stalled =
-            |cx: &Context<'_>| Ok(cx.wrap(format!("{STALLED}{} --all", selector_words(cx))));
-        return print_parts(cx, &ready, &[&paused, &cluster, &ended, &stalled]).map(|()| code);
+    Ok(code)
+}
+
+/// Prints the cluster and the jobs, below the `used` lines about this node.
+fn print_report(
+    cx: &Context<'_>,
+    ready: &Readiness<'_>,
+    summary: Result<Summary<'_>, Failure>,
+    selected: &str,
+    used: usize,
+) -> Result<(), Failure> {
+    let head = paused(cx)? + &cluster(cx)? + selected;
+    cx.print(head.as_bytes())?;
+    let mut summary = summary?;
+    if cx.line.has("all") {
+        omitted::complete(cx, &mut summary)?;
     }
-    let needs = |cx: &Context<'_>| match summary.clone() {
-        Some(summary) => needs(cx, summary),
-        None => needs(cx, cx.client.get(&target)?),
+    let text = if !lines::is_unlimited(cx) && ready.reasons.iter().any(|it| *it == "no_leader") {
+        screen::stalled(cx, &summary.triage)
+    } else {
+        screen::screen(cx, &summary, used + head.lines().count())?
     };
-    let notified = |cx: &Context<'_>| Ok(notified(cx, summary.as_ref()));
-    let runs = |cx: &Context<'_>| {
-        let receivers = Receivers::read(cx, NEXT_REACH)?;
-        let triage = summary.as_ref().map(|it| &it.triage);
-        let retries = triage.map(|it| retrying(cx, &it.retrying)).unwrap_or_default();
-        Ok(retries + &running(cx, &receivers)? + &next(cx, &receivers)?)
-    };
-    let parts: [Part<'_>; 7] = [&paused, &cluster, &needs, &ended, &suspended, &runs, &notified];
-    print_parts(cx, &ready, &parts).map(|()| code)
+    cx.print_as(Content::Coloured, text.as_bytes())
 }
 
 /// Says that the selectors leave jobs out; empty if there is no selector.
@@ -136,30 +125,6 @@ fn selected(cx: &Context<'_>) -> Result<String, Failure> {
     let Some(count) = check_selectors(cx)? else { return Ok(String::new()) };
     let jobs = counted(count, "job");
     Ok(cx.wrap(format!("Showing only the {jobs} with{}.", selector_words(cx))))
-}
-
-fn print_parts(cx: &Context<'_>, ready: &Readiness<'_>, parts: &[Part<'_>]) -> Result<(), Failure> {
-    let is_ready = ready.ready;
-    for (at, part) in parts.iter().enumerate() {
-        match part(cx) {
-            Ok(text) => cx.print_as(Content::Coloured, text.as_bytes())?,
-            Err(failure) if at == 0 && is_denied(&failure) => {
-                report_denial(cx, is_ready, &failure)?;
-                break;
-            }
-            Err(failure) if failure.is(ErrorCode::NotAServer) => {
-                cx.print(worker(cx, ready)?.as_bytes())?;
-                break;
-            }
-            // The rest would fail for the same reason.
-            Err(failure) if failure.code == REFUSED || !is_ready => {
-                log::warn!("{}", failure.message);
-                break;
-            }
-            Err(failure) => return Err(failure),
-        }
-    }
-    Ok(())
 }
 
 fn open_json(cx: &Context<'_>) -> Result<ClientResponse, Failure> {

@@ -1,13 +1,14 @@
-//! Fits `status` on one screen. Each part has a short form, and gets its whole one if there is
-//! room.
+//! Prints the triage rows, and fits them on one screen with the other parts. Each part has a short
+//! form, and gets its whole one if there is room.
 
 use std::collections::BTreeSet;
 
 use bellwether_api_types::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
+use bellwether_job::fields::value::Word;
+use bellwether_scheduler::store::ProblemCause;
 
-use super::lines::shown_max;
-use super::problems::{NO_RECIPIENT, notify_warnings};
+use super::lines::{is_unlimited, rest_line, shown_max};
 use super::runs::{NEXT_REACH, next, retrying, running};
 use super::suspensions::suspended;
 use super::table::Table;
@@ -26,23 +27,24 @@ pub(super) const ROWS_MIN: usize = 12;
 /// How many jobs a suggested command names without `--all`.
 const NAMED_MAX: usize = 6;
 
-/// Whether the output has a width, and `triage` has all that is wanted.
-pub(super) fn suits(cx: &Context<'_>, triage: &Triage) -> bool {
-    let is_complete = triage.omitted + triage.omitted_silenced == 0;
-    cx.columns() < usize::MAX && (is_complete || !cx.line.has("all"))
-}
+const NO_RECIPIENT: &str =
+    "Alerts:  nobody is notified unless a job names a recipient; set notify-mail";
 
 /// All that follows the `used` lines about this node and the cluster.
 pub(super) fn screen(
     cx: &Context<'_>,
     summary: &Summary<'_>,
-    triage: &Triage,
     used: usize,
 ) -> Result<String, Failure> {
+    let triage = &summary.triage;
     let is_calm = triage.open.is_empty();
     let verdict = format!("{}{}\n", triage.verdict, if is_calm { '.' } else { ':' });
     let hints = hints(cx, triage);
-    let silenced = retrying(cx, &triage.retrying) + &silenced(cx, triage) + &expected(cx, triage);
+    let mut silenced =
+        retrying(cx, &triage.retrying) + &silenced(cx, triage) + &expected(cx, triage);
+    if is_unlimited(cx) {
+        silenced += &rest_line(cx, triage.omitted_silenced, 0);
+    }
     let alerts = alerts(cx, summary);
     let mut suspensions = counts(cx, summary);
     let mut runs = format!(
@@ -53,7 +55,7 @@ pub(super) fn screen(
     let short = [&verdict, &hints, &silenced, &alerts, &suspensions, &runs];
     let taken: usize = short.iter().map(|part| height(cx, part)).sum();
     let mut room =
-        if is_calm || cx.line.has("all") { usize::MAX } else { LINES.saturating_sub(used + taken) };
+        if is_calm || is_unlimited(cx) { usize::MAX } else { LINES.saturating_sub(used + taken) };
     let mut problems = String::new();
     if !is_calm {
         problems = table(cx, triage, room);
@@ -75,6 +77,14 @@ pub(super) fn screen(
         }
     }
     Ok([verdict, problems, hints, silenced, over, suspensions, runs, due, alerts].concat())
+}
+
+/// What is shown without a leader. The jobs would push the one thing that matters off the screen.
+pub(super) fn stalled(cx: &Context<'_>, triage: &Triage) -> String {
+    let nodes = Vec::from_iter(triage.open.iter().filter(|row| row.kind.is(RowKind::Node)));
+    let table = if nodes.is_empty() { String::new() } else { Table::of(cx, &nodes).whole(cx) };
+    let all = format!("bellwether status{} --all", selector_words(cx));
+    table + &cx.wrap(format!("Without a leader, nothing is started. For the jobs: {all}"))
 }
 
 /// How many lines `text` takes on the screen, which continues a long line in the next one.
@@ -215,7 +225,7 @@ fn group_words(cx: &Context<'_>, row: &TriageRow) -> String {
 /// The worst of the silenced problems, with the end, the reason and the author of its silence.
 fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
     let mut rows = triage.silenced.iter().filter(|row| row.until.is_some());
-    if cx.line.has("all") && rows.clone().next().is_some() {
+    if is_unlimited(cx) && rows.clone().next().is_some() {
         return format!("Silenced:\n{}", Table::of(cx, &Vec::from_iter(rows)).whole(cx));
     }
     let Some(TriageRow { name, state, until, author, note, .. }) = rows.next() else {
@@ -238,7 +248,7 @@ fn expected(cx: &Context<'_>, triage: &Triage) -> String {
     let mut rows = Vec::from_iter(&triage.silenced);
     rows.retain(|row| row.until.is_none() && !row.kind.is(RowKind::Node));
     let [TriageRow { name, state, .. }, others @ ..] = &rows[..] else { return String::new() };
-    if cx.line.has("all") {
+    if is_unlimited(cx) {
         return format!("Held back, {EXPECTED}:\n{}", Table::of(cx, &rows).whole(cx));
     }
     let more = match (others.len(), triage.omitted_silenced) {
@@ -284,8 +294,14 @@ fn alerts(cx: &Context<'_>, summary: &Summary<'_>) -> String {
     if summary.no_recipient {
         return cx.wrap(NO_RECIPIENT.into());
     }
-    let warnings = notify_warnings(summary).iter();
-    warnings.map(|warning| cx.wrap(format!("Warning: {warning}"))).collect()
+    if has_standing(summary, ProblemCause::RecipientUnreachable) {
+        return String::new();
+    }
+    summary.notify_warnings.iter().map(|warning| cx.wrap(format!("Warning: {warning}"))).collect()
+}
+
+pub(super) fn has_standing(summary: &Summary<'_>, cause: ProblemCause) -> bool {
+    summary.standing_problems.iter().any(|problem| problem.kind == cause.as_str())
 }
 
 #[cfg(test)]

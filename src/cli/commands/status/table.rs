@@ -5,18 +5,25 @@ use bellwether_api_types::types::{RowKind, TriageRow};
 use bellwether_scheduler::run::last_line::last_line;
 use bellwether_scheduler::store::FinalState;
 
+use super::lines::is_unlimited;
 use crate::commands::common::groups;
 use crate::commands::common::selection::{label_words, options_for};
-use crate::commands::common::states::{failed_run, output_of, reason_with_line, with_short_time};
+use crate::commands::common::states::{
+    Detail, clause, failed_run, output_of, reason_with_line, with_short_time,
+};
 use crate::context::Context;
 use crate::format::table::{length, shortened};
 use crate::format::wrap::wrap;
 
 const HEAD: [&str; 5] = ["STATE", "NAME", "HOSTS", "FOR", "N"];
+/// For how many rows the output of the failed run is read, which takes a request each.
+const OUTPUTS_MAX: usize = 100;
 
 pub(super) struct Table {
     /// The first one is the head.
     lines: Vec<Line>,
+    /// The longest cell of each column, without the head.
+    lengths: [usize; HEAD.len()],
 }
 
 struct Line {
@@ -39,8 +46,15 @@ impl Table {
             advice: String::new(),
             list_command: None,
         }];
-        lines.extend(rows.iter().map(|row| Line::of(cx, row)));
-        Self { lines }
+        let mut lengths = [0; HEAD.len()];
+        for (at, row) in rows.iter().enumerate() {
+            let line = Line::of(cx, row, at < OUTPUTS_MAX);
+            for (longest, cell) in lengths.iter_mut().zip(&line.cells) {
+                *longest = cell.chars().count().max(*longest);
+            }
+            lines.push(line);
+        }
+        Self { lines, lengths }
     }
 
     /// Leaves the advice for the first problem to the caller.
@@ -90,8 +104,7 @@ impl Table {
         let limits = [usize::MAX, cx.columns() / 4, cx.columns() / 8, usize::MAX, usize::MAX];
         let mut text = String::new();
         for (column, cell) in line.cells.iter().enumerate() {
-            let lengths = self.lines[1..].iter().map(|line| line.cells[column].chars().count());
-            if let Some(longest @ 1..) = lengths.max() {
+            if let longest @ 1.. = self.lengths[column] {
                 let width = longest.min(limits[column]).max(HEAD[column].len());
                 let cell = if cuts { shortened(cell.clone(), width) } else { cell.clone() };
                 text += &format!("{cell:width$}  ");
@@ -102,13 +115,13 @@ impl Table {
 }
 
 impl Line {
-    fn of(cx: &Context<'_>, row: &TriageRow) -> Self {
+    fn of(cx: &Context<'_>, row: &TriageRow, reads_output: bool) -> Self {
         let mut gist = with_short_time(cx, row.cause.to_string());
         let mut whole_cause = gist.clone();
         // Those of folded callbacks are only an example.
         let states = if row.callbacks.is_some() { &[][..] } else { &row.states };
         if let Some(worst) = states.first() {
-            if let Some(run) = failed_run(cx, row.job_name.raw(), worst) {
+            if reads_output && let Some(run) = failed_run(cx, row.job_name.raw(), worst) {
                 let line = last_line(output_of(&run));
                 // An exit status says less than the output, unlike a timeout or a signal.
                 let has_exited = run.exit_code.is_some() && run.state.is(Ended(FinalState::Failed));
@@ -130,12 +143,17 @@ impl Line {
         }
         for other in states.iter().skip(1) {
             gist += &format!("; also {}", other.state);
-            whole_cause += &format!("; also {}", other.state);
+            if is_unlimited(cx) {
+                let clause = clause(cx, row.job_name.raw(), other, Detail::Known);
+                whole_cause += &format!("; also {clause}");
+            } else {
+                whole_cause += &format!("; also {}", other.state);
+            }
         }
-        if cx.line.has("all") && row.nodes.len() > 1 {
+        if is_unlimited(cx) && row.nodes.len() > 1 {
             whole_cause += &format!("; on {}", groups::hosts(cx, &row.nodes));
         }
-        if cx.line.has("all") && row.callbacks.is_none() && !row.job_names.is_empty() {
+        if is_unlimited(cx) && row.callbacks.is_none() && !row.job_names.is_empty() {
             whole_cause += &format!("; jobs: {}", groups::hosts(cx, &row.job_names));
         }
         let age = row.since.map(|at| length(cx.now.ms_since(at).max(0).unsigned_abs() / 1_000));
@@ -146,7 +164,7 @@ impl Line {
         };
         let state = if row.kind.is(RowKind::Node) { "node".into() } else { row.state.to_string() };
         let cells = [cx.marked(&state), name(row), hosts(row), age.unwrap_or_default(), count];
-        let set = row.callbacks.as_ref().filter(|_| cx.line.has("all"));
+        let set = if cx.line.has("all") { row.callbacks.as_ref() } else { None };
         let list_command =
             set.map(|set| format!("bellwether jobs{}{}", label_words(cx), options_for(set)));
         Self { cells, gist, whole_cause, advice: row.advice.to_string(), list_command }
