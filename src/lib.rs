@@ -1,14 +1,9 @@
 //! bellwether: a distributed cron daemon that reports failed and missed runs.
 //!
 //! # Use as a library
-//! The parsers are what is meant for outside use: [`cron`] for schedules, [`job`] for definitions,
-//! [`crontab`] and [`timers`]. A program that uses them keeps compiling with later versions, even
-//! if it names every field of a struct or every variant of an enum.
-//!
-//! The other modules are public because the crates of the program use each other. Their released
-//! paths, fields, variants and signatures stay, but their types may get further fields and
-//! variants. A renamed item keeps a deprecated alias. Items that are hidden from this documentation
-//! may change at any time.
+//! The crates are internal to the program, and change with any release. Only four parsers keep their
+//! paths and entry points: [`cron`] for schedules, [`job`] for definitions, [`crontab`] and
+//! [`timers`].
 //!
 //! # Design
 //! All decisions are made by pure state machines; thin modules around them handle sockets, files,
@@ -46,6 +41,7 @@
 //! - A request needs its rights until its change is in the journal.
 //! - The state depends only on the journal: `apply` sees the record and the state, but not the
 //!   clock, a time zone or a setting. Of a schedule, it reads only the time of `@at` or `@after`.
+//! - A leader decides nothing below [`store::SCHEMA_MIN`]. Older rules exist only in `apply`.
 //! - An effect that depends on a write leaves the node only after that write is on disk. The report
 //!   of a run's end depends on none, but the launcher keeps that end until it is in the runs log.
 //! - The first reported end that is committed stays, whatever its node reports after a crash.

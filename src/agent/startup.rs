@@ -55,6 +55,7 @@ pub(super) fn node_settings(
         values: settings.values.clone(),
         disk_budget,
         name: settings.node_name.clone(),
+        founders: Vec::new(),
         user: user_name(),
         tags: settings.tags.clone(),
         address: peers.map_or_else(String::new, |peers| peers.address().to_string()),

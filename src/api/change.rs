@@ -15,8 +15,8 @@ use bellwether_job::{
 };
 use bellwether_scheduler::schedule::{NODE_TAG, timing};
 use bellwether_scheduler::store::{
-    Claim, EndRules, Facts, Feature, Finished, Job, JobPut, LatePut, Member, MemberState,
-    Operation, Overlap, Record, Rollback, Servers,
+    Claim, EndRules, Facts, Finished, Job, JobPut, LatePut, Member, MemberState, Operation,
+    Overlap, Record, Rollback, Servers,
 };
 
 use super::ApiView;
@@ -147,11 +147,8 @@ impl Editor {
     ) -> Result<Authorized<JobId>, ApiError> {
         let authorized = self.change(view, job)?;
         let Some(source) = job.source() else { return Ok(authorized) };
-        let delivers = |member: &Member| {
-            member.name == source.node
-                && member.state == MemberState::Registered
-                && member.supports(Feature::NodeFiles)
-        };
+        let delivers =
+            |member: &Member| member.name == source.node && member.state == MemberState::Registered;
         if !view.state.members().any(delivers) {
             return Ok(authorized);
         }
@@ -386,13 +383,11 @@ pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut
         anchor = Some(stored.anchor);
     }
     let mut facts = facts(spec);
-    if view.state.supports(Feature::DefaultRunOn) {
-        let was_default = stored.is_some_and(|stored| stored.facts.ends.has_default_run_on());
-        facts.ends = facts.ends.with_default_run_on(job.has_default_run_on.unwrap_or(was_default));
-    }
+    let was_default = stored.is_some_and(|stored| stored.facts.ends.has_default_run_on());
+    facts.ends = facts.ends.with_default_run_on(job.has_default_run_on.unwrap_or(was_default));
     JobPut {
         name: spec.name.clone(),
-        spec: job.canonical_for(view.state.schema()),
+        spec: job.canonical().to_vec(),
         timing: timing(spec),
         facts,
         mark,

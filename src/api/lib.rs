@@ -15,7 +15,6 @@ mod auth;
 mod backup;
 mod change;
 mod cluster;
-mod compat;
 mod dashboard;
 mod error;
 pub mod host;
@@ -51,7 +50,6 @@ pub use cluster::health::{
 };
 pub use cluster::members_by_status;
 pub use cluster::voters::why_no_journal;
-pub use compat::for_older_leader;
 pub use dashboard::dashboard_page;
 pub use error::{ApiError, ErrorCode, Remedy};
 pub use host::HostStatus;
@@ -81,21 +79,21 @@ use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use router::route::{ReplyBody, Route};
+use router::route::ReplyBody;
 
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RecipientId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_cron::Zones;
 use bellwether_http::{Request, Response};
+use bellwether_job::NotificationRule;
 use bellwether_job::fields::value::Texts;
-use bellwether_job::{Gate, NotificationRule};
 use bellwether_scheduler::audit::{AuditQuery, NodeAction};
 use bellwether_scheduler::problems::ProblemTracker;
 use bellwether_scheduler::run::dispatch::Dispatch;
 use bellwether_scheduler::run::session::Sessions;
 use bellwether_scheduler::schedule::Scheduler;
 use bellwether_scheduler::store::{
-    Feature, Job, KeyedRecord, Record, RequestKey, State, Unapplied,
+    Job, KeyedRecord, Record, RequestKey, SCHEMA_MIN, State, Unapplied,
 };
 use bellwether_settings::Settings;
 
@@ -107,7 +105,7 @@ use jobs::read::render as job_object;
 use response::group::with_group;
 use response::pretty;
 use router::call::Call;
-use router::{flags, idempotency, params, source, table, upgrade};
+use router::{idempotency, params, source, table};
 
 /// The code in [`ApiView::not_ready`] of a node that has not yet applied its journal after a
 /// restart. Such a node must not show its state, which may be older than in its responses before
@@ -239,8 +237,9 @@ pub enum ApiAction {
     /// The response must include every change that was confirmed before the request arrived. When
     /// that is certain, the caller passes the request to [`handle`] again, without [`CONSISTENT`].
     Consistent,
-    /// A restore is only partly applied, and no client may see the jobs in that state. The caller
-    /// passes the request to [`handle`] again when the restore is complete.
+    /// No client may see the state as it is: a restore is only partly applied, or the leader has
+    /// yet to raise the schema. The caller passes the request to [`handle`] again after the next
+    /// record.
     Later,
     /// The response takes more than one turn. The caller continues the [`IncrementalRead`] until it
     /// ends.
@@ -477,12 +476,7 @@ fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiActi
         host_header::check_host(view, request, peer)?;
         return Ok(ApiAction::Now(page));
     }
-    let mut request = forward::with_original_path(request, peer);
-    // An older server forwards such flags.
-    if flags::has_false_value(&request) {
-        remove_false_flags(request.to_mut());
-    }
-    let request = &*request;
+    let request = &*forward::with_original_path(request, peer);
     let found = &table::find(request)?;
 
     let is_dry = found.route.changes && wants_dry_run(request);
@@ -524,14 +518,16 @@ fn dispatch(
         let message = "this node does not yet know all of its journal; try again";
         return Err(ApiError::new(ErrorCode::Starting, view.host.obstacle().unwrap_or(message)));
     }
-    upgrade::check(view, found.route, request)?;
+    if found.route.changes && !found.route.is_local {
+        source::require_current_leader(view)?;
+    }
     let key = if found.route.changes && !is_dry {
         idempotency::key_of(view, request, found.path())?
     } else {
         None
     };
     let call = Call::new(view, peer, request, &found.route.query, &found.segments);
-    let narrowed = narrowed_view(&call, found.route)?;
+    let narrowed = narrowed_view(&call)?;
     let view = narrowed.as_ref().unwrap_or(view);
     let call = Call::new(view, peer, request, &found.route.query, &found.segments);
     if let Some(wait) = trigger::wait(&call)?
@@ -559,7 +555,8 @@ fn dispatch(
     if source::is_forwarded(view, found.route) {
         return Ok(ApiAction::Forward);
     }
-    if found.route.role.is_some() && view.state.is_half_restored() {
+    let awaits_schema = view.leads.is_some() && view.state.schema() < SCHEMA_MIN;
+    if found.route.role.is_some() && (awaits_schema || view.state.is_half_restored()) {
         return Ok(ApiAction::Later);
     }
     let mut action = (found.route.handler)(&call)?;
@@ -571,7 +568,7 @@ fn dispatch(
 }
 
 /// The view with only the jobs that the query selects; `None` if it has no selector.
-fn narrowed_view<'a>(call: &Call<'a>, route: &Route) -> Result<Option<ApiView<'a>>, ApiError> {
+fn narrowed_view<'a>(call: &Call<'a>) -> Result<Option<ApiView<'a>>, ApiError> {
     use params::{OF_METADATA, OF_USER};
     let view = call.view;
     let mut scope = view.scope.clone();
@@ -579,13 +576,11 @@ fn narrowed_view<'a>(call: &Call<'a>, route: &Route) -> Result<Option<ApiView<'a
         && let Some(user) = call.text(&OF_USER)
     {
         scope = scope.of_user(user).map_err(|why| OF_USER.invalid(why))?;
-        source::require_of_leader(view, route, (Feature::Accounts, OF_USER.key))?;
     }
     if call.takes(&OF_METADATA) {
         let selection = router::selectors::selection(call, &OF_METADATA)?;
         if !selection.is_empty() {
             scope = scope.selecting(selection);
-            source::require_of_leader(view, route, (Gate::SELECTORS, "this filter"))?;
         }
     }
     Ok(if scope == view.scope { None } else { Some(view.within(&scope)) })

@@ -15,19 +15,14 @@ impl ImportedJob {
     /// Gives the job cron's rule for late lines, unless its crontab has chosen one, and lets a
     /// false test skip its run. Its names depend on its keys, so they must be taken first.
     pub fn follow_cron(&mut self) {
-        self.follow_late_rule();
-        if let Some(script) = self.guarded(guard::with_skip) {
-            self.set_command(script);
-            self.keys.push(("skip_codes".into(), guard::SKIP_CODE.into()));
+        if self.get("catchup").is_none() {
+            self.keys.extend(without_catchup());
         }
-    }
-
-    /// The same for servers that would not recognise the line in that job. A false test is then a
-    /// success.
-    pub fn follow_cron_without_skip(&mut self) {
-        self.follow_late_rule();
-        if let Some(script) = self.guarded(guard::wrapped) {
-            self.set_command(script);
+        if let Some(script) = self.guarded(guard::with_skip)
+            && let Some((_, command)) = self.keys.iter_mut().find(|(key, _)| key == "command")
+        {
+            *command = script;
+            self.keys.push(("skip_codes".into(), guard::SKIP_CODE.into()));
         }
     }
 
@@ -38,18 +33,6 @@ impl ImportedJob {
             return None;
         }
         rewrite(self.get("command")?)
-    }
-
-    fn follow_late_rule(&mut self) {
-        if self.get("catchup").is_none() {
-            self.keys.extend(without_catchup());
-        }
-    }
-
-    fn set_command(&mut self, script: String) {
-        if let Some((_, command)) = self.keys.iter_mut().find(|(key, _)| key == "command") {
-            *command = script;
-        }
     }
 }
 

@@ -6,18 +6,14 @@ use serde_json::{Map, Value};
 use bellwether_base::time::Wall;
 
 use super::error::DefinitionError;
-use super::fields::processors::Processors;
 use super::spec::reader::SpecReader;
 use super::spec::{ALL_FIELDS, JobField, SPEC_MAX_BYTES, Spec};
-use crate::Feature;
 
 /// A valid definition, with the remarks for the response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ValidJob {
     pub(super) spec: Spec,
     pub(super) canonical: Vec<u8>,
-    /// Whether `limits.total_memory` was given as Dkron's `mem_limit`.
-    pub(super) has_mem_limit: bool,
     /// Whether no client has chosen `run_on`; `None` if that stays as it is in the stored job.
     pub has_default_run_on: Option<bool>,
     /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
@@ -54,7 +50,6 @@ impl ValidJob {
         Self {
             canonical: spec.to_bytes(),
             spec,
-            has_mem_limit: false,
             has_default_run_on: None,
             ignored: Vec::new(),
             warnings,
@@ -120,39 +115,6 @@ impl ValidJob {
     /// The canonical form of the definition.
     pub fn canonical(&self) -> &[u8] {
         &self.canonical
-    }
-
-    /// The canonical form to store while the oldest server reads records of `schema`. What is not
-    /// essential is left out if that server could not read it: the reason for disabling, the effect
-    /// of processors, the ID of the user, and values as the client sent them. `mem_limit` keeps the
-    /// meaning that it has for that server.
-    pub fn canonical_for(&self, schema: u16) -> Vec<u8> {
-        let loses_reason =
-            !Feature::DisabledReason.is_in(schema) && !self.spec.disabled_reason.is_empty();
-        let has_old_limit = !Feature::RunLimits.is_in(schema) && self.has_mem_limit;
-        let loses_uid = !Feature::Accounts.is_in(schema) && self.spec.run_as_uid.is_some();
-        if schema > 2 && !loses_reason && !has_old_limit && !loses_uid {
-            return self.canonical.clone();
-        }
-        let mut older = self.spec.clone();
-        if loses_reason {
-            older.disabled_reason.clear();
-        }
-        if loses_uid {
-            older.run_as_uid = None;
-            older.sent.values.remove("run_as_uid");
-        }
-        if has_old_limit {
-            older.limits.process.memory = older.limits.mem_limit();
-            older.limits.run.memory = None;
-        }
-        if schema < 3 {
-            older.processors = Processors::default();
-        }
-        if schema < 2 {
-            older.sent.values.clear();
-        }
-        older.to_bytes()
     }
 }
 

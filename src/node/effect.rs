@@ -261,8 +261,6 @@ pub enum FileProgress {
 pub enum FileDelay {
     /// The node has no leader.
     NoLeader,
-    /// A server is of a version that does not know such jobs.
-    NotUpgraded,
     /// The leader has them, and makes no changes now.
     LeaderBusy,
 }
@@ -305,7 +303,7 @@ pub enum PeerMessage {
     /// The response to [`PeerMessage::ResponseWanted`]; `None` if the leader does not have the
     /// piece.
     ResponsePiece(u64, u64, Option<BodyPiece>),
-    /// A server asks for the output of a run of the receiver. Version 0.1.0 does not know this.
+    /// A server asks for the output of a run of the receiver.
     ReadOutput(OutputQuestion),
     /// The response to [`PeerMessage::ReadOutput`], with the number of the question.
     OutputPart(u64, OutputPart),

@@ -12,23 +12,12 @@ use crate::effect::{Effect, Effects, FileDelay, FileProgress};
 /// How long the files may wait before the agent is told why.
 const STORED_WITHIN: Duration = Duration::from_secs(3);
 
-/// The way to the leader.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Channel {
-    /// There is no leader, or no session with it.
-    #[default]
-    Closed,
-    /// Not all servers are known to read the jobs of files.
-    TooOld,
-    /// The session with this number. A leader has 0 for itself.
-    Open(Epoch, u64),
-}
-
 /// The files of this node, and how far they have come.
 #[derive(Debug, Default)]
 pub(crate) struct FileSender {
     files: Option<Box<NodeFiles>>,
-    channel: Channel,
+    /// The epoch and the number of the session with the leader.
+    session: Option<(Epoch, u64)>,
     is_sent: bool,
     /// Whether a leader has stored these files.
     is_stored: bool,
@@ -45,30 +34,26 @@ impl FileSender {
         self.late_at = Some(now + STORED_WITHIN);
     }
 
-    /// Returns the files if they must be sent over `channel` now.
+    /// Returns the files if they must be sent in `session` now.
     pub(crate) fn poll(
         &mut self,
-        channel: Channel,
+        session: Option<(Epoch, u64)>,
         now: Mono,
         effects: &mut Effects,
     ) -> Option<Box<NodeFiles>> {
         let files = self.files.as_ref()?;
-        if channel != self.channel {
-            self.channel = channel;
+        if session != self.session {
+            self.session = session;
             self.is_sent = false;
             if !self.is_stored {
                 self.late_at = Some(now + STORED_WITHIN);
             }
         }
         if self.late_at.take_if(|at| *at <= now).is_some() {
-            let delay = match channel {
-                Channel::Closed => FileDelay::NoLeader,
-                Channel::TooOld => FileDelay::NotUpgraded,
-                Channel::Open(..) => FileDelay::LeaderBusy,
-            };
+            let delay = if session.is_some() { FileDelay::LeaderBusy } else { FileDelay::NoLeader };
             effects.push(Effect::Files(FileProgress::Delayed(delay)));
         }
-        if self.is_sent || !matches!(channel, Channel::Open(..)) {
+        if self.is_sent || session.is_none() {
             return None;
         }
         self.is_sent = true;

@@ -20,6 +20,8 @@ pub struct NodeSettings {
     pub disk_budget: DiskBudget,
     /// The name of the node.
     pub name: String,
+    /// The servers with which it has founded its cluster since this process began, and their names.
+    pub founders: Vec<(NodeId, String)>,
     /// The user of the agent. Jobs run as this user if the launcher has no policy.
     pub user: String,
     /// The address at which other nodes reach it; empty without a network.

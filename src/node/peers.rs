@@ -141,6 +141,7 @@ impl Peers {
         peer: &NodeIdentity,
         registered: Option<&Member>,
     ) -> Result<bool, &'static str> {
+        let registered = registered.filter(|member| !member.is_absent_founder());
         let known = registered.map(|member| KnownStarts {
             store: member.store,
             boot: member.boot,

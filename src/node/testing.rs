@@ -54,7 +54,7 @@ pub(super) fn records_of(spec: &Spec) -> Vec<Record> {
             work: true,
             tags: Vec::new(),
             version: "1.0".into(),
-            schema: 1,
+            schema: bellwether_scheduler::store::SCHEMA,
             refused: None,
             state: MemberState::Registered,
         }),
@@ -103,6 +103,7 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
     };
     let settings = NodeSettings {
         disk_budget: Default::default(),
+        founders: Vec::new(),
         values: Settings {
             running_max: 1,
             snapshot_bytes: Some(u64::MAX),

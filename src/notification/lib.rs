@@ -7,7 +7,6 @@
 //! delivers it.
 #![forbid(unsafe_code)]
 
-mod compat;
 mod decide;
 mod deliver;
 mod settings;

@@ -224,10 +224,7 @@ impl Agent<'_> {
                 warn!(why; "the jobs of files are not stored yet");
                 let message = format!("{}: {why}", ProblemKind::JobFilesPending.summary());
                 self.report(ProblemKind::JobFilesPending, vec![message.clone()]);
-                self.send_report(|report| match delay {
-                    FileDelay::NotUpgraded => report.errors.push(message),
-                    FileDelay::NoLeader | FileDelay::LeaderBusy => report.warnings.push(message),
-                });
+                self.send_report(|report| report.warnings.push(message));
             }
         }
     }
@@ -300,8 +297,5 @@ fn explain(delay: FileDelay) -> &'static str {
     match delay {
         FileDelay::NoLeader => "this node has no leader, and delivers them when it has one",
         FileDelay::LeaderBusy => "the leader makes no changes now, and stores them when it can",
-        FileDelay::NotUpgraded => {
-            "all servers must first be upgraded to version 0.3.0 or later; see: bellwether nodes"
-        }
     }
 }

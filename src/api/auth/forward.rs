@@ -33,9 +33,8 @@ pub const RESPONSE_FIELDS: [&str; 12] = [
     crate::ROLLBACK_FIELD,
 ];
 
-/// What the path of a forwarded request begins with if its query has one of [`LIMITING`]. A server
-/// of an older version does not know these parameters and would do more than the client wants, but
-/// it refuses this path.
+/// What the path of a forwarded request begins with if its query has one of [`LIMITING`]. Servers
+/// of version 0.7.0 send such paths.
 const LIMITED_PATH: &str = "/limited";
 /// Parameters that limit what a change does.
 const LIMITING: [Param; 2] = [DRY_RUN, SET];

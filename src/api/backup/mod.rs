@@ -37,7 +37,7 @@ use bellwether_http::{Body, BodyPiece, Response, Streamed};
 use bellwether_job::warnings::{lasting, limited};
 use bellwether_job::{Context, Draft, Kept, Mode, RunOn, Spec};
 use bellwether_scheduler::store::{
-    BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored, SCHEMA,
+    BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored,
     STAGED_MAX_BYTES,
 };
 use plan::RestorePlan;
@@ -606,7 +606,7 @@ fn check_schema(
     part: &RestorePart,
     position: TextPosition,
 ) -> Result<(), ApiError> {
-    if view.state.schema() == SCHEMA || part.put.schema() <= view.state.schema() {
+    if part.put.schema() <= view.state.schema() {
         return Ok(());
     }
     let name = &part.put.name;

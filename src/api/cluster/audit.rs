@@ -119,10 +119,6 @@ fn search(call: &Call<'_>, log: LogName) -> Handled {
         until: call.end_time(&LOGGED_UNTIL, Direction::Past, since)?,
         is_scoped: call.peer.scope().is_limited(),
     };
-    if log.is_shared() && !call.view.state.has_audit_log() {
-        let message = "the audit log begins when all servers have version 0.2.0 or later";
-        return Err(ApiError::new(ErrorCode::NotUpgraded, message));
-    }
     Ok(ApiAction::Audit(Box::new(AuditQuery { log, bound, count, filter })))
 }
 

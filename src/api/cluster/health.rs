@@ -10,7 +10,6 @@ use std::time::Duration;
 use bellwether_api_types::{Quorum, listed};
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Mono, Wall};
-use bellwether_job::Feature;
 use bellwether_job::fields::value::Word;
 use bellwether_scheduler::run::blocked::replace_command;
 use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
@@ -145,10 +144,7 @@ impl ApiView<'_> {
         let by_leader = match self.condition(node) {
             Some(condition) => Some(condition.since),
             // The last leader would have recorded a silence of more than a few seconds.
-            None if self.state.supports(Feature::Conditions) => {
-                self.last_heard.with_leader.map(wall)
-            }
-            None => None,
+            None => self.last_heard.with_leader.map(wall),
         };
         by_leader.max(self.last_heard.servers.get(&node).copied().map(wall))
     }

@@ -20,7 +20,7 @@ use bellwether_json::object::ToJson;
 use bellwether_scheduler::run::tracking;
 use bellwether_scheduler::schedule::clock_behind;
 use bellwether_scheduler::schedule::tags_of;
-use bellwether_scheduler::store::{Feature, Member, MemberState};
+use bellwether_scheduler::store::{Member, MemberState};
 
 use super::auth::caller::CallerOrigin;
 use super::error::{ApiError, ErrorCode};
@@ -281,8 +281,7 @@ fn warnings(view: &ApiView<'_>) -> Vec<JsonStr<'static>> {
 fn host_problems<'a>(
     view: &ApiView<'a>,
 ) -> impl Iterator<Item = (&'a ProblemKind, &'a Vec<String>)> {
-    let has_leaders_verdict =
-        view.is_server && view.not_ready.is_empty() && view.state.supports(Feature::Problems);
+    let has_leaders_verdict = view.is_server && view.not_ready.is_empty();
     let is_refuted = has_leaders_verdict
         && !view.state.standing_problems().any(|(_, it)| it.nodes.contains(&view.me));
     view.host

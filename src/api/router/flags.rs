@@ -5,8 +5,8 @@ use bellwether_http::Request;
 use super::params::{ParamKind, given_by, is_false};
 use super::table;
 
-/// Removes each flag that is off from the query. Do this when a request arrives: an older leader
-/// would take the flag for on, and the hash of an idempotency key must not depend on it.
+/// Removes each flag that is off from the query. Do this when a request arrives, because the hash
+/// of an idempotency key must not depend on it.
 pub fn remove_false_flags(request: &mut Request) {
     if !has_false_value(request) {
         return;
@@ -17,6 +17,6 @@ pub fn remove_false_flags(request: &mut Request) {
     request.query.retain(|(key, value)| !(is_flag(key) && is_false(value)));
 }
 
-pub(crate) fn has_false_value(request: &Request) -> bool {
+fn has_false_value(request: &Request) -> bool {
     request.query.iter().any(|(_, value)| is_false(value))
 }

@@ -18,7 +18,7 @@ use bellwether_base::rng::{mix, stable_hash};
 use bellwether_base::text::to_base64;
 use bellwether_http::{Body, Method, Request, Response};
 use bellwether_json::object::ToJson;
-use bellwether_scheduler::store::{Feature, KEY_MAX_BYTES, Record, RequestKey};
+use bellwether_scheduler::store::{KEY_MAX_BYTES, Record, RequestKey};
 
 use crate::auth::tokens::hash_of;
 use crate::error::{ApiError, ErrorCode};
@@ -124,8 +124,10 @@ pub(crate) fn key_of(
         return Ok(Some(RequestKey { text, print: partial, status: 200 }.into()));
     }
     let whole = mix(partial ^ stable_hash(path.pattern.as_bytes()));
-    let print = if view.state.supports(Feature::WholeKeys) { whole } else { partial };
-    Ok(Some(SentKey { key: RequestKey { text, print, status: 200 }, prints: [whole, partial] }))
+    Ok(Some(SentKey {
+        key: RequestKey { text, print: whole, status: 200 },
+        prints: [whole, partial],
+    }))
 }
 
 /// The response to a repeated request; `None` if no change with this key is known.

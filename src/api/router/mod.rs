@@ -15,4 +15,3 @@ pub(super) mod route;
 pub(super) mod selectors;
 pub(super) mod source;
 pub(super) mod table;
-pub(super) mod upgrade;

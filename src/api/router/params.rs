@@ -174,6 +174,7 @@ pub(crate) const DRY_RUN: Param = flag(
 pub(crate) const START: Param = number("_start", "The first item to show, from 0");
 pub(crate) const END: Param = number("_end", "The item after the last one to show");
 pub(crate) const ORDER: Param = word("_order", &["ASC", "DESC"], "The direction of the order");
+pub(super) const CALLBACK_FILTERS: [Param; 4] = [KIND, RECEIVER, STAGE, HTTP_STATUS];
 /// What [`crate::response::paging::Page`] reads.
 pub(super) const PAGE: [Param; 3] = [START, END, ORDER];
 
@@ -228,8 +229,6 @@ pub(crate) const HTTP_STATUS: Param = text(
     "Only HTTP jobs whose last attempt got one of these statuses, separated by commas; none \
      stands for no response",
 );
-/// The filters that need [`bellwether_job::Gate::CALLBACK_FILTERS`].
-pub(super) const CALLBACK_FILTERS: [Param; 4] = [KIND, RECEIVER, STAGE, HTTP_STATUS];
 /// What [`crate::response::paging::JobQuery`] reads besides these.
 pub(super) const JOB_FILTERS: [Param; 9] =
     [TEXT, STATUS, JOB_STATE, DISABLED, METADATA, TAGS, USER, GROUP, ON_NODE];

@@ -27,8 +27,6 @@ pub(crate) struct Route {
     pub(crate) is_unrecorded: bool,
     /// Who responds, if the handler changes nothing.
     pub(crate) served_by: ServedBy,
-    /// The oldest schema of records that the cluster must have.
-    pub(crate) schema: u16,
     /// Whether workers handle the request, too.
     pub(crate) on_worker: bool,
     /// Whether the handler reads the body while it is still arriving.
@@ -130,7 +128,6 @@ pub(super) fn reads(path: &'static str, reply: ReplyBody, handler: Handler) -> R
         is_local: true,
         is_unrecorded: false,
         served_by: ServedBy::Leader,
-        schema: 1,
         on_worker: false,
         is_streamed: false,
         summary: "",

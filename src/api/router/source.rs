@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use bellwether_job::{Feature, Gate};
+use bellwether_scheduler::store::SCHEMA_MIN;
 
 use super::route::{ReplyBody, Route, ServedBy};
 use crate::error::{ApiError, ErrorCode};
@@ -71,11 +71,22 @@ pub(crate) fn require_leader(view: &ApiView<'_>, what: &str) -> Result<(), ApiEr
     Err(ApiError::new(code, format!("only the leader knows {what}, and {why}")))
 }
 
-/// Whether another node leads, and can tell the states of jobs.
-pub(crate) fn leader_knows_states(view: &ApiView<'_>) -> bool {
-    let leader = view.leader.and_then(|(leader, _)| view.state.member(leader));
-    view.leads.is_none()
-        && leader.is_some_and(|it| it.id != view.me && it.supports(Feature::Outcomes))
+/// Refuses a change that would go to a leader of a version before 0.7.0. That leader would ignore
+/// the keys and filters that it does not know.
+///
+/// # Errors
+/// 503.
+pub(crate) fn require_current_leader(view: &ApiView<'_>) -> Result<(), ApiError> {
+    if obstacle(view) != Some(ErrorCode::NotUpgraded) {
+        return Ok(());
+    }
+    let message = "the leader is older than version 0.7.0; stop all servers and upgrade them";
+    Err(ApiError::new(ErrorCode::NotUpgraded, message))
+}
+
+/// Whether another node leads, and this server can ask it.
+pub(crate) fn can_ask_leader(view: &ApiView<'_>) -> bool {
+    view.leads.is_none() && obstacle(view).is_none()
 }
 
 /// Why this server cannot get the leader's response.
@@ -83,24 +94,9 @@ fn obstacle(view: &ApiView<'_>) -> Option<ErrorCode> {
     if view.leads.is_some() {
         return None;
     }
-    let Some((leader, _)) = view.leader else { return Some(ErrorCode::NoLeader) };
-    let serves_reads = view.state.member(leader).is_some_and(|it| it.supports(Feature::Forward));
-    if serves_reads { None } else { Some(ErrorCode::NotUpgraded) }
-}
-
-/// Refuses a read that would go to a leader without `feature`, which would ignore `what`.
-///
-/// # Errors
-/// 503.
-pub(crate) fn require_of_leader(
-    view: &ApiView<'_>,
-    route: &Route,
-    (feature, what): (impl Into<Gate>, &str),
-) -> Result<(), ApiError> {
-    let leader = view.leader.and_then(|(leader, _)| view.state.member(leader));
-    if !is_forwarded(view, route) || leader.is_none_or(|leader| leader.supports(feature)) {
-        return Ok(());
-    }
-    let message = format!("the leader is of an older version, which does not know {what}");
-    Err(ApiError::new(ErrorCode::NotUpgraded, message))
+    let Some((leader, epoch)) = view.leader else { return Some(ErrorCode::NoLeader) };
+    // A leader registers its version at the beginning of its epoch.
+    let registered = view.unapplied.member(leader).or(view.state.member(leader));
+    let is_old = view.state.epoch() == epoch && registered.is_some_and(|it| it.schema < SCHEMA_MIN);
+    if is_old { Some(ErrorCode::NotUpgraded) } else { None }
 }

@@ -6,7 +6,6 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 use bellwether_http::{Method, Request, Response};
-use bellwether_job::{Feature, Gate};
 use bellwether_json::object::ToJson;
 
 use super::idempotency::RoutedPath;
@@ -240,8 +239,7 @@ fn leftover_routes() -> Vec<Route> {
             .served_by(ServedBy::AnyServer)
             .takes(&[JOB])
             .takes(&SELECTORS),
-        Route { schema: Feature::Leftovers.schema(), ..kill }
-            .does("End the processes that an ended run has left", Filtered),
+        kill.does("End the processes that an ended run has left", Filtered),
     ]
 }
 
@@ -251,7 +249,7 @@ fn overview_routes() -> Vec<Route> {
     let numbers = json::<Vec<Receiver>>("the numbers of callbacks for each receiver");
     let receivers = reads("/v1/receivers", numbers, receivers::list);
     vec![
-        Route { schema: Gate::CALLBACK_FILTERS.schema(), ..receivers }
+        receivers
             .does("Count the callbacks of each receiver by their stage", Filtered)
             .takes(&[FROM, REACHES, LOCAL_ZONE, RECEIVER_STEP])
             .takes(&SELECTORS),
@@ -271,12 +269,8 @@ fn overview_routes() -> Vec<Route> {
 
 fn control_routes() -> Vec<Route> {
     use Method::{Delete, Post};
-    let controls = |method, path, role, reply, handler| Route {
-        schema: Feature::Controls.schema(),
-        ..changes(method, path, role, reply, handler)
-    };
     let reruns = |path, handler| {
-        controls(Post, path, Role::Run, ReplyBody::Run, handler).takes(&[FORCE_RERUN, WAIT])
+        changes(Post, path, Role::Run, ReplyBody::Run, handler).takes(&[FORCE_RERUN, WAIT])
     };
     let kept = json::<Vec<JobVersion>>("the versions that are kept");
     let suspended = json::<Vec<Suspension<'_>>>("the jobs that are silenced or disabled");
@@ -290,10 +284,10 @@ fn control_routes() -> Vec<Route> {
             .does("List the deleted jobs that can be restored, the last deletion first", Filtered)
             .served_by(ServedBy::AnyServer)
             .takes(&[START, END, NAME_PART, OF_USER]),
-        controls(Delete, "/v1/jobs/{job}/versions", Role::Write, kept, versions::clear)
+        changes(Delete, "/v1/jobs/{job}/versions", Role::Write, kept, versions::clear)
             .does("Forget the former versions of a job", Filtered)
             .takes(&[USER]),
-        controls(Post, "/v1/jobs/{job}/rollback", Role::Write, ReplyBody::Job, versions::rollback)
+        changes(Post, "/v1/jobs/{job}/rollback", Role::Write, ReplyBody::Job, versions::rollback)
             .does("Store an earlier version of a job again", Filtered)
             .with(BodyKind::Keys(&[VERSION])),
         reads("/v1/jobs/{job}/rerun", json::<RerunPreview>("the due times"), rerun::plan)
@@ -305,11 +299,11 @@ fn control_routes() -> Vec<Route> {
             .takes(&[DUE_AT, ALL_DUE, LOCAL_ZONE]),
         reruns("/v1/jobs/{job}/executions/{id}/rerun", rerun::of_execution)
             .does("Repeat the due time of an execution", Filtered),
-        controls(Post, "/v1/jobs/{job}/silence", Role::Write, ReplyBody::Job, silence::begin)
+        changes(Post, "/v1/jobs/{job}/silence", Role::Write, ReplyBody::Job, silence::begin)
             .does("Send no notifications about a job for some time", Filtered)
             .takes(&[EXTEND, LOCAL_ZONE])
             .with(BodyKind::Keys(&SILENCE_KEYS)),
-        controls(Post, "/v1/jobs/{job}/unsilence", Role::Write, ReplyBody::Job, silence::end)
+        changes(Post, "/v1/jobs/{job}/unsilence", Role::Write, ReplyBody::Job, silence::end)
             .does("End all silences of a job", Filtered),
         reads("/v1/suspensions", suspended, suspensions::list)
             .does("List the jobs that are silenced or disabled", Filtered)
@@ -334,8 +328,7 @@ fn incident_routes() -> Vec<Route> {
             .served_by(ServedBy::AnyServer)
             .takes(&[START, END, ENDED_SINCE, LOCAL_ZONE, INCIDENT_STATE, JOB, EXECUTION])
             .takes(&SELECTORS),
-        Route { schema: Feature::Incidents.schema(), ..ack }
-            .does("Acknowledge the open incidents of a job", Filtered)
+        ack.does("Acknowledge the open incidents of a job", Filtered)
             .with(BodyKind::Keys(&[ACK_REASON, ACK_NODE])),
     ]
 }

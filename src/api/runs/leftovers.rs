@@ -11,7 +11,6 @@ use bellwether_base::exec::leftover::Leftover;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId, check_job_name};
 use bellwether_base::sort::StableSort;
 use bellwether_http::Response;
-use bellwether_job::Feature;
 use bellwether_json::object::ToJson;
 use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::store::{Job, MemberState, Operation, State};
@@ -80,9 +79,6 @@ pub(crate) fn kill(call: &Call<'_>) -> Handled {
     if is_open(state, name, run) {
         return Err(conflict("the run has not ended; kill the run itself"));
     }
-    if state.member(run.node).is_none_or(|node| !node.supports(Feature::Leftovers)) {
-        return Err(unreached(state, run, &NodeLeftovers::Unable));
-    }
     let change = Change::Operation(Operation::KillLeftovers(name.to_owned(), run));
     let then = OnApplied::Leftovers(query(call, Some(name), Some(run)));
     Ok(call.change(ChangeKey::Job(name.to_owned()), change, then))
@@ -125,9 +121,7 @@ impl LeftoverQuery {
         for member in view.state.members() {
             let is_registered = member.state == MemberState::Registered;
             if self.kill.map_or(is_registered, |run| run.node == member.id) {
-                let is_able = member.id == view.me || member.supports(Feature::Leftovers);
-                let said = if is_able { NodeLeftovers::Silent } else { NodeLeftovers::Unable };
-                nodes.insert(member.id, said);
+                nodes.insert(member.id, NodeLeftovers::Silent);
             }
         }
         nodes

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use bellwether_api_types::problem_object;
 use bellwether_base::sort::StableSort;
 use bellwether_scheduler::schedule::Budget;
-use bellwether_scheduler::store::{Feature, JobCursor, ProblemId, ProblemSubject, StandingProblem};
+use bellwether_scheduler::store::{JobCursor, ProblemId, ProblemSubject, StandingProblem};
 
 use super::standing::ids_of;
 use crate::ApiView;
@@ -73,9 +73,6 @@ impl VisibleProblems {
     }
 
     pub(super) fn objects(&self, view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
-        if !view.state.supports(Feature::Problems) {
-            return None;
-        }
         let problems = self.sorted(view).into_iter();
         Some(problems.map(|(id, problem)| self.object(view, id, problem)).collect())
     }

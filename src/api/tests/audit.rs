@@ -20,7 +20,7 @@ const NEW_JOB: &str = r#"{"name":"b","schedule":"@manually","command":"x"}"#;
 /// `9-n1-1` has failed, `11-n1-1` is open, and so is `12-w-1`, whose node has long been silent.
 fn world() -> World {
     let mut world = World::new();
-    let current = |id, name| Member { schema: store::SCHEMA, work: id == 1, ..member(id, name) };
+    let current = |id, name| Member { work: id == 1, ..member(id, name) };
     world.apply(Record::Node(current(1, "n1")));
     world.apply(Record::Node(current(2, "n2")));
     world.apply(Record::Node(current(3, "n3")));
@@ -157,7 +157,7 @@ fn an_entry_shows_what_a_request_has_overridden() {
 }
 
 #[test]
-fn nodes_and_ephemeral_jobs_have_entries_once_all_servers_know_them() {
+fn nodes_and_ephemeral_jobs_have_entries() {
     let worker = Member { server: false, address: "192.0.2.7:8946".into(), ..member(7, "x") };
     let again = Member { boot: Boot(2), version: "2.0".into(), ..worker.clone() };
     let tagged = Member { tags: vec![("role".into(), "db".into())], ..again.clone() };
@@ -169,22 +169,16 @@ fn nodes_and_ephemeral_jobs_have_entries_once_all_servers_know_them() {
         (tagged.clone(), "join x"),
         (Member { store: StoreId(99), ..tagged }, "join x"),
     ];
-    for schema in [8, store::SCHEMA] {
-        let mut world = World::new();
-        world.apply(Record::Node(Member { schema, ..member(1, "n1") }));
-        let if_known = |wanted: &'static str| if schema == 8 { "" } else { wanted };
-        world.talk(&[(&put("once", r#""ephemeral":true"#), "201"), ("POST /v1/jobs/once", "200")]);
-        let found = entries(&mut world, |world| world.end(5, 1, FinalState::Succeeded, b""));
-        assert_eq!(found, if_known("delete once"));
-        for (member, wanted) in &rows {
-            let found =
-                entries(&mut world, |world| drop(world.apply(Record::Node(member.clone()))));
-            assert_eq!(found, if_known(wanted), "{member:?}");
-        }
-        if schema == store::SCHEMA {
-            assert_eq!(details(&mut world).note, "worker at 192.0.2.7:8946, tags role=db");
-        }
+    let mut world = World::new();
+    world.apply(Record::Node(member(1, "n1")));
+    world.talk(&[(&put("once", r#""ephemeral":true"#), "201"), ("POST /v1/jobs/once", "200")]);
+    let found = entries(&mut world, |world| world.end(5, 1, FinalState::Succeeded, b""));
+    assert_eq!(found, "delete once");
+    for (member, wanted) in &rows {
+        let found = entries(&mut world, |world| drop(world.apply(Record::Node(member.clone()))));
+        assert_eq!(found, *wanted, "{member:?}");
     }
+    assert_eq!(details(&mut world).note, "worker at 192.0.2.7:8946, tags role=db");
 }
 
 #[test]

@@ -79,7 +79,7 @@ fn an_ephemeral_job_is_no_parent_job_and_is_gone_after_its_success() {
     }
     world.end(7, 1, FinalState::Succeeded, b"");
     world.talk(&[("GET /v1/jobs/b", "404"), ("DELETE /v1/jobs/a", "200")]);
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     let both = restore([ephemeral("a", ""), child("b", "a")]);
     world.talk(&[(&both, &format!("400 | ~ job \\\"b\\\": {refused}"))]);
 }

@@ -1,7 +1,6 @@
 //! Tests of changes of jobs: stored definitions, responses and errors.
 
 use super::*;
-use bellwether_job::Spec;
 use serde_json::{Value, json};
 
 #[test]
@@ -84,60 +83,23 @@ fn unknown_keys_are_ignored_and_listed_and_warnings_are_given() {
 /// A cluster whose servers all read the newest schema of records.
 pub(super) fn upgraded() -> World {
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world
 }
 
 /// An older server refuses definitions that have values as they were sent.
 #[test]
-fn a_job_comes_back_as_it_was_sent_when_every_server_can_store_that() {
+fn a_job_comes_back_as_it_was_sent() {
     let body = r#""concurrency":"","executor_config":{"timeout":"60s","env":"B=2,A=1"}"#;
     let sent = concat!(
         r#"~ "timezone":"","zone":"UTC" | ~ "concurrency":"" | "#,
         r#"~ "executor_config":{"env":"B=2,A=1","timeout":"60s"}"#
     );
-    let canonical =
-        r#"~ "timezone":"UTC" | ~ "concurrency":"allow" | ~ "env":"A=1,B=2","timeout":"1m0s"}"#;
-    for (mut world, shown, schema) in [(World::new(), canonical, 1), (upgraded(), sent, 2)] {
-        let request = request(&put("a", body));
-        let ApiAction::Change(change) = handle(world.view(), &request, &world.peer) else {
-            panic!("the job is valid")
-        };
-        assert_eq!(change.record.schema(), schema);
-        world.talk(&[
-            (&put("a", body), &format!("201 | {shown}")),
-            ("POST /v1/jobs/a/toggle", &format!("200 | {shown}")),
-            ("GET /v1/jobs", &format!("200 | {shown}")),
-        ]);
-    }
-    // The upgrade leaves stored jobs as they are. An older server that returns gets no such record.
-    let mut world = World::new();
-    world.talk(&[(&put("a", body), "201")]);
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
-    world.talk(&[
-        ("GET /v1/jobs/a", &format!("200 | {canonical}")),
-        (&put("b", body), &format!("201 | {sent}")),
+    World::new().talk(&[
+        (&put("a", body), &format!("201 | {sent}")),
+        ("POST /v1/jobs/a/toggle", &format!("200 | {sent}")),
+        ("GET /v1/jobs", &format!("200 | {sent}")),
     ]);
-    world.apply(Record::Node(member(1, "n1")));
-    world.talk(&[("POST /v1/jobs/b/toggle", &format!("200 | {canonical}"))]);
-}
-
-/// Clients such as Terraform providers send processors with each job.
-#[test]
-fn a_job_with_processors_can_be_changed_during_an_upgrade() {
-    let keys = r#""processors":{"log":{"forward":"true"}}"#;
-    for schema in 1..=store::SCHEMA {
-        let mut world = World::new();
-        world.apply(Record::Node(Member { schema, ..member(1, "n1") }));
-        let request = request(&put("a", keys));
-        let ApiAction::Change(change) = handle(world.view(), &request, &world.peer) else {
-            panic!("the job is valid")
-        };
-        assert_eq!(change.record.schema(), schema.min(3));
-        world.talk(&[(&put("a", keys), "201")]);
-        let spec = Spec::from_bytes(&world.state.job_named("a").unwrap().spec).unwrap();
-        assert_eq!(spec.processors.log, schema > 2);
-    }
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn results(world: &mut World, query: &str, jobs: &[String]) -> (u16, String) {
 #[test]
 fn a_set_of_jobs_is_applied_as_its_dry_run_says() {
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.body(&put("hand", ""), 201);
     let [a, b, c] = ["a", "b", "c"].map(|name| job(name, ""));
     let child = job("child", r#""parent_job":"a""#);
@@ -186,7 +186,7 @@ fn a_set_takes_and_deletes_only_what_belongs_to_it() {
 #[test]
 fn a_dry_run_finds_wrong_parent_jobs() {
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.body(&put("a", ""), 201);
     world.body(&put("b", r#""parent_job":"a""#), 201);
     for (job, part) in [
@@ -204,7 +204,7 @@ fn a_dry_run_finds_wrong_parent_jobs() {
 fn the_deleted_jobs_and_the_answer_of_a_dry_run_are_limited() {
     use crate::backup::settle::PRUNED_MAX;
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.body(&put("j", r#""metadata":{"set":"shop"}"#), 201);
     let stored = world.state.job_named("j").unwrap();
     let put = store::JobPut {
@@ -227,7 +227,7 @@ fn the_deleted_jobs_and_the_answer_of_a_dry_run_are_limited() {
     assert!(status == 409 && why.contains("at most 1000"), "{status} {why}");
     assert_eq!(results(&mut world, &format!("{prune}&dry-run"), &[job("j", "")]).0, 200);
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     // Each of these jobs differs from the stored one in two long texts.
     let text = "x".repeat(30_000);
     let texts = format!(r#""payload":"{text}""#);

@@ -17,7 +17,7 @@ pub(super) fn fleet() -> World {
     let mut world = why::world();
     for number in workers() {
         let member = member(number, &format!("w{number}"));
-        world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..member }));
+        world.apply(Record::Node(Member { server: false, ..member }));
         world.live.insert(node(number));
         world.heard_until.insert(node(number), Mono(u64::MAX));
         world.dispatch.session_began(&world.state, node(number), world.now);
@@ -297,7 +297,7 @@ fn the_job_of_a_node_that_has_left_names_the_way_to_be_rid_of_it() {
     let mut world = fleet();
     deploy(&mut world, "backup.conf", "backup", 2..3);
     let left = Member { server: false, state: MemberState::Left, ..member(2, "w2") };
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..left }));
+    world.apply(Record::Node(Member { ..left }));
     world.now.wall = why::at(15 * 60);
     miss(&mut world, "backup.w2", SkipReason::NoNode);
     for path in ["summary", "jobs/backup.w2/why"] {

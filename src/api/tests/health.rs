@@ -144,7 +144,13 @@ fn blocked(world: &mut World, jobs: &[&str]) -> Vec<String> {
         };
         let reason = text(&job["reason"]);
         let advice = text(&job["advice"]);
-        assert!(text(&why["text"]).starts_with(&format!("The job is blocked: {reason}.")), "{why}");
+        let explanation = text(&why["text"]);
+        let (before, _) =
+            explanation.split_once(&format!("The job is blocked: {reason}.")).unwrap();
+        assert!(
+            before.is_empty() || before.starts_with("It has not run for the due time"),
+            "{why}"
+        );
         assert_eq!((&why["advice"], &job["node_name"]), (&job["advice"], &json!("w1")));
         lines.push(format!("{name}: {reason}. {advice}"));
     }
@@ -168,7 +174,7 @@ fn a_leader_that_is_cut_off_gives_no_advice_about_other_nodes() {
 #[test]
 fn a_run_that_was_given_up_names_who_did_that() {
     let mut world = with_a_dead_worker();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.body(&put("a", r#""run_on":"any""#), 201);
     let run = format!("/v1/jobs/a/executions/{}-w1-1", claim(&mut world, "a", &[2]));
     let run_id = RunId { group: world.state.applied(), node: node(2), attempt: 1 };
@@ -218,7 +224,7 @@ fn a_job_is_blocked_if_all_holders_of_its_lock_are_on_a_dead_node() {
                   bellwether kill 7-w1-1 --forget, or bellwether node remove w1";
     for (nodes, wanted) in [(&[2][..], &[wanted][..]), (&[1], &[]), (&[1, 2], &[])] {
         let mut world = with_a_dead_worker();
-        world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        world.apply(Record::Node(member(1, "n1")));
         let keys = format!(r#""lock":"db","lock_slots":{}"#, nodes.len());
         world.talk(&[(&put("a", &keys), "201"), (&put("b", &keys), "201")]);
         claim(&mut world, "a", nodes);
@@ -270,7 +276,7 @@ fn a_server_without_a_leader_says_when_it_last_knew_of_each_node() {
         (true, Some(50), Some(40), Some("11:59:50")),
     ] {
         let mut world = with_a_dead_worker();
-        world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        world.apply(Record::Node(member(1, "n1")));
         if is_recorded {
             let cause = store::Impairment::NoResponse;
             let condition = Some(store::Condition { cause, since: Wall(NOON.0 - 50_000) });

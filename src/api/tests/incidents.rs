@@ -113,8 +113,7 @@ fn an_acknowledgement_needs_a_reason_and_says_what_it_does() {
 }
 
 #[test]
-fn a_job_that_is_only_late_can_be_acknowledged_once_all_servers_are_upgraded() {
-    World::new().talk(&[(&put("a", ""), "201"), (ACK, "503 | ~ not_upgraded")]);
+fn a_job_that_is_only_late_can_be_acknowledged() {
     let mut world = after(r#","expect":"90m""#, &[Succeeded]);
     world.talk(&[(&put("b", r#""parent_job":"a""#), "201")]);
     pass(&mut world, 200);
@@ -201,7 +200,7 @@ fn a_dropped_run_is_repeated_only_on_the_nodes_where_it_has_failed() {
     let mut world = after(&format!(r#"{WITH_PARAM},"keep":1"#), &[]);
     for id in [2, 3] {
         let worker = member(id, &format!("n{id}"));
-        world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..worker }));
+        world.apply(Record::Node(Member { server: false, ..worker }));
     }
     world.body("POST /v1/jobs/a/run\n\n{\"params\":{\"N\":\"1\"}}", 200);
     let group = world.state.applied().0;

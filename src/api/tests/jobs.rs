@@ -20,7 +20,7 @@ fn the_job_object_has_all_keys_of_both_dkron_versions() {
                notify expect warn_after note version created_at updated_at missed_count \
                recent failures_in_a_row disabled_reason success_codes secrets disabled_until \
                lock lock_slots lock_scope lock_timeout kill_leftovers run_as_uid source_file \
-               source_disabled unit spread skip_codes params";
+               source_disabled unit spread skip_codes params zone";
     let mut wanted: Vec<&str> =
         [seed, later, own].iter().flat_map(|words| words.split_whitespace()).collect();
     wanted.sort_unstable();
@@ -274,7 +274,7 @@ fn a_run_that_fails_has_a_reason_and_never_an_empty_output() {
 #[test]
 fn overlaps_in_a_row_are_shown_as_one_skipped_execution() {
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.body(&put("a", r#""concurrency":"forbid""#), 201);
     let job = world.state.job_named("a").unwrap();
     let id = job.id;

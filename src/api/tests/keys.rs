@@ -178,7 +178,7 @@ fn released_print(method: &str, object: &[&str]) -> u64 {
 }
 
 #[test]
-fn the_keys_of_released_versions_are_known_and_are_written_while_such_a_server_is_left() {
+fn the_keys_of_released_versions_are_known() {
     for (text, object) in [
         ("POST /v1/jobs/a", &["a"][..]),
         ("POST /v1/jobs/a/run", &["a"]),
@@ -190,7 +190,6 @@ fn the_keys_of_released_versions_are_known_and_are_written_while_such_a_server_i
     ] {
         let request = bare(text);
         let released = released_print(request.method.name(), object);
-        assert_eq!(print_of(&World::new(), &request), released, "{text}");
         let mut upgraded = routes::world();
         store_key(&mut upgraded, released);
         let before = upgraded.state.applied();

@@ -28,7 +28,7 @@ impl World {
 /// The job `a` of bob, whose run `5-n1-1` has ended.
 fn world() -> World {
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.talk(&[
         (&put("a", r#""run_as_user":"bob""#), "201"),
         ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 5"),
@@ -42,18 +42,14 @@ fn world() -> World {
 #[test]
 fn a_kill_is_audited_and_nodes_that_cannot_tell_are_named() {
     let mut world = world();
-    for (id, name, schema) in [(2, "old", 8), (3, "mute", store::SCHEMA)] {
-        world.apply(Record::Node(Member { server: false, schema, ..member(id, name) }));
-    }
+    world.apply(Record::Node(Member { server: false, ..member(3, "mute") }));
     let run = r#"{"id":"5-n1-1","job_name":"a","node_name":"n1","processes":1,"pids":[77],"#;
     world.talk(&[
         ("GET /v1/leftovers", &format!(r#"200 | ~ {run}"terminating":false}}"#)),
-        ("GET /v1/leftovers", r#"200 | ~ "old","reason":"the node or its launcher is of an older"#),
         ("GET /v1/leftovers", r#"200 | ~ "mute","reason":"the node or its launcher does not"#),
         ("GET /v1/leftovers?job=b", r#"200 | ~ "runs":[]"#),
         ("GET /v1/leftovers?job=a%20b", "400"),
         ("POST /v1/jobs/a/leftovers/5-n1-1/kill?dry-run", "200"),
-        ("POST /v1/jobs/a/leftovers/5-old-1/kill", "503 | ~ not_upgraded"),
         ("POST /v1/jobs/a/leftovers/5-none-1/kill", "404"),
         ("POST /v1/jobs/a/leftovers/999-n1-1/kill", "404"),
         ("POST /v1/jobs/a/leftovers/5-skip/kill", "404"),

@@ -12,6 +12,7 @@ use super::changes::upgraded;
 use super::*;
 use crate::backup::ERRORS_MAX;
 use crate::router::route;
+use crate::router::route::Route;
 
 /// Sends a request whose body may be larger than a connection takes at once.
 fn send(world: &mut World, line: &str, body: &Value) -> (u16, Value) {
@@ -133,13 +134,6 @@ fn the_reason_for_disabling_is_kept_apart_from_the_note() {
         assert!(world.ask(enable).status < 300);
         world.talk(&[("GET /v1/jobs/a", &format!("200 | {} | ! warnings", shown("")))]);
     }
-    // A job can be disabled while an older server could not read the reason.
-    let mut world = World::new();
-    world.apply(Record::Node(Member { schema: 5, ..member(1, "n1") }));
-    world.talk(&[
-        (&put("a", r#""note":"runbook""#), "201"),
-        (disable, &format!("200 | ~ \"disabled\":true | {}", shown(""))),
-    ]);
 }
 
 #[test]

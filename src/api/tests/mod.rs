@@ -103,6 +103,13 @@ struct World {
 }
 
 impl World {
+    /// Applies what `act` does by the rules of an older `schema`, as in the data of that version.
+    fn in_schema(&mut self, schema: u16, act: impl FnOnce(&mut Self)) {
+        self.apply(Record::Node(Member { schema, ..member(1, "n1") }));
+        act(self);
+        self.apply(Record::Node(member(1, "n1")));
+    }
+
     /// A cluster with one node, `n1`, and no jobs.
     fn new() -> Self {
         let mut world = Self {
@@ -234,7 +241,7 @@ impl World {
                 request.query.retain(query);
                 return self.answer(&request);
             }
-            ApiAction::Later => panic!("no restore is partly applied"),
+            ApiAction::Later => panic!("no request has to wait"),
             ApiAction::Wait(wait) => {
                 let mut request = request.clone();
                 request.query.retain(|(key, _)| key != WAIT);
@@ -562,7 +569,7 @@ fn member(number: u32, name: &str) -> Member {
         work: true,
         tags: vec![("role".into(), "web".into())],
         version: "1.0".into(),
-        schema: 1,
+        schema: store::SCHEMA,
         refused: None,
         state: MemberState::Registered,
     }

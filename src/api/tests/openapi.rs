@@ -108,7 +108,7 @@ fn every_response_is_as_the_description_says() {
 fn unusual_responses_are_as_the_description_says() {
     let document = table::document();
     let mut world = world();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.end(4, 1, FinalState::Failed, b"out");
     let sent = r#""executor_config":{"timeout":"60s","env":"B=2"},"shell":"/bin/bash",
         "concurrency":"","tags":{"role":"db"},"limits":{"memory":"1GB"},"processors":{"log":{}},
@@ -129,6 +129,7 @@ fn unusual_responses_are_as_the_description_says() {
         node: None,
     }));
     world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1), node(9)])));
+    world.apply(Record::Node(Member::absent_founder(node(9), "n9".into())));
     for text in [
         "GET /v1/jobs",
         "GET /v1/jobs/sent",

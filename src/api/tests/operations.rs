@@ -45,26 +45,23 @@ fn repeated_requests_kill_a_run_only_once() {
 /// The page counts down to this time.
 #[test]
 fn a_killed_run_shows_when_it_must_end_at_the_latest() {
-    for (schema, time) in
-        [(store::SCHEMA, "~ \"kill_at\":\"2026-06-01T12:00:30Z\""), (2, "! kill_at")]
-    {
-        let mut world = World::new();
-        world.apply(Record::Node(Member { schema, ..member(1, "n1") }));
-        world.body(&put("a", r#""kill_grace":"30s""#), 201);
-        let group = world.state.applied().0 + 1;
-        let run = format!("/v1/jobs/a/executions/{group}-n1-1");
-        world.talk(&[
-            ("POST /v1/jobs/a/run", "200"),
-            (&format!("GET {run}"), "200 | ! kill_at"),
-            (&format!("POST {run}/kill"), "200 | ~ \"kill_at\":\"2026-06-01T12:00:30Z\""),
-        ]);
-        world.now.wall = Wall(NOON.0 + 5_000);
-        for path in [&*run, "/v1/busy", "/v1/summary"] {
-            world.talk(&[(&format!("GET {path}"), &format!("200 | ~ terminating | {time}"))]);
-        }
-        world.end(group, 1, FinalState::Killed, b"");
-        world.talk(&[(&format!("GET {run}"), "200 | ! kill_at")]);
+    let time = "~ \"kill_at\":\"2026-06-01T12:00:30Z\"";
+    let mut world = World::new();
+    world.apply(Record::Node(member(1, "n1")));
+    world.body(&put("a", r#""kill_grace":"30s""#), 201);
+    let group = world.state.applied().0 + 1;
+    let run = format!("/v1/jobs/a/executions/{group}-n1-1");
+    world.talk(&[
+        ("POST /v1/jobs/a/run", "200"),
+        (&format!("GET {run}"), "200 | ! kill_at"),
+        (&format!("POST {run}/kill"), "200 | ~ \"kill_at\":\"2026-06-01T12:00:30Z\""),
+    ]);
+    world.now.wall = Wall(NOON.0 + 5_000);
+    for path in [&*run, "/v1/busy", "/v1/summary"] {
+        world.talk(&[(&format!("GET {path}"), &format!("200 | ~ terminating | {time}"))]);
     }
+    world.end(group, 1, FinalState::Killed, b"");
+    world.talk(&[(&format!("GET {run}"), "200 | ! kill_at")]);
 }
 
 #[test]
@@ -219,8 +216,7 @@ fn a_retry_can_be_killed_before_and_after_it_is_decided() {
         let wanted = format!("200 | ~ \"state\":\"{state}\"");
         world.talk(&[(&format!("POST /v1/jobs/a/executions/{id}/kill"), &wanted)]);
         assert_eq!(world.state.owed_retries().len(), 0);
-        let next = RunId { attempt: 2, ..run };
-        assert_eq!(world.state.is_to_end(next), decided);
+        assert_eq!(world.state.open_run(RunId { attempt: 2, ..run }), None);
     }
 }
 
@@ -280,7 +276,7 @@ fn a_run_can_only_be_forgotten_while_its_node_is_unreachable() {
         ("GET /v1/jobs/a", "200 | ~ \"error_count\":1"),
     ]);
     world.end(6, 2, FinalState::Succeeded, b"");
-    world.talk(&[("GET /v1/jobs/a/executions/6-n2-1", "200 | ~ \"state\":\"lost\"")]);
+    world.talk(&[("GET /v1/jobs/a/executions/6-n2-1", "200 | ~ \"state\":\"succeeded\"")]);
     // The node has only been silent for a few seconds, so it may reconnect.
     world.dispatch.greeted(node(3), world.now);
     world.now.mono = Mono(69_999_000_000);

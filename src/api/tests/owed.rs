@@ -9,7 +9,7 @@ use bellwether_scheduler::store::{Inputs, Operation, Reason, Retry};
 /// Two nodes, the hourly job `a` with these `keys`, and its child.
 fn family(keys: &str) -> World {
     let mut world = world();
-    world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..member(2, "n2") }));
+    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
     let child = define("child", r#""parent_job":"a","run_on":"parent""#);
     world.talk(&[(&hourly(keys), "201"), (&child, "201")]);
     world

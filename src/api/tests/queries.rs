@@ -9,7 +9,7 @@ fn world() -> World {
     let mut world = World::new();
     world.zones.insert("Europe/Paris".into(), Zone::paris());
     world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a", "200")]);
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.state.continue_audit_log(store::AuditCounts { changes: 1, runs: 1 });
     world
 }
@@ -66,7 +66,7 @@ fn local_times_are_in_the_zone_of_the_request() {
 #[test]
 fn times_of_a_job_are_shown_as_rfc_3339_however_they_were_sent() {
     let mut world = world();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     for key in ["starts_at", "expires_at"] {
         for text in ["2030-01-02 03:04:00Z", "2030-01-02T04:04:00+0100", "2030-01-02 03:04"] {
             let wanted = format!(r#"201 | ~ "{key}":"2030-01-02T03:04:00Z""#);

@@ -148,22 +148,21 @@ fn a_missed_due_time_is_not_planned_again_when_the_history_has_dropped_its_rerun
 fn the_due_times_of_a_skip_are_those_that_the_job_had() {
     for (schema, entries) in [(8, 1), (store::SCHEMA, 3)] {
         let mut world = World::new();
-        world.apply(Record::Node(Member { schema, ..member(1, "n1") }));
         world.talk(&[(&hourly(""), "201")]);
-        miss(&mut world, 1, 2);
+        world.in_schema(schema, |world| miss(world, 1, 2));
         for (minutes, request) in [(150, "jobs/a/disable"), (210, "jobs/a/enable"), (270, "pause")]
         {
             pass(&mut world, minutes);
             world.talk(&[(&format!("POST /v1/{request}"), "200")]);
             if request.ends_with("enable") {
-                miss(&mut world, 4, 4);
+                world.in_schema(schema, |world| miss(world, 4, 4));
             }
         }
         pass(&mut world, 330);
         world.apply(Record::Operation(Operation::Unpause));
         pass(&mut world, 345);
         world.talk(&[("PATCH /v1/jobs/a\n\n{\"schedule\":\"0 */2 * * *\"}", "201")]);
-        miss(&mut world, 6, 10);
+        world.in_schema(schema, |world| miss(world, 6, 10));
         assert_eq!(world.state.job_named("a").unwrap().skips().count(), entries);
         assert_eq!(planned(&mut world, ""), [1, 2, 4, 6, 8, 10]);
     }
@@ -340,7 +339,7 @@ fn a_long_backfill_continues_where_it_has_stopped() {
 #[test]
 fn a_failed_backfill_is_shown_and_repeated_only_where_it_has_failed() {
     let mut world = world();
-    world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..member(2, "n2") }));
+    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
     world.talk(&[(&hourly(""), "201")]);
     fire(&mut world, 1, &[Succeeded]);
     assert_eq!(rerun(&mut world, "rerun?all&at=13:00").1, [1, 2]);
@@ -393,7 +392,7 @@ fn a_backfill_between_missed_due_times_hides_none_of_them() {
 #[test]
 fn the_plan_names_the_nodes_that_a_rerun_leaves_out() {
     let mut world = world();
-    world.apply(Record::Node(Member { server: false, schema: store::SCHEMA, ..member(2, "n2") }));
+    world.apply(Record::Node(Member { server: false, ..member(2, "n2") }));
     world.talk(&[(&hourly(""), "201")]);
     fire(&mut world, 1, &[Failed, Failed]);
     fire(&mut world, 2, &[Failed, Succeeded]);

@@ -93,13 +93,9 @@ fn a_restore_answers_with_the_warnings_about_each_job() {
 
 /// A restore writes nothing that an older server can't read.
 #[test]
-fn names_beyond_ascii_are_restored_when_every_server_is_upgraded() {
+fn names_beyond_ascii_are_restored() {
     let mut world = World::new();
     let body = format!("[{}]", job("données"));
-    let answer = restore(&mut world, "/v1/restore", &body);
-    assert_eq!(answer.status, 503, "{}", body_text(&answer));
-    assert!(body_text(&answer).contains("upgrade all servers first"));
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
     assert_eq!(restore(&mut world, "/v1/restore", &body).status, 200);
     let backup = body_text(&world.ask("GET /v1/backup"));
     assert!(backup.contains(r#""timezone":"","zone":"UTC""#), "{backup}");
@@ -157,7 +153,7 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
         let exported = body_text(&world.ask("GET /v1/backup"));
         let mut other = World::new();
         zones(&mut other);
-        other.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        other.apply(Record::Node(member(1, "n1")));
         let response = restore(&mut other, "/v1/restore", &exported);
         assert_eq!(response.status, 200, "seed {seed}: {}", body_text(&response));
         let shown = |world: &mut World| {

@@ -103,7 +103,7 @@ pub(super) fn may(has: &str, needed: &str) -> bool {
 pub(super) fn world() -> World {
     let mut world = World::new();
     world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 4")]);
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world.state.continue_audit_log(store::AuditCounts { changes: 1, runs: 1 });
     world
 }
@@ -132,6 +132,7 @@ fn each_flag_of_ours_is_off_with_a_false_value_and_otherwise_on() {
     let effect = |text: &str, pairs: &[(&str, &str)]| {
         let mut request = request(text);
         request.query.extend(pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())));
+        remove_false_flags(&mut request);
         let mut world = world();
         let response = world.answer(&request);
         (response.status, body_text(&response), response.headers, world.state.snapshot())

@@ -64,7 +64,7 @@ fn plain() -> World {
     let mut world = World::new();
     world.host.any_writer.push("ann".into());
     world.talk(&[(&put("a", MINE), "201"), ("POST /v1/jobs/a/run", "200 | X-Execution-Group: 4")]);
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world
 }
 
@@ -94,7 +94,7 @@ fn pair() -> [World; 2] {
     let planted = planted();
     let mut plain = plain();
     while plain.state.applied() < planted.state.applied() {
-        plain.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        plain.apply(Record::Node(member(1, "n1")));
     }
     plain.now.wall = LATER;
     [planted, plain]
@@ -446,18 +446,13 @@ fn each_way_to_store_a_job_ties_it_to_the_account_of_a_local_user() {
         (&patch(""), "201"),
         ("POST /v1/jobs/a/rollback", "409 | ~ no earlier version"),
     ]);
-    // An older server could not read the key.
-    as_scoped(World::new(), Role::Write, own().with_uid(Some(1_000))).talk(&[
-        (&put("a", ""), r#"201 | ~ "run_as_uid":null"#),
-        (&put("a", ""), "201 | X-Unchanged: true"),
-    ]);
 }
 
 #[test]
 fn a_new_account_with_the_old_name_is_a_stranger_to_the_old_jobs() {
     let world = || {
         let mut world = as_scoped(World::new(), Role::Write, own().with_uid(Some(1_000)));
-        world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+        world.apply(Record::Node(member(1, "n1")));
         world.talk(&[(&put("a", ""), "201"), ("POST /v1/jobs/a", "200 | X-Execution-Group: 5")]);
         world
     };
@@ -506,19 +501,6 @@ fn each_list_of_several_jobs_selects_by_user_within_the_scope() {
         }
     }
     world.talk(&[("GET /v1/busy?user=a+b", r#"400 | ~ "parameter":"user""#)]);
-}
-
-#[test]
-fn a_selection_by_user_is_not_forwarded_to_a_leader_that_would_ignore_it() {
-    for (schema, is_forwarded) in [(8, false), (store::SCHEMA, true)] {
-        let mut world = plain();
-        world.apply(Record::Node(Member { schema, ..member(2, "n2") }));
-        let view = ApiView { leads: None, leader: Some((node(2), Epoch(1))), ..world.view() };
-        match handle(view, &request("GET /v1/busy?user=ann"), &world.peer) {
-            ApiAction::Now(response) if !is_forwarded => assert_eq!(response.status, 503),
-            action => assert!(is_forwarded && matches!(action, ApiAction::Forward), "{action:?}"),
-        }
-    }
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn each_list_selects_the_same_jobs_as_the_list_of_jobs() {
 #[test]
 fn a_selection_hides_neither_a_dead_node_nor_the_cause_of_a_problem() {
     let mut world = world();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, work: false, ..member(2, "n2") }));
+    world.apply(Record::Node(Member { work: false, ..member(2, "n2") }));
     world.body(&put("full", r#""lock":"db""#), 201);
     world.body(&put("cart", r#""lock":"db","metadata":{"team":"shop"}"#), 201);
     world.talk(&[("POST /v1/jobs/full", "200"), ("POST /v1/jobs/cart", "200")]);

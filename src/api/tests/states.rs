@@ -223,7 +223,7 @@ fn a_retry_that_does_not_start_leaves_the_result_of_the_attempt_before_it() {
         (FinalState::TimedOut, 2, "its timeout, and was killed"),
     ] {
         let mut world = world();
-        let worker = Member { server: false, schema: store::SCHEMA, ..member(2, "n2") };
+        let worker = Member { server: false, ..member(2, "n2") };
         world.apply(Record::Node(worker));
         world.talk(&[(&hourly(r#","retries":1,"idempotent":true,"run_on":"any""#), "201")]);
         let run = claim(&mut world, 1);

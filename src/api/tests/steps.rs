@@ -367,7 +367,7 @@ fn with_callbacks(count: usize, hosts: usize) -> World {
             ..Spec::default()
         }
     });
-    apply_fast(&mut world, Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    apply_fast(&mut world, Record::Node(Member { ..member(1, "n1") }));
     world
 }
 

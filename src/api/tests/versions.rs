@@ -120,27 +120,6 @@ fn a_rollback_needs_the_rights_for_the_earlier_definition() {
 }
 
 #[test]
-fn a_cluster_with_an_older_server_refuses_what_that_one_would_ignore() {
-    let mut world = World::new();
-    world.talk(&[(&put("a", r#""lock":"","disabled_until":null,"lock_slots":1"#), "201")]);
-    for is_leader in [true, false] {
-        world.established = is_leader;
-        for (request, what) in [
-            (&*put("b", r#""LOCK":"db""#), "lock"),
-            (&patch(r#""disabled":true,"disabled_until":"2h""#), "disabled_until"),
-            ("PUT /v1/jobs/b\n\n{\"file\":\"[b]\\nlock = db\\n\"}", "lock"),
-            ("POST /v1/jobs/a/disable\n\n{\"for\":\"1h\"}", "for"),
-            ("POST /v1/pause\n\n{\"until\":\"13:00\"}", "until"),
-            ("POST /v1/jobs/a/silence\n\n{\"for\":\"1h\"}", "this request"),
-            ("POST /v1/jobs/a/rollback", "this request"),
-            ("POST /v1/jobs/a/rerun?at=1h", "this request"),
-        ] {
-            world.talk(&[(request, &format!("503 | ~ not_upgraded | ~ does not know {what};"))]);
-        }
-    }
-}
-
-#[test]
 fn a_rollback_without_a_version_does_not_choose_the_deleted_job_of_another_user() {
     let of = |user: &str, note: u8| put("a", &format!(r#""run_as_user":"{user}","note":"{note}""#));
     let delete = || "DELETE /v1/jobs/a".to_owned();

@@ -46,6 +46,7 @@ fn the_wanted_voters_are_recorded_and_shown() {
 fn a_voter_that_never_registered_can_be_replaced_by_its_number() {
     let mut world = world();
     world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1), node(9)])));
+    world.apply(Record::Node(Member::absent_founder(node(9), "n9".into())));
     let replace = "POST /v1/voters/replace\n\n{\"old\":\"00000009\",\"new\":\"n2\"}";
     assert_eq!(names(&world.body(replace, 200)["wanted"]), ["n1", "n2"]);
 }

@@ -7,7 +7,7 @@ use super::*;
 /// A cluster whose servers all keep the past. The clock shows noon.
 pub(super) fn world() -> World {
     let mut world = World::new();
-    world.apply(Record::Node(Member { schema: store::SCHEMA, ..member(1, "n1") }));
+    world.apply(Record::Node(member(1, "n1")));
     world
 }
 

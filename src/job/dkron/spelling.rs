@@ -9,7 +9,7 @@ use bellwether_json::write::push_text;
 
 use super::as_sent::{CONFIG, push_json};
 use super::{env_text, is_default_zone, memory_limit, payload, variables};
-use crate::fields::limits::{Limits, TOTAL_MEMORY, show_size};
+use crate::fields::limits::{Limits, show_size};
 use crate::fields::processors::STORED_FILES;
 use crate::fields::value::MASK;
 use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, STORED_DEFAULTS, Spec};
@@ -35,16 +35,7 @@ pub(crate) struct GivenValues {
     pub(crate) in_config: Option<FieldValues>,
 }
 
-impl GivenValues {
-    /// Whether the request has Dkron's `mem_limit`, and not the limit that this stands for.
-    pub(crate) fn has_only_mem_limit(&self) -> bool {
-        let Some(at) = ALL_FIELDS.iter().position(|field| field.key == "limits") else {
-            return false;
-        };
-        let has_own = self.own[at].as_ref().is_some_and(|it| it.get(TOTAL_MEMORY).is_some());
-        !has_own && self.in_config.as_ref().is_some_and(|config| config[at].is_some())
-    }
-}
+impl GivenValues {}
 
 /// The values in a request that are not in canonical form and have the meaning that `spec` has.
 /// `stored` is the definition that the request changes, or `None` if it replaces the whole

@@ -42,7 +42,7 @@ macro_rules! events {
     };
 }
 
-// The enum was released, so no row may be added or moved. A code must never change.
+// A code must never change, because records have it.
 events! {
     //       code    name        since          role         default rank label
     /// The job has failed.

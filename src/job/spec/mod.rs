@@ -108,8 +108,6 @@ pub struct JobField {
     /// Whether the field may keep its value when the job gets another user: it neither changes what
     /// a run does, nor sends its output anywhere.
     pub is_inheritable: bool,
-    /// Whether a request with the field may reach a server that does not know it, and ignores it.
-    pub(super) is_ignorable: bool,
     /// Whether a string is stored unchanged, so that it has no other spelling.
     pub(super) is_verbatim: bool,
     /// Whether the value is a time, which a request may give in the time zone of the job.
@@ -208,7 +206,6 @@ macro_rules! job_fields {
                 is_suspension: false,
                 is_descriptive: false,
                 is_inheritable: false,
-                is_ignorable: false,
                 is_verbatim: false,
                 is_time: false,
                 is_strict: false,
@@ -405,15 +402,15 @@ job_fields! {
     /// How many runs may hold the lock at once. All jobs with the lock must agree.
     lock_slots: u64 = 1, 1..=SLOTS_MAX, "1", schema = |_| 8, example = "2",
         // Whoever gives a lock no slots does not want it to have one.
-        is_strict = true, is_ignorable = true;
+        is_strict = true;
     /// Whether the cluster has one such lock, or each node its own. All jobs with the lock must
     /// agree.
     lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,
-        example = r#""node""#, is_ignorable = true;
+        example = r#""node""#;
     /// How long a run may wait for the lock, or a callback for a node or its turn at its receiver;
     /// after that it is recorded as missed.
     lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
-        example = r#""2h""#, is_ignorable = true;
+        example = r#""2h""#;
     /// Whether the other processes of a run are ended when its first process has exited. By default
     /// they continue, so that a job can start a service.
     kill_leftovers: bool = false, (), "false", schema = |_| Feature::Leftovers.schema(),
@@ -422,15 +419,15 @@ job_fields! {
     /// name with another ID, or if the account has expired. It is removed when the job gets another
     /// user.
     run_as_uid: Option<u32> = None, (), "null", schema = |_| Feature::Accounts.schema(),
-        example = "1000", is_strict = true, is_ignorable = true;
+        example = "1000", is_strict = true;
     /// The file in `jobs-dir` or `cron-dir` that defines the job, on the node in its tag `node`.
     /// Only that node sets this key, and only the file can change the job.
     source_file: String = String::new(), SOURCE_MAX_BYTES, EMPTY,
         schema = |_| Feature::NodeFiles.schema(), is_set_by_node = true,
-        example = r#""/etc/bellwether/jobs.d/backup.conf""#, is_ignorable = true;
+        example = r#""/etc/bellwether/jobs.d/backup.conf""#;
     /// Whether the file in `source_file` disables the job. Only its node sets this key.
     source_disabled: bool = false, (), "false", schema = |_| Feature::NodeFiles.schema(),
-        is_set_by_node = true, example = "true", is_descriptive = true, is_ignorable = true;
+        is_set_by_node = true, example = "true", is_descriptive = true;
     /// The systemd service that a run starts, in place of `command`. The policy of the launcher
     /// must list it.
     unit: String = String::new(), unit::NAME_MAX_BYTES, EMPTY,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
 use bellwether_scheduler::audit::{ArchiveStatus, AuditTask, AuditedChange, Excerpt, Gap, LogName};
-use bellwether_scheduler::store::{AuditAction, AuditDetails, AuditEntry, Feature, State};
+use bellwether_scheduler::store::{AuditAction, AuditDetails, AuditEntry, State};
 
 use crate::effect::{Effect, Effects, Level, PeerMessage};
 use crate::view::View;
@@ -222,10 +222,7 @@ fn servers_with(log: LogName, view: View<'_>) -> BTreeSet<NodeId> {
     }
     let servers = view.state().servers();
     for &node in servers.voters.iter().chain(&servers.learners) {
-        let member = view.state().member(node);
-        if node != view.local.me()
-            && member.is_some_and(|member| member.supports(Feature::AuditLog))
-        {
+        if node != view.local.me() {
             others.insert(node);
         }
     }

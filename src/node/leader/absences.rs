@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Mono, Second};
 use bellwether_scheduler::run::session::SessionBody;
-use bellwether_scheduler::store::{Feature, Member, MemberState, Operation, Record};
+use bellwether_scheduler::store::{Member, MemberState, Operation, Record};
 
 use super::{Context, Leader};
 use crate::effect::{DiskSpace, Level};
@@ -70,7 +70,7 @@ impl Leader {
         if self.sessions.open().any(|other| other != node) {
             cx.lifecycle.begin_announcement(cx.now.mono + LINGER);
         }
-        for member in cx.replica.state().members().filter(|it| it.supports(Feature::Absences)) {
+        for member in cx.replica.state().members() {
             cx.effects
                 .send_session(member.id, self.sessions.message(member.id, SessionBody::Retired));
         }
@@ -79,7 +79,7 @@ impl Leader {
     /// Removes the transient workers that are gone.
     pub(super) fn remove_transient_workers(&mut self, cx: &mut Context<'_>) {
         let view = cx.view();
-        if !view.may_decide() || self.is_restoring() || !view.state().supports(Feature::Absences) {
+        if !view.may_decide() || self.is_restoring() {
             return;
         }
         let gone = view.state().members().filter(|member| self.is_gone(view, member));
@@ -108,7 +108,7 @@ impl Leader {
 }
 
 fn may_record_stop(view: View<'_>, node: NodeId) -> bool {
-    view.state().supports(Feature::Absences)
+    view.has_current_schema()
         && !view.state().has_stopped(node)
         && view.clock.is_trusted()
         && view.health.space() != DiskSpace::Full

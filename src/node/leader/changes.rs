@@ -10,7 +10,7 @@ use bellwether_api::{self as api, ChangeKey, ChangeRequest, OnApplied, RunOnce, 
 use bellwether_base::ident::{Index, JobId, RequestId};
 use bellwether_base::time::Mono;
 use bellwether_http::Response;
-use bellwether_scheduler::store::{Job, Operation, Record, RequestKey, SCHEMA, StateChange};
+use bellwether_scheduler::store::{Job, Operation, Record, RequestKey, StateChange};
 
 use super::{Context, Leader, NO_LONGER_LEADS};
 use crate::BY_NODE;
@@ -162,7 +162,7 @@ impl Leader {
             return Some(api::unavailable(api::ErrorCode::Starting, message));
         }
         let schema = view.state().schema();
-        if schema < SCHEMA && record.schema() > schema {
+        if record.schema() > schema {
             return Some(not_upgraded());
         }
         if matches!(record, Record::Config(_)) && !view.replica.consensus().may_change_voters() {
@@ -399,14 +399,13 @@ pub(super) fn keep_decided_due_times(view: View<'_>, record: &mut Record) {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::ident::{ClusterId, NodeId};
     use bellwether_base::time::Second;
     use bellwether_http::{Body, Method};
     use bellwether_job::{Catchup, Spec};
-    use bellwether_scheduler::store::{Member, Record, SCHEMA, Servers};
+    use bellwether_scheduler::store::Record;
 
     use crate::Input;
-    use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, sync_one};
+    use crate::testing::{ask, at, every_second, node_after, records_of, sync, sync_one};
 
     /// A job was edited right after a start, when it had more undecided due times than are claimed
     /// at once. The edit skipped the others, and they were not recorded.
@@ -499,34 +498,6 @@ mod tests {
         let body = String::from_utf8_lossy(body);
         assert_eq!(answers[0].status, 201, "{body}");
         assert!(body.contains(r#""owner":"x""#) && body.contains(super::NOT_RUN), "{body}");
-    }
-
-    /// An older server would halt at a record that it can't read.
-    #[test]
-    fn a_change_that_an_older_server_could_not_read_is_refused() {
-        for (schema, change, status) in [
-            (0, r#"{"note": "other"}"#, 503),
-            (SCHEMA, r#"{"note": "other"}"#, 201),
-            (1, r#"{"concurrency": "forbid"}"#, 201),
-            (2, r#"{"concurrency": "queue"}"#, 503),
-            (2, r#"{"concurrency": "replace"}"#, 503),
-            (3, r#"{"concurrency": "replace"}"#, 201),
-            (11, r#"{"retries": 10}"#, 201),
-            (11, r#"{"retries": 11}"#, 503),
-            (12, r#"{"retries": 100}"#, 201),
-        ] {
-            let mut records = records_of(&every_second());
-            let Record::Node(me) = records[2].clone() else { panic!("a registration") };
-            let old = Member { id: NodeId::new(8).expect("not 0"), name: "old".into(), ..me };
-            let cluster = Servers::of(ClusterId(1), vec![node_id()]);
-            records[0] = Record::Config(Servers { learners: vec![old.id], ..cluster });
-            records.push(Record::Node(Member { schema, ..old }));
-            let mut node = node_after(records, 0);
-            sync(&mut node);
-            ask(&mut node, Method::Patch, "/v1/jobs/a", change);
-            let statuses: Vec<u16> = sync(&mut node).iter().map(|answer| answer.status).collect();
-            assert_eq!(statuses, [status], "a server that reads schema {schema}: {change}");
-        }
     }
 
     /// An expired job got a later end, or none. The due times since its old end were caught up and

@@ -11,8 +11,7 @@ use crate::BY_NODE;
 use crate::effect::Level;
 
 impl Leader {
-    /// Writes into the journal that this leader decided nothing since `from`, if all servers can
-    /// read that.
+    /// Writes into the journal that this leader decided nothing since `from`.
     pub(crate) fn note_interruption(
         &self,
         cx: &mut Context<'_>,
@@ -21,9 +20,7 @@ impl Leader {
     ) {
         let until = cx.now.wall;
         let record = Record::Interruption(Interruption { from: from.min(until), until, cause });
-        if record.schema() <= cx.replica.state().schema() {
-            cx.append(record, BY_NODE);
-        }
+        cx.append(record, BY_NODE);
     }
 
     /// Lets jobs go on at once that were decided by a clock that showed a later time. Logs how many
@@ -31,8 +28,7 @@ impl Leader {
     pub(super) fn continue_after_set_back(&self, cx: &mut Context<'_>) {
         let to = cx.now.wall.second();
         let record = |jobs: &[JobId]| Record::ClockSetBack(SetBack { to, jobs: jobs.into() });
-        let can_continue = record(&[]).schema() <= cx.replica.state().schema();
-        let found = cx.scheduler.set_back(cx.replica.state(), can_continue, cx.now);
+        let found = cx.scheduler.set_back(cx.replica.state(), cx.now);
         let Some(SetBackJobs { continuing, waiting, until, is_pause_ahead }) = found else {
             return;
         };
@@ -47,7 +43,7 @@ impl Leader {
         for jobs in continuing.chunks(SET_BACK_MAX) {
             cx.append(record(jobs), BY_NODE);
         }
-        if continuing.is_empty() && is_pause_ahead && can_continue {
+        if continuing.is_empty() && is_pause_ahead {
             cx.append(record(&[]), BY_NODE);
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::{Mono, Wall};
 use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
-use bellwether_scheduler::store::{Condition, Feature, Impairment, Member, MemberState, Record};
+use bellwether_scheduler::store::{Condition, Impairment, Member, MemberState, Record};
 
 use super::{Context, Leader};
 use crate::BY_NODE;
@@ -108,7 +108,6 @@ impl Leader {
                 self.dispatch.set_condition(member.id, condition);
             }
         }
-        self.ask_for_conditions(cx);
         self.brief_nodes(cx);
         self.record_conditions(cx);
         if !has_stalled {
@@ -122,9 +121,7 @@ impl Leader {
     fn hand_over_if_impaired(&mut self, cx: &mut Context<'_>) {
         let Some(own) = self.dispatch.condition(cx.local.me()) else { return };
         let is_full = own.cause == Impairment::DiskFull;
-        // A server of an older version reports nothing, and may be as impaired.
-        let has_lasted = own.since + HAND_OVER_AFTER <= cx.now.wall
-            && cx.replica.state().supports(Feature::Conditions);
+        let has_lasted = own.since + HAND_OVER_AFTER <= cx.now.wall;
         let is_free = !cx.lifecycle.is_leaving() && !cx.lifecycle.is_handing_over();
         if !(is_full || has_lasted) || !is_free || cx.now.mono < self.conditions.next_handover {
             return;
@@ -172,17 +169,6 @@ impl Leader {
         before.filter(lasts).or(recorded.filter(lasts)).or(Some(Condition { cause, since }))
     }
 
-    /// Tells the nodes that have a new session that every server reads their reports.
-    fn ask_for_conditions(&mut self, cx: &mut Context<'_>) {
-        let state = cx.replica.state();
-        if !state.supports(Feature::Conditions) {
-            return;
-        }
-        for member in state.members().filter(|member| member.supports(Feature::Conditions)) {
-            cx.effects.send_session(member.id, self.sessions.ask_for_condition(member.id));
-        }
-    }
-
     fn record_conditions(&mut self, cx: &mut Context<'_>) {
         let state = cx.replica.state();
         if !may_record(cx.view()) || self.conditions.recorded > state.applied() {
@@ -222,9 +208,9 @@ fn may_record(view: View<'_>) -> bool {
         || !view.local.settings.notifications.rules.is_empty()
         || state.conditions().next().is_some()
         || view.health.space() == DiskSpace::Full
-        || state.open_runs().len() > 0 && state.supports(Feature::OwedWork);
+        || state.open_runs().len() > 0;
     has_reader
-        && state.supports(Feature::Conditions)
+        && view.has_current_schema()
         && view.clock.is_trusted()
         && !view.lifecycle.is_leaving()
         && !view.lifecycle.is_handing_over()

@@ -14,6 +14,7 @@ mod notifications;
 mod notify_check;
 mod problems;
 mod restore;
+mod schema;
 mod workers;
 
 pub(crate) use context::Context;
@@ -66,6 +67,7 @@ const UNPLANNED_MAX: usize = 20;
 /// What a node has only while it leads.
 pub(crate) struct Leader {
     epoch: Epoch,
+    began: Mono,
     /// The runs that may be alive.
     dispatch: Dispatch,
     /// The sessions with the nodes that run jobs.
@@ -117,6 +119,7 @@ impl Leader {
         let others = cx.replica.state().members().filter(|member| !is_sent_records(member.id));
         let mut leader = Self {
             epoch,
+            began: now.mono,
             dispatch: Dispatch::new(
                 epoch,
                 cx.replica.state(),
@@ -197,6 +200,7 @@ impl Leader {
 
     /// Decides what is due, apart from restores and notifications.
     pub(crate) fn decide(&mut self, cx: &mut Context<'_>) {
+        self.raise_schema(cx);
         self.follow_space(cx);
         // During a handover to another leader, this node decides nothing new.
         self.continue_handover(cx);
@@ -224,6 +228,7 @@ impl Leader {
     pub(crate) fn poll_timeout(&self, view: View<'_>) -> Option<Mono> {
         let waits = [
             (!self.unaware.is_empty()).then_some(self.announce_at),
+            self.schema_timeout(view),
             self.sessions.poll_timeout(),
             self.conditions_timeout(view),
             self.dispatch.poll_timeout(),
@@ -355,8 +360,9 @@ impl Leader {
     pub(crate) fn carry_out_tasks(&mut self, cx: &mut Context<'_>) {
         let me = cx.local.me();
         let now = cx.now;
+        let may_dispatch = !cx.lifecycle.is_handing_over() && cx.view().has_current_schema();
         loop {
-            let task = if cx.lifecycle.is_handing_over() { None } else { self.dispatch.poll() };
+            let task = if may_dispatch { self.dispatch.poll() } else { None };
             match task {
                 Some(DispatchTask::Send(node, mut body)) if node == me => {
                     if let SessionBody::Order(order) = &mut body {

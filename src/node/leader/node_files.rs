@@ -12,7 +12,7 @@ use bellwether_base::ident::{Boot, Index, JobId, NodeId};
 use bellwether_base::time::Mono;
 use bellwether_job::node_files::{FileFault, FileReceipt, NodeFiles};
 use bellwether_scheduler::run::session::SessionBody;
-use bellwether_scheduler::store::{Feature, MemberState, Record, State};
+use bellwether_scheduler::store::{MemberState, Record, State};
 
 use super::changes::keep_decided_due_times;
 use super::{Context, Leader};
@@ -54,8 +54,6 @@ struct Delivery {
     rounds: u8,
     /// Whether it was compared with the jobs as they are after that record.
     is_compared: bool,
-    /// Whether it is stored, and is compared again when all servers are upgraded.
-    awaits_upgrade: bool,
 }
 
 impl Delivery {
@@ -69,17 +67,13 @@ impl Delivery {
             after: Index(0),
             rounds: 0,
             is_compared: false,
-            awaits_upgrade: false,
         }
     }
 
     /// Whether it waits for nothing but its time. It is compared even if nothing may be stored, so
     /// that the jobs without a change run.
     fn is_ready(&self, state: &State, may_store: bool) -> bool {
-        self.after <= state.applied()
-            && !state.is_applying()
-            && (may_store || !self.is_compared)
-            && (!self.awaits_upgrade || state.supports(Feature::Privacy))
+        self.after <= state.applied() && !state.is_applying() && (may_store || !self.is_compared)
     }
 }
 
@@ -88,9 +82,6 @@ impl Leader {
     pub(crate) fn receive_files(&mut self, view: View<'_>, from: NodeId, files: Box<NodeFiles>) {
         let member = view.state().member(from).filter(|it| it.state == MemberState::Registered);
         let Some(member) = member else { return };
-        if !view.state().supports(Feature::NodeFiles) {
-            return;
-        }
         let FileDeliveries { queue, next_at, .. } = &mut self.files;
         if let Some(waiting) = queue.iter_mut().find(|it| it.node == member.name) {
             waiting.from = Some(from);
@@ -98,7 +89,6 @@ impl Leader {
             waiting.files = files;
             waiting.rounds = 0;
             waiting.is_compared = false;
-            waiting.awaits_upgrade = false;
             return;
         }
         let not_before = next_at.get(&from).map_or(view.now.mono, |at| view.now.mono.max(*at));
@@ -183,13 +173,7 @@ impl Leader {
             let why = format!("another job is in the way of the change of {}", change.name);
             plan.faults.push(FileFault::of_all(why));
         }
-        let receipt = self.finish_delivery(cx, &delivery, plan.faults);
-        if plan.awaits_upgrade {
-            let Delivery { from, node, files, .. } = delivery;
-            let again = Delivery::new(from, node, files, now + DELIVERY_EVERY);
-            self.files.queue.push_back(Delivery { awaits_upgrade: true, ..again });
-        }
-        receipt
+        self.finish_delivery(cx, &delivery, plan.faults)
     }
 
     fn may_store_files(&self, view: View<'_>) -> bool {

@@ -3,7 +3,7 @@
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
 use bellwether_scheduler::problems::{HostReport, describe};
-use bellwether_scheduler::store::{Feature, Record};
+use bellwether_scheduler::store::Record;
 
 use super::{Context, Leader};
 use crate::BY_NODE;
@@ -20,10 +20,8 @@ impl Leader {
     pub(super) fn problems_timeout(&self, view: View<'_>) -> Option<Mono> {
         let at = self.problems.poll_timeout(view.now.mono)?;
         let state = view.state();
-        let may_record = self.last_problem <= state.applied()
-            && !state.is_applying()
-            && view.may_claim()
-            && state.supports(Feature::Problems);
+        let may_record =
+            self.last_problem <= state.applied() && !state.is_applying() && view.may_claim();
         may_record.then_some(at)
     }
 

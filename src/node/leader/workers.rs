@@ -11,7 +11,7 @@ use bellwether_consensus::journal::CHUNK_MAX_BYTES;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_scheduler::run::session::{Briefing, SESSIONS_MAX, SessionBody, SessionMessage};
 use bellwether_scheduler::run::wire::MEMBER_MAX_BYTES;
-use bellwether_scheduler::store::{Feature, Member, MemberState, Reason, Record, State};
+use bellwether_scheduler::store::{Member, MemberState, Reason, Record, SCHEMA_MIN, State};
 
 use super::{Context, Leader};
 use crate::BY_NODE;
@@ -52,7 +52,7 @@ impl Leader {
         let state = cx.replica.state();
         let remaining = state.remaining_runs();
         let mut briefing = briefing(state, &remaining, cx.local.me());
-        for member in state.members().filter(|member| member.supports(Feature::OwedWork)) {
+        for member in state.members() {
             briefing.remaining_runs = remaining.get(&member.id).copied();
             cx.effects.send_session(member.id, self.sessions.brief(member.id, &briefing));
         }
@@ -84,6 +84,9 @@ impl Leader {
             self.end_session(cx, node, None);
         }
         self.sessions.forget_ended(|node| cx.replica.state().member(node).is_none());
+        if !cx.view().has_current_schema() {
+            return;
+        }
         let me = cx.local.me();
         if cx.view().is_registered() && !self.dispatch.is_reachable(me) {
             self.sessions.own_node_registered(me);
@@ -160,7 +163,9 @@ impl Leader {
         self.dispatch.greeted(node, cx.now);
         // Each start of a node needs a commit, which a leader that has a successor can't get.
         if cx.replica.state().member(node) == Some(&member) {
-            self.welcome(cx, node);
+            if cx.view().has_current_schema() {
+                self.welcome(cx, node);
+            }
         } else if !cx.lifecycle.is_handing_over() {
             self.take_over_name(cx, &member);
             cx.append(Record::Node(member), BY_NODE);
@@ -195,8 +200,11 @@ impl Leader {
                 from an older copy";
             return Some(why.into());
         }
-        let schema = view.state().schema();
-        if member.server && member.schema < schema {
+        let mut schema = SCHEMA_MIN;
+        if member.server {
+            schema = schema.max(view.state().schema());
+        }
+        if member.schema < schema {
             let reads = member.schema;
             let version = env!("CARGO_PKG_VERSION");
             return Some(format!(
@@ -236,17 +244,14 @@ impl Leader {
         let Some(message) = self.sessions.welcome(node, cx.now.mono) else { return };
         cx.effects.send_session(node, message);
         // At once, because a node that is stopping must know before its runs are settled.
-        if cx.replica.state().member(node).is_some_and(|it| it.supports(Feature::OwedWork)) {
-            let state = cx.replica.state();
-            let remaining =
-                if state.is_drained(node) { state.remaining_runs() } else { BTreeMap::new() };
-            let briefing = briefing(state, &remaining, node);
-            cx.effects.send_session(node, self.sessions.brief(node, &briefing));
-        }
-        // A worker delivers its files only after this, and the runs of their jobs wait for them.
-        if self.awaits_files_with_jobs(cx.replica.state(), node) {
-            cx.effects.send_session(node, self.sessions.ask_for_condition(node));
-        }
+        let remaining = if cx.replica.state().is_drained(node) {
+            cx.replica.state().remaining_runs()
+        } else {
+            BTreeMap::new()
+        };
+        let briefing = briefing(cx.replica.state(), &remaining, node);
+        cx.effects.send_session(node, self.sessions.brief(node, &briefing));
+        cx.effects.send_session(node, self.sessions.message(node, SessionBody::ConditionWanted));
         if state == MemberState::Registered {
             self.dispatch.session_began(cx.replica.state(), node, cx.now);
             cx.scheduler.node_came(cx.now);
@@ -281,6 +286,9 @@ pub(super) fn servers(view: View<'_>) -> Vec<NodeId> {
 /// directory.
 fn holder_of_name<'a>(view: View<'a>, member: &Member) -> Option<&'a Member> {
     view.state().members().find(|other| {
+        if other.id == member.id && other.is_absent_founder() {
+            return false;
+        }
         let alike = other.name == member.name || other.id == member.id;
         alike && other.store != member.store && other.state == MemberState::Registered
     })
@@ -320,7 +328,7 @@ mod tests {
             work: true,
             tags: Vec::new(),
             version: "1.0".into(),
-            schema: 1,
+            schema: SCHEMA,
             refused: None,
             state: MemberState::Left,
         }
@@ -470,15 +478,15 @@ mod tests {
 
     /// A worker needs no journal, so it may be older.
     #[test]
-    fn a_server_that_can_not_read_the_journal_is_refused() {
+    fn a_node_older_than_0_7_0_is_refused() {
         for (server, schema, is_let_in) in
-            [(true, SCHEMA, true), (true, 1, false), (false, 1, true)]
+            [(true, SCHEMA, true), (false, SCHEMA, true), (true, 12, false), (false, 12, false)]
         {
             let mut leader = node_after(records_of(&every_second()), 0);
             sync(&mut leader);
             let answers = greet_as(&mut leader, Member { server, schema, ..member(7) });
             let why = format!(
-                "it reads records up to schema 1, and those here have {SCHEMA}; install version"
+                "it reads records up to schema 12, and those here have {SCHEMA}; install version"
             );
             let refused =
                 matches!(&answers[..], [SessionBody::Over(Some(text))] if text.starts_with(&why));

@@ -228,10 +228,21 @@ impl Replica {
     /// Appends a record to the journal and returns its index. The record takes effect when it is
     /// committed. Only an elected node may append.
     pub(crate) fn append(&mut self, record: Record, actor: &str, wall: Wall) -> Index {
+        let schema = rules::schema_of(&record, self.schema);
+        self.append_in_schema(record, schema, actor, wall)
+    }
+
+    /// Does the same with a record that only servers of `schema` may read.
+    pub(crate) fn append_in_schema(
+        &mut self,
+        record: Record,
+        schema: u16,
+        actor: &str,
+        wall: Wall,
+    ) -> Index {
         let EntryId { index, epoch } = self.consensus.append();
         let actor = shortened(actor, ACTOR_MAX_BYTES);
         let payload = record.encode(wall, actor);
-        let schema = rules::schema_of(&record, self.schema);
         let raw = RawRecord { index, epoch, kind: record.kind(), schema, payload };
         if self.consensus.is_followed() {
             self.consensus.keep(raw.clone());

@@ -5,7 +5,6 @@
 //! another, and only then does the follower read that piece from its client. Results come back in
 //! the same way: the follower asks for the next piece when the client has taken the previous one.
 //! No message is repeated. If one is lost, both nodes give up after [`PIECE_WAIT`] at the latest.
-//! A leader of version 0.1.0 refuses a restore.
 
 use std::time::Duration;
 
@@ -329,9 +328,7 @@ impl Responder<'_> {
     /// Lets the leader drop a body that the client no longer wants.
     pub(super) fn abandon(&mut self, passed: &PassedBody) {
         let PeerRequest { node: leader, number } = passed.from;
-        if self.checks_epoch(leader) {
-            self.effects.send(leader, PeerMessage::ResponseWanted(number, NO_PIECE));
-        }
+        self.effects.send(leader, PeerMessage::ResponseWanted(number, NO_PIECE));
     }
 
     /// Responds to the restores whose leader is gone or silent, and forgets results that nobody

@@ -111,12 +111,12 @@ impl Responder<'_> {
         self.wait_to_read(Requester::Client(id), ReadWait::Majority)
     }
 
-    /// Lets a read wait until the restore that is being applied is in force.
-    pub(crate) fn read_after_restore(&mut self, client: ClientRequest) {
+    /// Lets a request wait until the next record is applied.
+    pub(crate) fn read_after_next_record(&mut self, client: ClientRequest) {
         let id = client.id;
-        let restore = Index(self.view.state().applied().0 + 1);
+        let next = Index(self.view.state().applied().0 + 1);
         self.requests.table.set_wait(id, Wait::Read(client));
-        self.add_read(Requester::Client(id), ReadWait::Applied(restore));
+        self.add_read(Requester::Client(id), ReadWait::Applied(next));
     }
 
     /// Another node asks up to which index a consistent read must see the journal.

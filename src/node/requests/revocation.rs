@@ -8,7 +8,6 @@
 use bellwether_api as api;
 use bellwether_base::ident::RequestId;
 use bellwether_http::Response;
-use bellwether_scheduler::store::Feature;
 
 use super::{PeerRequest, Requests, Responder};
 use crate::effect::PeerMessage;
@@ -36,9 +35,7 @@ impl Responder<'_> {
     pub(crate) fn revoke(&mut self, id: RequestId, refusal: Box<Response>) {
         let Some(open) = self.requests.table.get_mut(id) else { return };
         open.revoked = Some(refusal);
-        if let Some(PeerRequest { node: leader, number }) = self.requests.sent_to(id)
-            && self.view.state().member(leader).is_some_and(|it| it.supports(Feature::Revocation))
-        {
+        if let Some(PeerRequest { node: leader, number }) = self.requests.sent_to(id) {
             self.effects.send(leader, PeerMessage::Revoked(number));
         }
         if self.break_off_restore(id) {

@@ -2,10 +2,9 @@
 
 use bellwether_api::host::ProblemKind;
 use bellwether_base::exec::Tracking;
-use bellwether_base::ident::{Epoch, NodeId};
+use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
 use bellwether_scheduler::run::session::{SessionBody, SessionMessage};
-use bellwether_scheduler::store::Feature;
 
 use crate::Node;
 use crate::effect::Level;
@@ -16,7 +15,7 @@ impl Node {
         let session = self.runner.session();
         let search = if session.is_answered() { None } else { self.peers.search_timeout() };
         let greeting = if self.view().may_greet() { session.poll_timeout() } else { None };
-        let report = self.leader_to_report_to().and(self.health.next_report());
+        let report = self.view().other_leader().and(self.health.next_report());
         [search, greeting, report, self.replica.transfer_timeout()].into_iter().flatten().min()
     }
 
@@ -83,26 +82,13 @@ impl Node {
 
     /// Tells the leader what is wrong with this node, when that changes and from time to time.
     fn report_condition(&mut self) {
-        let Some(epoch) = self.leader_to_report_to() else { return };
+        let Some((_, epoch)) = self.view().other_leader() else { return };
         let cause = self.view().impairment();
         if self.health.take_report(epoch, cause, self.now.mono)
             && let Some((leader, message)) = self.runner.session().condition(cause)
         {
             self.effects.send_session(leader, message);
         }
-    }
-
-    /// The epoch of the leader, if it reads the condition of this node.
-    fn leader_to_report_to(&self) -> Option<Epoch> {
-        let (_, epoch) = self.view().other_leader()?;
-        self.is_cluster_current().then_some(epoch)
-    }
-
-    /// Whether all servers read the conditions and the files of nodes. A worker has no state, and
-    /// learns it from the leader.
-    pub(super) fn is_cluster_current(&self) -> bool {
-        const _: () = assert!(Feature::NodeFiles.is_in(Feature::Conditions.schema()));
-        self.runner.session().is_condition_wanted() || self.state().supports(Feature::Conditions)
     }
 
     /// Greets the leader, or sends it a beat, when this is due.

@@ -22,11 +22,10 @@ use bellwether_notification::NotificationSettings;
 use bellwether_scheduler::audit::{ArchiveEvent, Reader};
 use bellwether_scheduler::problems::HostReport;
 use bellwether_scheduler::run::session::SessionBody;
-use bellwether_scheduler::store::{Feature, Record};
+use bellwether_scheduler::store::Record;
 
 use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
-use crate::file_sender::Channel;
 use crate::leader::{Context, Leader};
 use crate::lifecycle::JobEnds;
 use crate::requests::{ClientRequest, Requests, Responder};
@@ -44,10 +43,6 @@ impl Node {
             Input::Request { id, peer, request } => {
                 let mut client = ClientRequest { id, caller: peer, request };
                 bellwether_api::remove_false_flags(&mut client.request);
-                // Here, so that this node knows the author of the records that the request causes.
-                if self.local.settings.server && !self.state().supports(Feature::Persons) {
-                    client.caller.who.downgrade();
-                }
                 // No other work waits for an immediate response, and what is due has its tick.
                 if self.responder().open(&client) && self.handle_request(client) && is_calm {
                     return;
@@ -217,12 +212,8 @@ impl Node {
         }
     }
 
-    /// Gives the report about this host to the leader, unless it has it or cannot read it.
+    /// Gives the report about this host to the leader, unless it has it.
     fn deliver_host(&mut self) {
-        const _: () = assert!(Feature::Problems.is_in(Feature::OwedWork.schema()));
-        if !self.leads() && self.runner.session().briefing().is_none() {
-            return;
-        }
         let Some(report) = self.session().and_then(|session| self.host.poll(session)) else {
             return;
         };
@@ -235,12 +226,7 @@ impl Node {
 
     /// Gives the files of this node to the leader, unless it has them.
     fn deliver_files(&mut self) {
-        let channel = match self.session() {
-            None => Channel::Closed,
-            Some(_) if !self.is_cluster_current() => Channel::TooOld,
-            Some((epoch, number)) => Channel::Open(epoch, number),
-        };
-        let Some(files) = self.files.poll(channel, self.now.mono, &mut self.effects) else {
+        let Some(files) = self.files.poll(self.session(), self.now.mono, &mut self.effects) else {
             return;
         };
         if let Some((leader, cx)) = self.leading() {

@@ -95,7 +95,7 @@ impl Node {
             ApiAction::Consistent => {
                 self.responder().read(client).confirm(&mut self.replica, self.now);
             }
-            ApiAction::Later => self.responder().read_after_restore(client),
+            ApiAction::Later => self.responder().read_after_next_record(client),
             ApiAction::Wait(wait) => {
                 if let Some(client) = self.responder().want_run_end(client, wait) {
                     self.handle_request(client);

@@ -137,9 +137,5 @@ impl Node {
         self.effects.log(Level::Info, "waiting for the ends of all runs", Vec::new());
         self.lifecycle.wait_for_jobs(ends, self.now.mono);
         self.runner.retire();
-        // A leader of an older version stops giving orders only when the session is silent.
-        if self.runner.session().briefing().is_none() && !self.lifecycle.leaves_cluster() {
-            self.runner.greet_again(self.now.mono);
-        }
     }
 }

@@ -132,8 +132,8 @@ fn a_node_says_that_its_clock_is_earlier_than_its_records() {
     for (steps, is_told) in [
         (&[Create, Run(22)][..], false),
         (&[Create, Run(22), Set(-45), Run(-41)], true),
-        (&[Create, Run(22), Set(-245), Run(-241)], true),
-        (&[Create, Run(22), Set(-245), Run(-241), Set(24)], false),
+        (&[Create, Run(272), Set(5), Run(9)], true),
+        (&[Create, Run(272), Set(5), Run(9), Set(274)], false),
         (&[Create, Run(22), Set(YEAR + 7), Run(YEAR + 8), Set(24), Run(25)], false),
     ] {
         let (_, ready) = get(&mut node_with(TENS, steps).0, "/ready");

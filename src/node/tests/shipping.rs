@@ -75,6 +75,7 @@ fn server(me: u32, now: Now) -> Server {
     };
     let settings = NodeSettings {
         disk_budget: Default::default(),
+        founders: Vec::new(),
         values: Settings {
             running_max: 1,
             snapshot_bytes: Some(1),

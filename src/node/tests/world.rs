@@ -366,6 +366,7 @@ impl World {
         (self.exiting, self.told_full) = (false, false);
         let settings = NodeSettings {
             disk_budget: Default::default(),
+            founders: Vec::new(),
             values: Settings {
                 running_max: self.running_max,
                 snapshot_bytes: Some(30_000),

@@ -27,13 +27,12 @@ const METHODS: [Method; 7] = [
     Method::Options,
 ];
 
-/// Released versions know the first four, and refuse a message with another number.
 const ROLES: [Role; 5] = [Role::Read, Role::Run, Role::Write, Role::Admin, Role::Audit];
 /// Added to the number of a role that a scope follows. So no version can miss the scope.
 const SCOPED: u8 = 0x80;
-/// Added as well if the ID of a user follows that scope, which needs `Feature::Accounts`.
+/// Added as well if the ID of a user follows that scope.
 const WITH_UID: u8 = 0x40;
-/// Added as well if prefixes of URLs come last, which needs `Gate::CALLBACKS`.
+/// Added as well if prefixes of URLs come last.
 const WITH_URLS: u8 = 0x20;
 
 /// The origin is sent as a boolean: false if a browser may have sent the request over the network.
@@ -219,7 +218,7 @@ impl From<Response> for ForwardedResponse {
     }
 }
 
-/// Released versions say this only in the body.
+/// The message between nodes says this only in the body.
 fn has_no_leader(response: &Response) -> bool {
     let (503, Body::Bytes(body)) = (response.status, &response.body) else { return false };
     let error = serde_json::from_slice::<ErrorBody>(body);

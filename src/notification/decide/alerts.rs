@@ -7,7 +7,7 @@ use bellwether_base::ident::{Index, JobId, RecipientId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::recipient::{recipients, rules as rules_of};
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_scheduler::schedule::{
     JobHealth, RecentRuns, RunStarts, Scheduler, deadline_source, earliest_start, is_job_held,
 };
@@ -182,9 +182,7 @@ pub(super) fn examine(
 /// The job `id`, unless it is deleted, or about to be because the node of its file was removed.
 fn notifying_job(state: &State, id: JobId) -> Option<&Job> {
     let job = state.job(id)?;
-    let is_about_to_go = state.nodes_with_files().next().is_some()
-        && state.supports(Feature::OwedWork)
-        && is_orphan(state, job);
+    let is_about_to_go = state.nodes_with_files().next().is_some() && is_orphan(state, job);
     if is_about_to_go { None } else { Some(job) }
 }
 
@@ -239,11 +237,11 @@ impl Examined<'_> {
         let health = health.active(self.state.paused().is_some());
         if let Some(since) = health.failing_since {
             let wants_failure = wants(NotificationKind::Failure);
-            if wants_failure && (!self.reports(rule) || self.last_failure_was_silenced()) {
+            if wants_failure && (!rule.each_run || self.last_failure_was_silenced()) {
                 return Some(Alert { kind: NotificationKind::Failure, since });
             }
             if wants_failure || !rule.on.iter().any(|kind| kind.is_alert()) {
-                if self.recovers(rule) && self.state.supports(Feature::Reports) {
+                if self.recovers(rule) {
                     return Some(Alert { kind: NotificationKind::Silent, since });
                 }
                 return None;
@@ -332,11 +330,6 @@ impl Examined<'_> {
         notified.kind == NotificationKind::Unstable && self.changes() > CHANGES_MAX
     }
 
-    /// Whether the recipients of `rule` get a report of each run, instead of alerts of failures.
-    fn reports(&self, rule: &NotificationRule) -> bool {
-        rule.each_run && self.state.supports(Feature::Reports)
-    }
-
     /// Whether nobody got a report of the last failure.
     fn last_failure_was_silenced(&self) -> bool {
         let failed = self.job.incidents().last_failure().map(|incident| incident.last.at);
@@ -345,7 +338,7 @@ impl Examined<'_> {
 
     /// Whether `rule` needs a notification about a recovery.
     fn recovers(&self, rule: &NotificationRule) -> bool {
-        let reports_success = self.reports(rule) && rule.on.contains(&NotificationKind::Success);
+        let reports_success = rule.each_run && rule.on.contains(&NotificationKind::Success);
         rule.on.contains(&NotificationKind::Recovery) && !reports_success
     }
 

@@ -16,7 +16,6 @@ use bellwether_scheduler::store::{
 };
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
-use crate::compat::was_decided;
 
 /// What is due about the misses of the job `id`, which is `job` unless it is gone.
 pub(super) fn examine(
@@ -147,4 +146,12 @@ fn notification(
     }
     let missed = Notification::new(Subject::Job(job), recipient, NotificationKind::Missed, now);
     Some(Notification { since: since.unwrap_or(now), count, run: named.last.run(), ..missed })
+}
+
+/// Whether a leader has dealt with `incident` before the incidents were stored. An upgrade must not
+/// raise it again.
+fn was_decided(state: &State, job: &Job, incident: &Incident, now: Wall) -> bool {
+    let at = incident.last.at;
+    let until = state.notifications().until();
+    incident.is_inherited && (at..=now).contains(&until) && job.silence_at(at).is_none()
 }

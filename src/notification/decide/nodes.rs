@@ -10,7 +10,7 @@ use bellwether_base::ident::{NodeId, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_job::NotificationRule;
 use bellwether_scheduler::store::{
-    Condition, Feature, Impairment, Member, NotificationChanges, State, Subject, WAITING_MAX,
+    Condition, Impairment, Member, NotificationChanges, State, Subject, WAITING_MAX,
 };
 
 use super::cluster::{ClusterAlerts, Course};
@@ -50,7 +50,7 @@ pub fn examine_nodes(
         // An operator drains a node before it is shut down.
         let is_wanted = is_voter || !state.is_left_out(*id);
         let due = condition_of(*id).filter(|it| {
-            is_wanted && is_due(state, *it, now) && !state.is_absence_expected(*id, *it, now)
+            is_wanted && is_due(*it, now) && !state.is_absence_expected(*id, *it, now)
         });
         let Some(Condition { since, .. }) = due else { continue };
         for to in alerts.unaware_of(Subject::Node(*id)) {
@@ -64,13 +64,10 @@ pub fn examine_nodes(
 }
 
 /// Whether an alert about `condition` begins now.
-fn is_due(state: &State, condition: Condition, now: Wall) -> bool {
+fn is_due(condition: Condition, now: Wall) -> bool {
     let has_lasted = condition.since + REPORTED_AFTER <= now;
     match condition.cause {
-        Impairment::NoResponse => has_lasted,
-        // A server of an older version would say that the node does not respond.
-        _ if !state.supports(Feature::Conditions) => false,
-        Impairment::NoLauncher => has_lasted,
+        Impairment::NoResponse | Impairment::NoLauncher => has_lasted,
         // Soon the node may be unable to record the notification.
         Impairment::DiskLow | Impairment::DiskFull => true,
     }

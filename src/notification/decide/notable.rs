@@ -10,7 +10,7 @@ use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Index, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_job::fields::recipient::recipients;
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_scheduler::store::{
     Closure, Execution, FinalState, Incident, IncidentKind, Job, Notification, Removed, State,
     Subject, WorkValues,
@@ -176,7 +176,7 @@ fn is_due(state: &State, job: &Job, run: &NotableRun) -> bool {
     let Some(deletion) = job.deletion() else {
         return run.why == Notability::Lost || !job.facts.disabled;
     };
-    if job.facts.disabled || !state.supports(Feature::Reports) {
+    if job.facts.disabled {
         return false;
     }
     if run.why == Notability::Lost || run.record > deletion.index {

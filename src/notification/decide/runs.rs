@@ -12,7 +12,7 @@ use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Wall;
 use bellwether_job::fields::recipient::{own_rules, recipients, rules};
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_scheduler::schedule::RecentRuns;
 use bellwether_scheduler::store::{
     EndedRun, Execution, FinalState, Fire, Job, Notification, Reason, RunPosition, RunState, State,
@@ -229,7 +229,7 @@ impl RunEvents {
         let next = self.queue.keys().next();
         let index = next.map_or(state.applied(), |(index, ..)| Index(index.0 - 1));
         let position = RunPosition { index, defaults: self.defaults };
-        (is_needed && state.supports(Feature::Reports)).then_some(position)
+        if is_needed { Some(position) } else { None }
     }
 
     /// Notes the runs of `job` that one of the `records` has made notable.
@@ -333,22 +333,20 @@ impl RunEvent {
     /// The notifications that `rules` request, at most one of each kind for each recipient.
     fn notifications(&self, state: &State, rules: &[NotificationRule]) -> Vec<Notification> {
         let Self { job, execution, at, .. } = *self;
-        let has_reports = state.supports(Feature::Reports);
         let mut wanted = BTreeSet::new();
         for rule in rules {
-            let is_report = rule.each_run && has_reports;
             // For other rules, a failure is an alert.
             let kind = self.kind.filter(|kind| {
-                rule.on.contains(kind) && (is_report || *kind != NotificationKind::Failure)
+                rule.on.contains(kind) && (rule.each_run || *kind != NotificationKind::Failure)
             });
             let has_output = self.has_output
                 && rule.on.contains(&NotificationKind::Output)
                 && !self.repeats_failed_start(state);
             // A report has the output anyway.
-            let needs_output = has_output && has_reports && !(is_report && kind.is_some());
+            let needs_output = has_output && !(rule.each_run && kind.is_some());
             for to in recipients(rule).map(|recipient| recipient.id()) {
                 if let Some(kind) = kind {
-                    wanted.insert((to, kind, is_report));
+                    wanted.insert((to, kind, rule.each_run));
                 }
                 if needs_output {
                     wanted.insert((to, NotificationKind::Output, true));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::{JobId, RecipientId};
 use bellwether_base::text::shortened;
 use bellwether_job::fields::recipient::{Recipient, own_rules, recipients};
-use bellwether_job::{Feature, NotificationKind, NotificationRule};
+use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_scheduler::store::{
     AddressChange, Notification, SUBSCRIPTIONS_MAX, State, Subject, Subscriber, Subscription,
 };
@@ -20,9 +20,6 @@ pub(super) fn is_subscribed(
     job: JobId,
     to: RecipientId,
 ) -> bool {
-    if !state.supports(Feature::Reports) {
-        return false;
-    }
     if let Some(subscription) = state.notifications().subscription(Subject::Job(job).key(to))
         && subscription.recipient().is_some()
     {
@@ -43,7 +40,7 @@ pub(super) fn subscriptions(
     let alerted = alerted_recipients(state, subject, new);
     let is_deleted = subject.job().is_some() && job.is_none();
     let has_room = notifications.subscriptions() < SUBSCRIPTIONS_MAX;
-    if alerted.is_empty() || is_deleted || !has_room || !state.supports(Feature::Reports) {
+    if alerted.is_empty() || is_deleted || !has_room {
         return Vec::new();
     }
     let own = match job {

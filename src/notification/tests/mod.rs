@@ -76,10 +76,6 @@ fn put(spec: Spec) -> Record {
 
 impl World {
     fn new() -> Self {
-        Self::with_schema(bellwether_scheduler::store::SCHEMA)
-    }
-
-    fn with_schema(schema: u16) -> Self {
         let mut world = Self {
             state: State::new(),
             scheduler: Scheduler::default(),
@@ -105,7 +101,7 @@ impl World {
                 work: true,
                 tags: Vec::new(),
                 version: "1.0".into(),
-                schema,
+                schema: bellwether_scheduler::store::SCHEMA,
                 refused: None,
                 state: MemberState::Registered,
             }),
@@ -1098,28 +1094,6 @@ fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
         let changes = watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
         let kinds: Vec<_> = changes.decided.iter().map(|one| one.kind).collect();
         assert_eq!(kinds, wanted, "{other:?}");
-    }
-}
-
-#[test]
-fn with_an_older_server_misses_during_a_failure_are_told_unless_they_go_on_from_decided_ones() {
-    for (goes_on, wanted) in [(true, &[][..]), (false, &[NotificationKind::Missed])] {
-        let mut world = World::with_schema(bellwether_job::Feature::Outcomes.schema() - 1);
-        let rule = NotificationRule { command: "tell".into(), ..NotificationRule::default() };
-        let job = world.job(Spec { notify: vec![rule], ..named("a") });
-        world.run(job, "03:00", Some((FinalState::Failed, b"")));
-        if goes_on {
-            world.apply("04:00", Record::Skip(world.skip(job, "04:00")));
-        }
-        let decide = |world: &World| {
-            let mut watch = Watch::new(&world.state, &[]);
-            watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW))
-        };
-        let changes = NotificationChanges { until: at("05:00"), ..decide(&world) };
-        world.apply(NOW, Record::Notifications(Box::new(changes)));
-        world.apply(NOW, Record::Skip(world.skip(job, "11:00")));
-        let kinds: Vec<_> = decide(&world).decided.iter().map(|one| one.kind).collect();
-        assert_eq!(kinds, wanted, "{goes_on}");
     }
 }
 

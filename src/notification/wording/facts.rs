@@ -14,7 +14,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_cron::{self as cron, Zone};
 use bellwether_job::callback::{receiver, short_receiver};
 use bellwether_job::fields::response::CallResult;
-use bellwether_job::{Gate, NotificationKind, SpecReader};
+use bellwether_job::{NotificationKind, SpecReader};
 use bellwether_scheduler::run::blocked::{Blockage, advice, is_stuck};
 use bellwether_scheduler::run::last_line::{quotable, with_last_line};
 use bellwether_scheduler::run::launch::{execution_id, node_name, skip_node_name};
@@ -451,11 +451,7 @@ impl<'a> NotificationFacts<'a> {
     pub(crate) fn node_among_others(&self) -> Option<&str> {
         let own = self.incident?.node?;
         let has_others = self.job?.newest_executions().any(|it| it.run.node != own);
-        if has_others && self.state.supports(Gate::NODE_INCIDENTS) {
-            self.state.last_name(own)
-        } else {
-            None
-        }
+        if has_others { self.state.last_name(own) } else { None }
     }
 
     /// Whether it tells of an incident that is still open.

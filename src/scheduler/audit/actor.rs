@@ -16,8 +16,7 @@ use bellwether_base::text::shortened;
 
 use crate::store::ACTOR_MAX_BYTES;
 
-// The separators of the text. No name has a space, so none can contain one of them. `VIA` and `FOR`
-// are written only with `Feature::Persons`.
+// The separators of the text. No name has a space, so none can contain one of them.
 const VIA: &str = " via ";
 const FOR: &str = " for ";
 const FROM: &str = " from ";
@@ -142,15 +141,6 @@ impl Actor {
         match self.principal {
             Principal::SignedOn(_) => Some(PROXY),
             _ => None,
-        }
-    }
-
-    /// Leaves out what a server without [`Feature::Persons`](bellwether_job::Feature::Persons)
-    /// would read in another way.
-    pub fn downgrade(&mut self) {
-        self.login = None;
-        if let Principal::SignedOn(name) = &self.principal {
-            self.principal = Principal::Verbatim(format!("{PROXY}:{name}"));
         }
     }
 }
@@ -278,29 +268,20 @@ mod tests {
     fn a_person_is_named_in_a_form_that_all_servers_of_the_cluster_read_alike() {
         let long = "x".repeat(64);
         let long_user = format!("uid 65000 ({long})");
-        for (principal, login, text, person, downgraded) in [
-            (
-                user(0, "root"),
-                Some(user(7, "ann")),
-                "uid 0 (root) for uid 7 (ann)",
-                "ann",
-                "uid 0 (root)",
-            ),
-            (Principal::SignedOn("ann".into()), None, "ann via proxy", "ann", "proxy:ann"),
+        for (principal, login, text, person) in [
+            (user(0, "root"), Some(user(7, "ann")), "uid 0 (root) for uid 7 (ann)", "ann"),
+            (Principal::SignedOn("ann".into()), None, "ann via proxy", "ann"),
             (
                 user(65_000, &long),
                 Some(user(4_000_000_000, &long)),
                 &format!("{long_user} for uid 4000000000"),
                 "uid 4000000000",
-                &long_user,
             ),
         ] {
-            let mut actor = Actor::at_socket(principal, login);
+            let actor = Actor::at_socket(principal, login);
             assert_eq!(actor.to_string(), text);
             let fields = Actor::parse(text);
             assert!(fields.is_named(person) && !fields.is_named("bob"), "{text}");
-            actor.downgrade();
-            assert_eq!(actor.to_string(), downgraded);
         }
     }
 

@@ -21,8 +21,8 @@ use super::rebuilt::RebuiltHosts;
 use super::words::{is_about, zone_of};
 use crate::schedule::Scheduler;
 use crate::store::{
-    Feature, Finding, Job, JobCursor, Member, MemberState, PROBLEMS_KEPT_MAX, ProblemCause,
-    ProblemId, ProblemSubject, Record, StandingProblem, State, StateChange,
+    Finding, Job, JobCursor, Member, MemberState, PROBLEMS_KEPT_MAX, ProblemCause, ProblemId,
+    ProblemSubject, Record, StandingProblem, State, StateChange,
 };
 
 /// Most standing problems of a cluster. The last one then says that there are more.
@@ -329,7 +329,7 @@ impl ProblemTracker {
 
 fn may_report(state: &State, node: NodeId) -> bool {
     let member = state.member(node);
-    member.is_some_and(|it| it.state == MemberState::Registered && it.supports(Feature::Problems))
+    member.is_some_and(|it| it.state == MemberState::Registered)
 }
 
 /// A `finding` of `member`, unless its jobs will not run. Only the leader knows that somebody has

@@ -10,7 +10,7 @@ use bellwether_base::exec::OUTPUT_FILE;
 use bellwether_base::exec::order::{
     INPUT_MAX_BYTES, OUTPUT_KEPT_BYTES, Program, SpawnExtras, SpawnOrder, TAIL_MAX_BYTES,
 };
-use bellwether_base::exec::{CALL_MARK, CURL, KEEP_ALIVE, REQUEST, STRICT_REQUEST};
+use bellwether_base::exec::{CALL_MARK, KEEP_ALIVE, REQUEST};
 use bellwether_base::ident::{Index, Instance, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
@@ -18,12 +18,12 @@ use bellwether_job::fields::exit_codes::ExitCodes;
 use bellwether_job::fields::http;
 use bellwether_job::fields::params::VARIABLE_PREFIX;
 use bellwether_job::fields::process::RUN_VARIABLES;
-use bellwether_job::fields::request::{self, secret_options};
-use bellwether_job::{Concurrency, Executor, Feature, Gate, Lock, Shell, Spec, SpecReader, Spread};
+use bellwether_job::fields::request::{self};
+use bellwether_job::{Concurrency, Executor, Lock, Shell, Spec, SpecReader, Spread};
 
 use super::{backoff, rules};
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Job, Original, Queue, Run, RunState, SCHEMA, Skip, State};
+use crate::store::{Fire, Job, Original, Queue, Run, RunState, Skip, State};
 
 /// Most bytes of output that the runs of one fire write to the journal together.
 const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
@@ -154,17 +154,17 @@ pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option
     Some(SpawnOrder {
         env: environment(spec, job, fire, run, state),
         tail_max_bytes: tail_max.min(TAIL_MAX_BYTES) as u32,
-        ..bare_order(state, run, id, spec)?
+        ..bare_order(run, id, spec)?
     })
 }
 
 /// The order of `run` without its environment and its share of the journal. `id` is that of its
 /// call.
-fn bare_order(state: &State, run: RunId, id: u128, spec: &Spec) -> Option<SpawnOrder> {
-    let Invocation { program, input } = invocation(state, run, id, spec)?;
+fn bare_order(run: RunId, id: u128, spec: &Spec) -> Option<SpawnOrder> {
+    let Invocation { program, input } = invocation(run, id, spec)?;
     let cwd = if spec.cwd.is_empty() { None } else { Some(spec.cwd.clone()) };
     let mut output_limit = None;
-    if spec.output_limit != OUTPUT_KEPT_BYTES && schema_of(state, run.node) > 1 {
+    if spec.output_limit != OUTPUT_KEPT_BYTES {
         output_limit = Some(spec.output_limit);
     }
     Some(SpawnOrder {
@@ -211,12 +211,15 @@ struct Invocation {
 }
 
 /// What the node of `run` executes; `None` if the definition names no program.
-fn invocation(state: &State, run: RunId, id: u128, spec: &Spec) -> Option<Invocation> {
+fn invocation(run: RunId, id: u128, spec: &Spec) -> Option<Invocation> {
     if !spec.unit.is_empty() {
         return Some(Invocation { program: Program::Words(Vec::new()), input: String::new() });
     }
     match spec.executor {
-        Executor::Http => http_invocation(state, run, id, spec),
+        Executor::Http => {
+            let input = request::input(spec, id, run.attempt).ok()?;
+            Some(Invocation { program: Program::of(&REQUEST), input })
+        }
         Executor::Shell => {
             let program = match spec.shell {
                 Shell::Standard => Program::Shell(spec.command.clone()),
@@ -225,16 +228,6 @@ fn invocation(state: &State, run: RunId, id: u128, spec: &Spec) -> Option<Invoca
             Some(Invocation { program, input: spec.payload.clone() })
         }
     }
-}
-
-fn http_invocation(state: &State, run: RunId, id: u128, spec: &Spec) -> Option<Invocation> {
-    let input = request::input(spec, id, run.attempt).ok()?;
-    let gets_plain_curl = !Feature::Request.is_in(schema_of(state, run.node))
-        && !input.starts_with(STRICT_REQUEST)
-        && secret_options(&spec.secrets).is_empty()
-        && http::works_with_curl(spec);
-    let program = Program::of(if gets_plain_curl { &CURL } else { &REQUEST });
-    Some(Invocation { program, input })
 }
 
 /// What the retries and reruns of a call share on all nodes. Receivers drop an ID that they know,
@@ -261,34 +254,10 @@ fn claim_without_due_time(job: &Job, fire: &Fire, run: RunId) -> Option<Index> {
     repeated.due.is_none().then_some(group)
 }
 
-/// Whether the node of the run can read the order.
-pub(super) fn can_be_read(state: &State, order: &SpawnOrder) -> bool {
-    let of_program = if order.is_strict_request() {
-        Gate::CALLBACKS.schema()
-    } else if order.program.wraps_curl() {
-        Feature::Request.schema()
-    } else {
-        1
-    };
-    order.extras.schema().max(of_program) <= schema_of(state, order.run.node)
-}
-
-/// The newest schema of records that the node reads.
-pub(super) fn schema_of(state: &State, node: NodeId) -> u16 {
-    state.member(node).map_or(1, |member| member.schema)
-}
-
 /// Whether a retry or a rerun of `spec` should avoid the node on which it has failed. Other
 /// commands may resume from the files of their failed attempt.
 pub fn prefers_other_node(spec: &Spec) -> bool {
     (spec.executor == Executor::Http || spec.idempotent) && !spec.runs_on_each()
-}
-
-/// Whether the version of `node` can read the orders of `spec`.
-pub fn reads_orders(state: &State, node: NodeId, spec: &Spec) -> bool {
-    let run = RunId { group: Index(0), node, attempt: 1 };
-    schema_of(state, node) >= SCHEMA
-        || bare_order(state, run, 0, spec).is_some_and(|order| can_be_read(state, &order))
 }
 
 /// The node for the next attempt after `run`. It is the same node if the job runs on each node. It
@@ -309,12 +278,11 @@ pub(super) fn retry_node(
         return run.node;
     }
     let salt = i64::from(run.attempt);
-    let is_able = |node| is_free(node) && reads_orders(state, node, spec);
     // Several hosts may be broken alike, so each gets an attempt before any gets a second.
-    let is_new = |node| !fire.has_run_on(node) && is_able(node);
+    let is_new = |node| !fire.has_run_on(node) && is_free(node);
     let mut other = choose_other(state, spec, job, salt, &is_new);
     if other.is_none() && fire.targets() == 1 {
-        other = choose_other(state, spec, job, salt, &|node| node != run.node && is_able(node));
+        other = choose_other(state, spec, job, salt, &|node| node != run.node && is_free(node));
     }
     other.unwrap_or(run.node)
 }

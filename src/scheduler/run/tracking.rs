@@ -7,7 +7,7 @@ use bellwether_base::codec::Codec;
 use bellwether_base::exec::Tracking;
 
 use super::wire::MEMBER_MAX_BYTES;
-use crate::store::{Feature, Member};
+use crate::store::Member;
 
 /// The key of the tag.
 const TAG: &str = "bellwether.tracking";
@@ -28,9 +28,6 @@ pub fn tagged(member: &Member) -> Option<Tracking> {
 
 /// The method of a node; `None` if its own tags have left no room to say it.
 pub fn method_of(member: &Member) -> Option<Tracking> {
-    if !member.supports(Feature::Tracking) {
-        return Some(Tracking::ProcessGroup);
-    }
     tagged(member).or_else(|| has_room(member).then_some(Tracking::Session))
 }
 
@@ -49,12 +46,11 @@ mod tests {
 
     #[test]
     fn a_registration_shows_the_method_of_its_node_or_none() {
-        for (schema, value_bytes, method, wanted) in [
-            (7, 1, Cgroup, Some(Cgroup)),
-            (7, 1, Session, Some(Session)),
-            (7, 1, ProcessGroup, Some(ProcessGroup)),
-            (6, 1, Session, Some(ProcessGroup)),
-            (7, 470, Cgroup, None),
+        for (value_bytes, method, wanted) in [
+            (1, Cgroup, Some(Cgroup)),
+            (1, Session, Some(Session)),
+            (1, ProcessGroup, Some(ProcessGroup)),
+            (470, Cgroup, None),
         ] {
             let tags = [("a", "x".repeat(value_bytes)), ("z", String::new())];
             let mut member = Member {
@@ -68,11 +64,11 @@ mod tests {
                 work: true,
                 tags: tags.map(|(key, value)| (key.to_owned(), value)).into(),
                 version: String::new(),
-                schema,
+                schema: crate::store::SCHEMA,
                 state: MemberState::Registered,
             };
             register(&mut member, method);
-            assert_eq!(method_of(&member), wanted, "{schema} {value_bytes} {method:?}");
+            assert_eq!(method_of(&member), wanted, "{value_bytes} {method:?}");
             assert!(member.tags.is_sorted() && member.to_bytes().len() <= MEMBER_MAX_BYTES);
         }
     }

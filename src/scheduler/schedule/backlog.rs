@@ -7,10 +7,9 @@
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 use bellwether_base::timer::TimerQueue;
-use bellwether_job::Feature;
 
 use super::{CLAIMS_PER_DECISION, STALE_ALARMS_MAX, Scheduler};
-use crate::store::{Record, SkipReason, State};
+use crate::store::{Record, SkipReason};
 
 /// The due times that wait for room.
 #[derive(Debug)]
@@ -86,13 +85,9 @@ impl Scheduler {
 
     /// The reason in the skip of due times that are too old to be claimed. `until` is the last of
     /// them.
-    pub(super) fn why_too_old(&self, state: &State, until: Second) -> SkipReason {
+    pub(super) fn why_too_old(&self, until: Second) -> SkipReason {
         let waited = self.backlog.as_ref().is_some_and(|backlog| backlog.since <= until);
-        if waited && state.supports(Feature::LateSkips) {
-            SkipReason::DeadlinePassed
-        } else {
-            SkipReason::WindowPassed
-        }
+        if waited { SkipReason::DeadlinePassed } else { SkipReason::WindowPassed }
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::{Feature, SpecReader, Spread};
+use bellwether_job::{SpecReader, Spread};
 
 use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
@@ -416,8 +416,7 @@ pub fn deadline_source<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
     let mut source = job;
     for _ in 0..ANCESTORS_MAX {
         if source.timing.parent.is_empty() || !SpecReader::new(&source.spec).expect().is_default() {
-            let is_ancestor = source.id != job.id && state.supports(Feature::OwedWork);
-            return if is_ancestor { Some(source) } else { None };
+            return if source.id == job.id { None } else { Some(source) };
         }
         if !source.is_enabled_at(now) {
             return None;

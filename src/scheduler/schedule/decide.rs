@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::{Now, Second};
-use bellwether_job::{Feature, Spec, Spread};
+use bellwether_job::{Spec, Spread};
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::rules::CatchupLimits;
@@ -51,7 +51,7 @@ impl Scheduler {
         if let Some(skipped) = skipped
             && rules::skip_needs_record(&claimed)
         {
-            let too_old = self.why_too_old(state, skipped.last);
+            let too_old = self.why_too_old(skipped.last);
             let reason = if reach.may_claim { too_old } else { SkipReason::Withdrawn };
             let node = state.missing_node(job, &first_nodes(state, &spec), reason);
             records.push(skip_of(state, job, skipped, reason, node));
@@ -62,9 +62,8 @@ impl Scheduler {
             wait = Some(NodeWait { since: second, until: second });
         }
         let oldest = skipped.map(|skipped| skipped.first).or(claimed.first().copied());
-        let has_stalled = !has_waited
-            && oldest.is_some_and(|oldest| self.has_stalled(oldest, second))
-            && state.supports(Feature::OwedWork);
+        let has_stalled =
+            !has_waited && oldest.is_some_and(|oldest| self.has_stalled(oldest, second));
         for due in claimed {
             let is_overdue = has_stalled && due < second;
             let is_superseded = has_waited

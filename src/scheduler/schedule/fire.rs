@@ -22,7 +22,7 @@
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Now, Second};
-use bellwether_job::{Feature, RunOn, Spec};
+use bellwether_job::{RunOn, Spec};
 
 use super::targets::{NodeReach, TargetChoice, choose, first_nodes, nodes_after_parent};
 use super::{Scheduler, rules, whole_seconds};
@@ -172,12 +172,7 @@ impl Scheduler {
         targets: Vec<NodeId>,
     ) -> Claim {
         let origin = cause.origin(state, job.id);
-        // The claim stores the parent's due time only if all servers can read `Inputs`. An older
-        // server may have joined since the parent ended.
-        let parent_due = match origin {
-            Some(origin) if state.supports(Feature::Inputs) => Some(origin.due),
-            Some(_) | None => None,
-        };
+        let parent_due = origin.map(|origin| origin.due);
         let mut claim = Claim {
             job: job.id,
             version: job.version,
@@ -229,14 +224,10 @@ fn choose_for_cause(
 ) -> TargetChoice {
     let origin = cause.origin(state, job.id);
     if spec.run_on == RunOn::Parent {
-        let mut targets = match origin {
+        let targets = match origin {
             Some(origin) => nodes_after_parent(state, spec, &origin.nodes),
             None => Vec::new(),
         };
-        let are_drained = targets.iter().all(|&node| state.is_drained(node));
-        if are_drained && !state.supports(Feature::OwedWork) {
-            targets.clear();
-        }
         return TargetChoice { targets, missing: 0 };
     }
     // This fire will only be recorded as missed and starts nothing, so its nodes need not be
@@ -265,7 +256,6 @@ fn choose_for_cause(
 fn repeat_missed_follow_up(state: &State, job: &Job, origin: &Origin, claim: &mut Claim) {
     if origin.kind == FireKind::Rerun
         && !origin.is_missed
-        && state.supports(Feature::OwedWork)
         && let Some(due) = state.missed_follow_up(job, origin.due)
         && !due.is_open()
         && !due.is_done()
@@ -282,11 +272,7 @@ fn why_no_target(state: &State, spec: &Spec) -> SkipReason {
         && state
             .members()
             .any(|member| is_node_of(state, member, spec) && state.is_drained(member.id));
-    if is_drained && state.supports(Feature::OwedWork) {
-        SkipReason::Drained
-    } else {
-        SkipReason::NoNode
-    }
+    if is_drained { SkipReason::Drained } else { SkipReason::NoNode }
 }
 
 fn skip(

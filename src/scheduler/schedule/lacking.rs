@@ -5,10 +5,9 @@ use std::ops::RangeInclusive;
 
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
-use bellwether_job::Feature;
 
 use super::PastTimes;
-use crate::store::{DueTime, Execution, FinalState, Fire, FireTrigger, Job, State};
+use crate::store::{DueTime, Execution, FinalState, Fire, FireTrigger, Job};
 
 /// The results of one due time that a rerun replaces.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -115,16 +114,9 @@ impl<'a> PastTimes<'a> {
     }
 }
 
-/// The fires of `job` after its parent job; several may be in one second. While reruns can't name
-/// their original, only the fires that record the parent's due time are returned.
-pub fn after_parent<'a>(
-    state: &State,
-    job: &'a Job,
-) -> impl Iterator<Item = DueTime<'a>> + use<'a> {
-    let are_named = state.supports(Feature::OwedWork);
-    job.due_times().filter(move |due| {
-        due.trigger() == FireTrigger::Parent && (are_named || job.parent_due_of(due).is_some())
-    })
+/// The fires of `job` after its parent job; several may be in one second.
+pub fn after_parent(job: &Job) -> impl Iterator<Item = DueTime<'_>> {
+    job.due_times().filter(|due| due.trigger() == FireTrigger::Parent)
 }
 
 /// Whether `due` has an open run, or the job has an open rerun that may repeat `due`.
@@ -140,8 +132,8 @@ pub fn is_open(job: &Job, due: &DueTime<'_>) -> bool {
 /// The fire that a rerun of the second `at` repeats, if the child `job` has fires in that second
 /// that need a rerun. It is the one that was tried longest ago, so three requests repeat each of
 /// three such fires once.
-pub fn next_of_second<'a>(state: &State, job: &'a Job, at: Second) -> Option<DueTime<'a>> {
-    let ended = after_parent(state, job).filter(|due| due.at == at && !is_open(job, due));
+pub fn next_of_second(job: &Job, at: Second) -> Option<DueTime<'_>> {
+    let ended = after_parent(job).filter(|due| due.at == at && !is_open(job, due));
     let lacking = ended.filter(|due| !Unsuccessful::of(job, due).lacking.is_empty());
     lacking.min_by_key(|due| (due.runs.last().map(|run| run.execution.group), job.original_of(due)))
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Second;
-use bellwether_job::{DefinitionError, Feature, Spec};
+use bellwether_job::{DefinitionError, Spec};
 
 use super::Repeated;
 use super::targets::{NodeReach, TargetChoice, choose, wanted_nodes};
@@ -181,9 +181,6 @@ pub fn rerun_inputs(
     due: &DueTime<'_>,
     is_node_catchup: bool,
 ) -> Result<Inputs, DefinitionError> {
-    if !state.supports(Feature::Inputs) {
-        return Ok(Inputs::default());
-    }
     let former = job.inputs_of(due).cloned().unwrap_or_default();
     let values = spec.params.values(former.params().clone())?;
     let mut parent_due = former.parent_due;
@@ -191,9 +188,6 @@ pub fn rerun_inputs(
         parent_due = state.last_origin(job, due.skip).map(|origin| origin.due);
     }
     let mut inputs = Inputs::new(values, parent_due);
-    if !state.supports(Feature::OwedWork) {
-        return Ok(inputs);
-    }
     inputs.is_other_work = former.is_other_work;
     Ok(inputs.repeating(Repeat { original: job.original_of(due), is_node_catchup }))
 }

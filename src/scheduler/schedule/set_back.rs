@@ -11,7 +11,6 @@
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
-use bellwether_job::Feature;
 
 use super::{Scheduler, Timeline, rules, timeline};
 use crate::store::{ClockReturn, Job, RELEASE, Record, State};
@@ -41,8 +40,8 @@ pub struct SetBackJobs {
 
 impl Scheduler {
     /// Finds the jobs that were decided ahead of the clock, if this was not checked since the clock
-    /// was set, or since this node began to lead. If `can_continue` is false, all of them wait.
-    pub fn set_back(&mut self, state: &State, can_continue: bool, now: Now) -> Option<SetBackJobs> {
+    /// was set, or since this node began to lead.
+    pub fn set_back(&mut self, state: &State, now: Now) -> Option<SetBackJobs> {
         if !self.checks_clock || self.is_behind() {
             return None;
         }
@@ -58,7 +57,7 @@ impl Scheduler {
                 continue;
             }
             let timeline = timeline(plan, job);
-            if can_continue && timeline.may_continue(job, now) {
+            if timeline.may_continue(job, now) {
                 found.continuing.push(job.id);
             } else if !job.facts.disabled
                 && timeline.next_after(now).is_some_and(|due| due <= job.decided_until)
@@ -69,7 +68,7 @@ impl Scheduler {
         }
         let is_new = found.until.is_some() && found.until != self.waits_until;
         self.waits_until = found.until;
-        let needs_record = !found.continuing.is_empty() || (is_pause_ahead && can_continue);
+        let needs_record = !found.continuing.is_empty() || is_pause_ahead;
         if is_new || needs_record { Some(found) } else { None }
     }
 
@@ -99,7 +98,7 @@ impl Scheduler {
             return None;
         };
         let is_wanted = until > job.decided_until && rules::clock_return_is_noticed();
-        if !is_wanted || !state.supports(Feature::OwedWork) {
+        if !is_wanted {
             return None;
         }
         let clock_era = state.clock_era();

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_base::ident::{Index, NodeId};
+use bellwether_base::ident::{Boot, Index, NodeId, StoreId};
 use bellwether_base::time::Wall;
 use bellwether_job::Feature;
 
 use super::record::{Member, MemberState, Reason};
-use super::{State, StateChange};
+use super::{SCHEMA_MIN, State, StateChange};
 
 /// Maximum number of former names of all nodes. Beyond it, the oldest is forgotten.
 pub const FORMER_NAMES_MAX: usize = 1_000;
@@ -20,6 +20,30 @@ pub const FORMER_NAMES_MAX: usize = 1_000;
 pub(super) type FormerNames = BTreeMap<(NodeId, Index), String>;
 
 impl Member {
+    /// What stands for the founder `id` in the registry until that founder greets a leader. It gets
+    /// no runs.
+    pub fn absent_founder(id: NodeId, name: String) -> Self {
+        Self {
+            id,
+            store: StoreId(0),
+            boot: Boot(0),
+            refused: None,
+            name,
+            address: String::new(),
+            server: true,
+            work: false,
+            tags: Vec::new(),
+            version: String::new(),
+            schema: SCHEMA_MIN,
+            state: MemberState::Registered,
+        }
+    }
+
+    /// Whether this is [such](Self::absent_founder) an entry, which names no data directory.
+    pub fn is_absent_founder(&self) -> bool {
+        self.store == StoreId(0)
+    }
+
     /// Inserts a tag in order of key, and returns its position.
     pub(crate) fn insert_tag(&mut self, key: &str, value: String) -> usize {
         let at = self.tags.partition_point(|(other, _)| other.as_str() < key);

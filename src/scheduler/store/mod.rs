@@ -68,7 +68,7 @@ pub use notifications::{
 };
 pub use problems::PROBLEMS_KEPT_MAX;
 pub use record::change::{ChainError, EndedRun, Restored, SkippedTimes, StateChange};
-pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, output_in};
+pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, SCHEMA_MIN, output_in};
 pub use record::condition::{Condition, Impairment};
 pub use record::failure::ProcessFailure;
 pub use record::hindrance::Hindrance;

@@ -21,7 +21,7 @@ use crate::response::etag::check_version;
 use crate::router::params::{ACK_NODE, ACK_REASON};
 use crate::status::incidents;
 use crate::types::{Acknowledgement, CancelledCatchup, IncidentItem, IncidentState, JsonStr};
-use crate::{ApiError, ApiView, Call, ErrorCode, Handled};
+use crate::{ApiError, ApiView, Call, Handled};
 
 /// Most items in each list of the response.
 const LISTED_MAX: usize = 100;
@@ -36,10 +36,6 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     let mut keys = known_body(call, &[ACK_REASON, ACK_NODE])?;
     let reason = reason_of(keys.remove(ACK_REASON.key))?;
     let only = node_of(view, keys.remove(ACK_NODE.key))?;
-    if !view.state.stores_incidents() {
-        let message = "the servers do not store incidents yet; upgrade all servers first";
-        return Err(ApiError::new(ErrorCode::NotUpgraded, message));
-    }
     let mut open = Vec::from_iter(job.incidents().open());
     open.retain(|incident| view.state.is_acknowledged_node(only, incident.node));
     // Naming a node that has no incident must not excuse the whole job.

@@ -12,9 +12,9 @@ use bellwether_cron as cron;
 use bellwether_http::{Body, Response};
 use bellwether_job::fields::params::read_values;
 use bellwether_job::fields::value::Texts;
-use bellwether_job::{Feature, RunOn, Spec, SpecReader};
+use bellwether_job::{RunOn, Spec, SpecReader};
 use bellwether_scheduler::run::dispatch::{BY_HAND_MAX, CALLS_MAX};
-use bellwether_scheduler::run::launch::{execution_id, prefers_other_node, reads_orders};
+use bellwether_scheduler::run::launch::{execution_id, prefers_other_node};
 use bellwether_scheduler::schedule::{
     NODES_WITHIN, NodeReach, Rerun, TargetChoice, choose_targets, nodes_after_parent, rerun_inputs,
     why_no_node,
@@ -148,7 +148,7 @@ pub(crate) fn claim_manually(
         check_alone(view, job)?;
         let parent_due = view.state.last_origin(job, None).map(|origin| origin.due);
         let mut inputs = Inputs::new(params, parent_due);
-        inputs.is_other_work = is_other_work(view, job, &spec, &inputs);
+        inputs.is_other_work = is_other_work(job, &spec, &inputs);
         if inputs.is_other_work {
             check_queue(job)?;
         }
@@ -175,20 +175,17 @@ pub(crate) fn claim_rerun(
         let spec = stored_spec(job)?;
         let inputs = inputs_of_rerun(view, job, &spec, due)?;
         let mut claim = claim(view, job, &spec, Some(rerun), inputs)?;
-        if view.state.supports(Feature::Outcomes) {
-            let drained = rerun.drained_nodes(view.state, &spec, due.at, claim.targets.len());
-            claim.targets.extend(drained);
-            claim.targets.sort_unstable();
-        }
+        let drained = rerun.drained_nodes(view.state, &spec, due.at, claim.targets.len());
+        claim.targets.extend(drained);
+        claim.targets.sort_unstable();
         Ok(Claim { due: Some(due.at), ..claim })
     };
     claimed().map_err(|error: ApiError| error.of_job(&*job.name))
 }
 
-fn is_other_work(view: &ApiView<'_>, job: &Job, spec: &Spec, inputs: &Inputs) -> bool {
+fn is_other_work(job: &Job, spec: &Spec, inputs: &Inputs) -> bool {
     *inputs.params() != spec.params.defaults()
         && !cron::parse(&job.timing.schedule).is_ok_and(|it| it.schedule.is_manual())
-        && view.state.supports(Feature::OwedWork)
 }
 
 /// Those that `due` had, which an incident knows if the history has dropped its runs.
@@ -212,10 +209,7 @@ fn inputs_of_rerun(
         }
     };
     let mut inputs = Inputs::new(values, None);
-    if !view.state.supports(Feature::OwedWork) {
-        return Ok(inputs);
-    }
-    inputs.is_other_work = is_other_work(view, job, spec, &inputs);
+    inputs.is_other_work = is_other_work(job, spec, &inputs);
     Ok(inputs.repeating(Repeat { original: job.original_of(due), is_node_catchup: false }))
 }
 
@@ -405,10 +399,7 @@ fn choose_elsewhere(
         return None;
     }
     let is_other = |node| {
-        !rerun.failed_nodes().contains(&node)
-            && is_reachable(node)
-            && !state.is_unable(node)
-            && reads_orders(state, node, spec)
+        !rerun.failed_nodes().contains(&node) && is_reachable(node) && !state.is_unable(node)
     };
     let choice = rerun.choose(state, job, spec, &is_other);
     if choice.missing == 0 && !choice.targets.is_empty() { Some(choice) } else { None }

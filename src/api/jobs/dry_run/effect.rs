@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
-use bellwether_job::Feature;
 use bellwether_scheduler::audit::changes;
 use bellwether_scheduler::run::launch::node_name;
 use bellwether_scheduler::schedule::is_node_of;
@@ -252,13 +251,10 @@ impl Consequences {
 
     fn pause(&mut self, view: &ApiView<'_>) {
         let jobs = counted(view.state.jobs().len(), "job");
-        let mut text = format!(
+        let text = format!(
             "this suspends {jobs}; due times within the pause are not caught up, even that of a \
-             job that runs only once"
+             job that runs only once, unless that job is ephemeral"
         );
-        if view.state.supports(Feature::OneOffs) {
-            text += ", unless that job is ephemeral";
-        }
         self.add(Kind::Schedules, text);
         let started = view.state.open_runs().filter(|(run, _)| is_admitted(view, *run));
         self.count_runs(started.count(), "open run", "will continue");
@@ -273,8 +269,7 @@ impl Consequences {
         let mut parents = Vec::new();
         for job in state.jobs().filter(|job| job.facts.per_node && view.scope.contains(job)) {
             // The removal ends an open run, and so perhaps its due time.
-            let is_open =
-                || job.open_runs().any(|run| run.node == node) && state.supports(Feature::OwedWork);
+            let is_open = || job.open_runs().any(|run| run.node == node);
             if state.child_count(&job.name) > 0
                 && (is_open() || !state.settled_by_removal(job, node).is_empty())
             {

@@ -14,7 +14,7 @@ use bellwether_job::node_files::{
     FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
     first_beyond_limits,
 };
-use bellwether_job::{Context, DefinitionError, Draft, Feature, Spec, ValidJob};
+use bellwether_job::{Context, DefinitionError, Draft, Spec, ValidJob};
 use bellwether_scheduler::audit::Actor;
 use bellwether_scheduler::schedule::fits;
 use bellwether_scheduler::store::{FormerJob, JOBS_MAX, Job, Record};
@@ -31,8 +31,6 @@ pub struct FilePlan {
     pub changes: Vec<FileChange>,
     /// Why files are not stored.
     pub faults: Vec<FileFault>,
-    /// Whether jobs get other names when all servers are upgraded.
-    pub awaits_upgrade: bool,
 }
 
 /// The change of one job.
@@ -111,13 +109,7 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
     let Deletions { first: mut changes, last } = deletions(view, removed.clone());
     changes.extend(definitions(view, node, wanted, &stored, &removed));
     changes.extend(last);
-    let awaits_upgrade = !view.state.supports(Feature::Privacy) && has_safe_names(files);
-    FilePlan { changes, faults: selection.faults, awaits_upgrade }
-}
-
-fn has_safe_names(files: &NodeFiles) -> bool {
-    let jobs = files.files.iter().flat_map(|file| &file.jobs);
-    jobs.filter_map(|keys| Draft::parse(keys).ok()).any(|draft| draft.has_safe_name())
+    FilePlan { changes, faults: selection.faults }
 }
 
 /// Checks that `node` would run the jobs of its files.
@@ -275,9 +267,7 @@ fn define(
         let invalid = |error| InvalidJob { position, error };
         let mut draft =
             Draft::parse(keys).map_err(|why| invalid(DefinitionError::of_whole(why)))?;
-        if view.state.supports(Feature::Privacy) {
-            draft.use_safe_name();
-        }
+        draft.use_safe_name();
         let job = source.define(draft, context).map_err(invalid)?;
         check_others(view, &source.node, job.spec()).map_err(invalid)?;
         jobs.push(job);

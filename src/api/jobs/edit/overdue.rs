@@ -3,7 +3,7 @@
 use bellwether_base::time::Second;
 use bellwether_cron::{is_after, one_off_time};
 use bellwether_job::Spec;
-use bellwether_scheduler::store::{Gate, Job, OneOffResult, is_recent_one_off};
+use bellwether_scheduler::store::{Job, OneOffResult, is_recent_one_off};
 
 use crate::ApiView;
 
@@ -47,8 +47,7 @@ pub(super) fn of(view: &ApiView<'_>, stored: Option<&Job>, spec: &Spec) -> Optio
     }
     let is_late = at.wall() + spec.start_deadline < now.wall();
     // Tools store ordinary jobs with their old times again and again, which must stay quiet.
-    let is_current =
-        spec.ephemeral && is_recent_one_off(at, now) && view.state.supports(Gate::ENDINGS);
+    let is_current = spec.ephemeral && is_recent_one_off(at, now);
     let is_recreated = is_current && stored.is_none();
     match view.state.one_off_result(&spec.name, at) {
         OneOffResult::Succeeded if is_recreated => Some(Overdue::Done),

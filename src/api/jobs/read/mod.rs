@@ -31,7 +31,7 @@ use crate::response::paging::{JobQuery, Page};
 use crate::response::stream::{Items, ResponseStream};
 use crate::response::{fingerprint, incremental};
 use crate::router::params::{GROUPED, JOB_STATE};
-use crate::router::source::leader_knows_states;
+use crate::router::source::can_ask_leader;
 use crate::types::{JobStateName, RecipientKeys};
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::rng::stable_hash;
@@ -55,7 +55,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     let wanted = word.map(|_| state.map_or(StateFilter::Attention, StateFilter::Is));
     let query = query.for_state(state);
     let is_grouped = call.has(&GROUPED);
-    if (wanted.is_some() || is_grouped || fields.names_state()) && leader_knows_states(call.view) {
+    if (wanted.is_some() || is_grouped || fields.names_state()) && can_ask_leader(call.view) {
         return Ok(ApiAction::Forward);
     }
     let style = call.job_style();

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::Feature;
 use bellwether_scheduler::run::blocked::{Blockage, advice_if_lost};
 use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::{is_node_of, replaced_in_a_row};
@@ -139,7 +138,7 @@ impl WhyQuestion<'_> {
         let state = self.view.state;
         let parent = self.view.job_named(&self.job.timing.parent)?;
         let is_asked = is_latest || event.is_about_parent();
-        if !is_asked || self.job.facts.disabled || !state.supports(Feature::OwedWork) {
+        if !is_asked || self.job.facts.disabled {
             return None;
         }
         let is_meant = |due: &DueTime<'_>| {

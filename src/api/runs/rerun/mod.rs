@@ -282,7 +282,7 @@ fn named_due_time<'a>(call: &Call<'a>, job: &'a Job) -> Result<DueTime<'a>, ApiE
         let message = format!("the due time {} is not decided yet: {why}", shown(at));
         return Err(conflict(&message).of_job(&*job.name));
     }
-    Ok(next_of_second(view.state, job, at).unwrap_or(due))
+    Ok(next_of_second(job, at).unwrap_or(due))
 }
 
 /// The due time that a request without one means. A callback has several only if it was moved.

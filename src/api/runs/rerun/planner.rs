@@ -14,7 +14,7 @@ use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::{
     RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open,
 };
-use bellwether_scheduler::store::{Claim, DueTime, Execution, Feature, FireTrigger, Gate, Job};
+use bellwether_scheduler::store::{Claim, DueTime, Execution, FireTrigger, Job};
 
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode, Remedy};
@@ -66,7 +66,7 @@ impl Work {
             HistoryEntry::Run(run) => Some(dropped::due_time_of(owner, &run)),
             HistoryEntry::Skip(index, ..) => {
                 let is_meant = |due: &DueTime<'_>| due.skip.is_some_and(|it| it.index == index);
-                let named = after_parent(view.state, job).find(is_meant);
+                let named = after_parent(job).find(is_meant);
                 named.or_else(|| view.past().due_times(job, &(at..=at), 1).remove(&at))
             }
         };
@@ -132,9 +132,6 @@ impl Work {
 
 /// `due` as a rerun that names it finds it: the rerun takes the place of its waiting retries.
 pub(super) fn at_rerun<'a>(view: &ApiView<'_>, job: &Job, due: DueTime<'a>) -> DueTime<'a> {
-    if !view.state.supports(Gate::WAITING_RUNS) {
-        return due;
-    }
     job.without_waiting_retries(&due, view.now.wall).unwrap_or(due)
 }
 
@@ -158,13 +155,9 @@ pub(super) fn candidates<'a>(
     let mut all = Vec::from_iter(view.past().due_times(job, range, RERUNS_MAX + 1).into_values());
     all.retain(|due| due.trigger() != FireTrigger::Manual || due.is_open());
     // A child job can have several due times in one second.
-    let knows_originals = view.state.supports(Feature::OwedWork);
-    let identity = |due: &DueTime<'_>| {
-        let original = if knows_originals { Some(job.original_of(due)) } else { None };
-        (due.at, job.parent_due_of(due), original)
-    };
+    let identity = |due: &DueTime<'_>| (due.at, job.parent_due_of(due), job.original_of(due));
     let mut known: BTreeSet<_> = all.iter().map(identity).collect();
-    for due in after_parent(view.state, job) {
+    for due in after_parent(job) {
         if range.contains(&due.at) && known.insert(identity(&due)) {
             all.push(due);
         }

@@ -14,7 +14,7 @@ use bellwether_job::fields::value::Texts;
 use bellwether_scheduler::run::launch::execution_id;
 use bellwether_scheduler::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
 use bellwether_scheduler::store::{
-    Claim, DueTime, Execution, FireTrigger, Gate, IncidentKind, Job, WorkValues,
+    Claim, DueTime, Execution, FireTrigger, IncidentKind, Job, WorkValues,
 };
 
 use super::planner::{Work, shown};
@@ -70,10 +70,8 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
             let purpose = format!("To let {node} run it again");
             add(RemedyKind::Undrain, purpose, format!("bellwether node undrain {node}"));
         }
-        if view.state.supports(Gate::NODE_INCIDENTS) {
-            let command = format!("bellwether ack {name} --node {node} --reason TEXT");
-            add(RemedyKind::AcknowledgeNode, format!("Only for {node}"), command);
-        }
+        let command = format!("bellwether ack {name} --node {node} --reason TEXT");
+        add(RemedyKind::AcknowledgeNode, format!("Only for {node}"), command);
     }
     remedies
 }
@@ -114,7 +112,7 @@ pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> O
         }
         Some(_) | None => {
             let found = view.past().due_times(job, &(due.at..=due.at), 1).remove(&due.at)?;
-            let named = next_of_second(view.state, job, due.at).unwrap_or(found);
+            let named = next_of_second(job, due.at).unwrap_or(found);
             let work = Work::only(Repeated::named(job, &named));
             (named, work, format!("{} --at {}", job.name, shown(due.at)))
         }

@@ -22,7 +22,6 @@ use bellwether_json::kind;
 use super::canonical::repair_note;
 use super::schema::read_only_keys;
 use super::times::LocalTimes;
-use crate::Feature;
 use crate::dkron::spelling::{FieldValues, GivenValues, Mode, is_config_text, sent_values};
 use crate::dkron::{is_default_zone, match_keys, memory_limit, payload, variables};
 use crate::error::DefinitionError;
@@ -46,7 +45,6 @@ pub const IGNORED_MAX_CHARS: usize = 64;
 /// The key of the time zone that the agent has chosen.
 pub(super) const ZONE: &str = "zone";
 /// In what a node delivers, the name of a job from a crontab if its `name` may hold a credential.
-/// Older leaders ignore this key, and would not keep the suspension of a renamed job.
 pub(super) const SAFE_NAME: &str = "safe_name";
 
 /// The data that the validation of a definition needs.
@@ -83,11 +81,6 @@ impl Draft {
     pub fn of(mut object: Map<String, Value>) -> Self {
         match_keys(&mut object, known_keys());
         Self { object }
-    }
-
-    /// Whether this is a job of a crontab with a `SAFE_NAME`.
-    pub fn has_safe_name(&self) -> bool {
-        self.object.contains_key(SAFE_NAME)
     }
 
     /// Gives the job its `SAFE_NAME`, if it has one.
@@ -131,19 +124,6 @@ impl Draft {
     /// Whether the body has `key`, with any value.
     pub fn has(&self, key: &str) -> bool {
         self.object.contains_key(key)
-    }
-
-    /// The first key with a value that servers of `schema` do not know, and must not ignore.
-    pub fn key_beyond(&self, schema: u16) -> Option<&'static str> {
-        // The keys that are older than `Feature::Controls` are passed on to any server.
-        let schema = schema.max(Feature::Controls.schema() - 1);
-        for field in ALL_FIELDS {
-            let is_set = self.object.get(field.key).is_some_and(|it| !requests_nothing(it));
-            if is_set && !field.is_ignorable && (field.schema)(b"") > schema {
-                return Some(field.key);
-            }
-        }
-        None
     }
 
     /// Sets `key`, or this `part` of the object under `key`, to `value` unless it has a value.
@@ -261,9 +241,8 @@ impl Draft {
             warnings.extend(warnings::about_nodes(spec.run_on, nodes));
         }
         let changed = if mode == Mode::Merge { stored } else { None };
-        let has_mem_limit = given.has_only_mem_limit();
         spec.sent.values = sent_values(given, changed, &spec);
-        let mut job = ValidJob { has_mem_limit, ..ValidJob::new(spec, stored)? };
+        let mut job = ValidJob::new(spec, stored)?;
         job.ignored = listed_keys(&object);
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)

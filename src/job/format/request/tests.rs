@@ -59,24 +59,6 @@ fn shown(spec: &Spec) -> Map<String, Value> {
     received(&spec)
 }
 
-#[test]
-fn a_key_that_an_older_server_must_not_ignore_is_found() {
-    let of_schema_8 = ["disabled_until", "lock"];
-    let of_schema_9 = ["kill_leftovers", "unit", "spread", "skip_codes", "params"];
-    for field in ALL_FIELDS {
-        let key = field.key;
-        let draft = Draft::parse(format!(r#"{{"{key}":{}}}"#, field.example).as_bytes()).unwrap();
-        for (schema, wanted) in [
-            (1, of_schema_8.contains(&key) || of_schema_9.contains(&key)),
-            (7, of_schema_8.contains(&key) || of_schema_9.contains(&key)),
-            (8, of_schema_9.contains(&key)),
-            (9, false),
-        ] {
-            assert_eq!(draft.key_beyond(schema), wanted.then_some(key), "{key} in {schema}");
-        }
-    }
-}
-
 /// The keys of the job object whose values differ from those of a job with only the three required
 /// keys.
 fn differences(spec: &Spec) -> String {
@@ -572,19 +554,6 @@ fn replace_resets_missing_keys_and_merge_keeps_them() {
     assert_eq!(only_name.spec, Spec { disabled: true, ..stored() });
     // A merge without a stored job creates the job.
     assert_eq!(parsed(&job(""), None, Mode::Merge), parsed(&job(""), None, Mode::Replace));
-}
-
-#[test]
-fn only_the_limit_of_dkron_is_stored_in_its_old_meaning_for_older_servers() {
-    for (keys, wanted) in [
-        (r#""executor_config":{"mem_limit":"1GB"}"#, r#""limits":{"memory":"1GiB"}"#),
-        (r#""limits":{"total_memory":"1GB"}"#, r#""limits":{"total_memory":"1GiB"}"#),
-    ] {
-        let job = parsed(&job(keys), None, Mode::Replace);
-        let stored = |schema| String::from_utf8(job.canonical_for(schema)).unwrap();
-        assert!(stored(6).contains(wanted), "{}", stored(6));
-        assert!(stored(7).contains(r#""limits":{"total_memory":"1GiB"}"#), "{}", stored(7));
-    }
 }
 
 /// Dkron's form has one of the limits, and the others stay as they are.

@@ -11,7 +11,6 @@ use bellwether_base::ident::{Index, NodeId, RunId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_notification::{MAILED_OUTPUT_MAX_BYTES, OpenMessage, mailed_run};
 use bellwether_scheduler::run::dispatch::Dispatch;
-use bellwether_scheduler::store::Feature;
 
 use crate::leader::{Context, Leader};
 use crate::output_reader::OutputsFor;
@@ -47,8 +46,7 @@ impl LongOutput {
         let tail = tail.clone().unwrap_or_default();
         let start = total.saturating_sub(MAILED_OUTPUT_MAX_BYTES as u64);
         let missing = start..total.saturating_sub(tail.len() as u64);
-        let can_respond =
-            state.member(run.node)?.supports(Feature::Outputs) && dispatch.is_reachable(run.node);
+        let can_respond = dispatch.is_reachable(run.node);
         if missing.is_empty() || message.attempt > 1 || !can_respond {
             return None;
         }

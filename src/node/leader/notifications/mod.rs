@@ -19,8 +19,8 @@ use bellwether_notification::{
 };
 use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
 use bellwether_scheduler::store::{
-    Execution, Feature, Impairment, Job, Notification, NotificationChanges, Record,
-    SettledNotifications, StateChange, Subject,
+    Execution, Impairment, Job, Notification, NotificationChanges, Record, SettledNotifications,
+    StateChange, Subject,
 };
 
 use super::{Context, Leader};
@@ -101,12 +101,7 @@ impl Leader {
                 cx.runner.deliveries_mut().forget(message.run(cx.local.me()), cx.effects);
             }
         }
-        if cx.replica.state().supports(Feature::Notifications) {
-            watch.applied(cx.replica.state(), change);
-        } else {
-            // All jobs are examined when the last server is upgraded.
-            *watch = Watch::new(cx.replica.state(), &cx.local.settings.notifications.rules);
-        }
+        watch.applied(cx.replica.state(), change);
     }
 
     /// Goes on as a new leader would, if the rules in the settings differ from the `former` ones.
@@ -133,7 +128,7 @@ impl Leader {
             self.take_results(cx);
             // Many jobs may share a deadline, and one turn must examine only one batch of them.
             let awaits_tick = self.notifications_alarm().is_some_and(|at| at.wall() <= cx.now.wall);
-            if cx.replica.state().supports(Feature::Notifications) && (is_tick || !awaits_tick) {
+            if is_tick || !awaits_tick {
                 self.decide_notifications(cx);
             }
         }
@@ -168,10 +163,9 @@ impl Leader {
         if !view.may_notify() {
             return self.tests_timeout();
         }
-        let can_append = pending.is_none() && view.state().supports(Feature::Notifications);
         let mut timeouts = vec![self.nodes_timeout(view), self.tests_timeout()];
         timeouts.push(self.notifier.long_outputs.values().map(|output| output.late_at).min());
-        if can_append {
+        if pending.is_none() {
             timeouts.push(outbox.next_opening(view.state()));
             if watch.is_busy() && view.may_decide() {
                 timeouts.push(Some(view.now.mono));
@@ -197,10 +191,7 @@ impl Leader {
         let is_wanted = has_recipients && (may_be_impaired || has_problem)
             || state.notifications().node_alerts().next().is_some()
             || state.notifications().problem_alerts().next().is_some();
-        let is_due = is_wanted
-            && self.notifier.pending.is_none()
-            && view.may_notify()
-            && state.supports(Feature::NodeAlerts);
+        let is_due = is_wanted && self.notifier.pending.is_none() && view.may_notify();
         is_due.then_some(self.notifier.nodes_at)
     }
 
@@ -542,8 +533,8 @@ pub(super) fn caveat(view: View<'_>, run: RunId, recipient: &Recipient) -> Optio
 /// Logs the caveat about the process `run`. Returns the addresses that are to be tried again.
 fn take_caveat(cx: &mut Context<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
     // The other mails that are being sent may be deferred, too.
-    let may_defer = cx.replica.state().supports(Feature::Reports)
-        && cx.replica.state().notifications().may_defer(cx.runner.deliveries().processes().len());
+    let may_defer =
+        cx.replica.state().notifications().may_defer(cx.runner.deliveries().processes().len());
     let mut deferred = None;
     if may_defer && let Some(process) = cx.runner.deliveries().processes().get(&run) {
         deferred = notification::deferred(process, recipient, &cx.local.settings.notifications);

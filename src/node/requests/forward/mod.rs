@@ -14,7 +14,6 @@ use bellwether_api::{self as api, ErrorCode};
 use bellwether_base::ident::{Epoch, Index, NodeId, RequestId};
 use bellwether_base::time::Mono;
 use bellwether_http::{Body, Method, Request, Response};
-use bellwether_scheduler::store::{Feature, Gate};
 
 use super::table::{ClientRequest, Forwarder, Origin, PeerRequest, Wait};
 use super::{Requests, Responder};
@@ -124,18 +123,14 @@ impl Responder<'_> {
         self.forward_with(client, Impact::Unrecorded);
     }
 
-    fn forward_with(&mut self, mut client: ClientRequest, mut impact: Impact) {
+    fn forward_with(&mut self, mut client: ClientRequest, impact: Impact) {
         let is_crowded = impact == Impact::None && !self.requests.forwards.has_room_for_read();
         if self.requests.failover.awaits_leader() || is_crowded {
             return self.wait_for_leader(client);
         }
         if impact == Impact::NoRecord {
-            if self.view.other_leader().is_some_and(|(leader, _)| self.checks_epoch(leader)) {
-                let number = self.requests.forwards.last_number + 1;
-                api::add_key(&mut client.request, self.view.local.me(), number);
-            } else {
-                impact = Impact::Possible;
-            }
+            let number = self.requests.forwards.last_number + 1;
+            api::add_key(&mut client.request, self.view.local.me(), number);
         }
         let Some((number, leader)) = self.send_to_leader(&client) else { return };
         let id = client.id;
@@ -187,23 +182,8 @@ impl Responder<'_> {
         if self.requests.forwards.sent.len() + self.requests.bodies.sent() >= FORWARDS_MAX {
             return Err(overloaded_by("too many changes are waiting for the leader"));
         }
-        let (mut caller, request) =
-            api::forwarded(client.caller.clone(), (*client.request).clone());
-        let member = self.view.state().member(leader.0);
-        if caller.scope().has_urls() && !member.is_some_and(|it| it.supports(Gate::CALLBACKS)) {
-            let message = "the leader is of an older version, which cannot limit you to some URLs; \
-                           upgrade all servers first";
-            return Err(api::unavailable(ErrorCode::NotUpgraded, message));
-        }
-        // No job has `run_as_uid` while such a leader is in the cluster.
-        if !member.is_some_and(|it| it.supports(Feature::Accounts)) {
-            caller.set_scope(caller.scope().clone().with_uid(None));
-        }
-        let forwarded = if self.checks_epoch(leader.0) {
-            ForwardedRequest { caller, request, epoch: Some(leader.1) }
-        } else {
-            ForwardedRequest { caller: api::for_older_leader(caller)?, request, epoch: None }
-        };
+        let (caller, request) = api::forwarded(client.caller.clone(), (*client.request).clone());
+        let forwarded = ForwardedRequest { caller, request, epoch: Some(leader.1) };
         let message = PeerMessage::Forward(number, Box::new(forwarded));
         if !self.fits(&message) {
             let message = "this request is too large to forward; send it to the leader itself";
@@ -214,12 +194,6 @@ impl Responder<'_> {
 
     fn fits(&self, message: &PeerMessage) -> bool {
         message.frame(self.view.local.me(), self.view.replica.consensus().config_at()).is_ok()
-    }
-
-    /// Whether `node`, as a leader, refuses the requests that were meant for another epoch. Such a
-    /// node also knows scopes and all roles.
-    pub(super) fn checks_epoch(&self, node: NodeId) -> bool {
-        self.view.state().member(node).is_some_and(|member| member.supports(Feature::Forward))
     }
 
     /// Adds a request that the node `from` has forwarded to the table, and returns it to be
@@ -263,11 +237,6 @@ impl Responder<'_> {
         let Forwarder { node, number, .. } = forwarder;
         if forwarder.takes_pieces {
             response = self.keep_read(forwarder.request(), response);
-        }
-        // An older node refuses the whole message if it does not know the name of a field.
-        let schema = self.view.state().member(node).map_or(0, |member| member.schema);
-        if !Feature::Unchanged.is_in(schema) {
-            response.headers.retain(|(name, _)| *name != "X-Unchanged");
         }
         if let Body::Stream(stream) = response.body {
             self.keep_results(forwarder.request(), stream);

@@ -15,12 +15,12 @@ use bellwether_base::ident::{NodeId, RequestId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_http::{Body, Response};
 use bellwether_scheduler::run::launch::node_name;
-use bellwether_scheduler::store::{Execution, Feature, FinalState, RunState};
+use bellwether_scheduler::store::{Execution, FinalState, RunState};
 
 use super::{Requests, Responder, Stream};
 use crate::effect::{Effect, Produced};
 use crate::output_reader::OutputsFor;
-use crate::unavailable::{not_upgraded, overloaded_by};
+use crate::unavailable::overloaded_by;
 use text::OutputText;
 
 /// Most clients that read outputs at the same time.
@@ -217,16 +217,9 @@ impl Responder<'_> {
         let Some(reader) = self.requests.streams.output_mut(id) else { return };
         let run = reader.wanted.run;
         let offset = reader.text.next();
-        let schema = self.view.state().member(run.node).map_or(0, |member| member.schema);
-        if run.node != self.view.local.me() && !Feature::Outputs.is_in(schema) {
-            // An older node keeps only the end, and a removed one nothing.
-            return match (reader.request, &reader.end) {
-                (Some(request), None) => {
-                    self.requests.streams.remove(id);
-                    self.reply(request, not_upgraded());
-                }
-                (Some(_) | None, _) => self.take_part(id, nothing_at(offset)),
-            };
+        // A removed node keeps nothing.
+        if run.node != self.view.local.me() && self.view.state().member(run.node).is_none() {
+            return self.take_part(id, nothing_at(offset));
         }
         let wants_ranges = reader.request.is_some()
             || reader.misses > 0 && (reader.is_over() || reader.misses % LOOKS_AROUND_EVERY == 1);

@@ -49,14 +49,14 @@ fn run_on(node: NodeId) -> RunId {
     RunId { group: Index(6), node, attempt: 1 }
 }
 
-/// A leader that has claimed a run on `of`. The other node reads records up to `schema`.
-fn leader(of: NodeId, schema: u16) -> Node {
+/// A leader that has claimed a run on `of`.
+fn leader(of: NodeId) -> Node {
     let spec = Spec { schedule: "@manually".into(), ..every_second() };
     let mut records = records_of(&spec);
     let Some(Record::Node(me)) = records.get(2).cloned() else { panic!("its registration") };
     let id = other();
     let name = "other".into();
-    records.push(Record::Node(Member { id, name, schema, store: StoreId(3), boot: Boot(3), ..me }));
+    records.push(Record::Node(Member { id, name, store: StoreId(3), boot: Boot(3), ..me }));
     records.push(Record::Claim(Claim {
         job: bellwether_base::ident::JobId(4),
         version: 4,
@@ -214,7 +214,7 @@ fn an_output_is_joined_from_all_places_that_have_a_part_of_it() {
             (&[(0, 4), (6, 8)], 2, "4-5", "416 bytes */12 0-3, 6-7, 10-11".into(), true),
             (&[], 12, "12-", "416 bytes */12 0-11".into(), false),
         ] {
-            let mut node = leader(of, SCHEMA);
+            let mut node = leader(of);
             let mut client = Client::default();
             end(&mut node, of, WHOLE.len());
             client.ask(&mut node, of, "", range, Left { spool, tail });
@@ -236,7 +236,7 @@ fn an_output_is_joined_from_all_places_that_have_a_part_of_it() {
 #[test]
 fn a_client_that_follows_a_run_gets_its_output_until_it_ends() {
     for (of, lost) in [(node_id(), 0), (other(), 0), (other(), 1)] {
-        let mut node = leader(of, SCHEMA);
+        let mut node = leader(of);
         let mut client = Client { lost, ..Client::default() };
         let nothing = Left { spool: &[], tail: 0 };
         client.ask(&mut node, of, "follow", "", nothing);
@@ -271,7 +271,7 @@ fn a_client_that_does_not_follow_gets_what_there_is() {
         (&[], &[], "", 200, ""),
         (&[], &[], "-5", 200, ""),
     ] {
-        let mut node = leader(node_id(), SCHEMA);
+        let mut node = leader(node_id());
         let mut client = Client::default();
         client.ask(&mut node, node_id(), "", range, Left { spool, tail: 0 });
         if spool.is_empty() {
@@ -287,13 +287,8 @@ fn a_client_that_does_not_follow_gets_what_there_is() {
 
 #[test]
 fn nodes_that_cannot_answer_are_named() {
-    for (schema, has_ended, wanted) in [
-        (SCHEMA, false, "503 unreachable"),
-        (SCHEMA, true, "503 unreachable"),
-        (1, false, "503 not_upgraded"),
-        (1, true, "200 ij"),
-    ] {
-        let mut node = leader(other(), schema);
+    for has_ended in [false, true] {
+        let mut node = leader(other());
         if has_ended {
             end(&mut node, other(), WHOLE.len());
         }
@@ -305,11 +300,9 @@ fn nodes_that_cannot_answer_are_named() {
             node.handle(Input::Tick, now);
             client.step(&mut node, left);
         }
-        let (status, word) = wanted.split_once(' ').expect("two words");
-        assert_eq!(client.status.to_string(), status);
-        assert!(client.text.contains(word), "{wanted}: {}", client.text);
-        assert_eq!(client.text.contains("\\\"other\\\""), word == "unreachable", "{}", client.text);
-        assert_eq!(client.questions > 0, schema == SCHEMA, "no old node gets an unknown message");
+        assert_eq!(client.status, 503);
+        assert!(client.text.contains("unreachable"), "{}", client.text);
+        assert!(client.text.contains("\\\"other\\\""), "{}", client.text);
     }
 }
 
@@ -321,7 +314,7 @@ fn a_run_that_has_printed_nothing_has_an_output_without_its_node() {
         (FinalState::Succeeded, 200, false),
         (FinalState::Lost, 0, true),
     ] {
-        let mut node = leader(other(), SCHEMA);
+        let mut node = leader(other());
         end_as(state, &mut node, other(), 0);
         let mut client = Client { lost: usize::MAX, ..Client::default() };
         client.ask(&mut node, other(), "", "", Left { spool: &[], tail: 0 });
@@ -332,7 +325,7 @@ fn a_run_that_has_printed_nothing_has_an_output_without_its_node() {
 
 #[test]
 fn the_number_of_clients_is_limited_and_none_leaves_anything() {
-    let mut node = leader(other(), SCHEMA);
+    let mut node = leader(other());
     let mut client = Client { lost: usize::MAX, ..Client::default() };
     let nothing = Left { spool: &[], tail: 0 };
     for _ in 0..READERS_MAX {

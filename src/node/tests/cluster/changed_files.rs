@@ -2,7 +2,6 @@
 
 use bellwether_base::rng::Rng;
 use bellwether_cron::civil::format_utc;
-use bellwether_scheduler::store::SCHEMA;
 
 use super::files::{BAD, Files, reload};
 use super::machine::{MS, SECOND};
@@ -10,13 +9,12 @@ use super::plan::{Fault, Plan};
 use super::world::{Crew, World};
 use crate::DiskSpace;
 
-/// The crew, the node with the files, and the schema that it reads.
-type Place = (Crew, usize, u16);
+/// The crew, and the node with the files.
+type Place = (Crew, usize);
 
-const SINGLE: Place = (Crew { voters: 1, spares: 0, workers: 0 }, 0, SCHEMA);
-const SERVER: Place = (Crew { voters: 3, spares: 0, workers: 0 }, 1, SCHEMA);
-const WORKER: Place = (Crew { voters: 3, spares: 0, workers: 1 }, 3, SCHEMA);
-const OLDER_WORKER: Place = (WORKER.0, WORKER.1, 9);
+const SINGLE: Place = (Crew { voters: 1, spares: 0, workers: 0 }, 0);
+const SERVER: Place = (Crew { voters: 3, spares: 0, workers: 0 }, 1);
+const WORKER: Place = (Crew { voters: 3, spares: 0, workers: 1 }, 3);
 
 /// A section whose processes leave a witness with this `edition`. It is due every 100 seconds.
 fn section(name: &str, edition: u64, keys: &str) -> String {
@@ -35,20 +33,19 @@ fn after(keys: &str) -> String {
     section("edited", 2, keys) + &off + &section("same", 1, keys)
 }
 
-fn world_of((crew, at, schema): Place) -> World {
+fn world_of((crew, _): Place) -> World {
     let mut world = World::of(crew, Plan::calm(0), Rng::new(1)).without_clients();
     for machine in &mut world.machines {
         machine.launcher.quick = true;
         machine.running_max = 100;
     }
-    world.machines[at].schema = schema;
     world.pass(5 * SECOND);
     world
 }
 
 /// Stops the agent five seconds before the first due time, for `seconds`, and gives it `files`.
 fn stop_and_change(place: Place, keys: &str, seconds: u64, files: &Files<'_>) -> World {
-    let (_, at, _) = place;
+    let (_, at) = place;
     let mut world = world_of(place);
     reload(&mut world, at, &[("f", &before(keys))]);
     world.pass(95 * SECOND);
@@ -72,7 +69,7 @@ fn started(world: &World) -> String {
 /// After the shorter stop, the runs that a cluster has claimed are still open.
 #[test]
 fn a_node_catches_up_by_the_files_that_it_has_now() {
-    for place in [SINGLE, SERVER, WORKER, OLDER_WORKER] {
+    for place in [SINGLE, SERVER, WORKER] {
         for seconds in [10, 30] {
             let mut world = stop_and_change(place, "", seconds, &[("f", &after(""))]);
             world.pass(50 * SECOND);
@@ -129,7 +126,7 @@ fn a_new_schedule_cancels_the_catch_up_and_the_incident_stays() {
 
 #[test]
 fn a_postponed_one_off_runs_only_at_its_new_time() {
-    for place @ (_, at, _) in [SINGLE, SERVER, WORKER] {
+    for place @ (_, at) in [SINGLE, SERVER, WORKER] {
         for seconds in [10, 30] {
             let mut world = world_of(place);
             let now = world.watch.oracle.state.newest_wall().second();

@@ -335,31 +335,16 @@ fn the_job_of_a_file_does_not_overlap_with_its_run_under_a_former_name_of_the_no
 }
 
 #[test]
-fn a_job_can_be_deleted_when_its_node_no_longer_reads_files() {
-    let mut world = with_two_workers(7);
-    store(&mut world, WORKER, &[("f", "[a]")]);
-    world.machines[WORKER].schema = 8;
-    world.machines[WORKER].files = None;
-    world.fault(Fault::Agent(WORKER, SECOND));
-    world.pass(10 * SECOND);
-    assert_eq!(jobs(&world), "a@f");
-    assert_eq!(request(&mut world, Method::Delete, "/v1/jobs/a.n4", ""), 200);
-}
-
-#[test]
-fn files_wait_for_a_leader_and_for_the_upgrade_of_all_servers() {
+fn files_wait_for_a_leader() {
     let mut world =
         World::of(Crew::of(3), super::plan::Plan::calm(0), Rng::new(5)).without_clients();
-    world.machines[2].schema = 8;
     world.pass(5 * SECOND);
+    world.fault(Fault::Agent(1, 25 * SECOND));
+    world.fault(Fault::Agent(2, 25 * SECOND));
+    world.pass(10 * SECOND);
     reload(&mut world, 0, &[("f", "[a]")]);
-    world.pass(5 * SECOND);
+    world.pass(10 * SECOND);
     let delayed = |delay| Some(FileProgress::Delayed(delay));
-    assert_eq!(world.machines[0].file_progress, delayed(FileDelay::NotUpgraded));
-    world.machines[2].schema = bellwether_scheduler::store::SCHEMA;
-    world.fault(Fault::Agent(1, 20 * SECOND));
-    world.fault(Fault::Agent(2, 20 * SECOND));
-    world.pass(15 * SECOND);
     assert_eq!(
         (&world.machines[0].file_progress, &*jobs(&world)),
         (&delayed(FileDelay::NoLeader), "")

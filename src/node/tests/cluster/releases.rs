@@ -14,8 +14,6 @@ pub(super) const NEEDS_RELEASE: &str = "is ordered without a release";
 pub(super) const NEVER_LOST: &str = "is lost without a release";
 pub(super) const STAYS_CANCELLED: &str = "is ordered after the deletion of its job";
 
-/// The first schema with releases.
-const SCHEMA: u16 = 13;
 /// The orders that were decided before a deletion leave their node within this time.
 const SENT_WITHIN: u64 = 100 * MS;
 
@@ -33,15 +31,14 @@ pub(super) struct Releases {
 impl Releases {
     /// Follows `record`, which has led to `state` at the time `t`.
     pub(super) fn take(&mut self, record: &Record, change: &StateChange, state: &State, t: u64) {
-        let is_upgraded = || state.schema() >= SCHEMA;
         match (change, record) {
             (StateChange::Claimed(job, group), _) => {
                 if let Some(fire) = state.fire(*job, *group).filter(|it| is_callback(&it.spec)) {
                     self.callbacks.insert(*group, *job);
-                    self.unreleased.extend(fire.open_runs().filter(|_| is_upgraded()));
+                    self.unreleased.extend(fire.open_runs());
                 }
             }
-            (StateChange::Retried(_, run), _) if is_upgraded() => {
+            (StateChange::Retried(_, run), _) => {
                 self.unreleased.insert(*run);
             }
             (StateChange::Moved(_, from, to), _) if self.unreleased.remove(from) => {

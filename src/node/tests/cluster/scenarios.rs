@@ -546,14 +546,14 @@ fn a_pause_whose_due_times_are_caught_up_is_detected() {
 
 /// A second job runs after the success of a first one. The leader dies at four moments: when the
 /// success is being recorded, after that, after the second job is claimed, and after it has
-/// started. The second job runs exactly once.
+/// started on all nodes. The second job runs exactly once.
 fn a_leader_dies_between_parent_and_child() {
     type Step = (&'static str, fn(&World, usize) -> bool);
     let steps: [Step; 4] = [
         ("kept", an_end_is_kept),
         ("succeeded", |world, _| world.watch.oracle.counts.ends >= 1),
         ("claimed", |world, _| world.watch.oracle.counts.chained >= 1),
-        ("started", |world, _| world.watch.spawns > 1),
+        ("started", |world, _| world.watch.spawns > 3),
     ];
     for (what, reached) in steps {
         let mut world = calm(3, 7);
@@ -1122,31 +1122,6 @@ fn a_leader_writes_only_what_an_older_server_can_read() {
 fn a_leader_that_writes_its_newest_schema_is_detected() {
     let _making = Injection::new(Some(InjectedFault::NewestSchema));
     assert!(std::panic::catch_unwind(with_an_older_server).is_err());
-}
-
-/// Jobs in the spelling of a client, and names beyond ASCII, need schema 2.
-#[test]
-fn a_mixed_cluster_writes_the_first_schema_until_all_servers_are_upgraded() {
-    let mut world = World::of(Crew::of(3), Plan::calm(0), Rng::new(7)).without_clients();
-    world.machines[2].schema = 1;
-    world.pass(5 * SECOND);
-    let job = |name: &str| {
-        format!(r#"{{"name":"{name}","schedule":"@every 1h","command":"true","timeout":"60s"}}"#)
-    };
-    let newest = |world: &World| world.watch.committed.iter().map(|raw| raw.schema).max();
-    for (reads, name, status) in [(1, "données", 503), (2, "données", 201)] {
-        world.machines[2].schema = reads;
-        world.fault(Fault::Agent(2, SECOND));
-        world.pass(10 * SECOND);
-        for at in 0..3 {
-            // A job that is already as wanted needs no record.
-            let [plain, name] = ["a", name].map(|name| job(&format!("{name}{at}{reads}")));
-            assert_eq!(ask(&mut world, at, (Method::Post, "/v1/jobs"), &plain), 201);
-            assert_eq!(ask(&mut world, at, (Method::Post, "/v1/jobs"), &name), status);
-        }
-        assert_eq!(newest(&world), Some(reads));
-    }
-    world.heal();
 }
 
 /// The leader dies between the failure of a job and its recovery. Messages may be tried again, but

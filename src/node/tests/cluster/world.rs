@@ -17,7 +17,7 @@ use bellwether_consensus::transcript::{self, Transcript};
 use bellwether_http::Method;
 use bellwether_notification::NotificationSettings;
 use bellwether_scheduler::run::session::SessionBody;
-use bellwether_scheduler::store::{Feature, Record, Servers};
+use bellwether_scheduler::store::{Record, Servers};
 use bellwether_settings::Settings;
 
 use super::super::disk::{self, Work};
@@ -458,6 +458,7 @@ impl World {
     }
 
     fn start(&mut self, at: usize) {
+        let founders = self.machines.iter().map(|it| (it.id, it.name.clone())).collect();
         let t = self.t;
         let now = self.now(at);
         let machine = &mut self.machines[at];
@@ -478,6 +479,7 @@ impl World {
         machine.life += 1;
         let settings = NodeSettings {
             disk_budget: Default::default(),
+            founders,
             values: Settings {
                 running_max: machine.running_max,
                 callbacks_max: machine.callbacks_max,
@@ -866,7 +868,7 @@ impl World {
     fn untold_failures(&self) -> Vec<(String, RunId)> {
         let state = &self.watch.oracle.state;
         let mut untold = Vec::new();
-        if self.notifications.rules.is_empty() || state.schema() < Feature::Notifications.schema() {
+        if self.notifications.rules.is_empty() {
             return untold;
         }
         let before = Wall(self.now(0).wall.0 - 5_000);

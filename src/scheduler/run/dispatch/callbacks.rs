@@ -1,15 +1,15 @@
 //! Lets a callback start only when its receiver has a free slot.
 //!
 //! The journal says that a call waits, but not for what: the slots and the order of the queue are
-//! in the leader's memory. Beside servers before 0.7.0, a waiting call is even an open run. A new
-//! leader then learns from the nodes which calls have not started, and queues them again.
+//! in the leader's memory. In the data of versions before 0.7.0, a waiting call is even an open
+//! run. A new leader then learns from the nodes which calls have not started, and queues them again.
 
 use std::time::Duration;
 
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
+use bellwether_job::SpecReader;
 use bellwether_job::callback::Endpoint;
-use bellwether_job::{Gate, SpecReader};
 
 use super::receivers::Slot;
 use super::{Dispatch, RunContact, SESSIONS_WITHIN, find};
@@ -142,10 +142,8 @@ impl Dispatch {
     }
 
     /// Ends `run`, which has waited for a slot for its `lock_timeout`.
-    pub(super) fn miss_slot(&mut self, state: &State, run: RunId, now: Now) {
-        let is_readable = state.supports(Gate::CALLBACKS);
-        let why = if is_readable { Reason::FullReceiver } else { Reason::DeadlinePassed };
-        self.decide(run, FinalState::Missed, why, now);
+    pub(super) fn miss_slot(&mut self, run: RunId, now: Now) {
+        self.decide(run, FinalState::Missed, Reason::FullReceiver, now);
     }
 
     /// Whether `run` waits for a slot or has just got it, and calls to its receiver succeed.

@@ -14,7 +14,7 @@ use bellwether_job::node_files::Source;
 
 use super::{Dispatch, RunContact};
 use crate::run::launch;
-use crate::store::{DueTime, Feature, FinalState, Job, Member, Record, State};
+use crate::store::{DueTime, FinalState, Job, Member, Record, State};
 
 /// How far the stored jobs are known to agree with the files of the nodes.
 #[derive(Debug, Default)]
@@ -52,15 +52,13 @@ impl Dispatch {
     /// Whether any job may differ from the files that `node` has read since its start.
     pub fn awaits_files(&self, state: &State, node: NodeId) -> bool {
         let Some(member) = state.member(node) else { return false };
-        delivers_files(state, member)
-            && self.files.differing(member).is_none_or(|jobs| !jobs.is_empty())
+        self.files.differing(member).is_none_or(|jobs| !jobs.is_empty())
     }
 
     /// Whether `job` is from a file of `node`, and may differ from it.
     pub fn awaits_file_of(&self, state: &State, job: JobId, node: NodeId) -> bool {
         let Some(member) = state.member(node) else { return false };
-        delivers_files(state, member)
-            && self.files.differing(member).is_none_or(|jobs| jobs.contains(&job))
+        self.files.differing(member).is_none_or(|jobs| jobs.contains(&job))
             && state.job_or_deleted(job).is_some_and(|job| job.source().is_some())
     }
 
@@ -100,9 +98,6 @@ impl Dispatch {
     /// with the same schedule have not started, if it takes their place. A line with another
     /// command is another job, which would otherwise lose the due time without a notification.
     pub fn hand_over_due_times(&self, state: &State, node: NodeId, changes: &mut [&mut Record]) {
-        if !state.supports(Feature::OwedWork) {
-            return;
-        }
         let mut removed = Vec::new();
         for change in changes.iter() {
             if let Record::JobDelete { job, .. } = **change
@@ -152,11 +147,6 @@ impl Dispatch {
             self.files.unchecked.insert(run);
         }
     }
-}
-
-/// Whether `member` delivers its files in each session, even if it has none.
-fn delivers_files(state: &State, member: &Member) -> bool {
-    state.supports(Feature::NodeFiles) && member.supports(Feature::NodeFiles)
 }
 
 /// Whether the file has removed or disabled `job` since `run` was claimed, or asks for another

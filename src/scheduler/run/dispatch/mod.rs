@@ -31,7 +31,6 @@ use queued::QueueDeadlines;
 use receivers::Receivers;
 use retries::PendingRetries;
 
-use bellwether_base::exec::order::StartStage;
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
@@ -42,7 +41,7 @@ use super::session::{Order, RunReport, SessionBody};
 use super::{launch, running_max};
 use crate::schedule::Scheduler;
 use crate::store::{
-    Condition, Ending, Feature, FinalState, Finished, Fire, Reason, Record, Restored, Run, State,
+    Condition, Ending, FinalState, Finished, Fire, Reason, Record, Restored, Run, State,
     StateChange,
 };
 
@@ -56,10 +55,6 @@ pub const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 /// How long before the deadline of a run its node must have been unable to be the cause of a miss.
 /// Each agent lacks its launcher for a moment after its start.
 const UNABLE_BEFORE: Duration = Duration::from_secs(1);
-
-/// Why a node does not get an order that it could not read.
-const TOO_OLD: &str = "the node has an older version of bellwether, which can't start a process \
-                       with all that the job requires: upgrade the node";
 
 /// A task that the leader needs for its runs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -360,7 +355,7 @@ impl Dispatch {
             let Some((_, run)) = self.checks.pop_due(now.mono) else { return };
             let is_unsent = self.contact(run) == RunContact::Unsent;
             if is_unsent && self.is_expired(run, now) {
-                self.end_expired(state, run, now);
+                self.end_expired(run, now);
                 continue;
             }
             if self.awaits_slot(run) {
@@ -492,13 +487,13 @@ impl Dispatch {
             self.decide(run, FinalState::Missed, Reason::Unreachable, now);
         } else if let Some(why) = state.why_unwanted(run) {
             // The report may be older than the last order.
-            if is_ordered && !state.is_to_end(run) && self.may_be_taken_back(state, run) {
+            if is_ordered && !state.is_to_end(run) && self.may_be_taken_back(run) {
                 self.take_back(run);
             } else {
                 self.decide(run, FinalState::Skipped, why, now);
             }
         } else if self.is_expired(run, now) {
-            self.end_expired(state, run, now);
+            self.end_expired(run, now);
         } else if now.mono < deadline && !is_ordered {
             self.note(run, RunContact::Unsent);
             self.order_when_possible(state, run, now);
@@ -510,14 +505,12 @@ impl Dispatch {
             // The run is ordered at its time, or when the disk has space again.
             self.note(run, RunContact::Unsent);
             self.checks.arm(not_before.max(now.mono), run);
-        } else if self.was_away_at(run.node, deadline) && state.supports(Feature::OwedWork) {
-            self.miss(state, run, Reason::Unreachable, now);
-        } else if let Some(limit) = self.exceeded_limit(run.node)
-            && state.supports(Feature::FullNodes)
-        {
-            self.miss(state, run, Reason::FullNode(limit), now);
+        } else if self.was_away_at(run.node, deadline) {
+            self.miss(run, Reason::Unreachable, now);
+        } else if let Some(limit) = self.exceeded_limit(run.node) {
+            self.miss(run, Reason::FullNode(limit), now);
         } else {
-            self.miss(state, run, Reason::DeadlinePassed, now);
+            self.miss(run, Reason::DeadlinePassed, now);
         }
     }
 
@@ -618,12 +611,6 @@ impl Dispatch {
         tracked.is_ordered = true;
         self.note(run, RunContact::Ordered);
         match spec.and_then(|spec| launch::spawn_order(state, job, run, spec)) {
-            Some(spawn) if !launch::can_be_read(state, &spawn) => {
-                let reason = Reason::start_failed(StartStage::Refused, 0);
-                let output_bytes = TOO_OLD.len() as u64;
-                let decided = Ending::decided(FinalState::Failed, reason, now.wall);
-                self.finish(run, Ending { output_bytes, ..decided }, TOO_OLD.into());
-            }
             Some(mut spawn) => {
                 // The result of a request is read from its output.
                 if self.may_use_reserve(state, run.node) && !spawn.program.sends_request() {
@@ -649,7 +636,7 @@ impl Dispatch {
     fn order_when_possible(&mut self, state: &State, run: RunId, now: Now) {
         let Some(job) = state.open_run(run) else { return };
         if self.is_expired(run, now) {
-            return self.end_expired(state, run, now);
+            return self.end_expired(run, now);
         }
         if self.is_releasing(run) || self.try_move(state, job, run, now) {
             return;
@@ -665,7 +652,7 @@ impl Dispatch {
                 self.checks.arm(tracked.waits_until(state, run, now), run);
             }
         } else if now.mono >= tracked.deadline {
-            self.miss(state, run, Reason::Unreachable, now);
+            self.miss(run, Reason::Unreachable, now);
         } else if self.needs_slot(run) {
             self.queue_call(state, run, now);
         } else if state.is_queued(run) {
@@ -677,13 +664,11 @@ impl Dispatch {
     }
 
     /// Ends a run whose deadline has passed. If its node was unable before, that is the reason.
-    fn miss(&mut self, state: &State, run: RunId, otherwise: Reason, now: Now) {
+    fn miss(&mut self, run: RunId, otherwise: Reason, now: Now) {
         let deadline = self.runs.get(&(run.node, run)).map_or(now.mono, |it| it.deadline);
         let is_cause = self.unable_for(run.node, now) >= now.mono.since(deadline) + UNABLE_BEFORE;
         let why = match self.inability(run.node) {
-            Some(Condition { cause, .. }) if is_cause && state.supports(Feature::Conditions) => {
-                Reason::Unable(cause)
-            }
+            Some(Condition { cause, .. }) if is_cause => Reason::Unable(cause),
             Some(_) | None => otherwise,
         };
         self.decide(run, FinalState::Missed, why, now);

@@ -14,7 +14,7 @@ use super::{Dispatch, ORDERS_PER_TURN, RunContact, Tracked, find};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
 use crate::schedule::{choose_other, wanted_nodes};
-use crate::store::{Feature, FinalState, Fire, Job, Overlap, Record, State};
+use crate::store::{FinalState, Fire, Job, Overlap, Record, State};
 
 /// The shortest time between two searches of all open runs. A thousand nodes may come at once.
 const SEARCH_EVERY: Duration = Duration::from_millis(250);
@@ -261,23 +261,17 @@ impl Dispatch {
     /// Whether `run` may have no process yet, and is not bound to its node.
     fn may_leave(&self, state: &State, run: RunId, now: Now) -> bool {
         let may_wait = match self.runs.get(&(run.node, run)) {
-            Some(tracked) => self.may_be_taken_back(state, run) && now.mono < tracked.deadline,
+            Some(tracked) => self.may_be_taken_back(run) && now.mono < tracked.deadline,
             None => state.is_queued(run) && !self.is_untracked(run),
         };
-        may_wait
-            && !self.waits_for_disk
-            && !self.moves.contains(run)
-            && state.is_movable(run)
-            && state.supports(Feature::Conditions)
+        may_wait && !self.waits_for_disk && !self.moves.contains(run) && state.is_movable(run)
     }
 
     /// Whether `run` has no order, or its node can be asked to give the order back.
-    pub(super) fn may_be_taken_back(&self, state: &State, run: RunId) -> bool {
+    pub(super) fn may_be_taken_back(&self, run: RunId) -> bool {
         let node = run.node;
         let Some(tracked) = self.runs.get(&(node, run)) else { return false };
-        let may_be_asked = self.sessions.contains(&node)
-            && Feature::Conditions.is_in(launch::schema_of(state, node))
-            && !tracked.is_withdrawing;
+        let may_be_asked = self.sessions.contains(&node) && !tracked.is_withdrawing;
         tracked.contact == RunContact::Unsent || tracked.may_start_later() && may_be_asked
     }
 

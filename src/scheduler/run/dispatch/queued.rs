@@ -93,7 +93,7 @@ impl Dispatch {
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some(run) = self.queued.pop_due(now.mono) else { return };
             if self.awaits_slot(run) || !rules::slot_ends_wait() {
-                self.miss_slot(state, run, now);
+                self.miss_slot(run, now);
                 continue;
             }
             let ending = match state.queue_of(run) {

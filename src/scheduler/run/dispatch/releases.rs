@@ -10,7 +10,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::callback::is_callback;
-use bellwether_job::{Gate, Lock, SpecReader};
+use bellwether_job::{Lock, SpecReader};
 
 use super::{Dispatch, RunContact, SESSIONS_WITHIN, find};
 use crate::run::{launch, rules};
@@ -34,8 +34,7 @@ impl Dispatch {
         }
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
         tracked.outlasts_nodes = outlasts_nodes;
-        let is_gated = stored.awaits_release() || state.supports(Gate::WAITING_RUNS);
-        if stored.is_retry() && !fire.is_requested() && is_gated {
+        if stored.is_retry() && !fire.is_requested() {
             tracked.expires = SpecReader::new(&fire.spec).expires_at().get();
         }
         // A timer can't be removed, and the job may expire in years.
@@ -66,10 +65,8 @@ impl Dispatch {
     }
 
     /// Ends such a run, which has no process.
-    pub(super) fn end_expired(&mut self, state: &State, run: RunId, now: Now) {
-        let is_readable = state.supports(Gate::WAITING_RUNS);
-        let why = if is_readable { Reason::Expired } else { Reason::DeadlinePassed };
-        self.decide(run, FinalState::Missed, why, now);
+    pub(super) fn end_expired(&mut self, run: RunId, now: Now) {
+        self.decide(run, FinalState::Missed, Reason::Expired, now);
     }
 
     /// Appends the release of `run`, whose turn has come, unless its node can't start it.

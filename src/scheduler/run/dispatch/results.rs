@@ -5,11 +5,11 @@ use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::Now;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::CallResult;
-use bellwether_job::{Executor, Feature, Processors, Spec};
+use bellwether_job::{Executor, Processors, Spec};
 
 use super::{Dispatch, DispatchTask};
 use crate::run::judge::judge;
-use crate::run::launch::{execution_id, schema_of};
+use crate::run::launch::execution_id;
 use crate::run::session::SessionBody;
 use crate::store::{FinalState, Finished, State};
 
@@ -49,9 +49,6 @@ impl Dispatch {
             return;
         }
         let Some(job) = state.job_or_deleted(job) else { return };
-        if !Feature::Publish.is_in(schema_of(state, run.node)) {
-            return;
-        }
         let logged = LoggedRun {
             job: job.name.to_string(),
             execution: execution_id(state, run),

@@ -95,11 +95,9 @@ impl Dispatch {
         }
         let Some(spec) = launch::claimed_spec(fire) else { return };
         let Some(spawn) = launch::spawn_order(state, job, run, &spec) else { return };
-        if launch::can_be_read(state, &spawn) {
-            let order = Order { epoch: self.epoch, deadline: Mono(0), spawn };
-            let message = SessionBody::Order(Box::new(order));
-            self.tasks.push_back(DispatchTask::Send(run.node, message));
-        }
+        let order = Order { epoch: self.epoch, deadline: Mono(0), spawn };
+        let message = SessionBody::Order(Box::new(order));
+        self.tasks.push_back(DispatchTask::Send(run.node, message));
     }
 
     /// Orders these runs of a fire, which are new or were queued until now.

@@ -24,7 +24,7 @@ impl Dispatch {
                 if is_deleted {
                     self.killed(state, run, now);
                 }
-            } else if self.may_be_taken_back(state, run) {
+            } else if self.may_be_taken_back(run) {
                 self.take_back(run);
             }
         }

@@ -14,9 +14,8 @@ use super::{
     BEAT_MIN, BEAT_SLACK_DIVISOR, BEATS_UNTIL_OVER, Briefing, RunReport, SessionBody,
     SessionMessage,
 };
-use crate::run::judge::readable_in;
 use crate::run::rules;
-use crate::store::{Feature, Impairment, Member};
+use crate::store::{Impairment, Member};
 
 /// How long a node waits for the response to its greeting.
 const GREETING_WAIT: Duration = Duration::from_secs(1);
@@ -41,8 +40,6 @@ pub struct LeaderSession {
     beat: Duration,
     /// How often in a row the leader has refused this node.
     refusals: u32,
-    /// Whether any leader has asked for the condition of this node.
-    is_condition_wanted: bool,
     /// The last one of this session.
     briefing: Option<Briefing>,
     /// Whether [`SessionBody::Retired`] was sent in this session.
@@ -79,7 +76,6 @@ impl LeaderSession {
             received_at: Mono(0),
             beat: BEAT_MIN,
             refusals: 0,
-            is_condition_wanted: false,
             briefing: None,
             has_retired: false,
             is_stop_confirmed: false,
@@ -172,18 +168,7 @@ impl LeaderSession {
     }
 
     /// The message that reports a run to the leader; `None` without a session.
-    pub fn report(
-        &mut self,
-        run: RunId,
-        mut report: RunReport,
-    ) -> Option<(NodeId, SessionMessage)> {
-        // A leader that reads these reasons sends a briefing before its first question.
-        const _: () = assert!(Feature::SystemdReasons.is_in(Feature::OwedWork.schema()));
-        if let RunReport::Ended(ending, _) = &mut report
-            && self.briefing().is_none()
-        {
-            *ending = readable_in(*ending, Feature::SystemdReasons.schema() - 1);
-        }
+    pub fn report(&mut self, run: RunId, report: RunReport) -> Option<(NodeId, SessionMessage)> {
         self.deliver(SessionBody::Report(run, report))
     }
 
@@ -197,12 +182,7 @@ impl LeaderSession {
         if self.is_open() { Some(self.session) } else { None }
     }
 
-    /// Whether a leader has said that every server reads the condition of this node.
-    pub fn is_condition_wanted(&self) -> bool {
-        self.is_condition_wanted
-    }
-
-    /// The message that asks for no further orders, once in each session whose leader reads it.
+    /// The message that asks for no further orders, once in each session, after its briefing.
     pub fn retire(&mut self) -> Option<(NodeId, SessionMessage)> {
         if self.has_retired || self.briefing().is_none() {
             return None;
@@ -211,7 +191,7 @@ impl LeaderSession {
         self.message(SessionBody::Retired)
     }
 
-    /// Whether the last leader reads [`SessionBody::Retired`], even if its session is over.
+    /// Whether a leader has briefed this node, even if that session is over.
     pub fn has_been_briefed(&self) -> bool {
         self.briefing.is_some()
     }
@@ -295,7 +275,6 @@ impl LeaderSession {
             SessionBody::Beat(..) if self.is_open() => {
                 self.phase = SessionPhase::Open { beat_at: now }
             }
-            SessionBody::ConditionWanted => self.is_condition_wanted = true,
             SessionBody::Order(order) => order.deadline = self.local(order.deadline),
             _ => {}
         }

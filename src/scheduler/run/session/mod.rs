@@ -63,33 +63,31 @@ pub enum SessionBody {
     Question(RunId),
     /// To the node: end this run or do not start it, and report its state.
     Kill(RunId),
-    /// To the node: write the output of this run, which has ended, to these logs. Only nodes that
-    /// read schema 3 of the records know this.
+    /// To the node: write the output of this run, which has ended, to these logs.
     Publish(RunId, Box<LoggedRun>),
     /// To the node: the end of this run is committed.
     Settle(RunId),
     /// To the node: there is no such session. Contains a reason if the leader refuses the node.
     Over(Option<String>),
     /// To the node: give back the order for this run, unless it may have a process. The response is
-    /// [`RunReport::Withdrawn`] or [`RunReport::Kept`]. Like the next two, this needs schema 9.
+    /// [`RunReport::Withdrawn`] or [`RunReport::Kept`].
     Withdraw(RunId),
-    /// To the node: every server reads [`SessionBody::Condition`].
+    /// To the node, in each session. A worker of version 0.7.0 sends neither its condition nor its
+    /// files without it.
     ConditionWanted,
     /// To the leader: what is wrong with the node. This needs no session, so that a new leader
     /// knows it before it gives the node any work.
     Condition(Option<Impairment>),
-    /// To the leader: the files of the node, in each session and after each reload. Like the next
-    /// one, this needs schema 9 on all servers.
+    /// To the leader: the files of the node, in each session and after each reload.
     Files(Box<NodeFiles>),
     /// To the node: these files are stored.
     FilesStored(FileReceipt),
-    /// To the node, in each session and after each change. Only nodes that read schema 10 know
-    /// this.
+    /// To the node, in each session and after each change.
     Briefing(Box<Briefing>),
     /// To the leader, if that has sent a briefing: the node is stopping, and starts no further run.
     /// The leader confirms it by repeating its briefing. As the only server, it sends this too.
     Retired,
-    /// To the leader, if that has sent a briefing: in each session, and after each change.
+    /// To the leader: in each session, and after each change.
     Host(Box<HostReport>),
 }
 

@@ -44,8 +44,6 @@ struct WorkerSession {
     next_received: u64,
     received: Mono,
     beat_at: Mono,
-    /// Whether the node was asked for its condition.
-    is_asked: bool,
     /// The last one that it was sent.
     briefing: Option<Briefing>,
 }
@@ -134,7 +132,6 @@ impl Sessions {
                 next_received: 1,
                 received: now,
                 beat_at,
-                is_asked: false,
                 briefing: None,
             };
             self.by_node.insert(from, session);
@@ -170,16 +167,6 @@ impl Sessions {
             order.deadline = rules::leased(order.deadline, session.received);
         }
         Some(session.message(self.epoch, body))
-    }
-
-    /// The message that asks `node` for its condition, once in each open session.
-    pub fn ask_for_condition(&mut self, node: NodeId) -> Option<SessionMessage> {
-        let session = self.by_node.get_mut(&node)?;
-        if session.is_asked || session.wants.is_some() {
-            return None;
-        }
-        session.is_asked = true;
-        Some(session.message(self.epoch, SessionBody::ConditionWanted))
     }
 
     /// The message with `briefing`, unless `node` has got the same in its open session.

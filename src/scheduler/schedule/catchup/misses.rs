@@ -12,7 +12,7 @@ use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::one_off_time;
-use bellwether_job::{Catchup, Feature};
+use bellwether_job::Catchup;
 
 use super::policy::CatchupPolicy;
 use crate::schedule::{PastTimes, rules};
@@ -293,11 +293,8 @@ fn was_missed(state: &State, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     if first.trigger.is_requested() || !state.may_catch_up(first.group) {
         return false;
     }
-    runs.iter().any(|DueRun { execution, .. }| {
-        execution.group == first.group
-            && is_node_miss(execution)
-            && (!execution.run.is_retry() || state.supports(Feature::Absences))
-    })
+    runs.iter()
+        .any(|DueRun { execution, .. }| execution.group == first.group && is_node_miss(execution))
 }
 
 /// The miss of `due` at `place`. `None` if it is acknowledged, if a rerun has been tried there, or

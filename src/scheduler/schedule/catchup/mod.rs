@@ -12,7 +12,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Mono, Now, Second, Wall};
-use bellwether_job::{Feature, Spec};
+use bellwether_job::Spec;
 
 use super::targets::{NODE_TAG, NodeReach};
 use super::{
@@ -172,7 +172,7 @@ impl NodeCatchups {
             }
             if !view.unapplied.is_settled(id, state) {
                 self.deferred.insert(id);
-            } else if state.supports(Feature::OwedWork) && rules::nodes_catch_up() {
+            } else if rules::nodes_catch_up() {
                 budget.read_state(view.scheduler, job);
                 for claim in self.examine(view, job) {
                     budget.spend(CLAIM_UNITS);

@@ -13,23 +13,20 @@ fn due_times_that_wait_for_room_run_until_their_start_deadline() {
     let none = Spec { catchup: Catchup::Skip, ..every.clone() };
     let daily = spec("@every 24h");
     let all = Spec { catchup: Catchup::All, catchup_max: 8, ..every.clone() };
-    // The job, the schema that the servers can read, when there is room for three runs in a poll,
-    // and the decisions of the next polls. There was no room since second 0.
-    for (spec, schema, now, polls) in [
-        (&every, 2, 3, &["c1 c2 c3", ""][..]),
-        (&every, 2, 20, &["l1-14(14) c15 c16 c17", "c18 c19 c20", ""]),
-        (&every, 1, 20, &["s1-14(14) c15 c16 c17", "c18 c19 c20", ""]),
-        (&none, 2, 20, &["l1-14(14) c15 c16 c17", "c18 c19 c20", ""]),
-        (&all, 2, 20, &["l1-12(12) c13 c14 c15", "c16 c17 c18", "c19 c20", ""]),
-        (&long, 2, 1_000, &["c1 c2 c3", "c4 c5 c6"]),
+    // The job, when there is room for three runs in a poll, and the decisions of the next polls.
+    // There was no room since second 0.
+    for (spec, now, polls) in [
+        (&every, 3, &["c1 c2 c3", ""][..]),
+        (&every, 20, &["l1-14(14) c15 c16 c17", "c18 c19 c20", ""]),
+        (&none, 20, &["l1-14(14) c15 c16 c17", "c18 c19 c20", ""]),
+        (&all, 20, &["l1-12(12) c13 c14 c15", "c16 c17 c18", "c19 c20", ""]),
+        (&long, 1_000, &["c1 c2 c3", "c4 c5 c6"]),
         // It is caught up as after an outage.
-        (&daily, 2, 86_400 + 70, &["c86400", ""]),
+        (&daily, 86_400 + 70, &["c86400", ""]),
     ] {
         let mut leader = Office::new();
         let node = NodeId::new(1).unwrap();
         leader.apply(Record::Config(Servers::of(ClusterId(1), vec![node])), at(0));
-        let member = Member { schema, ..leader.state.member(node).unwrap().clone() };
-        leader.apply(Record::Node(member), at(0));
         leader.put(spec, 0);
         leader.lead(0);
         leader.room = Some(0);
@@ -40,7 +37,7 @@ fn due_times_that_wait_for_room_run_until_their_start_deadline() {
         assert_eq!(leader.scheduler.first_undecided(), Some(Second(BEGIN + first)));
         leader.room = Some(3);
         let decisions: Vec<String> = polls.iter().map(|_| leader.fire(now)).collect();
-        assert_eq!(decisions, polls, "{} at {now}, schema {schema}", spec.schedule);
+        assert_eq!(decisions, polls, "{} at {now}", spec.schedule);
     }
 }
 

@@ -77,7 +77,7 @@ impl Office {
             work: true,
             tags: vec![("role".into(), "web".into())],
             version: "1.0".into(),
-            schema: 1,
+            schema: crate::store::SCHEMA,
             refused: None,
             state: MemberState::Registered,
         };
@@ -262,7 +262,8 @@ fn decisions_depend_on_the_policy_the_window_and_the_deadline() {
         (latest(every), 11, 11, "u10"),
         // If there was a leader all the time, all due times with a short delay are claimed.
         (latest("@every 3s"), 0, 10, "c3 c6 c9"),
-        (latest(every), 0, 25, "s10-10(1) c20"),
+        // After a longer delay, the leader has stalled, and they are overdue.
+        (latest(every), 0, 25, "s10-10(1) u20"),
         // After an outage, the latest due time is claimed, and one skip covers the others.
         (latest(every), 95, 95, "s10-80(8) u90"),
         (with(every, &skip(60)), 95, 95, "s10-80(8) u90"),
@@ -287,14 +288,14 @@ fn decisions_depend_on_the_policy_the_window_and_the_deadline() {
         ),
         // Limits that the job sets.
         (with(every, &|spec| spec.expires_at = wall(25)), 500, 500, "s10-20(2)"),
-        (with(every, &|spec| spec.expires_at = wall(20)), 0, 21, "s10-10(1) c20"),
+        (with(every, &|spec| spec.expires_at = wall(20)), 0, 21, "s10-10(1) u20"),
         (with(every, &|spec| spec.starts_at = wall(30)), 0, 35, "c30"),
         (with(every, &|spec| spec.starts_at = wall(31)), 0, 35, ""),
         (with(every, &|spec| spec.disabled = true), 0, 95, ""),
         (with(every, &|spec| spec.timezone = "Mars/Utopia".into()), 0, 95, ""),
         (latest("@manually"), 0, 95, ""),
         (latest("@at 2026-06-01T00:00:07Z"), 0, 9, "c7"),
-        (latest("@after 2026-06-01T00:00:07Z <P2D"), 0, 100_000, "c7"),
+        (latest("@after 2026-06-01T00:00:07Z <P2D"), 0, 100_000, "u7"),
         (latest("@after 2026-05-31T23:00:00Z <PT2H"), 0, 9, "c1"),
         (latest("@after 2026-05-31T23:00:00Z <PT2M"), 0, 9, ""),
         // If no node may run the job, each claim becomes a skip.
@@ -519,7 +520,7 @@ fn due_times_are_decided_correctly_after_clock_changes() {
     leader.apply(Record::ClockCorrected { to: Second(BEGIN - 36_000) }, at(-36_000));
     leader.scheduler.clock_jumped(&leader.state, at(-36_000));
     assert_eq!(leader.fire(10), "c10");
-    assert_eq!(leader.fire(599), "s20-580(57) c590");
+    assert_eq!(leader.fire(599), "s20-580(57) u590");
     assert_eq!(leader.fire(600), "c600 c600");
 }
 
@@ -559,10 +560,10 @@ fn jobs_that_follow_elapsed_time_go_on_after_the_clock_was_set_back() {
         leader.apply(leader.anchored(id, made), at(made));
         leader.scheduler.job_put(&leader.state, id, &Utc);
         leader.lead(made);
-        assert_eq!(leader.scheduler.set_back(&leader.state, true, at(made)), None, "{what}");
+        assert_eq!(leader.scheduler.set_back(&leader.state, at(made)), None, "{what}");
         leader.fire(fired);
         leader.scheduler.clock_jumped(&leader.state, at(now));
-        let found = leader.scheduler.set_back(&leader.state, true, at(now));
+        let found = leader.scheduler.set_back(&leader.state, at(now));
         let until = |found: &SetBackJobs| found.until.map(|until| until.0 - BEGIN);
         let shown =
             found.as_ref().map(|found| (found.continuing.len(), found.waiting, until(found)));
@@ -572,7 +573,7 @@ fn jobs_that_follow_elapsed_time_go_on_after_the_clock_was_set_back() {
         let jobs = found.map_or(Vec::new(), |found| found.continuing);
         leader.apply(Record::ClockSetBack(SetBack { to: at(now).wall.second(), jobs }), at(now));
         leader.scheduler.clock_jumped(&leader.state, at(now));
-        let again = leader.scheduler.set_back(&leader.state, true, at(now));
+        let again = leader.scheduler.set_back(&leader.state, at(now));
         assert_eq!(again, None, "{what}: it is told once");
         let mut fires = (now + 1..now + hour).map(|second| leader.fire(second));
         assert_eq!(fires.find(|fire| !fire.is_empty()).unwrap_or_default(), next, "{what}");

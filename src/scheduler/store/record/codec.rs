@@ -50,6 +50,9 @@ use crate::store::runs::lost::Lost;
 /// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Gate::NODE_INCIDENTS`] and
 /// [`Gate::CALLBACKS`]. Schema 13 is [`Gate::WAITING_RUNS`] and [`Gate::ENDINGS`].
 pub const SCHEMA: u16 = 13;
+/// The oldest schema with which a node may be in a cluster: that of version 0.7.0. A leader decides
+/// nothing while [`State::schema`] is lower.
+pub const SCHEMA_MIN: u16 = 13;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 
@@ -115,13 +118,6 @@ impl State {
     /// Whether every server has `feature`.
     pub fn supports(&self, feature: impl Into<Gate>) -> bool {
         feature.into().is_in(self.schema())
-    }
-}
-
-impl Member {
-    /// Whether this node has `feature`.
-    pub fn supports(&self, feature: impl Into<Gate>) -> bool {
-        feature.into().is_in(self.schema)
     }
 }
 

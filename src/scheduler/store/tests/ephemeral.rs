@@ -195,3 +195,17 @@ fn a_new_time_and_the_audit_log_are_treated_as_older_servers_do_until_all_are_up
         assert_eq!(have_definition, deletions, "{schema}");
     }
 }
+
+#[test]
+fn a_one_off_time_that_has_run_before_the_upgrade_is_known_after_it() {
+    for (schema, wanted) in [(12, OneOffResult::Claimed), (SCHEMA, OneOffResult::Succeeded)] {
+        let mut world = outcomes::world(schema, "put a ephemeral");
+        let mut record = world.record(&["put", "a", "ephemeral"]);
+        record.job_put_mut().unwrap().timing.schedule = "@at 1970-01-01T00:01:45Z".into();
+        world.apply(record);
+        for line in ["claim 3 due=105", "end 5.1 succeeded", "node 1 n"] {
+            world.line(line);
+        }
+        assert_eq!(world.state.one_off_result("a", Second(105)), wanted, "{schema}");
+    }
+}

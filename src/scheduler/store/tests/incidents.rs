@@ -351,3 +351,17 @@ fn the_incidents_of_all_jobs_are_limited_together() {
     let ended: Vec<usize> = state.jobs().map(|job| job.incidents().ended().len()).collect();
     assert_eq!((ended.iter().sum(), ended[0], ended.last()), (ENDED_INCIDENTS_MAX, 0, Some(&1)));
 }
+
+#[test]
+fn a_kill_before_the_upgrade_stays_excused() {
+    for (schema, is_undone) in [(12, false), (SCHEMA, true)] {
+        let mut world = after(schema, "each", "1:?, kill 4.1, end 4.1 killed");
+        let end = world.state.applied();
+        for step in ["node 1 n", "2:?", "kill 8.1"] {
+            act(&mut world, step);
+        }
+        let incidents = world.state.job(JOB).unwrap().incidents();
+        assert_eq!(incidents.is_kill_owed(end), is_undone, "{schema}");
+        assert!(incidents.is_kill_owed(world.state.applied()), "{schema}");
+    }
+}

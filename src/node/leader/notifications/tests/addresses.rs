@@ -166,16 +166,6 @@ fn a_deferred_address_holds_up_no_other_and_is_shown_as_undelivered() {
 }
 
 #[test]
-fn a_deferred_address_is_only_logged_while_a_server_is_older() {
-    let mut office = mailing_to("ok, full");
-    office.add_old_server();
-    office.run("a", Failed);
-    office.wait(5);
-    assert_eq!(office.envelopes(), ["0 ok,full"]);
-    assert!(office.warnings.iter().any(|it| it.contains("has not reached all its addresses")));
-}
-
-#[test]
 fn a_notification_that_was_given_up_is_shown_until_a_delivery_or_for_a_day() {
     for works_again in [false, true] {
         let mut ending = job("a");

@@ -453,31 +453,6 @@ fn a_storm_of_failures_is_two_mails_and_a_program_gets_each_of_them() {
     assert_eq!(office.told(), wanted);
 }
 
-/// A server may come back with an older version while a record about notifications is on its way.
-#[test]
-fn notices_wait_while_a_server_cannot_read_them() {
-    let mut office = Office::new(&[job("a")]);
-    let me = office.node.state().member(node_id()).expect("it is registered").clone();
-    let server = |schema| {
-        let id = NodeId::new(2).expect("not 0");
-        Record::Node(Member { id, name: "other".into(), schema, ..me.clone() })
-    };
-    office.append(server(SCHEMA));
-    let run = office.begin("a");
-    office.finish(run, FinalState::Failed);
-    office.node.handle(Input::Tick, at(office.second));
-    // The record about notifications follows this one, which is in a batch of its own.
-    office.append(server(Feature::Notifications.schema() - 1));
-    office.wait(100);
-    assert_eq!(office.node.state().schema(), Feature::Notifications.schema() - 1);
-    assert_eq!(office.events(), [""; 0]);
-    office.append(server(SCHEMA));
-    office.wait(100);
-    assert_eq!(office.events(), ["failure"]);
-    office.run("a", FinalState::Succeeded);
-    assert_eq!(office.events(), ["recovery"]);
-}
-
 /// A new rule of the agent concerns all jobs at once.
 #[test]
 fn many_notices_at_once_need_several_records() {

@@ -52,17 +52,6 @@ impl Office {
         self.append(Record::JobPut(JobPut { facts, ..put }));
     }
 
-    /// Registers a server that is older than reports.
-    pub(super) fn add_old_server(&mut self) {
-        let me = self.node.state().member(node_id()).expect("it is registered").clone();
-        for schema in [SCHEMA, Feature::Reports.schema() - 1] {
-            let id = NodeId::new(2).expect("not 0");
-            let name = "other".into();
-            self.append(Record::Node(Member { id, name, schema, ..me.clone() }));
-        }
-        assert_eq!(self.node.state().schema(), Feature::Reports.schema() - 1);
-    }
-
     /// The event and the job of each notification that programs have got since the last call.
     pub(super) fn told(&mut self) -> Vec<String> {
         let messages: Vec<Value> = self.sent.drain(..).map(|sent| json_of(&sent)).collect();
@@ -264,29 +253,6 @@ fn a_new_leader_reports_the_runs_that_its_predecessor_has_left_and_no_others() {
     office.sent.clear();
     office.use_webhooks(&[Failure]);
     assert_eq!(office.told(), [""; 0], "new rules do not apply to the past");
-}
-
-#[test]
-fn an_older_server_gets_no_record_that_it_cannot_read() {
-    let mut office = Office::new(&[plain("a")]);
-    office.add_old_server();
-    office.put(&job("b"));
-    office.put(&job_with("c", &[Recovery]));
-    office.use_webhooks(&[Failure, Success, Output]);
-    for name in ["a", "b", "c"] {
-        let run = office.begin(name);
-        office.finish_printing(run, Failed);
-        office.turn();
-    }
-    office.put(&Spec { disabled: true, ..job("b") });
-    office.wait(100);
-    let told = sorted(office.told()).join(", ");
-    assert_eq!(told, "failure a, failure b, failure b, failure c, start a, start b, start c");
-    assert!(office.journal.iter().all(|record| record.schema() < Feature::Reports.schema()));
-    let body = r#"{"name":"d","command":"x","schedule":"@manually",
-                   "notify":{"mail":"root","on":["output"]}}"#;
-    ask(&mut office.node, Method::Post, "/v1/jobs", body);
-    assert_eq!(answered(&mut office.node), ["503 not_upgraded"]);
 }
 
 #[test]

@@ -2,14 +2,13 @@ mod reads;
 mod revocation;
 
 use bellwether_api::{Caller, Role};
-use bellwether_base::ident::{ClusterId, Epoch};
+use bellwether_base::ident::Epoch;
 use bellwether_consensus::cluster::wire::FRAME_MAX_BYTES;
 use bellwether_consensus::cluster::{Append, Envelope, Message};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_http::{BodyPiece, Headers, Method};
 use bellwether_job::Spec;
-use bellwether_scheduler::audit::{Actor, Principal};
-use bellwether_scheduler::store::{Member, Record, Servers};
+use bellwether_scheduler::store::{Member, Record, SCHEMA};
 
 use super::*;
 use crate::testing::{ask, at, every_second, node_after, node_id, records_of, sync, wired};
@@ -23,7 +22,7 @@ fn answer() -> Box<ForwardedResponse> {
     Box::new(Response::json(201, b"{}".to_vec()).into())
 }
 
-/// The message of an older version, which names no epoch.
+/// The message of a 0.7.0 server that does not know its leader's version yet, without an epoch.
 fn forward(number: u64, caller: Caller, request: Request) -> PeerMessage {
     PeerMessage::Forward(number, Box::new(ForwardedRequest { caller, request, epoch: None }))
 }
@@ -52,9 +51,9 @@ fn messages(node: &mut Node) -> Vec<PeerMessage> {
     effects.filter_map(message).filter(|it| !matches!(it, PeerMessage::Session(_))).collect()
 }
 
-/// A former leader that now follows another node, of an older version.
+/// A former leader that now follows another node.
 fn follower() -> Node {
-    follower_of(Feature::Forward.schema() - 1)
+    follower_of(SCHEMA)
 }
 
 /// A former leader that now follows a node with this schema.
@@ -239,7 +238,7 @@ fn a_request_that_does_not_fit_in_a_frame_is_refused_by_the_first_node() {
 
 /// A leader of version 0.1.0 refuses a forwarded restore and names itself.
 #[test]
-fn a_restore_is_forwarded_without_its_body_and_the_refusal_of_an_old_leader_is_passed_on() {
+fn a_restore_is_forwarded_without_its_body_and_a_refusal_is_passed_on() {
     let mut node = follower();
     let restore = request("/v1/restore", "");
     let Ok(PeerMessage::Forward(number, ..)) = forwarded(&mut node, restore) else {
@@ -375,26 +374,6 @@ fn an_answer_that_is_too_long_keeps_its_status() {
     }
 }
 
-#[test]
-fn an_older_node_gets_no_field_that_it_does_not_know() {
-    for (schema, is_sent) in [(3, false), (4, true)] {
-        let mut records = records_of(&every_second());
-        let Record::Node(member) = &records[2] else { panic!("a node") };
-        records.push(Record::Node(Member { id: other(), schema, ..member.clone() }));
-        let mut node = node_after(records, 0);
-        sync(&mut node);
-        let id = RequestId(FIRST_RECEIVED | 5);
-        receive(&mut node, id, 7, false);
-        node.effects.queue().clear();
-        node.responder().reply(id, Response::json(201, Vec::new()).header("X-Unchanged", "true"));
-        let Some(Effect::Send(_, PeerMessage::Response(7, _, sent))) = node.poll_effect() else {
-            panic!("it is answered");
-        };
-        let has_field = sent.response.headers.iter().any(|(name, _)| *name == "X-Unchanged");
-        assert_eq!(has_field, is_sent, "schema {schema}");
-    }
-}
-
 /// The requests that the node forwards. Drops all other effects.
 fn forwards(node: &mut Node) -> Vec<(u64, ForwardedRequest)> {
     let forward = |message| match message {
@@ -421,38 +400,35 @@ fn a_leader_refuses_a_request_that_was_meant_for_another_epoch() {
 
 #[test]
 fn a_change_is_repeated_only_if_it_has_certainly_had_no_effect() {
-    let new = Feature::Forward.schema();
-    let old = Feature::Forward.schema() - 1;
     let unpause = || vec![Record::Operation(bellwether_scheduler::store::Operation::Unpause)];
-    // The schema of the leader, the request, and the records of the same client after it.
-    for (schema, path, records, is_repeated) in [
-        (new, "/v1/pause", Vec::new(), true),
-        (new, "/v1/pause", unpause(), false),
-        (old, "/v1/pause", Vec::new(), false),
-        (new, "/v1/voters/transfer", Vec::new(), false),
-        (new, "/v1/jobs/a/notify-test", Vec::new(), false),
+    // The request, and the records of the same client after it.
+    for (path, records, is_repeated) in [
+        ("/v1/pause", Vec::new(), true),
+        ("/v1/pause", unpause(), false),
+        ("/v1/voters/transfer", Vec::new(), false),
+        ("/v1/jobs/a/notify-test", Vec::new(), false),
     ] {
-        let mut node = follower_of(schema);
+        let mut node = follower();
         let message = forwarded(&mut node, request(path, "")).expect("it is forwarded");
         let PeerMessage::Forward(_, first) = message else { panic!("{message:?}") };
-        assert_eq!(first.epoch, (schema == new).then_some(Epoch(99)));
+        assert_eq!(first.epoch, Some(Epoch(99)));
         replicate(&mut node, 99, records);
         replicate(&mut node, 100, Vec::new());
         sync(&mut node);
         replicate(&mut node, 100, vec![Record::EpochStart { leader: other() }]);
         let again = forwards(&mut node);
         let epochs: Vec<_> = again.iter().map(|(_, sent)| sent.epoch).collect();
-        assert_eq!(epochs, is_repeated.then_some(Some(Epoch(100))).as_slice(), "{path}, {schema}");
+        assert_eq!(epochs, is_repeated.then_some(Some(Epoch(100))).as_slice(), "{path}");
         if !is_repeated {
             node.handle(Input::Tick, at(2));
-            assert_eq!(replies(&mut node), [504], "{path}, {schema}");
+            assert_eq!(replies(&mut node), [504], "{path}");
         }
     }
 }
 
 #[test]
 fn the_key_that_a_node_adds_makes_no_new_version_of_an_unchanged_job() {
-    let mut node = follower_of(Feature::Forward.schema());
+    let mut node = follower();
     ask(&mut node, Method::Post, "/v1/jobs/a/enable", "");
     let sent = forwards(&mut node).remove(0).1.request;
     assert!(api::key_text(&sent, &api::Scope::default()).is_some(), "{sent:?}");
@@ -464,9 +440,9 @@ fn the_key_that_a_node_adds_makes_no_new_version_of_an_unchanged_job() {
     assert_eq!((answer.status, leader.state().applied()), (200, before));
 }
 
-/// The message that a follower sends to a leader with `schema` for a request of `peer`.
-fn forwarded_for(peer: Caller, schema: u16, request: Request) -> Result<PeerMessage, Vec<u16>> {
-    let mut node = follower_of(schema);
+/// The message that a follower sends to its leader for a request of `peer`.
+fn forwarded_for(peer: Caller, request: Request) -> Result<PeerMessage, Vec<u16>> {
+    let mut node = follower();
     let now = node.now;
     let request = Box::new(request);
     node.handle(Input::Request { id: RequestId(1), peer, request }, now);
@@ -478,64 +454,48 @@ fn forwarded_for(peer: Caller, schema: u16, request: Request) -> Result<PeerMess
 }
 
 #[test]
-fn a_scope_reaches_the_leader_or_the_request_does_not() {
-    let old = Feature::Forward.schema() - 1;
-    let new = Feature::Forward.schema();
+fn a_scope_reaches_the_leader() {
     let scope = api::Scope::default().with_jobs("b*").unwrap();
     let scoped =
         Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken).with_scope(scope);
     let query = vec![("cluster".to_owned(), String::new())];
     let metrics = Request { method: Method::Get, query, ..request("/metrics", "") };
-    for request in [request("/v1/jobs/a/run", ""), request("/v1/restore", ""), metrics.clone()] {
-        assert_eq!(forwarded_for(scoped.clone(), old, request), Err(vec![503]));
-    }
     let mut leader = node_after(records_of(&every_second()), 0);
     sync(&mut leader);
-    let message = forwarded_for(scoped.clone(), new, request("/v1/jobs/a/run", ""));
+    let message = forwarded_for(scoped.clone(), request("/v1/jobs/a/run", ""));
     let Ok(PeerMessage::Forward(number, sent)) = message else { panic!("{message:?}") };
     assert_eq!(sent.caller.scope(), scoped.scope());
     let (received, sent) = api::forwarded(sent.caller, sent.request);
     let answer = answered(&mut leader, forward(number, received, sent));
     assert_eq!(answer.status, 404);
-    for (schema, role) in [(old, Role::Read), (new, Role::Audit)] {
-        let auditor = Caller::new(Some(Role::Audit), "x", api::CallerOrigin::WithToken);
-        let message = forwarded_for(auditor, schema, metrics.clone());
-        assert!(
-            matches!(message, Ok(PeerMessage::Forward(_, sent)) if sent.caller.role() == Some(role))
-        );
-    }
+    let auditor = Caller::new(Some(Role::Audit), "x", api::CallerOrigin::WithToken);
+    let message = forwarded_for(auditor, metrics);
+    assert!(
+        matches!(message, Ok(PeerMessage::Forward(_, sent)) if sent.caller.role() == Some(Role::Audit))
+    );
 }
 
 #[test]
-fn a_person_is_forwarded_only_if_all_servers_read_that_author_alike() {
-    let new = Feature::Persons.schema();
-    for (schema, wanted) in [(new, "uid 0 for uid 7"), (new - 1, "uid 0")] {
-        let mut node = follower_of(schema);
-        let servers = Servers::of(ClusterId(1), vec![other(), node_id()]);
-        replicate(&mut node, 99, vec![Record::Config(servers)]);
-        sync(&mut node);
-        let [user, login] = [0, 7].map(|uid| Principal::User { uid, name: None });
-        let who = Actor::at_socket(user, Some(login));
-        let peer = Caller::new(Some(Role::Admin), who, api::CallerOrigin::UnixSocket);
-        let request = Box::new(request("/v1/pause", ""));
-        node.handle(Input::Request { id: RequestId(1), peer, request }, at(0));
-        assert_eq!(forwards(&mut node)[0].1.caller.who.to_string(), wanted);
-    }
-}
-
-#[test]
-fn a_limit_to_urls_reaches_the_leader_or_the_request_does_not() {
-    let schema = Gate::CALLBACKS.schema();
+fn a_limit_to_urls_reaches_the_leader() {
     let alone = api::Scope::default().with_urls("http://a/,https://b/c").unwrap();
     for scope in [alone.clone(), alone.with_jobs("a*").unwrap().with_user("ann").unwrap()] {
         let caller =
             Caller::new(Some(Role::Write), "ci", api::CallerOrigin::WithToken).with_scope(scope);
         let read = Request { method: Method::Get, ..request("/v1/jobs/a", "") };
         for request in [request("/v1/jobs/a/run", ""), request("/v1/restore", ""), read] {
-            assert_eq!(forwarded_for(caller.clone(), schema - 1, request.clone()), Err(vec![503]));
-            let message = forwarded_for(caller.clone(), schema, request);
+            let message = forwarded_for(caller.clone(), request);
             let Ok(PeerMessage::Forward(_, sent)) = message else { panic!("{message:?}") };
             assert_eq!(sent.caller.scope(), caller.scope());
         }
+    }
+}
+
+#[test]
+fn no_change_goes_to_a_leader_older_than_0_7_0() {
+    for path in ["/v1/pause", "/v1/jobs/a/run", "/v1/restore"] {
+        let mut node = follower_of(12);
+        ask(&mut node, Method::Post, path, "");
+        assert_eq!(crate::testing::answered(&mut node), ["503 not_upgraded"], "{path}");
+        assert!(forwards(&mut node).is_empty(), "{path}");
     }
 }

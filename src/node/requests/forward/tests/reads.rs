@@ -26,7 +26,7 @@ fn fate(node: &mut Node, path: &str) -> String {
 
 /// A follower whose leader was lost a while ago. It is no voter, so that it stays without one.
 fn orphan() -> Node {
-    let mut node = follower_of(Feature::Forward.schema());
+    let mut node = follower();
     replicate(&mut node, 99, vec![Record::Config(Servers::of(ClusterId(1), vec![other()]))]);
     node.handle(Input::PeerGone(other()), at(0));
     node
@@ -50,14 +50,14 @@ fn a_server_forwards_a_read_or_says_why_its_answer_may_be_stale() {
     ] {
         let mut alone = orphan();
         alone.handle(Input::Tick, at(2));
-        let nodes = [follower_of(Feature::Forward.schema()), follower(), alone];
+        let nodes = [follower(), follower_of(12), alone];
         assert_eq!(nodes.map(|mut node| fate(&mut node, path)), wanted, "{path}");
     }
 }
 
 #[test]
 fn reads_are_forwarded_a_few_at_a_time_and_too_many_are_refused() {
-    let mut node = follower_of(Feature::Forward.schema());
+    let mut node = follower();
     for _ in 0..READS_AT_ONCE + FORWARDS_MAX {
         ask(&mut node, Method::Get, "/v1/pause", "");
     }
@@ -87,7 +87,7 @@ fn streams(node: &mut Node, count: usize) -> Vec<StreamId> {
 
 #[test]
 fn few_pieces_are_on_their_way_and_none_waits_for_a_lost_leader() {
-    let mut node = follower_of(Feature::Forward.schema());
+    let mut node = follower();
     let streams = streams(&mut node, pieces::PIECES_AT_ONCE + 1);
     for stream in &streams {
         assert_eq!(node.produce(*stream, &mut Vec::new()), Produced::Waiting);

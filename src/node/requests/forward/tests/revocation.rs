@@ -37,7 +37,7 @@ fn no_change_reaches_the_next_leader_after_its_caller_has_lost_its_rights() {
     for (method, path) in changing_routes() {
         for is_sent_before in [false, true] {
             let forwarded_later = |is_revoked| {
-                let mut node = follower_of(Feature::Revocation.schema());
+                let mut node = follower();
                 if !is_sent_before {
                     replicate(&mut node, 100, Vec::new());
                 }
@@ -63,15 +63,13 @@ fn no_change_reaches_the_next_leader_after_its_caller_has_lost_its_rights() {
 }
 
 #[test]
-fn a_follower_tells_a_leader_that_knows_the_message_and_passes_on_its_decision() {
-    let new = Feature::Revocation.schema();
-    for (schema, decision, status) in [(new, 403, 401), (new, 200, 200), (new - 1, 200, 200)] {
-        let mut node = follower_of(schema);
+fn a_follower_tells_the_leader_and_passes_on_its_decision() {
+    for (decision, status) in [(403, 401), (200, 200)] {
+        let mut node = follower();
         ask(&mut node, Method::Post, "/v1/pause", "");
         let (number, _) = forwards(&mut node).remove(0);
         revoke(&mut node, RequestId(1));
-        let wanted = (schema == new).then_some(PeerMessage::Revoked(number));
-        assert_eq!(messages(&mut node), wanted.as_slice());
+        assert_eq!(messages(&mut node), [PeerMessage::Revoked(number)]);
         let response = Box::new(Response::json(decision, b"{}".to_vec()).into());
         node.handle(Input::Peer(other(), PeerMessage::Response(number, Index(0), response)), at(0));
         assert_eq!(replies(&mut node), [status]);
@@ -79,13 +77,16 @@ fn a_follower_tells_a_leader_that_knows_the_message_and_passes_on_its_decision()
 }
 
 #[test]
-fn a_leader_of_any_version_gets_no_further_piece_of_a_restore() {
+fn the_leader_gets_no_further_piece_of_a_restore() {
     let mut node = follower();
     ask(&mut node, Method::Post, "/v1/restore", "");
     let (number, _) = forwards(&mut node).remove(0);
     revoke(&mut node, RequestId(1));
     assert_eq!(crate::testing::answered(&mut node), ["401 unauthorized"]);
-    assert_eq!(messages(&mut node), [PeerMessage::BodyPiece(number, 0, None)]);
+    assert_eq!(
+        messages(&mut node),
+        [PeerMessage::Revoked(number), PeerMessage::BodyPiece(number, 0, None)]
+    );
 }
 
 #[test]

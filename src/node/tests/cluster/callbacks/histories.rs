@@ -1,5 +1,5 @@
 //! Generated histories of waiting callbacks: leaders stop and crash, all workers are replaced,
-//! servers are upgraded, and an application deletes, reruns and repeats its calls.
+//! servers are restarted, and an application deletes, reruns and repeats its calls.
 //!
 //! The receiver's view and the last stages are checked here, and the journal by [`releases`].
 
@@ -12,7 +12,7 @@ use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
 use bellwether_http::Method;
-use bellwether_scheduler::store::{FinalState, SCHEMA};
+use bellwether_scheduler::store::FinalState;
 
 use super::super::fleet::{Fleet, text};
 use super::super::injected_faults::is_detection;
@@ -102,7 +102,6 @@ impl History {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         let has_containers = rng.chance(1, 2);
-        let is_mixed = rng.chance(1, 3);
         let limit = [0, 1, 2, 3][rng.below(4) as usize];
         let voters = if has_containers { 1 } else { 3 };
         let workers = if has_containers { 2 + 2 * SPARE_PAIRS } else { rng.below(2) as usize };
@@ -110,11 +109,8 @@ impl History {
             if has_containers {
                 as_containers(machines);
             }
-            if is_mixed {
-                machines[0].schema = 12;
-            }
         });
-        let story = vec![format!("{voters} voters, limit {limit}, mixed: {is_mixed}")];
+        let story = vec![format!("{voters} voters, limit {limit}")];
         Self {
             fleet,
             rng,
@@ -174,10 +170,7 @@ impl History {
             2 => self.fault(Fault::Agent(leader, span)),
             3 if self.has_containers => self.replace_workers(),
             3 => self.fault(Fault::Part([leader].into(), span)),
-            4 => {
-                self.fleet.world.machines[0].schema = SCHEMA;
-                self.fault(Fault::Stop(0, SECOND)) + ", and upgraded"
-            }
+            4 => self.fault(Fault::Stop(0, SECOND)),
             5 | 6 => self.delete(span),
             _ => self.rerun(),
         };

@@ -2,6 +2,7 @@
 //! arrive, and by the messages that the operator gets.
 
 mod endings;
+mod founders;
 mod histories;
 mod limit;
 mod stages;

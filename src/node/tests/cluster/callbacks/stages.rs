@@ -5,12 +5,9 @@ use serde_json::{Value, json};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
-use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
-use super::super::machine::SECOND;
-use super::super::plan::Fault;
-use super::{calls, events, prepared};
+use super::{calls, cluster, events};
 use crate::tests::world::BEGIN;
 
 /// A node, and the responses to the steps of a script about the callback `a`.
@@ -20,12 +17,11 @@ struct Story {
 }
 
 impl Story {
-    /// The script begins at second 10. With the first step `old`, the node has 0.6.0.
+    /// The script begins at second 10.
     fn of(script: &str) -> Self {
-        let schema = if script.starts_with("old;") { 12 } else { SCHEMA };
-        let fleet = prepared(1, 0, 0, 1, &|machines| machines[0].schema = schema);
+        let fleet = cluster(1, 0, 0, 1);
         let mut story = Self { fleet, warnings: String::new() };
-        for step in script.trim_start_matches("old; ").split("; ") {
+        for step in script.split("; ") {
             story.step(step);
             story.fleet.pass_seconds(2);
         }
@@ -45,11 +41,6 @@ impl Story {
             "delete" => {
                 let path = format!("/v1/jobs/a?{rest}");
                 assert_eq!(self.fleet.request(Method::Delete, &path, &Value::Null).0, 200);
-            }
-            "upgrade" => {
-                self.fleet.world.machines[0].schema = SCHEMA;
-                self.fleet.world.fault(Fault::Stop(0, SECOND));
-                self.fleet.pass_seconds(10);
             }
             "advice" => self.follow_advice(),
             _ => self.post(&format!("/v1/jobs/a/{verb}"), &Value::Null),
@@ -184,7 +175,6 @@ fn a_late_post_alerts_only_if_it_is_probably_real_work() {
         ("post -660 disabled; advice", DELIVERED, 1, ""),
         ("runoncreate -660", DELIVERED, 1, ""),
         ("apply -660; time 200", STORED_LATE, 0, ""),
-        ("old; post -660; upgrade; post -660; time 200", STORED_LATE, 0, ""),
     ]);
 }
 
@@ -205,7 +195,6 @@ fn a_restore_reports_only_what_was_in_flight() {
         ("restore -660", STORED_LATE, 0, ""),
         ("post 20; time 60; restore 20 backup=15", "succeeded", 1, ""),
         ("post 20; time 60; restore 20 backup=15 anchored", "succeeded", 1, ""),
-        ("old; restore -660 backup=-900; upgrade", "missed", 0, ""),
     ]);
 }
 
@@ -221,7 +210,6 @@ fn a_repeated_post_neither_calls_again_nor_hides_a_call_that_was_not_delivered()
         ("post 20 down; time 25; delete; post 20", "missed", 0, "missed"),
         ("post 20 down; time 25; delete; post 20; rerun", DELIVERED, 1, "missed"),
         ("post 20 down; time 25; post 20 down", "retrying", 0, ""),
-        ("old; post 20; time 25; upgrade; post 20", "succeeded", 1, ""),
     ]);
 }
 
@@ -241,12 +229,10 @@ fn the_response_says_what_becomes_of_the_time() {
 }
 
 #[test]
-fn a_run_has_the_status_of_its_response_once_all_servers_can_read_it() {
-    for (script, wanted) in [
-        ("post 20 kept down; time 22", json!(503)),
-        ("post 20 kept; time 22", json!(200)),
-        ("old; post 20 kept; time 22", Value::Null),
-    ] {
+fn a_run_has_the_status_of_its_response() {
+    for (script, wanted) in
+        [("post 20 kept down; time 22", json!(503)), ("post 20 kept; time 22", json!(200))]
+    {
         let runs = Story::of(script).fleet.get("/v1/jobs/a/executions?_order=ASC");
         assert_eq!(runs[0]["http_status"], wanted, "{script}: {runs}");
     }

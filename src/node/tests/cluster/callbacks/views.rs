@@ -4,12 +4,9 @@ use serde_json::{Value, json};
 
 use bellwether_cron::civil::parse_rfc3339;
 use bellwether_http::Method;
-use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
-use super::super::machine::SECOND;
-use super::super::plan::Fault;
-use super::{DUE, add, add_many, calls, cluster, messages, prepared, schedule};
+use super::{DUE, add, add_many, calls, cluster, messages, schedule};
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS};
 
 /// The receivers fail until this second.
@@ -285,23 +282,6 @@ fn further_rows_and_further_receivers_share_one() {
     let all = fleet.get("/v1/receivers");
     assert_eq!(items(&all).len(), 21);
     assert_eq!((&all[20]["receiver"], &all[20]["stages"]["failed"]), (&json!(""), &json!(6)));
-}
-
-#[test]
-fn the_filters_are_refused_until_all_servers_know_them() {
-    let mut fleet = prepared(3, 0, 0, 1, &|machines| machines[2].schema = 12);
-    add(&mut fleet, "a", "shop", "ms=10", &json!({}));
-    let paths = ["/v1/jobs?stage=waiting", "/v1/summary?kind=job", "/v1/receivers"];
-    for path in paths {
-        let (status, body) = fleet.request(Method::Get, path, &Value::Null);
-        assert_eq!((status, text(&body["code"])), (503, "not_upgraded"), "{path}");
-    }
-    fleet.world.machines[2].schema = SCHEMA;
-    fleet.world.fault(Fault::Stop(2, SECOND));
-    fleet.pass_seconds(20);
-    for path in paths {
-        fleet.get(path);
-    }
 }
 
 #[test]

@@ -8,7 +8,6 @@ use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::NotificationKind;
-use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
 use super::super::machine::SECOND;
@@ -251,21 +250,16 @@ fn only_an_idempotent_command_for_any_node_is_retried_and_rerun_elsewhere() {
 
 #[test]
 fn a_call_that_is_deleted_while_its_worker_is_stopped_is_never_sent() {
-    for schema in [SCHEMA, 12] {
-        let mut fleet = prepared(1, 1, 1, 1, &|machines| {
-            machines[0].work = false;
-            machines[0].schema = schema;
-        });
-        add_many(&mut fleet, 3, "shop", "ms=3000", &json!({}));
-        fleet.pass_until(1_000 * (DUE + 1));
-        fleet.world.fault(Fault::Stop(1, 10 * SECOND));
-        fleet.pass_seconds(5);
-        assert_eq!(fleet.request(Method::Delete, "/v1/jobs/shop-001", &Value::Null).0, 200);
-        fleet.pass_seconds(60);
-        let targets = Vec::from_iter(calls(&fleet, "shop").into_iter().map(|call| call.target));
-        assert_eq!(targets, ["shop/shop-000", "shop/shop-002"], "schema {schema}");
-        assert!(messages(&mut fleet).is_empty(), "schema {schema}");
-    }
+    let mut fleet = prepared(1, 1, 1, 1, &|machines| machines[0].work = false);
+    add_many(&mut fleet, 3, "shop", "ms=3000", &json!({}));
+    fleet.pass_until(1_000 * (DUE + 1));
+    fleet.world.fault(Fault::Stop(1, 10 * SECOND));
+    fleet.pass_seconds(5);
+    assert_eq!(fleet.request(Method::Delete, "/v1/jobs/shop-001", &Value::Null).0, 200);
+    fleet.pass_seconds(60);
+    let targets = Vec::from_iter(calls(&fleet, "shop").into_iter().map(|call| call.target));
+    assert_eq!(targets, ["shop/shop-000", "shop/shop-002"]);
+    assert!(messages(&mut fleet).is_empty());
 }
 
 #[test]

@@ -11,7 +11,6 @@ use bellwether_base::fault::InjectedFault::{
 };
 use bellwether_base::fault::Injection;
 use bellwether_http::Method;
-use bellwether_scheduler::store::{Gate, SCHEMA};
 
 use super::super::files::reload;
 use super::super::fleet::{Fleet, HOUR_MS, Message, text};
@@ -509,40 +508,15 @@ fn only_the_catch_up_of_a_node_holds_back_the_message_about_its_miss() {
 }
 
 #[test]
-fn an_upgrade_reopens_nothing_and_brings_the_new_rules() {
-    let mut fleet = Fleet::new(1, 2, 1);
-    fleet.world.machines[0].schema = Gate::NODE_INCIDENTS.schema() - 1;
-    fleet.pass_seconds(5);
-    add(&mut fleet, "a", json!({}));
-    act(&mut fleet, "SFS");
-    let body = json!({ "reason": "done", "node": "n2" });
-    let (status, refusal) = fleet.request(Method::Post, "/v1/jobs/a/ack", &body);
-    assert_eq!((status, text(&refusal["code"])), (503, "not_upgraded"));
-    act(&mut fleet, "drain 2");
-    assert!(!fleet.get("/v1/jobs/a/rerun").to_string().contains("--node"));
-    act(&mut fleet, "SSS");
-    assert_eq!(outcome(&mut fleet), "failure recovery");
-    fleet.world.machines[0].schema = SCHEMA;
-    act(&mut fleet, "stop 1 1, wait 20, hour");
-    assert_eq!(outcome(&mut fleet), "failure recovery");
-    act(&mut fleet, "SSF, drain 3, SSS");
-    assert_eq!(outcome(&mut fleet), "failure recovery failure; failed on n3");
-}
-
-#[test]
-fn a_removed_server_keeps_its_name_whichever_version_it_had() {
-    for schema in [SCHEMA, Gate::NODE_INCIDENTS.schema() - 1] {
-        let mut fleet = Fleet::new(3, 0, 1);
-        fleet.world.machines[2].schema = schema;
-        act(&mut fleet, "wait 5, cut 3, wait 90");
-        fleet.post("/v1/voters", &json!({ "remove": ["n3"] }));
-        act(&mut fleet, "wait 5, remove 3, wait 20");
-        fleet.deliver_all();
-        let messages = fleet.messages();
-        let told =
-            Vec::from_iter(messages.iter().map(|it| (it.event(), text(&it.json["node_name"]))));
-        assert_eq!(told, [("node_failure", "n3"), ("node_recovery", "n3")]);
-    }
+fn a_removed_server_keeps_its_name() {
+    let mut fleet = Fleet::new(3, 0, 1);
+    act(&mut fleet, "wait 5, cut 3, wait 90");
+    fleet.post("/v1/voters", &json!({ "remove": ["n3"] }));
+    act(&mut fleet, "wait 5, remove 3, wait 20");
+    fleet.deliver_all();
+    let messages = fleet.messages();
+    let told = Vec::from_iter(messages.iter().map(|it| (it.event(), text(&it.json["node_name"]))));
+    assert_eq!(told, [("node_failure", "n3"), ("node_recovery", "n3")]);
 }
 
 #[test]

@@ -5,12 +5,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use bellwether_http::Method;
-use bellwether_scheduler::store::SCHEMA;
 
 use super::super::fleet::{Fleet, items, text};
-use super::super::machine::SECOND;
 use super::super::plan::Fault;
-use super::scenarios::{DAILY, about_job, act, add, check, outcome, with_job};
+use super::scenarios::{DAILY, about_job, act, check, outcome, with_job};
 
 /// The run on n2 hangs, and is killed before the job is late.
 const KILLED: &str = "next SSS 600, until 70, next SSS, kill 2";
@@ -54,19 +52,6 @@ fn a_killed_due_time_makes_its_job_late_until_it_is_done_or_given_up() {
         (format!("{idle}, next SSS, wait 130"), "late recovery"),
     ];
     check(&frequent, None, &rows.each_ref().map(|(steps, wanted)| (&**steps, *wanted)));
-}
-
-#[test]
-fn a_kill_before_the_upgrade_stays_excused() {
-    let mut fleet = Fleet::new(1, 2, 1);
-    fleet.world.machines[0].schema = 12;
-    fleet.pass_seconds(5);
-    add(&mut fleet, "a", daily_on_n2());
-    act(&mut fleet, &format!("{KILLED}, until 400"));
-    fleet.world.machines[0].schema = SCHEMA;
-    fleet.world.fault(Fault::Stop(0, SECOND));
-    act(&mut fleet, "until 900, next SSS 600, post /v1/jobs/a/run, kill 2, until 1500");
-    assert_eq!(outcome(&mut fleet), "");
 }
 
 /// The messages of the standing problems.

@@ -54,7 +54,7 @@ const SEEDS: u64 = 90;
 /// Further ones in CI.
 const FRESH_SEEDS: u64 = 18;
 /// The least that the fixed seeds must have exercised: about a third of what they do.
-const MINIMUMS: [(&str, u64); 29] = [
+const MINIMUMS: [(&str, u64); 28] = [
     ("due times", 1_000),
     ("Waived(Overlap)", 8),
     ("Waived(Suspension)", 60),
@@ -78,7 +78,6 @@ const MINIMUMS: [(&str, u64); 29] = [
     ("deployments", 40),
     ("new defaults", 20),
     ("restarts", 30),
-    ("upgrades", 7),
     ("handovers", 2),
     ("removed nodes", 4),
     ("reruns by the leader", 15),

@@ -1,7 +1,6 @@
 //! The simulations with runs of minutes: the routine of a healthy team, and slow jobs in trouble.
 
 use bellwether_base::rng::Rng;
-use bellwether_scheduler::store::SCHEMA;
 
 use super::super::machine::{MS, NEVER, SECOND};
 use super::super::plan::Fault;
@@ -89,9 +88,6 @@ impl Trial {
                 1 if is_up => {
                     self.world.fault(Fault::Stop(node, SECOND));
                     self.chores.push("restarts");
-                    if std::mem::replace(&mut self.world.machines[node].schema, SCHEMA) < SCHEMA {
-                        self.chores.push("upgrades");
-                    }
                 }
                 2 if node < self.swarm.voters && self.world.leader() != Some(node) => {
                     self.world.fault(Fault::Transfer(node));

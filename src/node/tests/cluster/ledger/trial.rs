@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::RunId;
 use bellwether_base::rng::{Rng, mix};
 use bellwether_http::Method;
-use bellwether_job::{Feature, Gate, NotificationRule};
+use bellwether_job::NotificationRule;
 use serde_json::Value;
 
 use super::super::machine::MS;
@@ -121,11 +121,6 @@ impl Trial {
         world.watch.corrects = world.watch.steps;
         for machine in &mut world.machines {
             machine.running_max = 100;
-            // Their next restart is an upgrade.
-            if course == Course::Healthy && seed.is_multiple_of(2) {
-                let gate = [Feature::Incidents.into(), Gate::NODE_INCIDENTS][seed as usize / 2 % 2];
-                machine.schema = gate.schema() - 1;
-            }
         }
         let node = |_| Node {
             down: Periods::default(),

@@ -75,8 +75,7 @@ fn leader(spec: &Spec) -> Leader {
         work: true,
         tags: Vec::new(),
         version: "1.0".into(),
-        // The first version has no requests.
-        schema: if spec.executor == Executor::Http { crate::store::SCHEMA } else { 1 },
+        schema: crate::store::SCHEMA,
         refused: None,
         state: MemberState::Registered,
     };
@@ -128,6 +127,7 @@ fn polled(dispatch: &mut Dispatch) -> String {
             DispatchTask::Send(_, SessionBody::Order(_)) => "order".to_owned(),
             DispatchTask::Send(_, SessionBody::Question(_)) => "ask".into(),
             DispatchTask::Send(_, SessionBody::Kill(_)) => "kill".into(),
+            DispatchTask::Send(_, SessionBody::Withdraw(_)) => "withdraw".into(),
             DispatchTask::Send(_, SessionBody::Settle(_)) => "settle".into(),
             DispatchTask::Send(_, other) => panic!("{other:?}"),
             DispatchTask::Append(record) => match *record {
@@ -176,20 +176,16 @@ fn each_report_causes_the_right_action() {
 
 #[test]
 fn the_definition_says_what_becomes_of_the_output() {
-    for (log, syslog, schema, output, kept) in [
-        (false, false, 3, "a", "a"),
-        (true, false, 3, "a", "log a"),
-        (true, true, 3, "a", "log syslog a"),
-        (false, true, 3, "a", "syslog a"),
-        (true, false, 3, "", ""),
-        // This node does not know the message.
-        (true, false, 2, "a", "a"),
+    for (log, syslog, output, kept) in [
+        (false, false, "a", "a"),
+        (true, false, "a", "log a"),
+        (true, true, "a", "log syslog a"),
+        (false, true, "a", "syslog a"),
+        (true, false, "", ""),
     ] {
         let spec =
             Spec { processors: Processors { log, syslog, ..Processors::default() }, ..spec() };
-        let Leader { mut state, run, .. } = leader(&spec);
-        let member = Member { schema, ..state.member(run.node).unwrap().clone() };
-        apply(&mut state, Record::Node(member), at(11));
+        let Leader { state, run, .. } = leader(&spec);
         let mut dispatch = new_dispatch(Epoch(1), &state, &Scheduler::default(), at(11));
         let decided = Ending::decided(FinalState::Succeeded, Reason::Killed, at(20).wall);
         let ending = Ending { reason: None, exit_code: Some(0), ..decided };
@@ -209,7 +205,7 @@ fn the_definition_says_what_becomes_of_the_output() {
                 DispatchTask::Send(_, other) => panic!("{other:?}"),
             }
         }
-        assert_eq!(found.join(" "), kept, "{log:?} {syslog:?} {schema}");
+        assert_eq!(found.join(" "), kept, "{log:?} {syslog:?}");
     }
 }
 
@@ -513,39 +509,6 @@ fn an_order_contains_everything_that_the_process_needs() {
     assert!(order.extras.is_empty());
 }
 
-#[test]
-fn a_node_gets_no_order_that_its_version_cannot_read() {
-    let input = Spec { payload: "x".into(), ..spec() };
-    // An older node runs the job without this limit.
-    let limited = Spec { output_limit: 1 << 20, ..spec() };
-    for (spec, schema, wanted) in [
-        (spec(), 1, "order"),
-        (input.clone(), 1, "finish failed"),
-        (input, 2, "order"),
-        (limited.clone(), 1, "order"),
-        (limited, 2, "order"),
-    ] {
-        let Leader { mut state, mut dispatch, job, run } = leader(&spec);
-        let member = Member { schema, ..state.member(run.node).unwrap().clone() };
-        apply(&mut state, Record::Node(member), at(10));
-        let fire = state.fire(job, run.group).unwrap();
-        let limit = launch::spawn_order(&state, job, run, &spec).unwrap().extras.output_limit;
-        assert_eq!(limit.is_some(), spec.output_limit == 1 << 20 && schema == 2, "{schema}");
-        let contact = RunContact::Unsent;
-        let manual = false;
-        let not_before = at(10).mono;
-        let deadline = at(70).mono;
-        dispatch.track(
-            &State::new(),
-            run,
-            Tracked::new(contact, manual, not_before, deadline),
-            at(0),
-        );
-        dispatch.order(&state, job, run, launch::claimed_spec(fire).as_ref(), at(10));
-        assert_eq!(polled(&mut dispatch), wanted, "{schema}");
-    }
-}
-
 /// A node that has restarted does not know any more how long its runs may take.
 #[test]
 fn the_order_of_a_running_process_with_a_timeout_is_repeated_once_in_each_session() {
@@ -591,80 +554,6 @@ fn a_request_whose_response_nobody_has_read_is_lost() {
         let ending = Ending { reason: None, exit_code: Some(code), ..decided };
         dispatch.process_ended(&state, job, Finished { run, ending, tail: output.into() }, at(12));
         assert_eq!(polled(&mut dispatch), format!("finish {}", end.name()), "{code} {output}");
-    }
-}
-
-#[test]
-fn an_older_node_sends_a_request_with_plain_curl_if_that_can_do() {
-    use bellwether_base::exec::order::Program;
-    use bellwether_base::exec::{CURL, REQUEST};
-    for (expected, schema, wanted) in [
-        ("", 6, Some(&CURL[..])),
-        ("", 7, Some(&REQUEST)),
-        ("ok", 7, Some(&REQUEST)),
-        ("ok", 5, Some(&CURL)),
-        (".{1,100}", 5, None),
-    ] {
-        let config = [("url", "http://localhost/"), ("expectBody", expected)];
-        let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        let spec = Spec { executor: Executor::Http, executor_config: config, ..spec() };
-        let Leader { mut state, job, run, .. } = leader(&spec);
-        let mut member = state.member(run.node).unwrap().clone();
-        member.schema = schema;
-        apply(&mut state, Record::Node(member), at(11));
-        let order = launch::spawn_order(&state, job, run, &spec);
-        let order = order.filter(|order| launch::can_be_read(&state, order));
-        assert_eq!(order.map(|order| order.program), wanted.map(Program::of), "{expected}");
-    }
-}
-
-#[test]
-fn an_older_node_gets_no_request_that_it_would_redirect_or_not_sign() {
-    use bellwether_job::fields::secrets::SecretUse;
-    let config = [("url".into(), "http://a/".into())].into();
-    let mut direct = Spec { executor: Executor::Http, executor_config: config, ..spec() };
-    let mut signed = direct.clone();
-    direct.executor_config.insert("redirects".into(), "false".into());
-    signed.secrets.0.insert("a".into(), SecretUse::Variable("WEBHOOK_SIGNING_KEY".into()));
-    for spec in [direct, signed] {
-        assert_eq!(bellwether_job::format::canonical::schema(&spec.to_bytes()), 12);
-        for schema in [6, 11, 12] {
-            let Leader { mut state, job, run, .. } = leader(&spec);
-            let mut member = state.member(run.node).unwrap().clone();
-            member.schema = schema;
-            apply(&mut state, Record::Node(member), at(11));
-            let order = launch::spawn_order(&state, job, run, &spec).unwrap();
-            assert_eq!(launch::can_be_read(&state, &order), schema == 12, "{schema}");
-        }
-    }
-}
-
-#[test]
-fn a_node_that_knows_no_secrets_gets_no_order_for_a_job_that_has_one() {
-    use bellwether_job::fields::secrets::{SecretUse, Secrets};
-    for (schema, is_ordered) in [(6, false), (7, true)] {
-        let spec = Spec { secrets: Secrets([("a".into(), SecretUse::File)].into()), ..spec() };
-        assert_eq!(bellwether_job::format::canonical::schema(&spec.to_bytes()), 7);
-        let Leader { mut state, job, run, .. } = leader(&spec);
-        let mut member = state.member(run.node).unwrap().clone();
-        member.schema = schema;
-        apply(&mut state, Record::Node(member), at(11));
-        let order = launch::spawn_order(&state, job, run, &spec).unwrap();
-        assert_eq!(launch::can_be_read(&state, &order), is_ordered, "{schema}");
-    }
-}
-
-#[test]
-fn a_node_that_would_keep_leftovers_gets_no_order_for_a_job_that_kills_them() {
-    for (schema, is_ordered) in [(8, false), (9, true)] {
-        let spec = Spec { kill_leftovers: true, ..spec() };
-        assert_eq!(bellwether_job::format::canonical::schema(&spec.to_bytes()), 9);
-        let Leader { mut state, job, run, .. } = leader(&spec);
-        let mut member = state.member(run.node).unwrap().clone();
-        member.schema = schema;
-        apply(&mut state, Record::Node(member), at(11));
-        let order = launch::spawn_order(&state, job, run, &spec).unwrap();
-        assert_eq!(launch::can_be_read(&state, &order), is_ordered, "{schema}");
     }
 }
 

@@ -185,7 +185,7 @@ fn a_retry_that_was_not_ordered_ends_when_its_job_is_deleted() {
         apply(&mut leader.state, Record::JobDelete { job: leader.job, kill: false }, at(140));
         let job = leader.job;
         leader.dispatch.end_unwanted(&leader.state, job, at(140));
-        let says = if is_ordered { "" } else { "finish skipped" };
+        let says = if is_ordered { "withdraw" } else { "finish skipped" };
         assert_eq!(polled(&mut leader.dispatch), says);
         if !is_ordered {
             continue;
