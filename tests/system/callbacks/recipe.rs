@@ -55,4 +55,9 @@ impl Reminder {
         let calls = self.receiver.take();
         assert_eq!(calls.len(), self.refusals + 1, "{name}: {calls:#?}");
     }
+
+    #[track_caller]
+    pub(crate) fn check_no_further_call(&self) {
+        assert_eq!(self.receiver.take(), [""; 0]);
+    }
 }

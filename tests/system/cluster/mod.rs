@@ -4,6 +4,7 @@
 mod absences;
 mod addresses;
 mod each_node;
+mod founders;
 mod full_nodes;
 mod links;
 mod returns;
@@ -38,15 +39,21 @@ struct Cluster {
 impl Cluster {
     /// Starts servers that found a cluster together.
     fn found(count: usize) -> Self {
+        let mut cluster = Self::launch(count, count);
+        cluster.wait_until_ready();
+        cluster
+    }
+
+    /// Starts `count` of the `expected` founders, without waiting.
+    fn launch(count: usize, expected: usize) -> Self {
         let home = tempfile::tempdir().expect("a directory can be made");
         make_key(PROGRAM.as_ref(), &home.path().join("key"));
         let mut cluster = Self { agents: Vec::new(), home, net: Net::draw() };
         for _ in 0..count {
             let key = cluster.key();
-            let builder = cluster.builder(&key).flag("--bootstrap-expect", &count.to_string());
+            let builder = cluster.builder(&key).flag("--bootstrap-expect", &expected.to_string());
             cluster.agents.push(builder.launch());
         }
-        cluster.wait_until_ready();
         cluster
     }
 

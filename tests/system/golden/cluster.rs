@@ -1,7 +1,7 @@
 //! The data directories of three servers and a worker that the released versions left behind.
 
 use super::answers::{MASKED, answers, entries};
-use super::baselines::{Baseline, EIGHTH, selected};
+use super::baselines::{Baseline, selected};
 use super::compare::{check, check_answers};
 use super::directory::{copy, journal};
 use super::incidents::check_incidents;
@@ -18,7 +18,6 @@ use tempfile::TempDir;
 pub(crate) const AGAIN_WITHIN: Duration = Duration::from_secs(30);
 
 pub(crate) const NODES: [&str; 4] = ["cluster/n1", "cluster/n2", "cluster/n3", "cluster/n4"];
-pub(crate) const FOUNDERS: [&str; 3] = ["unregistered/n1", "unregistered/n2", "unregistered/n3"];
 
 /// What is asked of a server, beside its jobs.
 const TOGETHER: [&str; 5] =
@@ -39,16 +38,6 @@ fn each_record_of_a_cluster_says_what_it_said() {
         assert!(others.iter().all(|other| !other.is_empty() && first.starts_with(other)));
         assert_eq!(worker, "");
     }
-}
-
-/// The third founder has agreed to the cluster, and was killed before it had a record.
-#[test]
-fn each_record_of_a_cluster_with_an_unregistered_founder_says_what_it_said() {
-    let dirs = FOUNDERS.map(|name| copy(&EIGHTH, name));
-    let records = dirs.each_ref().map(|dir| journal(&["dump", "--secrets"], dir.path()));
-    check(&EIGHTH, "unregistered.records", &records[0]);
-    assert!(!records[1].is_empty() && records[0].starts_with(&records[1]));
-    assert_eq!(records[2], "");
 }
 
 /// Starts the node with this number on its directory, at an address that it did not have before.

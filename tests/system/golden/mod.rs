@@ -7,6 +7,7 @@
 //! `GOLDEN_PROGRAM` names another program than the one that was built with the tests, and
 //! `GOLDEN_BASELINE` limits the tests to one baseline.
 
+mod absent;
 mod alerts;
 mod answers;
 mod audit_log;
