@@ -363,10 +363,8 @@ pub enum LauncherCommand {
     Kill(RunId),
     /// Forget this run, because the agent has its end on disk.
     Ack(RunId),
-    /// Terminate this process with its descendants, which a launcher that is gone has started.
-    /// Agents send this to launchers before version 5 of the protocol.
-    EndOrphan(Process),
-    /// Like `EndOrphan`, for all processes of the run. [`LauncherEvent::OrphanEnded`] follows.
+    /// Terminate all processes of a run that a launcher that is gone has begun with this process.
+    /// [`LauncherEvent::OrphanEnded`] follows.
     KillOrphan(RunId, Process),
     /// List or end what ended runs have left. [`LauncherEvent::Leftovers`] may follow.
     Leftovers(LeftoverQuestion),
@@ -538,7 +536,6 @@ variants!(LauncherCommand "kind" {
     Spawn = 2 (order),
     Kill = 3 (run),
     Ack = 4 (run),
-    EndOrphan = 8 (process),
     KillOrphan = 9 (run, process),
     Leftovers = 10 (question),
 });

@@ -74,7 +74,7 @@ impl Leftovers {
     pub(crate) fn adopt(&mut self, cgroups: &Cgroups) {
         for origin in cgroups.origins() {
             let Ok((run, mut kept)) = <(RunId, LeftoverRun)>::from_bytes(&origin) else { continue };
-            kept.tracked = Some(TrackedRun::orphan(Some(run), 0, true));
+            kept.tracked = Some(TrackedRun::orphan(run, 0, true));
             self.runs.entry(run).or_insert(kept);
         }
     }
@@ -150,7 +150,7 @@ impl LeftoverRun {
         if !is_ending {
             tracked.cancel_signals();
         }
-        let result = tracked.sweep(Some(run), list, false, cgroups);
+        let result = tracked.sweep(run, list, false, cgroups);
         if let Some(errno) = result.refusal {
             log::error!(run:%, errno; "cannot end a process that a run has left");
             self.kill_at = None;
@@ -221,7 +221,7 @@ mod tests {
             };
             all.push(ListedProcess { pid: Pid::new(id).unwrap(), stat, keys: vec![mark.clone()] });
         }
-        left.ended(run(number), TrackedRun::orphan(Some(run(number)), 9, false))
+        left.ended(run(number), TrackedRun::orphan(run(number), 9, false))
     }
 
     fn sweep(left: &mut Leftovers, all: &[ListedProcess]) -> Vec<Vec<Leftover>> {

@@ -179,19 +179,16 @@ impl TrackedRun {
         has_cgroup: bool,
         memory_limit: Option<u64>,
     ) -> Self {
-        let mut tracked = Self::orphan(Some(run), leader.get(), has_cgroup);
+        let mut tracked = Self::orphan(run, leader.get(), has_cgroup);
         tracked.confirm_leader(leader, None);
         Self { memory_limit, ..tracked }
     }
 
     /// A run of an earlier launcher, whose first process had the id `leader`.
-    pub(crate) fn orphan(run: Option<RunId>, leader: u32, has_cgroup: bool) -> Self {
-        let mut roots = Vec::new();
-        if let Some(run) = run {
-            roots.push(ProcessKey::Mark(ProcessMark::new(label_of(run), leader)));
-            if has_cgroup {
-                roots.push(ProcessKey::Cgroup(name_of(run)));
-            }
+    pub(crate) fn orphan(run: RunId, leader: u32, has_cgroup: bool) -> Self {
+        let mut roots = vec![ProcessKey::Mark(ProcessMark::new(label_of(run), leader))];
+        if has_cgroup {
+            roots.push(ProcessKey::Cgroup(name_of(run)));
         }
         let tree = ProcessTree::new(roots);
         let phase = Phase::Running;
@@ -273,7 +270,7 @@ impl TrackedRun {
     /// group and its cgroup are reached.
     pub(crate) fn sweep(
         &mut self,
-        run: Option<RunId>,
+        run: RunId,
         list: Option<&ProcessList>,
         has_unreaped_leader: bool,
         cgroups: &Cgroups,
@@ -290,27 +287,23 @@ impl TrackedRun {
             self.leader = 0;
         }
         let group = Pid::new(self.leader);
-        let run_with_cgroup = if self.has_cgroup { run } else { None };
         let sent = match self.phase {
             Phase::Running | Phase::Grace => Ok(()),
             Phase::Terminating => {
                 self.phase = Phase::Grace;
                 let sent = terminate(group, &members);
                 // SIGKILL through the cgroup needs no permission for each process.
-                if run_with_cgroup.is_some() { Ok(()) } else { sent }
+                if self.has_cgroup { Ok(()) } else { sent }
             }
             Phase::Killing => {
-                let has_killed_cgroup = match run_with_cgroup {
-                    Some(run) => cgroups.kill(run),
-                    None => false,
-                };
+                let has_killed_cgroup = self.has_cgroup && cgroups.kill(run);
                 let sent = kill(group, &members);
                 if has_killed_cgroup { Ok(()) } else { sent }
             }
         };
         let is_alive = group.is_some()
             || !members.is_empty()
-            || run_with_cgroup.is_some_and(|run| cgroups.is_populated(run));
+            || (self.has_cgroup && cgroups.is_populated(run));
         let refusal = sent.err().map(|error| error.raw_os_error().unwrap_or(0));
         SweepResult { is_alive, refusal }
     }

@@ -26,8 +26,7 @@ const ORPHANS_MAX: usize = 10_000;
 /// A run of an earlier launcher that is being ended.
 #[derive(Debug)]
 pub(super) struct Orphan {
-    /// Older agents do not name the run.
-    run: Option<RunId>,
+    run: RunId,
     leader: Process,
     tracked: TrackedRun,
     /// When the next signal is due: SIGTERM, and then SIGKILL.
@@ -37,12 +36,10 @@ pub(super) struct Orphan {
 
 impl Service {
     /// Terminates the processes of the run that `leader` has begun, and later kills them.
-    pub(super) fn end_orphan(&mut self, run: Option<RunId>, leader: Process) {
+    pub(super) fn end_orphan(&mut self, run: RunId, leader: Process) {
         let are_boots_known = leader.boot != UNKNOWN_BOOT && self.boot != UNKNOWN_BOOT;
         if are_boots_known && leader.boot != self.boot {
-            if let Some(run) = run {
-                self.table.orphan_ended(run);
-            }
+            self.table.orphan_ended(run);
             return;
         }
         let is_known = self.orphans.iter().any(|known| known.run == run && known.leader == leader);
@@ -52,7 +49,7 @@ impl Service {
         // Whether a process belongs to a user of jobs is known only after the lookups.
         let delay = if self.policy.is_complete() { Duration::ZERO } else { LOOKUP_TIMEOUT };
         let signal_at = clock::mono() + delay;
-        let has_cgroup = run.is_some_and(|run| self.cgroups.is_populated(run));
+        let has_cgroup = self.cgroups.is_populated(run);
         let tracked = TrackedRun::orphan(run, leader.pid, has_cgroup);
         self.orphans.push(Orphan { run, leader, tracked, signal_at, has_logged_refusal: false });
         self.tracker.request_sweep();
@@ -94,7 +91,7 @@ impl Service {
         // The leader may be one that this launcher does not end.
         let is_alive = result.is_alive
             || process::is_alive(leader.pid, leader.start_ticks, leader.boot).unwrap_or(true);
-        if !is_alive && let Some(run) = run {
+        if !is_alive {
             self.table.orphan_ended(*run);
         }
         is_alive

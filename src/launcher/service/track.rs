@@ -136,7 +136,7 @@ impl Service {
         for (run, tracked) in self.tracker.iter_mut() {
             if tracked.is_ending() {
                 let has_unreaped_leader = self.children.has_unreaped_leader(run);
-                let result = tracked.sweep(Some(run), list, has_unreaped_leader, &self.cgroups);
+                let result = tracked.sweep(run, list, has_unreaped_leader, &self.cgroups);
                 results.push((run, result));
             }
         }

@@ -62,8 +62,8 @@ pub(super) enum LauncherEffect {
     Signal(RunId, FatalSignal),
     /// Forget the process of this run, which was reaped.
     Release(RunId),
-    /// End this process of an earlier launcher, and the others of its run if that is known.
-    EndOrphan(Option<RunId>, Process),
+    /// End this process of an earlier launcher, and the others of its run.
+    EndOrphan(RunId, Process),
 }
 
 /// The table.
@@ -149,11 +149,8 @@ impl Table {
             LauncherCommand::Spawn(order) => self.spawn(order, now),
             LauncherCommand::Kill(run) => self.kill(run, now.mono),
             LauncherCommand::Ack(run) => self.acknowledge(run),
-            LauncherCommand::EndOrphan(process) => {
-                self.effects.push_back(LauncherEffect::EndOrphan(None, process));
-            }
             LauncherCommand::KillOrphan(run, process) if !self.has(run) => {
-                self.effects.push_back(LauncherEffect::EndOrphan(Some(run), process));
+                self.effects.push_back(LauncherEffect::EndOrphan(run, process));
             }
             LauncherCommand::KillOrphan(..) | LauncherCommand::Leftovers(_) => {}
         }

@@ -246,9 +246,6 @@ impl Launcher {
             LauncherCommand::Leftovers(question) => {
                 self.events.push_back(LauncherEvent::Leftovers(question.asker, Some(Vec::new())));
             }
-            LauncherCommand::EndOrphan(_) => {
-                unreachable!("only the link to an old launcher says so")
-            }
             LauncherCommand::KillOrphan(run, process) => {
                 let running = self.processes.get_mut(&process.pid);
                 if let Some(running) = running.filter(|running| running.process == process) {

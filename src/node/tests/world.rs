@@ -787,9 +787,7 @@ impl World {
             Effect::Launcher(LauncherCommand::Kill(run) | LauncherCommand::Ack(run)) => run.group.0,
             Effect::Launcher(LauncherCommand::Leftovers(question)) => question.asker.1,
             Effect::Watch(_, process)
-            | Effect::Launcher(
-                LauncherCommand::EndOrphan(process) | LauncherCommand::KillOrphan(_, process),
-            ) => u64::from(process.pid),
+            | Effect::Launcher(LauncherCommand::KillOrphan(_, process)) => u64::from(process.pid),
             Effect::Log(note) | Effect::LogRunEnd(note) => stable_hash(note.message.as_bytes()),
             Effect::Publish(_, lines) => lines.len() as u64,
             Effect::Audit(_) => 2,

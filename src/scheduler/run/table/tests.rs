@@ -149,7 +149,6 @@ fn told(from: &RunPhase, (next, actions): Transition) -> String {
             WorkerTask::Launcher(LauncherCommand::Kill(_)) => " kill",
             WorkerTask::Launcher(LauncherCommand::Ack(_)) => " ack",
             WorkerTask::Launcher(LauncherCommand::KillOrphan(..)) => " end",
-            WorkerTask::Launcher(LauncherCommand::EndOrphan(_)) => " end-group",
             WorkerTask::Launcher(LauncherCommand::Leftovers(_)) => " leftovers",
             WorkerTask::Watch(..) => " watch",
             WorkerTask::Publish(..) => " publish",

@@ -114,7 +114,6 @@ impl Told {
                 }
                 WorkerTask::Launcher(LauncherCommand::Ack(run)) => format!("ack {}", run.group),
                 WorkerTask::Launcher(LauncherCommand::Kill(run)) => format!("kill {}", run.group),
-                WorkerTask::Launcher(LauncherCommand::EndOrphan(_)) => "end group".into(),
                 WorkerTask::Launcher(LauncherCommand::Leftovers(_)) => "leftovers".into(),
                 WorkerTask::Launcher(LauncherCommand::KillOrphan(_, process)) => {
                     format!("end {}", process.pid)
