@@ -233,14 +233,14 @@ fn run_until_the_end(
     reread: SettingsReader<'_>,
 ) -> Result<ExitCode, StartupError> {
     let mut opened = None;
-    let mut ports = Vec::new();
+    let mut carried = event_loop::Carried::default();
     loop {
         let is_first = opened.is_none();
         // A reload while the node waited for its cluster must not be undone.
         if !is_first && let Ok(current) = reread() {
             current.recipients.write_to(&mut settings);
         }
-        let agent = event_loop::Agent::start(&mut settings, opened, ports, reread)?;
+        let agent = event_loop::Agent::start(&mut settings, opened, carried, reread)?;
         if is_first {
             agent.audit_start(&settings);
         }
@@ -248,7 +248,7 @@ fn run_until_the_end(
         match agent.run() {
             AgentExit::Exit(code) => return Ok(code),
             AgentExit::Begin(dir, lock, beginning, kept) => {
-                ports = kept;
+                carried = kept;
                 let (what, cluster) = match &beginning {
                     Beginning::Founded(genesis) => ("founded a cluster", genesis.cluster),
                     Beginning::Joined(cluster) => ("joined a cluster", *cluster),

@@ -50,6 +50,7 @@ pub enum ProblemKind {
     TurnedAway,
     NoJournal,
     NoMajority,
+    NotFounded,
     Superseded,
     NotJoined,
     AuditLog,
@@ -110,7 +111,12 @@ impl HostStatus {
     /// Why this node cannot serve the cluster, if trying again soon will not help.
     pub fn obstacle(&self) -> Option<&str> {
         let superseded = self.problem(ProblemKind::Superseded);
-        superseded.or(self.exclusion()).or(self.problem(ProblemKind::NoMajority))
+        superseded.or(self.exclusion()).or(self.why_no_leader())
+    }
+
+    /// Which servers are missing, if there is no leader because of them.
+    pub(crate) fn why_no_leader(&self) -> Option<&str> {
+        self.problem(ProblemKind::NoMajority).or(self.problem(ProblemKind::NotFounded))
     }
 
     /// The messages of each kind that has some.
@@ -139,7 +145,7 @@ impl ProblemKind {
             Self::SocketRoleUnresolved => "socket_role_unresolved",
             Self::Rejected | Self::TurnedAway => NOT_REGISTERED,
             Self::NoJournal => "no_journal",
-            Self::NoMajority => "no_leader",
+            Self::NoMajority | Self::NotFounded => "no_leader",
             Self::Superseded => "superseded",
             Self::NotJoined => "not_joined",
             Self::AuditLog => "audit_log",
@@ -173,6 +179,7 @@ impl ProblemKind {
             Self::TurnedAway => "the cluster rejects this node; see its log",
             Self::NoJournal => "this server has no vote, and gets no journal",
             Self::NoMajority => "no majority of the voters responds",
+            Self::NotFounded => "the cluster waits for its founders",
             Self::Superseded => "the cluster was recovered without this node; see its log",
             Self::NotJoined => "this node has a cluster of its own, and does not join another",
             Self::AuditLog => "the audit log of this node is not complete",

@@ -2,6 +2,7 @@
 
 use log::{Level, error, info, log, warn};
 
+use bellwether_api::host::ProblemKind;
 use bellwether_base::ident::NodeId;
 use bellwether_consensus::mesh::gossip::MemberStatus;
 use bellwether_consensus::mesh::seal::NodeIdentity;
@@ -36,7 +37,13 @@ impl Agent<'_> {
                 MeshAction::Disconnected(node) => self.input(Input::PeerDisconnected(node)),
                 MeshAction::Live(live) => self.input(Input::Live(live)),
                 MeshAction::Servers(servers) => self.input(Input::Servers(servers)),
-                MeshAction::Log(event) => log_mesh_event(event, &peers.join),
+                MeshAction::Log(event) => {
+                    log_mesh_event(&event, &peers.join);
+                    if let MeshLogEvent::Waits(present, expected, missing) = event {
+                        let why = why_not_founded(&present, expected, &missing);
+                        self.input(Input::Problems(ProblemKind::NotFounded, vec![why]));
+                    }
+                }
             }
         }
     }
@@ -102,8 +109,26 @@ fn refuse_message(from: NodeId, why: &str) {
     warn!(from:%, why; "a message from another node was rejected");
 }
 
+fn why_not_founded(present: &[String], expected: u8, missing: &[String]) -> String {
+    let remedy = if !missing.is_empty() {
+        format!(
+            "it waits for {}; if one has lost its data, see: bellwether help reset",
+            missing.join(", ")
+        )
+    } else if present.len() < usize::from(expected) {
+        "start the others; if they run, compare their addresses, keys and settings".to_owned()
+    } else {
+        "exactly so many must have that setting".to_owned()
+    };
+    format!(
+        "the cluster is not founded yet: bootstrap-expect is {expected}, and the servers here are \
+         {}; {remedy}",
+        present.join(", ")
+    )
+}
+
 /// Logs a message of the mesh. `join` are the nodes through which this node joins a cluster.
-fn log_mesh_event(event: MeshLogEvent, join: &[String]) {
+fn log_mesh_event(event: &MeshLogEvent, join: &[String]) {
     match event {
         MeshLogEvent::Member(node, name, status) => {
             let (level, message) = match status {
@@ -127,7 +152,8 @@ fn log_mesh_event(event: MeshLogEvent, join: &[String]) {
             error!("another process sends messages in the name of this node; restart it");
         }
         MeshLogEvent::Seeks => info!(by = join.join(", "); "looks for a cluster to join"),
-        MeshLogEvent::Waits(seen, expected, missing) => {
+        MeshLogEvent::Waits(present, expected, missing) => {
+            let seen = present.len();
             let message = "waits for servers to found a cluster with";
             match missing.as_slice() {
                 [] => info!(seen, expected; "{message}"),

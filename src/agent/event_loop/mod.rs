@@ -27,7 +27,7 @@ use mio::net::TcpListener;
 use mio::{Events, Poll, Token};
 
 use bellwether_base::exec::order::LauncherEvent;
-use bellwether_base::ident::{RunId, StreamId};
+use bellwether_base::ident::{NodeId, RunId, StreamId};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_consensus::mesh::Beginning;
 use bellwether_node::metrics::SystemMeasures;
@@ -82,9 +82,17 @@ const FLUSH_WAIT: Duration = Duration::from_secs(2);
 pub(super) enum AgentExit {
     /// The process is to end with this code.
     Exit(ExitCode),
-    /// The agent is to start again in this directory, as a member of a cluster. Its TCP listeners
-    /// stay open, because another process could take their ports in the meantime.
-    Begin(Dir, File, Beginning, Vec<TcpListener>),
+    /// The agent is to start again in this directory, as a member of a cluster.
+    Begin(Dir, File, Beginning, Carried),
+}
+
+/// What an agent leaves to the one that replaces it in the same process.
+#[derive(Default)]
+pub(super) struct Carried {
+    /// The TCP listeners stay open, because another process could take their ports in the meantime.
+    ports: Vec<TcpListener>,
+    /// The founders of the cluster, with their names. One may die before the next agent meets it.
+    founders: Vec<(NodeId, String)>,
 }
 
 /// A running agent.
@@ -174,14 +182,20 @@ impl Agent<'_> {
         let Self { disk, audit, dir, lock, peers, failed, listeners, poll, .. } = self;
         // After this, nothing writes to the directory.
         drop((disk, audit));
-        match peers.and_then(|peers| peers.beginning) {
-            Some(beginning) if !failed => {
-                AgentExit::Begin(dir, lock, beginning, super::startup::keep_ports(listeners, &poll))
-            }
-            Some(_) | None => {
-                AgentExit::Exit(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+        if failed {
+            return AgentExit::Exit(ExitCode::FAILURE);
+        }
+        let Some((beginning, mesh)) = peers.and_then(|it| Some((it.beginning?, it.mesh))) else {
+            return AgentExit::Exit(ExitCode::SUCCESS);
+        };
+        let mut founders = Vec::new();
+        if let Beginning::Founded(genesis) = &beginning {
+            for &node in genesis.founders.nodes() {
+                founders.push((node, mesh.name_of(node)));
             }
         }
+        let ports = super::startup::keep_ports(listeners, &poll);
+        AgentExit::Begin(dir, lock, beginning, Carried { ports, founders })
     }
 
     fn event(&mut self, event: &Event) {

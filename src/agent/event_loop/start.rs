@@ -23,6 +23,7 @@ use bellwether_sys::{limits, process};
 
 use super::super::disk::Disk;
 use super::super::{AgentSettings, Guests, SettingsReader, StartupError};
+use super::Carried;
 use super::files::JobFiles;
 use super::host::HostWatch;
 use super::signals::Stop;
@@ -48,6 +49,7 @@ use crate::secrets::Reader;
 use crate::systemd::ServiceManager;
 use crate::timezone::FileZones;
 use crate::{journald, programs, startup};
+use bellwether_node::NodeSettings;
 use bellwether_tls::Server;
 
 /// Number of descriptors that are reserved for everything except connections.
@@ -61,7 +63,7 @@ impl<'a> Agent<'a> {
     pub(crate) fn start(
         settings: &mut AgentSettings,
         opened: Option<OpenDirectory>,
-        ports: Vec<TcpListener>,
+        Carried { ports, founders }: Carried,
         reread_settings: SettingsReader<'a>,
     ) -> Result<Self, StartupError> {
         let (signals, files_max) = prepare_process()?;
@@ -95,7 +97,12 @@ impl<'a> Agent<'a> {
         let zone = of_node.default_zone.clone();
         let outage_sender =
             OutageSender::new(&opened.dir, cluster, of_node.notifications.clone(), zone);
-        let mut node = Node::new(of_node, Box::new(Rc::clone(&zones)), opened.found, now);
+        let mut node = Node::new(
+            NodeSettings { founders, ..of_node },
+            Box::new(Rc::clone(&zones)),
+            opened.found,
+            now,
+        );
         node.check_programs_with(Box::new(programs::checker(path)));
         node.handle(Input::Problems(ProblemKind::NotJoined, Vec::from_iter(join_problem)), now);
         write_log(&startup::listening(&listeners, settings), "");

@@ -313,7 +313,7 @@ fn problems<'a>(view: &ApiView<'a>, shows_details: bool) -> Vec<Problem<'a>> {
     }
     let no_leader = ProblemKind::NoMajority.code();
     if view.not_ready.contains(&no_leader) && shows_details && !view.host.sought.is_empty() {
-        let is_explained = view.host.problem(ProblemKind::NoMajority).is_some();
+        let is_explained = view.host.why_no_leader().is_some();
         let message = format!(
             "{}it tries {}; if the servers have other addresses, add one to join and restart; if \
              its key is outdated, the servers' log says so",

@@ -58,13 +58,11 @@ impl Mesh {
 
     /// Passes the live empty servers to [`Founding`], and carries out its actions.
     pub(super) fn advance_founding(&mut self, now: Now) {
-        let Some((_, expect)) = self.founding.as_ref().map(Founding::count) else { return };
+        let Some(expect) = self.founding.as_ref().map(Founding::expect) else { return };
         if self.has_begun {
             return;
         }
-        let is_founder =
-            |meta: &Meta| meta.server && meta.expect == expect && meta.cluster == ClusterId(0);
-        let founders = self.live_nodes(is_founder);
+        let founders = self.live_nodes(|meta| is_founder(meta, expect));
         if let Some(founding) = &mut self.founding {
             founding.seen(founders, now);
         }
@@ -92,15 +90,35 @@ impl Mesh {
     /// Reports which servers the founding waits for, if that has changed.
     fn report_founding(&mut self) {
         let Some(founding) = &self.founding else { return };
-        let (seen, expect) = founding.count();
-        let missing = founding.missing().into_iter().map(|(node, why)| match why {
-            None => self.name_of(node),
-            Some(why) => format!("{} ({why})", self.name_of(node)),
-        });
-        let waits = MeshLogEvent::Waits(seen, expect, missing.collect());
+        let expect = founding.expect();
+        let mut present = Vec::from_iter(self.gossip.me().meta.map(|meta| meta.name.clone()));
+        let mut missing = Vec::new();
+        for member in self.gossip.members() {
+            let Some(meta) = member.meta.filter(|meta| is_founder(meta, expect)) else { continue };
+            if member.update.state.is_live() {
+                present.push(meta.name.clone());
+            } else if founding.agreed().is_none() {
+                missing.push(meta.name.clone());
+            }
+        }
+        present.sort_unstable();
+        // A rebuilt server has the name of the one that has gone.
+        missing.retain(|name| !present.contains(name));
+        for (node, why) in founding.missing() {
+            missing.push(match why {
+                None => self.name_of(node),
+                Some(why) => format!("{} ({why})", self.name_of(node)),
+            });
+        }
+        let waits = MeshLogEvent::Waits(present, expect, missing);
         if self.waits.as_ref() != Some(&waits) {
             self.waits = Some(waits.clone());
             self.notify(waits);
         }
     }
+}
+
+/// Whether `meta` describes an empty server that expects so many founders.
+fn is_founder(meta: &Meta, expect: u8) -> bool {
+    meta.server && meta.expect == expect && meta.cluster == ClusterId(0)
 }

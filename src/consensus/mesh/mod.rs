@@ -186,9 +186,9 @@ pub enum MeshLogEvent {
     CannotRefute,
     /// This node belongs to no cluster, and looks for one to join.
     Seeks,
-    /// This node waits for other servers, to found a cluster with them: how many it has found, how
-    /// many it needs, and the names of those that have not agreed yet.
-    Waits(usize, u8, Vec<String>),
+    /// This node waits for other servers, to found a cluster with them: the names of those that are
+    /// here, how many it needs, and the names of those that have gone or have not agreed yet.
+    Waits(Vec<String>, u8, Vec<String>),
 }
 
 /// The network of one node.
@@ -457,7 +457,8 @@ impl Mesh {
         wanted.map(|member| member.update.node).take(SERVERS_MAX).collect()
     }
 
-    fn name_of(&self, node: NodeId) -> String {
+    /// The name of `node` according to gossip, or else its number.
+    pub fn name_of(&self, node: NodeId) -> String {
         let described = self.gossip.member(node).and_then(|member| member.meta);
         // After a node has restarted, its new description is still missing, but its name is known.
         let known = || self.nodes.values().find(|(other, _)| *other == node).map(|(_, name)| name);

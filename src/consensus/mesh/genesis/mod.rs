@@ -238,9 +238,9 @@ impl Founding {
         self.agreed.as_ref().map(|(genesis, _)| genesis)
     }
 
-    /// How many servers this node has found, and how many it expects.
-    pub fn count(&self) -> (usize, u8) {
-        (self.seen.len(), self.expect)
+    /// How many servers found the cluster.
+    pub fn expect(&self) -> u8 {
+        self.expect
     }
 
     /// The founders that have not agreed yet, with the reason if it is known.

@@ -472,7 +472,10 @@ fn founders_wait_for_each_other_and_report_who_is_missing() {
     world.add(3, true, 0, gossip_key());
     world.pass(60 * SECOND);
     assert_eq!(world.clusters(), [ClusterId(0); 2]);
-    assert_eq!(world.machines[0].news.last(), Some(&MeshLogEvent::Waits(2, 3, Vec::new())));
+    let Some(MeshLogEvent::Waits(present, 3, missing)) = world.machines[0].news.last() else {
+        panic!("it waits")
+    };
+    assert_eq!((present.len(), missing.len()), (2, 0));
     world.add(3, true, 0, gossip_key());
     world.pass(20 * SECOND);
     assert_ne!(world.clusters()[0], ClusterId(0));
