@@ -1,50 +1,33 @@
-//! What was added to the records and to the messages between nodes, and with which schema.
+//! What was added to the records and to the rules of `apply`, and with which schema.
 //!
-//! Nodes are upgraded one by one. So a feature is used only if all nodes that it concerns read its
-//! schema: see `State::supports` and `Member::supports` in the module `store`. The schemas of the
-//! keys of a job are in the table of fields.
+//! A record is written in the oldest schema that has all its features, and is applied by the rules
+//! that all servers had at that time. The schemas of the keys of a job are in the table of fields.
 
-use crate::added::Gate;
-
-/// Something that older nodes do not know, up to schema 11. A later feature is a constant of
-/// [`Gate`].
+/// Something that older schemas lack.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Feature {
     /// The state keeps the former names of nodes.
     FormerNames,
     /// Skips because the start deadline has passed.
     LateSkips,
-    /// A node reads the output of its runs for another node.
-    Outputs,
     /// Skips in a row share one entry, and runs that could not start are skips.
     SharedSkips,
-    /// A node writes the output of a run to its logs when the leader requests it.
-    Publish,
     /// The state keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
     Past,
-    /// The field `X-Unchanged` in the response to a forwarded request.
-    Unchanged,
     /// Notifications, and their recipients in jobs.
     Notifications,
     /// The key `disabled_reason` of a job.
     DisabledReason,
     /// The entries of the audit trail are numbered, and a restore adds one for each job.
     AuditLog,
-    /// A leader serves all reads for other servers, and refuses a request that was meant for
-    /// another epoch.
-    Forward,
     /// The reasons of runs that have lacked memory.
     Memory,
-    /// Notifications about nodes.
-    NodeAlerts,
     /// The events `output` and `resolved`, silent alerts, and reports of runs.
     Reports,
     /// A node has the program [`REQUEST`](bellwether_base::exec::REQUEST) for HTTP jobs.
     Request,
     /// Limits of a whole run.
     RunLimits,
-    /// A node finds the processes of a run by more than their process group.
-    Tracking,
     /// Locks, reruns, former versions and rollbacks, silences, and pauses and disabled jobs that
     /// end by themselves.
     Controls,
@@ -60,15 +43,9 @@ pub enum Feature {
     Conditions,
     /// The key `run_as_uid` of a job.
     Accounts,
-    /// A leader drops a forwarded request whose caller has lost its rights.
-    Revocation,
     /// The audit log has the nodes that join or change, what a deletion ends, the deletions of
     /// ephemeral jobs, and what a request has overridden.
     FullAudit,
-    /// The author of a record may name the user who has logged in, or the sign-on proxy.
-    Persons,
-    /// The hash of a request with an idempotency key includes its whole path.
-    WholeKeys,
     /// The audit log masks the secrets in `executor_config` whatever the executor is.
     MasksByKey,
     /// Nodes deliver the jobs of their files, and a restore can keep every suspension.
@@ -112,34 +89,45 @@ pub enum Feature {
     LineUmasks,
     /// A manual run divides an entry of skips even if it has the second of one of them.
     DividedSkips,
+    /// The rules by which each node of a job keeps its own incidents, and their acknowledgement for
+    /// one node.
+    NodeIncidents,
+    /// What the delivery of callbacks needs: more than ten retries, `finalCode`, `redirects`,
+    /// signatures, tokens for URLs, and a change that withdraws a call.
+    Callbacks,
+    /// The job of an edited crontab line is recognised without the `if` around its guard.
+    LineGuards,
+    /// Retries and callbacks wait in the journal until the leader releases them. A rerun replaces a
+    /// waiting retry, and the retry of a callback expires with its job.
+    WaitingRuns,
+    /// What records the end of a one-off job: the HTTP status of a run, the miss of a job that is
+    /// stored too late, the success of a one-off time, and the separate limit for finished jobs.
+    Endings,
+    /// With `concurrency = replace`, a due time spares the runs of a drained node.
+    DrainedRuns,
+    /// A kill does not excuse a due time, and an acknowledgement remembers its node.
+    UndoneWork,
+    /// The job of a crontab line is recognised without the exit that follows its test.
+    LineSkips,
+    /// Dependent jobs follow a backfill also if a later rerun has to complete it.
+    SplitBackfills,
 }
 
 impl Feature {
     /// The oldest schema of records with this feature. It must never change.
     pub const fn schema(self) -> u16 {
         match self {
-            Self::FormerNames | Self::LateSkips | Self::Outputs | Self::SharedSkips => 2,
-            Self::Publish => 3,
-            Self::Past | Self::Unchanged => 4,
+            Self::FormerNames | Self::LateSkips | Self::SharedSkips => 2,
+            Self::Past => 4,
             Self::Notifications => 5,
             Self::DisabledReason => 6,
-            Self::AuditLog
-            | Self::Forward
-            | Self::Memory
-            | Self::NodeAlerts
-            | Self::Reports
-            | Self::Request
-            | Self::RunLimits
-            | Self::Tracking => 7,
+            Self::AuditLog | Self::Memory | Self::Reports | Self::Request | Self::RunLimits => 7,
             Self::Controls => 8,
             Self::Outcomes
             | Self::Leftovers
             | Self::Conditions
             | Self::Accounts
-            | Self::Revocation
             | Self::FullAudit
-            | Self::Persons
-            | Self::WholeKeys
             | Self::MasksByKey
             | Self::NodeFiles
             | Self::Units
@@ -160,17 +148,18 @@ impl Feature {
             | Self::NarrowMasks
             | Self::LineUmasks
             | Self::DividedSkips => 11,
+            Self::NodeIncidents | Self::Callbacks | Self::LineGuards => 12,
+            Self::WaitingRuns
+            | Self::Endings
+            | Self::DrainedRuns
+            | Self::UndoneWork
+            | Self::LineSkips
+            | Self::SplitBackfills => 13,
         }
     }
 
-    /// Whether a node that reads records of `schema` has this feature.
+    /// Whether `schema` has this feature.
     pub const fn is_in(self, schema: u16) -> bool {
-        Gate::from_schema(self.schema()).is_in(schema)
-    }
-}
-
-impl From<Feature> for Gate {
-    fn from(feature: Feature) -> Self {
-        Self::from_schema(feature.schema())
+        schema >= self.schema()
     }
 }

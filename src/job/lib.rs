@@ -13,7 +13,6 @@
 //! jobs that a file on a node defines.
 #![forbid(unsafe_code)]
 
-mod added;
 pub mod callback;
 mod dkron;
 mod error;
@@ -35,7 +34,6 @@ pub mod warnings;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use added::Gate;
 pub use dkron::spelling::Mode;
 pub use error::DefinitionError;
 pub use feature::Feature;

@@ -114,11 +114,6 @@ pub struct SpawnExtras {
 }
 
 impl SpawnOrder {
-    /// Whether it is a [`STRICT_REQUEST`](super::STRICT_REQUEST).
-    pub fn is_strict_request(&self) -> bool {
-        self.program.wraps_curl() && self.extras.input.starts_with(super::STRICT_REQUEST)
-    }
-
     /// Where [`CALL_MARK`](super::CALL_MARK) is in `env`, if a caller may carry out the order.
     pub fn call_mark(&self) -> Option<usize> {
         if !self.program.wraps_curl() {
@@ -146,17 +141,6 @@ impl SpawnExtras {
             1
         } else {
             0
-        }
-    }
-
-    /// The oldest schema of records whose nodes can read an order with these properties.
-    pub fn schema(&self) -> u16 {
-        match self.optional_parts() {
-            0 if self.is_empty() => 1,
-            0 => 2,
-            1 => 3,
-            2 | 3 => 7,
-            _ => 9,
         }
     }
 }

@@ -16,7 +16,7 @@ use super::process::Executor;
 use super::response::{CallResult, STATUS};
 use super::url::{Url, is_url};
 use super::value;
-use crate::Gate;
+use crate::Feature;
 use crate::error::DefinitionError;
 use crate::spec::Spec;
 use crate::spec::reader::SpecReader;
@@ -69,11 +69,6 @@ pub fn options(spec: &Spec) -> Result<String, DefinitionError> {
             format!("the request has {length} bytes, at most {OPTIONS_MAX_BYTES} are allowed"),
         )),
     }
-}
-
-/// Whether the leader can judge the end of the response in place of the node.
-pub fn works_with_curl(spec: &Spec) -> bool {
-    expression::small(get(spec, "expectBody")).is_some()
 }
 
 /// An option of curl without its dashes, and its value. An option without a value is a flag.
@@ -308,7 +303,7 @@ pub(crate) fn schema(stored: &[u8]) -> u16 {
     let signs = format!("\"env:{SIGNING_KEY}\"");
     let is_signed =
         CompactObject(spec.secrets().json()).pairs().any(|(_, how)| how == signs.as_bytes());
-    if has_key || is_signed { Gate::CALLBACKS.schema() } else { 1 }
+    if has_key || is_signed { Feature::Callbacks.schema() } else { 1 }
 }
 
 /// The status codes that the job expects; empty if it names none.
@@ -541,22 +536,21 @@ mod tests {
     fn only_what_older_nodes_cannot_do_needs_newer_ones() {
         let longest = "x".repeat(VALUE_MAX_BYTES);
         let long = "x".repeat(VALUE_MAX_BYTES + 1);
-        for (config, needed, works) in [
-            (("body", &*longest), 3, true),
-            (("body", &long), Feature::Request.schema(), true),
-            (("method", "POST"), 3, true),
-            (("finalCode", "410"), Gate::CALLBACKS.schema(), true),
-            (("redirects", "false"), Gate::CALLBACKS.schema(), true),
-            (("expectCode", "302"), 3, true),
-            (("method", "DELETE"), 3, true),
-            (("expectBody", "ok"), 3, true),
-            (("expectBody", "{\"a\""), Feature::Request.schema(), false),
-            (("expectBody", ".{1,100}"), Feature::Request.schema(), false),
+        for (config, needed) in [
+            (("body", &*longest), 3),
+            (("body", &long), Feature::Request.schema()),
+            (("method", "POST"), 3),
+            (("finalCode", "410"), Feature::Callbacks.schema()),
+            (("redirects", "false"), Feature::Callbacks.schema()),
+            (("expectCode", "302"), 3),
+            (("method", "DELETE"), 3),
+            (("expectBody", "ok"), 3),
+            (("expectBody", "{\"a\""), Feature::Request.schema()),
+            (("expectBody", ".{1,100}"), Feature::Request.schema()),
         ] {
             let spec = with(&[config]);
             let schema = crate::format::canonical::schema(&spec.to_bytes());
-            let found = (schema, works_with_curl(&spec));
-            assert_eq!(found, (needed, works), "{config:?}");
+            assert_eq!(schema, needed, "{config:?}");
         }
     }
 

@@ -5,12 +5,11 @@
 
 use std::rc::Rc;
 
-use bellwether_base::exec::order::AbnormalEnd;
 use bellwether_base::ident::RunId;
 use bellwether_job::fields::exit_codes::ExitMeanings;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::CallResult;
-use bellwether_job::{Executor, Gate, Spec, SpecReader};
+use bellwether_job::{Executor, Spec, SpecReader};
 
 use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
 
@@ -18,8 +17,6 @@ use crate::store::{Ending, FinalState, Finished, Fire, Reason, State};
 /// keys that concern the result or the output of a process.
 pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Option<Spec> {
     let Finished { run, ending, tail } = report;
-    *ending = readable_in(*ending, state.schema());
-
     // With another reason, there is no output of a process.
     let has_run = ending.reason.is_none_or(Reason::explains_status);
     // A shutdown is no request to kill the run, but it may have left the work half done.
@@ -37,10 +34,7 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
     let spec = Spec::from_bytes(&definition).ok()?;
     match spec.executor {
         Executor::Shell => *ending = judge_exit(spec.exit_meanings(), *ending),
-        Executor::Http => {
-            judge_response(&spec, ending, tail);
-            *ending = readable_in(*ending, state.schema());
-        }
+        Executor::Http => judge_response(&spec, ending, tail),
     }
     Some(spec)
 }
@@ -59,24 +53,6 @@ fn has_keys_about_result(definition: &[u8]) -> bool {
         || !spec.executor().is_default()
         || !spec.success_codes().is_default()
         || !spec.skip_codes().is_default()
-}
-
-/// `ending` without a status or a reason that `schema` lacks.
-pub(super) fn readable_in(mut ending: Ending, schema: u16) -> Ending {
-    if !Gate::ENDINGS.is_in(schema) {
-        ending.http_status = None;
-    }
-    if ending.schema() <= schema {
-        return ending;
-    }
-    if ending.is_shutdown() {
-        let stopped = Reason::abnormal_end(AbnormalEnd::LauncherStopped);
-        return Ending { reason: Some(stopped), ..ending };
-    }
-    if ending.reason.is_some_and(Reason::explains_status) {
-        return Ending { reason: None, ..ending };
-    }
-    ending
 }
 
 /// The end of a run whose job gives exit codes these meanings.

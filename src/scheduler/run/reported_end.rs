@@ -1,7 +1,7 @@
 //! The bytes of the end of a run in the runs log, and in a report to the leader.
 //!
-//! An older version may read them. So a reason that explains the exit status is written as a
-//! failed start, which all versions accept, with the status in place of the errno(3).
+//! In this format, a reason that explains the exit status is written as a failed start,
+//! with the status in place of the errno(3).
 
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder};
 use bellwether_base::exec::order::AbnormalEnd;
@@ -69,15 +69,14 @@ mod tests {
     use bellwether_base::time::Wall;
 
     use super::*;
-    use crate::run::judge::readable_in;
-    use crate::store::{Feature, Finished, Record};
+    use crate::store::{Finished, Record};
 
     fn stored_as(stage: u8, errno: i32) -> Reason {
         Reason::Process(ProcessFailure::from_numbers(stage, errno))
     }
 
     #[test]
-    fn the_status_is_kept_and_the_reason_is_recorded_only_if_all_servers_read_it() {
+    fn the_status_and_the_reason_are_kept() {
         let failed = Ending::decided(FinalState::Failed, Reason::Killed, Wall(0));
         let run = RunId { group: Index(1), node: NodeId::new(1).unwrap(), attempt: 1 };
         let schema_of = |ending| Record::Finished(Finished { run, ending, tail: vec![] }).schema();
@@ -98,9 +97,6 @@ mod tests {
                 assert_eq!(sent.reason, Some(stored_as(stage, status)));
                 assert_eq!(schema_of(sent), 1);
                 assert_eq!(decode(&mut Decoder::new(&bytes)), Ok(ending));
-                let for_old = readable_in(ending, schema - 1);
-                assert_eq!(for_old, Ending { reason: None, ..ending });
-                assert_eq!(readable_in(ending, schema), ending);
                 assert_eq!(schema_of(ending), schema);
             }
         }
@@ -108,13 +104,5 @@ mod tests {
         assert_eq!(unpacked(packed(other)), other);
         let lost = Ending::decided(FinalState::Lost, Reason::Unit(UnitFailure::Unknown), Wall(0));
         assert_eq!(unpacked(packed(lost)), lost);
-    }
-
-    #[test]
-    fn older_servers_take_a_shutdown_for_a_stop_of_the_launcher() {
-        let ending = |stage| Ending::decided(FinalState::Killed, stored_as(stage, 0), Wall(0));
-        assert_eq!(readable_in(ending(15), Feature::Units.schema()), ending(10));
-        assert_eq!(readable_in(ending(15), Feature::SystemdReasons.schema()), ending(15));
-        assert!(ending(15).is_interrupted() && ending(10).is_interrupted());
     }
 }

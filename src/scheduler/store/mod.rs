@@ -118,8 +118,9 @@ use snapshot::walk::Backups;
 
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Feature;
 pub use bellwether_job::node_files::SET_KEY;
-pub use bellwether_job::{Counts, Feature, Gate, Status};
+pub use bellwether_job::{Counts, Status};
 
 /// Maximum number of jobs in the state.
 pub const JOBS_MAX: usize = 1_000_000;

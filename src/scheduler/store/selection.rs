@@ -1,7 +1,7 @@
 //! Decides which nodes belong to a job, by its tags.
 //!
 //! `apply` asks this when a success may end the incident of another node. A change of these rules
-//! therefore needs a [`Gate`](bellwether_job::Gate).
+//! therefore needs a [`Feature`](bellwether_job::Feature).
 
 use bellwether_base::ident::NodeId;
 use bellwether_job::Spec;

@@ -4,7 +4,7 @@ use bellwether_base::time::{Now, Wall};
 use bellwether_http::{Headers, Method, Request};
 use bellwether_job::Spec;
 use bellwether_scheduler::store::{
-    Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Member, Record, SCHEMA,
+    Claim, Ending, FinalState, Finished, FireTrigger, Inputs, Member, Record,
 };
 
 use super::*;

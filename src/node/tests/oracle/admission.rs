@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_job::{Concurrency, Feature, Spec};
+use bellwether_job::{Concurrency, Spec};
 use bellwether_scheduler::store::{
     Claim, Ending, FinalState, FireTrigger, Job, Queue, Reason, StateChange,
 };
@@ -70,14 +70,13 @@ impl Oracle {
 
     /// How the fire of `claim` waits for others; `None` if it is only recorded as missed.
     fn turn_of_claim(&mut self, claim: &Claim) -> Option<Turn> {
-        let is_owed = self.state.supports(Feature::OwedWork);
         match (claim.trigger, claim.parent) {
             (FireTrigger::Rerun, Some(end)) => {
                 self.pending_turns.remove(&(claim.job, end)).flatten().map(|_| Turn::Rerun)
             }
             (FireTrigger::Rerun, _) if claim.is_node_catchup() => Some(Turn::OfNode),
             (FireTrigger::Rerun, _) => Some(Turn::Rerun),
-            (FireTrigger::Catchup, _) if is_owed => Some(Turn::CaughtUp),
+            (FireTrigger::Catchup, _) => Some(Turn::CaughtUp),
             (_, Some(end)) => self.pending_turns.remove(&(claim.job, end)).flatten(),
             (_, None) if claim.inputs.is_other_work => Some(Turn::Other),
             (_, None) => Some(Turn::Ordinary),
@@ -113,7 +112,7 @@ impl Oracle {
         let owes = |run| self.owed.contains_key(&run);
         let waits = |run| self.slots.was_waiting(run) || self.were_waiting.contains(&run);
         let mut predecessor_runs = Vec::new();
-        if spec.concurrency != Concurrency::Allow && self.state.supports(Feature::Outcomes) {
+        if spec.concurrency != Concurrency::Allow {
             for (run, _) in self.state.open_runs().filter(|(_, job)| *job != claim.job) {
                 let Some(other) = self.claimed.get(&run.group) else { continue };
                 // The job of a file ends in the name of its node, which may have been renamed.
@@ -126,7 +125,6 @@ impl Oracle {
             }
         }
         let keeps_runs = claim.parent.is_some() || spec.runs_on_each() && count > 1;
-        let keeps_runs = keeps_runs && self.state.supports(Feature::OwedWork);
         let is_folded = !claim.trigger.is_requested() && !keeps_runs;
         let admission = self.turns.claim(
             (&claim, index, wall),

@@ -9,7 +9,7 @@ use bellwether_cron::{self as cron, JobTraits, Zone};
 use bellwether_job::node_files::Source;
 use bellwether_job::{Concurrency, RunOn, Spec};
 use bellwether_scheduler::store::{
-    Claim, ClockReturn, Feature, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
+    Claim, ClockReturn, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
 };
 
 use super::Oracle;
@@ -302,6 +302,6 @@ impl Oracle {
     /// Whether `job` is a callback, whose due time stays owed when a pause ends.
     pub(super) fn outlasts_pause(&self, job: &Job) -> bool {
         let spec = Spec::from_bytes(&job.spec).unwrap();
-        spec.ephemeral && spec.schedule.starts_with("@at ") && self.state.supports(Feature::OneOffs)
+        spec.ephemeral && spec.schedule.starts_with("@at ")
     }
 }

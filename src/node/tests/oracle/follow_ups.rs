@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::Spec;
 use bellwether_job::spec::RETRY_WAIT_MAX;
-use bellwether_job::{Feature, Spec};
 use bellwether_scheduler::store::{
     CHAINED_MAX, Claim, Ending, FinalState, FireKind, FireTrigger, Job, Original, Reason, Repeat,
     Retry, StateChange,
@@ -69,7 +69,7 @@ impl Oracle {
         let is_moved = super::due_times::time_of_at(&spec).is_some_and(|at| {
             spec.schedule != self.claimed[&run.group].schedule || due.is_some_and(|due| due < at)
         });
-        spec.ephemeral && !(is_moved && self.state.supports(Feature::OneOffs))
+        spec.ephemeral && !is_moved
     }
 
     /// Whether the last attempt of one target of the fire `group` has succeeded, and all others
@@ -147,7 +147,7 @@ impl Oracle {
         let mut key =
             DueKey { job: claim.job, at, parent_due: claim.inputs.parent_due, manual: None };
         // Before this feature, a rerun names only the second of its original.
-        if claim.trigger == FireTrigger::Manual && self.state.supports(Feature::OwedWork) {
+        if claim.trigger == FireTrigger::Manual {
             key.manual = Some(index);
         }
         if let Some(Repeat { original: Original::Fire(first), .. }) = claim.inputs.repeats()
@@ -188,7 +188,7 @@ impl Oracle {
     /// fire, if it may run.
     pub(super) fn succeeded(&mut self, job: JobId, group: Index, (index, wall): (Index, Wall)) {
         let spec = &self.claimed[&group];
-        let is_of_file = !spec.source_file.is_empty() && self.state.supports(Feature::OwedWork);
+        let is_of_file = !spec.source_file.is_empty();
         let returned = self.state.job_named(&spec.name).filter(|it| it.source().is_some());
         let parent = if is_of_file { returned } else { self.state.job(job) };
         let Some(parent) = parent else { return };
@@ -214,12 +214,11 @@ impl Oracle {
             if owed < CHAINED_MAX {
                 self.chained.insert((id, index), wall);
                 let turn = match self.turn_of[&group] {
-                    _ if !self.state.supports(Feature::OwedWork) => Turn::Ordinary,
                     Turn::OfNode => Turn::Rerun,
                     turn => turn,
                 };
                 self.pending_turns.insert((id, index), Some(turn));
-                if self.state.supports(Feature::Inputs) && !was_passed_over {
+                if !was_passed_over {
                     let followed =
                         self.followed(&Spec::from_bytes(&child.spec).unwrap(), job, group);
                     self.starts.followed.insert((id, index), followed);

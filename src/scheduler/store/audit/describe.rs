@@ -9,9 +9,9 @@ use std::rc::Rc;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::CallResult;
-use bellwether_job::{Feature, Gate};
 
 use super::entry::{AuditAction, AuditDetails, Audited, Overridden};
 use crate::store::record::{
@@ -86,7 +86,7 @@ impl State {
                 }
             }
             if let Some(redirect) = &self.events.redirect
-                && self.supports(Gate::CALLBACKS)
+                && self.supports(Feature::Callbacks)
                 && audited.before.as_deref().is_some_and(http::is_request)
             {
                 audited.details.note += &format!(", but {redirect}");

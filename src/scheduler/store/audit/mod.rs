@@ -16,7 +16,7 @@ use super::{State, StateChange};
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, RunId};
 use bellwether_base::time::Wall;
-use bellwether_job::{Feature, Gate, MaskRules};
+use bellwether_job::{Feature, MaskRules};
 use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
@@ -185,7 +185,7 @@ impl State {
             let number = *count;
             let entry = Rc::clone(&entry);
             let masks = self.mask_rules();
-            let shows_callback_keys = self.supports(Gate::CALLBACKS);
+            let shows_callback_keys = self.supports(Feature::Callbacks);
             let event =
                 AuditEvent { number, entry, before, after, details, masks, shows_callback_keys };
             self.events.audit_events.push(event);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::one_off_time;
-use bellwether_job::{Feature, Gate, RunOn, Spec, SpecReader};
+use bellwether_job::{Feature, RunOn, Spec, SpecReader};
 
 use super::list::{Incidents, JobIncidents};
 use super::results::{Context, IncidentNode, IncidentNodes, undone_run};
@@ -184,7 +184,7 @@ impl State {
     }
 
     fn has_node_rules(&self) -> bool {
-        self.stores_incidents && self.supports(Gate::NODE_INCIDENTS)
+        self.stores_incidents && self.supports(Feature::NodeIncidents)
     }
 
     /// Ends the open incidents of the job for which `is_gone` is true.
@@ -288,7 +288,7 @@ impl State {
         let mut nodes = BTreeSet::from_iter(job.incidents().open().iter().map(|it| it.node));
         nodes.retain(|node| self.is_acknowledged_node(only, *node));
         let mut named = Vec::new();
-        if only.is_some() && self.supports(Gate::UNDONE_WORK) {
+        if only.is_some() && self.supports(Feature::UndoneWork) {
             named.extend(nodes.iter().flatten());
         }
         let closure = Closure::Acknowledged { author: self.events.actor(), reason: reason.into() };
@@ -306,7 +306,7 @@ impl State {
     pub(in crate::store) fn note_kill(&mut self, id: JobId, wall: Wall) {
         let is_recurring = |job: &Job| one_off_time(&job.timing.schedule).is_none();
         if self.stores_incidents
-            && self.supports(Gate::UNDONE_WORK)
+            && self.supports(Feature::UndoneWork)
             && self.job(id).is_some_and(is_recurring)
         {
             self.change_incidents(id, wall, |list, cx| {

@@ -35,7 +35,7 @@ pub struct Incidents {
     pub(in crate::store) added: AddedFacts,
 }
 
-/// What is only known with [`Gate::UNDONE_WORK`](bellwether_job::Gate::UNDONE_WORK).
+/// What is only known with [`Feature::UndoneWork`](bellwether_job::Feature::UndoneWork).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(in crate::store) struct AddedFacts {
     /// The record of the first kill that does not excuse its due time. Older versions have excused

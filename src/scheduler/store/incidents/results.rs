@@ -70,7 +70,7 @@ pub(in crate::store) struct Context<'a> {
     pub(in crate::store) has_room: bool,
     /// Whether the incidents are part of the replicated state; false while a history is replayed.
     pub(in crate::store) is_stored: bool,
-    /// Whether they are, and the rules of [`Gate::NODE_INCIDENTS`](bellwether_job::Gate) apply.
+    /// Whether they are, and the rules of [`Feature::NodeIncidents`](bellwether_job::Feature) apply.
     pub(in crate::store) has_node_rules: bool,
 }
 

@@ -10,7 +10,7 @@ use bellwether_base::ident::{ClusterId, Index, JobId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::{is_after, one_off_time};
-use bellwether_job::{Feature, Gate, SpecReader};
+use bellwether_job::{Feature, SpecReader};
 
 use super::Job;
 use crate::store::record::hindrance::Hindrance;
@@ -33,7 +33,7 @@ pub enum OneOffResult {
     Unknown,
     /// None has run since that time.
     Unclaimed,
-    /// One has run before [`Gate::ENDINGS`], with an unknown result.
+    /// One has run before [`Feature::Endings`], with an unknown result.
     Claimed,
     /// One has run, so far without a success.
     Unsuccessful,
@@ -44,7 +44,7 @@ pub enum OneOffResult {
 /// The one-off times at or after which their job was claimed.
 #[derive(PartialEq, Eq, Debug, Default)]
 pub(in crate::store) struct ClaimedOneOffs {
-    /// Whether each has succeeded; `None` if it was claimed before [`Gate::ENDINGS`].
+    /// Whether each has succeeded; `None` if it was claimed before [`Feature::Endings`].
     pub(in crate::store) known: BTreeMap<OneOff, Option<bool>>,
     /// Up to this time, `known` may be incomplete.
     pub(in crate::store) unknown_until: Second,
@@ -133,7 +133,7 @@ impl State {
             && at <= wall.second()
             && self.supports(Feature::OneOffs)
         {
-            let has_succeeded = if self.supports(Gate::ENDINGS) { Some(false) } else { None };
+            let has_succeeded = if self.supports(Feature::Endings) { Some(false) } else { None };
             self.one_offs.insert(&job.name, at, wall.second(), has_succeeded);
         }
     }
@@ -190,7 +190,7 @@ impl State {
         // An `@after` that counts from the restore gets a run.
         let is_due_again = job.anchor >= now && is_after(job.timing.schedule.as_bytes());
         let has_passed = at <= now && is_recent_one_off(at, now) && !is_due_again;
-        if was_owed && has_passed && !may_be_done && self.supports(Gate::ENDINGS) {
+        if was_owed && has_passed && !may_be_done && self.supports(Feature::Endings) {
             self.skip_one_off(id, at, SkipReason::Lost, index, wall);
         }
     }

@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 use bellwether_base::codec::fields;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::{Catchup, Feature, Gate, RunOn, SpecReader};
+use bellwether_job::{Catchup, Feature, RunOn, SpecReader};
 
 use super::{Job, RecordedSkip};
 use crate::store::State;
@@ -263,7 +263,7 @@ impl State {
             // If the rerun had nothing to do, it adds nothing: the children have already followed
             // the success on another node.
             let adds_nothing = before.is_success && fire.results().all(|(_, it)| it.is_idle());
-            if adds_nothing && self.supports(Gate::NODE_INCIDENTS) {
+            if adds_nothing && self.supports(Feature::NodeIncidents) {
                 return None;
             }
             return follow_up.without(before, fire);
@@ -276,7 +276,7 @@ impl State {
             let first = earlier.first_execution().map(|first| first.group);
             let repeated = last_repeated_success(&earlier);
             follow_up.completed_since =
-                repeated.filter(|_| self.supports(Gate::SPLIT_BACKFILLS)).or(first);
+                repeated.filter(|_| self.supports(Feature::SplitBackfills)).or(first);
         }
         Some(follow_up)
     }
@@ -394,7 +394,7 @@ impl State {
     /// transient worker. The host then still has to do the work of `node`.
     fn is_reinstalled(&self, node: NodeId) -> bool {
         let successor = self.successor(node);
-        successor != node && !self.is_transient(successor) && self.supports(Gate::NODE_INCIDENTS)
+        successor != node && !self.is_transient(successor) && self.supports(Feature::NodeIncidents)
     }
 }
 

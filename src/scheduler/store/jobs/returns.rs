@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
+use bellwether_job::guard;
 use bellwether_job::node_files::Source;
 use bellwether_job::shell_words::after_umask;
 use bellwether_job::{Feature, SpecReader};
-use bellwether_job::{Gate, guard};
 
 use super::Job;
 use crate::store::record::hindrance::Hindrance;
@@ -107,9 +107,9 @@ fn compared_part(mut command: &str, state: &State) -> String {
     if state.supports(Feature::LineUmasks) {
         command = after_umask(command).unwrap_or(command);
     }
-    if state.supports(Gate::LINE_SKIPS) {
+    if state.supports(Feature::LineSkips) {
         guard::unwrapped(&guard::without_skip(command)).into()
-    } else if state.supports(Gate::LINE_GUARDS) {
+    } else if state.supports(Feature::LineGuards) {
         guard::unwrapped(command).into()
     } else {
         command.into()

@@ -13,7 +13,7 @@ use crate::store::State;
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
-use bellwether_job::{Feature, Gate, SpecReader};
+use bellwether_job::{Feature, SpecReader};
 
 use bellwether_job::format::canonical::disabled_reason;
 
@@ -127,7 +127,7 @@ impl State {
         job.add_revision(self.revision(before, true, wall));
         job.facts.keep = job.facts.keep.min(DELETED_KEEP);
         self.deletions.add(job);
-        if let Some(oldest) = self.deletions.pop_excess(self.supports(Gate::ENDINGS)) {
+        if let Some(oldest) = self.deletions.pop_excess(self.supports(Feature::Endings)) {
             self.forget_deleted(oldest);
         }
     }

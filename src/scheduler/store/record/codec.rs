@@ -17,9 +17,9 @@ use bellwether_base::codec::{
 };
 use bellwether_base::ident::{Epoch, Index, JobId, NodeId};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 use bellwether_job::fields::http::STATUSES;
 use bellwether_job::format::canonical;
-use bellwether_job::{Feature, Gate};
 
 use super::added::Added;
 use super::inputs::IfAny;
@@ -47,8 +47,8 @@ use crate::store::runs::lost::Lost;
 /// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
 /// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
-/// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Gate::NODE_INCIDENTS`] and
-/// [`Gate::CALLBACKS`]. Schema 13 is [`Gate::WAITING_RUNS`] and [`Gate::ENDINGS`].
+/// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Feature::NodeIncidents`] and
+/// [`Feature::Callbacks`]. Schema 13 is [`Feature::WaitingRuns`] and [`Feature::Endings`].
 pub const SCHEMA: u16 = 13;
 /// The oldest schema with which a node may be in a cluster: that of version 0.7.0. A leader decides
 /// nothing while [`State::schema`] is lower.
@@ -110,14 +110,14 @@ impl State {
         // A removed server stays a learner until the next configuration. The older schemas take it
         // for one that has not registered.
         match schema {
-            Some(schema) if !has_removed || Gate::NODE_INCIDENTS.is_in(schema) => schema,
+            Some(schema) if !has_removed || Feature::NodeIncidents.is_in(schema) => schema,
             Some(_) | None => 1,
         }
     }
 
-    /// Whether every server has `feature`.
-    pub fn supports(&self, feature: impl Into<Gate>) -> bool {
-        feature.into().is_in(self.schema())
+    /// Whether every server has `feature`. Only `apply` may depend on that.
+    pub(in crate::store) fn supports(&self, feature: Feature) -> bool {
+        feature.is_in(self.schema())
     }
 }
 
@@ -127,8 +127,8 @@ impl Record {
     pub fn schema(&self) -> u16 {
         match self {
             Self::JobPut(put) => put.schema(),
-            Self::Withdrawal(put) => put.schema().max(Gate::CALLBACKS.schema()),
-            Self::LatePut(late) => late.put.schema().max(Gate::ENDINGS.schema()),
+            Self::Withdrawal(put) => put.schema().max(Feature::Callbacks.schema()),
+            Self::LatePut(late) => late.put.schema().max(Feature::Endings.schema()),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
             Self::Claim(claim)
@@ -155,12 +155,12 @@ impl Record {
             ) => Feature::Controls.schema(),
             Self::Operation(Operation::KillLeftovers(..)) => Feature::Leftovers.schema(),
             Self::Operation(Operation::Acknowledge(..)) => Feature::Incidents.schema(),
-            Self::Operation(Operation::AcknowledgeNode(..)) => Gate::NODE_INCIDENTS.schema(),
+            Self::Operation(Operation::AcknowledgeNode(..)) => Feature::NodeIncidents.schema(),
             Self::Stop { .. } | Self::Operation(Operation::DrainUntil(..)) => {
                 Feature::Absences.schema()
             }
             Self::Operation(Operation::PlanSilence(..)) => Feature::Outcomes.schema(),
-            Self::Move { run, node } if run.node == *node => Gate::WAITING_RUNS.schema(),
+            Self::Move { run, node } if run.node == *node => Feature::WaitingRuns.schema(),
             Self::Move { .. } | Self::Condition { .. } => Feature::Conditions.schema(),
             Self::ClockSetBack(_) => 2,
             Self::HistoryCleared(_) => 3,
@@ -189,9 +189,9 @@ impl Ending {
     /// The oldest schema in which it can be written.
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
-            _ if self.http_status.is_some() => Gate::ENDINGS.schema(),
-            Some(Reason::Expired | Reason::Rerun) => Gate::WAITING_RUNS.schema(),
-            Some(Reason::FinalStatus | Reason::FullReceiver) => Gate::CALLBACKS.schema(),
+            _ if self.http_status.is_some() => Feature::Endings.schema(),
+            Some(Reason::Expired | Reason::Rerun) => Feature::WaitingRuns.schema(),
+            Some(Reason::FinalStatus | Reason::FullReceiver) => Feature::Callbacks.schema(),
             Some(Reason::FullNode(_)) => Feature::FullNodes.schema(),
             Some(Reason::Transient) => Feature::Absences.schema(),
             Some(Reason::Unit(_)) => Feature::SystemdReasons.schema(),

@@ -17,7 +17,7 @@ use std::rc::Rc;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::node_files::Source;
-use bellwether_job::{Feature, Gate, Lock, SpecReader};
+use bellwether_job::{Feature, Lock, SpecReader};
 
 use super::fires::{Fire, FireKind, Killed, Place, Queue, RunState};
 use super::locks::RequestState;
@@ -303,7 +303,7 @@ impl State {
     /// could take the place of its open one, so it keeps that.
     pub fn replaced_runs(&self, job: &Job, own: Option<Index>, targets: &[NodeId]) -> ReplacedRuns {
         let mut nodes = targets.to_vec();
-        if self.supports(Gate::DRAINED_RUNS) {
+        if self.supports(Feature::DrainedRuns) {
             nodes.retain(|&node| !self.is_drained(node));
         }
         job.replaced_runs(own, &nodes)

@@ -10,7 +10,7 @@
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
-use bellwether_job::Gate;
+use bellwether_job::Feature;
 use bellwether_job::callback::is_callback;
 
 use super::due_times::{DueTime, Role, roles};
@@ -23,7 +23,7 @@ impl State {
     /// The state of `run`, with the definition `spec`, once it has its place and its lock. Only a
     /// release opens a run in another way.
     pub(super) fn admitted_state(&self, run: RunId, spec: &[u8]) -> RunState {
-        if is_retry_or_callback(run, spec) && self.supports(Gate::WAITING_RUNS) {
+        if is_retry_or_callback(run, spec) && self.supports(Feature::WaitingRuns) {
             RunState::Queued(Queue::Start)
         } else {
             RunState::Open
@@ -71,7 +71,7 @@ impl State {
     pub(in crate::store) fn repeats_released_retry(&self, claim: &Claim) -> bool {
         let Some(job) = self.job(claim.job) else { return false };
         job.fires_repeated_by(claim).into_iter().any(|fire| !fire.has_only_waiting_retries())
-            && self.supports(Gate::WAITING_RUNS)
+            && self.supports(Feature::WaitingRuns)
     }
 
     /// Skips the waiting retries whose place the rerun `claim` takes.

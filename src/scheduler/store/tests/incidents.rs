@@ -182,7 +182,7 @@ fn the_rules_for_nodes_and_values_wait_for_their_schema() {
         ("", "N=0:F, put N=1, again:S", "1 failed", false, true),
         ("", "N=0:F, put N=1, N=1:S", "1 failed", true, true),
     ] {
-        let schema = Gate::NODE_INCIDENTS.schema();
+        let schema = Feature::NodeIncidents.schema();
         for (schema, ends) in [(schema - 1, ends_before), (schema, ends_now)] {
             let shown = shown(&after(schema, options, steps).state);
             let has_ended = shown.contains(&format!("{work} recovered"));
