@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::net::SocketAddr;
 
-use flate2::read::{MultiGzDecoder, ZlibDecoder};
+use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
 use bellwether_tls::Stream;
 
@@ -15,6 +15,7 @@ use crate::body::Body;
 use crate::head::{Framing, Head, HeadError};
 
 const BUFFER_BYTES: usize = 16 << 10;
+const GZIP_START: [u8; 2] = [0x1f, 0x8b];
 /// Most encodings of one body, as in curl.
 const ENCODINGS_MAX: usize = 5;
 
@@ -228,22 +229,41 @@ fn decoder<'a>(
     for encoding in encodings.iter().rev() {
         body = match encoding.as_str() {
             "" | "identity" | "none" => body,
-            "gzip" | "x-gzip" => Box::new(Interruptible { inner: MultiGzDecoder::new(body), hop }),
-            "deflate" => Box::new(Interruptible { inner: ZlibDecoder::new(body), hop }),
+            "gzip" | "x-gzip" | "deflate" => {
+                let inner =
+                    unpacked(body, encoding).map_err(|error| unpack_failure(hop, &error))?;
+                Box::new(Interruptible { inner, hop })
+            }
             _ => return Err(unknown()),
         };
     }
     Ok(body)
 }
 
+/// Servers confuse the three formats, so the first bytes decide.
+fn unpacked<'a>(mut body: Box<dyn Read + 'a>, encoding: &str) -> io::Result<Box<dyn Read + 'a>> {
+    let mut start = [0; 2];
+    body.read_exact(&mut start)?;
+    let body = io::Cursor::new(start).chain(body);
+    // RFC 1950, section 2.2.
+    let is_zlib = start[0] & 0x8f == 8 && u16::from_be_bytes(start).is_multiple_of(31);
+    Ok(if is_zlib {
+        Box::new(ZlibDecoder::new(body))
+    } else if encoding == "deflate" && start != GZIP_START {
+        Box::new(DeflateDecoder::new(body))
+    } else {
+        Box::new(MultiGzDecoder::new(body))
+    })
+}
+
 /// A decoder that stops with its hop. Nested ones can work for hours on a few bytes, and return
 /// nothing meanwhile.
-struct Interruptible<'a, R> {
-    inner: R,
+struct Interruptible<'a> {
+    inner: Box<dyn Read + 'a>,
     hop: &'a Hop<'a>,
 }
 
-impl<R: Read> Read for Interruptible<'_, R> {
+impl Read for Interruptible<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.hop.context.canceller.check()?;
         self.hop.deadline().left()?;

@@ -8,7 +8,7 @@ use std::{fs, thread};
 
 use bellwether_needs::{Need, has};
 use flate2::Compression;
-use flate2::read::{GzEncoder, ZlibEncoder};
+use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 
 use super::process::{HttpClient, SENDERS, WITH_FALLBACK, impatient, job, webhook};
 use super::receiver::Response::{self, Close, Endless, Hold};
@@ -139,6 +139,8 @@ fn a_compressed_body_is_unpacked() {
         ("X-GZIP", gzip(b"ok"), 0, "ok"),
         ("gzip, gzip", gzip(&gzip(b"ok")), 0, "ok"),
         ("deflate", all(&mut ZlibEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
+        ("deflate", all(&mut DeflateEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
+        ("gzip", all(&mut ZlibEncoder::new(&b"ok"[..], Compression::fast())), 0, "ok"),
         ("identity", b"ok".into(), 0, "ok"),
         ("gzip", Vec::new(), 0, ""),
         ("gzip", b"this is not compressed".into(), 61, ""),
