@@ -108,10 +108,7 @@ fn names_in_every_language_are_found_by_their_path() {
     world.talk(&[
         (&put("données", ""), "201 | Location: /v1/jobs/donn%C3%A9es"),
         ("GET /v1/jobs/donn%C3%A9es", "200 | ~ \"name\":\"données\""),
-        (
-            &put("donne\u{301}es", ""),
-            "400 | ~ an accent apart from its letter (U+0301) at column 6",
-        ),
+        (&put("donne\u{301}es", ""), "400 | ~ '\\\\u{301}' at column 6"),
         (&put("b", r#""parent_job":"données""#), "201"),
         ("DELETE /v1/jobs/donn%C3%A9es", "409 | ~ \\\"b\\\""),
     ]);

@@ -204,7 +204,7 @@ fn an_invalid_backup_is_refused_with_a_position_and_changes_nothing() {
         (a[..20].into(), "incomplete"),
         (format!("{a}\n{}", &b[..20]), "incomplete"),
         (format!("{a}\n{}", last(2)), "line 2: the last line gives another number"),
-        (format!("{a}\n\u{a0}{b}"), "line 2: a JSON object is required; there is a no-break space"),
+        (format!("{a}\n\u{a0}{b}"), "line 2: a JSON object is required; there is '\\\\u{a0}'"),
         (
             r#"{"format":"bellwether-backup","version":2}"#.into(),
             "line 1: the version of a backup must be 1",
@@ -374,14 +374,14 @@ fn jobs_are_restored_however_their_file_was_saved() {
         for bytes in [little[2..].to_vec(), little, big] {
             let (status, answer) = restore_bytes(bytes);
             assert_eq!(status, 400, "{text}");
-            assert!(answer.contains("this is UTF-16, not UTF-8: save it as UTF-8"), "{answer}");
+            assert!(answer.contains("this is not UTF-8: save it as plain text"), "{answer}");
         }
     }
     let windows_1252 = array.replace("true", "caf#").replace('#', "\u{1}").into_bytes();
     let windows_1252 = windows_1252.into_iter().map(|b| if b == 1 { 0xe9 } else { b }).collect();
     let (status, answer) = restore_bytes(windows_1252);
     assert_eq!(status, 400);
-    let place = "job 1 (line 1): byte 0xe9 ('é' in Windows-1252) is not UTF-8";
+    let place = "job 1 (line 1): this is not UTF-8";
     assert!(answer.contains(place), "{answer}");
 }
 

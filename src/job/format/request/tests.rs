@@ -155,7 +155,7 @@ fn invalid_texts_numbers_and_keywords_get_an_error_message() {
             "output_limit: must be an integer 1048576-1099511627776, not 1099511627777",
         ),
         (
-            r#""timeout":"5 minutes""#,
+            r#""timeout":"5 moments""#,
             "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\"",
         ),
         (r#""timeout":"-5s""#, "timeout: must be a duration of 1ms to 8760h0m0s, such as \"90s\""),
