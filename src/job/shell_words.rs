@@ -133,6 +133,16 @@ pub fn split(command: &str) -> Result<Vec<String>, Diagnostic> {
     Ok(read(command)?.into_iter().map(|word| word.text).collect())
 }
 
+/// `word` as a shell must read it: in single quotes, unless it needs none.
+pub fn shell_word(word: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_./=:,@%+".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', "'\\''"))
+    }
+}
+
 fn read(command: &str) -> Result<Vec<CommandWord>, Diagnostic> {
     if command.len() > COMMAND_MAX_BYTES {
         let message =

@@ -11,6 +11,7 @@ use bellwether_cron::duration::format_short;
 use bellwether_cron::{self as cron, Expression, Zone, civil};
 use bellwether_job::format::file::entry;
 use bellwether_job::node_files::Source;
+use bellwether_job::shell_words::shell_word;
 use bellwether_job::{Context, Spec};
 
 use super::calendar::Field;
@@ -150,7 +151,7 @@ impl<'a> Import<'a> {
         }
         text += "# 2. Stop the timers while none is about to elapse; runs that have begun go on:\n";
         for (action, timer) in &self.timers {
-            text += &format!("#      systemctl {action} --now {}\n", shell_word(timer));
+            text += &format!("#      systemctl {action} --now {}\n", argument(timer));
         }
         text += match self.host.node {
             Some(_) => "# 3. Create the jobs:\n#      bellwether job apply -f FILE\n",
@@ -356,10 +357,9 @@ impl Job {
     }
 }
 
-/// `name` as an argument of a command. A name has no quote, and no other special character.
-fn shell_word(name: &UnitName) -> String {
+/// `name` as an argument of a command.
+fn argument(name: &UnitName) -> String {
     let name = name.to_string();
     let end_of_options = if name.starts_with('-') { "-- " } else { "" };
-    let quote = if name.contains('\\') { "'" } else { "" };
-    format!("{end_of_options}{quote}{name}{quote}")
+    format!("{end_of_options}{}", shell_word(&name))
 }

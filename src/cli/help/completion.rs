@@ -3,11 +3,11 @@
 
 use std::fmt::Write;
 
+use bellwether_job::shell_words::shell_word;
 use bellwether_settings as settings;
 use bellwether_settings::types::{Setting, ValueKind};
 
 use crate::command::{Command, Kind, Opt};
-use crate::format::shell::shell_word;
 use crate::parser::{action_list, actions};
 use crate::{commands, help, table};
 

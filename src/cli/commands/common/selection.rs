@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{CallbackSet, DeletedJob, Job};
 use bellwether_base::text::{escape_control, quoted};
+use bellwether_job::shell_words::shell_word;
 
 use crate::client::failure::Failure;
 use crate::client::{Request, in_path};
 use crate::context::Context;
-use crate::format::shell::shell_word;
 use crate::format::table::each;
 
 /// The options that select jobs as a [`Selector`] does, each with its parameter of the API.

@@ -8,6 +8,7 @@ use bellwether_api::ErrorCode;
 use bellwether_api_types::types::Job;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file;
+use bellwether_job::shell_words::shell_word;
 
 use crate::client::Request;
 use crate::client::failure::Failure;
@@ -15,7 +16,6 @@ use crate::command::{CommandLine, Kind};
 use crate::commands::common::changes::next_run;
 use crate::commands::common::states::user_of;
 use crate::context::Context;
-use crate::format::shell::shell_word;
 
 pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use bellwether_api_types::types::{RemedyKind, RowKind, Summary, Triage, TriageRow};
 use bellwether_base::english::counted;
 use bellwether_job::fields::value::Word;
+use bellwether_job::shell_words::shell_word;
 use bellwether_scheduler::store::ProblemCause;
 
 use super::lines::{is_unlimited, rest_line, shown_max};
@@ -18,7 +19,6 @@ use crate::commands::common::receivers::Receivers;
 use crate::commands::common::selection::{self, label_words, options_for, selector_words};
 use crate::commands::common::states::EXPECTED;
 use crate::context::{Context, count_of_jobs};
-use crate::format::shell::shell_word;
 
 /// The lines of a standard terminal, without that of the prompt.
 const LINES: usize = 23;
