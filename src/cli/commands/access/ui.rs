@@ -49,7 +49,7 @@ const MORE_RESPONSE_FIELDS: [&str; 7] = [
 ];
 
 /// What all connections share.
-struct Gate<'a> {
+struct DashboardProxy<'a> {
     line: &'a CommandLine,
     world: &'a World,
     settings: Arc<ListenerSettings>,
@@ -71,17 +71,17 @@ pub(crate) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(cannot_listen)?;
     let port = listener.local_addr().map_err(cannot_listen)?.port();
     let secret = new_token().map_err(refuse)?;
-    let gate = Gate::new(cx.line, cx.world, &secret).map_err(refuse)?;
+    let proxy = DashboardProxy::new(cx.line, cx.world, &secret).map_err(refuse)?;
     cx.print(format!("http://127.0.0.1:{port}/ui/#t={secret}\n").as_bytes())?;
     log::info!("open this address in a browser on this host; Ctrl-C ends it");
     thread::scope(|scope| {
         // A client that has gone before it was accepted is an error here.
         for mut stream in listener.incoming().flatten() {
-            let gate = &gate;
-            let open = &gate.connections;
+            let proxy = &proxy;
+            let open = &proxy.connections;
             let serve = move || {
                 // A browser may close a connection at any time.
-                let _ = gate.serve(&mut stream);
+                let _ = proxy.serve(&mut stream);
                 open.fetch_sub(1, Ordering::Relaxed);
             };
             let has_room = open.fetch_add(1, Ordering::Relaxed) < CONNECTIONS_MAX;
@@ -94,7 +94,7 @@ pub(crate) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-impl<'a> Gate<'a> {
+impl<'a> DashboardProxy<'a> {
     /// Lets only those in who know `secret`.
     fn new(line: &'a CommandLine, world: &'a World, secret: &str) -> Result<Self, String> {
         let mut tokens = TokenCheck::default();
