@@ -2,9 +2,9 @@
 //! bytes, and renders it as JSON.
 //!
 //! This crate keeps no jobs, reads no clock and does not decide when or where a job runs. The
-//! `api` crate passes in request bodies and the [`Context`]; the `store` of `scheduler` keeps the bytes
-//! that [`Spec::to_bytes`] returns. The JSON keys and their special cases follow Dkron's REST API,
-//! 0.7.2 and v4.
+//! `api` crate passes in request bodies and the [`Context`]; the `store` of `scheduler` keeps the
+//! bytes that [`Spec::to_bytes`] returns. The JSON keys and their special cases follow Dkron's REST
+//! API, 0.7.2 and v4.
 //!
 //! [`SpecReader`] reads single fields of these bytes.
 //!
