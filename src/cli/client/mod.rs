@@ -26,7 +26,7 @@ use bellwether_api_types::types::{
 use bellwether_base::english::did_you_mean;
 use bellwether_job::fields::value::Word;
 use bellwether_job::node_files::SourceKeys;
-use bellwether_scheduler::store::ProblemCause;
+use bellwether_scheduler::store::{ProblemCause, SCHEMA_MIN};
 
 use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;
@@ -42,8 +42,6 @@ const RESPONSE_MAX_BYTES: u64 = 16 * 1024 * 1024;
 pub(super) const NAMES_MAX: usize = 10_000;
 /// How long the agent may be silent, unless a command sets another time.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The schema of records that came with version 0.7.0.
-const SCHEMA_MIN: u16 = 13;
 
 /// Sends the requests of one command to one agent.
 pub(super) struct ApiClient<'a> {
@@ -181,11 +179,16 @@ impl<'a> ApiClient<'a> {
             Err(it) if it.is(ErrorCode::Forbidden) || it.is(ErrorCode::NotAServer) => Vec::new(),
             response => read_json(response?)?,
         };
+        // The schema is also low in the first seconds of a new cluster.
         if members.iter().any(|member| member.protocol_current < SCHEMA_MIN) {
-            return Err(Failure::refused(
-                "a server is older than version 0.7.0, or has never responded; upgrade all \
-                 servers first, or remove that one with: bellwether voters remove NODE",
-            ));
+            let response = self.accepted(self.transmit(Request::get("/v1/members"))?)?;
+            let all: Vec<Member<'_>> = read_json(response)?;
+            if all.iter().any(|member| member.protocol_max < SCHEMA_MIN) {
+                return Err(Failure::refused(
+                    "a server is older than version 0.7.0; upgrade all servers first, or remove \
+                     that one with: bellwether voters remove NODE",
+                ));
+            }
         }
         self.has_checked_schema.set(true);
         Ok(())

@@ -298,7 +298,9 @@ fn a_cluster_before_schema_13_is_sent_no_change_but_the_removal_of_a_node() {
             let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
             let Some(request) = head.first() else { break };
             let (status, body) = match request.split(' ').collect::<Vec<_>>()[..] {
-                ["GET", "/v1/members?_end=1", _] => (200, r#"[{"ProtocolCur":12}]"#.into()),
+                ["GET", "/v1/members?_end=1" | "/v1/members", _] => {
+                    (200, r#"[{"ProtocolCur":12,"ProtocolMax":12}]"#.into())
+                }
                 ["GET", target, _] if !target.starts_with("/v1/leave") => {
                     let reply = agent.get(target);
                     (reply.status, reply.text())
