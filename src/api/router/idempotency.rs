@@ -6,7 +6,7 @@
 //! are never in progress at the same time.
 //!
 //! A key is stored with a hash of its request. Up to version 0.2.0, that hash left out most fixed
-//! segments of the path. It is still accepted, and written while such a server may have to read it.
+//! segments of the path. A stored key may still have such a hash.
 //!
 //! Each scope has keys of its own, so that no caller can find or occupy those of another scope.
 
@@ -167,7 +167,7 @@ pub(crate) fn status_of(then: &OnApplied) -> u16 {
     }
 }
 
-/// A hash of the request without its route, as released versions compute it. Each part is hashed
+/// A hash of the request without its route, from which the whole hash is derived. Each part is hashed
 /// with its length, so that different requests can't give the same bytes.
 fn partial_print(request: &Request, path: RoutedPath<'_>) -> u64 {
     let mut object: Vec<&str> = path.segments.iter().map(String::as_str).collect();

@@ -166,7 +166,7 @@ impl NodeLeftovers {
     fn why_unknown(&self) -> &'static str {
         match self {
             Self::Silent => "the node or its launcher does not respond",
-            Self::Unable => "the node or its launcher is of an older version, or lacks /proc",
+            Self::Unable => "the launcher of the node cannot list them, as without /proc",
             Self::TooMany | Self::Found(_) => "the list is too long; select a job",
         }
     }

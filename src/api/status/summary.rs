@@ -102,7 +102,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             problem_groups: problems.groups.iter().take(SHOWN_MAX).cloned().collect(),
             disabled_jobs,
             silenced_jobs,
-            standing_problems: standing.objects(view).unwrap_or_default(),
+            standing_problems: standing.objects(view),
             attention: attention.iter().map(JobAlerts::object).collect(),
             blocked: blocked.found.clone(),
             blocked_jobs: blocked.count,

@@ -72,9 +72,9 @@ impl VisibleProblems {
         problems
     }
 
-    pub(super) fn objects(&self, view: &ApiView<'_>) -> Option<Vec<StandingProblemItem>> {
+    pub(super) fn objects(&self, view: &ApiView<'_>) -> Vec<StandingProblemItem> {
         let problems = self.sorted(view).into_iter();
-        Some(problems.map(|(id, problem)| self.object(view, id, problem)).collect())
+        problems.map(|(id, problem)| self.object(view, id, problem)).collect()
     }
 
     pub(super) fn object(

@@ -216,7 +216,7 @@ mod tests {
             (Some(RUNS_MAX), true, r#"false}],"unknown":[]"#),
             (Some(RUNS_MAX + 1), true, "the list is too long"),
             (Some(1), false, r#"{"runs":[],"unknown":[]}"#),
-            (None, true, "older version"),
+            (None, true, "cannot list them"),
         ] {
             let mut node = node();
             ask(&mut node, Method::Get, "/v1/leftovers", "");

@@ -169,7 +169,7 @@ fn notification_text(
             Some(id) => line("Run again:", &format!("bellwether rerun {id} -f")),
             None => line("Details:", &format!("bellwether why {name}")),
         }
-        if facts.is_about_open_incident() && message.context.state.stores_incidents() {
+        if facts.is_about_open_incident() {
             let node = facts.node_among_others().map(|node| format!(" --node {node}"));
             let node = escape_control(&node.unwrap_or_default());
             line("Acknowledge:", &format!("bellwether ack {name}{node} --reason TEXT"));

@@ -25,22 +25,16 @@ use crate::store::runs::due_times::DueTime;
 const DAY_MS: i64 = 24 * 3_600_000;
 
 impl State {
-    /// Replaces the incidents of all jobs by those that their histories show.
+    /// Gives all jobs the incidents that their histories show.
     pub(in crate::store) fn inherit_all_incidents(&mut self, wall: Wall) {
-        let mut affected: Vec<JobId> = Vec::new();
-        for job in self.jobs().chain(self.deleted_jobs()) {
-            if has_had_trouble(job) || job.incidents() != Incidents::NONE {
-                affected.push(job.id);
-            }
-        }
+        let all = self.jobs().chain(self.deleted_jobs());
+        let affected = Vec::from_iter(all.filter(|job| has_had_trouble(job)).map(|job| job.id));
         for id in affected {
             self.inherit_incidents(id, wall);
         }
     }
 
     pub(in crate::store) fn inherit_incidents(&mut self, id: JobId, wall: Wall) {
-        // Incidents that are not stored differ between servers, so the result must not depend on
-        // them.
         let has_any = self.job(id).is_some_and(has_had_trouble);
         let has_alert = self.notifications.notified_misses(id).next().is_some();
         self.change_incidents(id, wall, |list, cx| {

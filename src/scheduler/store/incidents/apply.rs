@@ -115,11 +115,6 @@ impl Job {
 }
 
 impl State {
-    /// Whether the incidents are part of the replicated state, so that they can be acknowledged.
-    pub fn stores_incidents(&self) -> bool {
-        self.stores_incidents
-    }
-
     /// The jobs whose incidents the newest record may have changed.
     pub fn changed_incidents(&self) -> impl Iterator<Item = JobId> + '_ {
         self.events.changed_incidents.iter().copied()
@@ -337,9 +332,12 @@ impl State {
         wall: Wall,
         change: impl FnOnce(&mut Incidents, &Context<'_>),
     ) {
+        // Older data has none. `complete_incidents` finds them in the histories at the upgrade.
+        if !self.stores_incidents {
+            return;
+        }
         self.save_before(id);
         let record = self.applying();
-        let is_stored = self.stores_incidents;
         let has_node_rules = self.has_node_rules();
         let has_room = self.incident_totals.open < OPEN_INCIDENTS_MAX;
         let is_deleted = !self.jobs.contains_key(&id);
@@ -347,12 +345,13 @@ impl State {
         self.incident_totals.remove(job);
         let mut list = job.past_mut().incidents.take();
         let last_success = job.counts().last_success;
-        let cx = Context { job, record, wall, last_success, has_room, is_stored, has_node_rules };
+        let cx =
+            Context { job, record, wall, last_success, has_room, is_stored: true, has_node_rules };
         change(&mut list, &cx);
         if is_deleted {
             list.end(&cx.end(Closure::Gone(Removed::Job)), |_| true);
         }
-        job.past_mut().incidents = JobIncidents::new(list, is_stored);
+        job.past_mut().incidents = JobIncidents::new(list);
         self.incident_totals.add(job);
         self.events.changed_incidents.insert(id);
     }

@@ -46,45 +46,26 @@ pub(in crate::store) struct AddedFacts {
 }
 
 /// The incidents of a job that has had any.
-#[derive(Clone, Debug, Default)]
-pub(in crate::store) struct JobIncidents(Option<Box<KeptIncidents>>);
-
-#[derive(Clone, Debug)]
-struct KeptIncidents {
-    list: Incidents,
-    is_stored: bool,
-}
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(in crate::store) struct JobIncidents(Option<Box<Incidents>>);
 
 impl JobIncidents {
-    pub(in crate::store) fn new(list: Incidents, is_stored: bool) -> Self {
-        if list == *Incidents::NONE {
-            return Self(None);
-        }
-        Self(Some(Box::new(KeptIncidents { list, is_stored })))
+    pub(in crate::store) fn new(list: Incidents) -> Self {
+        if list == *Incidents::NONE { Self(None) } else { Self(Some(Box::new(list))) }
     }
 
     pub(super) fn get(&self) -> &Incidents {
-        self.0.as_deref().map_or(Incidents::NONE, |kept| &kept.list)
+        self.stored().unwrap_or(Incidents::NONE)
     }
 
     pub(super) fn take(&mut self) -> Incidents {
-        self.0.take().map(|kept| kept.list).unwrap_or_default()
+        self.0.take().map(|list| *list).unwrap_or_default()
     }
 
-    /// The incidents, if they are part of the replicated state.
     pub(in crate::store) fn stored(&self) -> Option<&Incidents> {
-        let kept = self.0.as_deref()?;
-        if kept.is_stored { Some(&kept.list) } else { None }
+        self.0.as_deref()
     }
 }
-
-impl PartialEq for JobIncidents {
-    fn eq(&self, other: &Self) -> bool {
-        self.stored() == other.stored()
-    }
-}
-
-impl Eq for JobIncidents {}
 
 /// Work that opens an incident, or adds to one.
 pub(in crate::store) struct Undone {

@@ -68,9 +68,9 @@ pub(in crate::store) struct Context<'a> {
     pub(in crate::store) last_success: Option<Wall>,
     /// Whether the cluster is below its limit of open incidents.
     pub(in crate::store) has_room: bool,
-    /// Whether the incidents are part of the replicated state; false while a history is replayed.
+    /// False while the incidents are inherited from a history.
     pub(in crate::store) is_stored: bool,
-    /// Whether they are, and the rules of [`Feature::NodeIncidents`](bellwether_job::Feature) apply.
+    /// Whether the rules of [`Feature::NodeIncidents`](bellwether_job::Feature) apply.
     pub(in crate::store) has_node_rules: bool,
 }
 

@@ -195,9 +195,6 @@ impl SnapshotLoader {
         if !self.state.locks.is_settled() {
             return Err(SnapshotError::Order("a run that waits for a free lock"));
         }
-        if !self.state.stores_incidents {
-            self.state.inherit_all_incidents(self.state.newest_wall);
-        }
         if self.state.link_all() {
             Ok(self.state)
         } else {
@@ -460,7 +457,7 @@ impl SnapshotLoader {
         if !incidents.is_sound() || incidents == Incidents::default() {
             return Err(BAD_INCIDENTS);
         }
-        job.past_mut().incidents = JobIncidents::new(incidents, true);
+        job.past_mut().incidents = JobIncidents::new(incidents);
         self.state.incident_totals.add(job);
         Ok(())
     }
