@@ -117,7 +117,8 @@ pub(super) fn find_named<'a>(
     let group = group_in(id);
     let deleted = view.deleted_named(name);
     // The id of a job is the index of the record that created it, which precedes all its claims.
-    let older = |job: &&Job| Some(Index(job.id.0)) < group;
+    // The record of a job that is stored too late also has its miss.
+    let older = |job: &&Job| Some(Index(job.id.0)) <= group;
     let owner = deleted.chain(view.job_named(name)).filter(older).last();
     let is_meant =
         |shown: &HistoryEntry<'_>| Some(shown.group()) == group && id_of(view, shown) == id;

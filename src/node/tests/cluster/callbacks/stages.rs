@@ -254,3 +254,11 @@ fn a_callback_that_is_moved_after_its_failure_is_not_recommended_for_a_rerun() {
     story.step("rerun");
     assert!(story.warnings.contains("was moved, and runs again at"), "{}", story.warnings);
 }
+
+#[test]
+fn the_miss_of_a_job_that_was_stored_too_late_is_found_by_its_id() {
+    let mut fleet = Story::of("post -660").fleet;
+    let runs = fleet.get("/v1/jobs/a/executions?state=all");
+    let miss = fleet.get(&format!("/v1/jobs/a/executions/{}", text(&runs[0]["id"])));
+    assert_eq!(miss["state"], "missed", "{miss}");
+}
