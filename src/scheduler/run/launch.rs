@@ -260,8 +260,8 @@ pub fn prefers_other_node(spec: &Spec) -> bool {
     (spec.executor == Executor::Http || spec.idempotent) && !spec.runs_on_each()
 }
 
-/// The node for the next attempt after `run`. It is the same node if the job runs on each node. It
-/// also is if that can start runs, as `may_stay` says, and is not drained, unless the job
+/// The node for the next attempt after `run`, of a job that does not run on each node. It is the
+/// same node if that can start runs, as `may_stay` says, and is not drained, unless the job
 /// [`prefers_other_node`]. Otherwise it is a node that may run the job, has no run of another
 /// target of the fire, and for which `is_free` returns true.
 pub(super) fn retry_node(
@@ -274,7 +274,7 @@ pub(super) fn retry_node(
     is_free: &dyn Fn(NodeId) -> bool,
 ) -> NodeId {
     let may_stay = may_stay && !state.is_drained(run.node);
-    if spec.runs_on_each() || (may_stay && !prefers_other_node(spec)) {
+    if may_stay && !prefers_other_node(spec) {
         return run.node;
     }
     let salt = i64::from(run.attempt);

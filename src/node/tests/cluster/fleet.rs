@@ -197,3 +197,8 @@ pub(super) fn text(value: &Value) -> &str {
 pub(super) fn ms_of(time: &str) -> i64 {
     parse_rfc3339(time).unwrap_or_else(|| panic!("this is no time: {time}")).0 - BEGIN
 }
+
+pub(super) fn with_parameter(path: &str, parameter: &str) -> String {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{separator}{parameter}")
+}

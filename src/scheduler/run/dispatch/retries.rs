@@ -119,10 +119,13 @@ impl Dispatch {
             self.checks.arm(by, run);
             return;
         }
-        let groups = conflicting_groups(state, job, run);
-        let is_free = |node| self.can_start(node) && !self.is_chosen(job, &groups, node);
-        let may_stay = self.can_start(run.node);
-        let node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
+        let mut node = run.node;
+        if !spec.runs_on_each() {
+            let groups = conflicting_groups(state, job, run);
+            let is_free = |node| self.can_start(node) && !self.is_chosen(job, &groups, node);
+            let may_stay = self.can_start(run.node);
+            node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
+        }
         let retry_after = self.retries.retry_after.remove(&run);
         let not_before = now.wall + backoff::wait(&spec, run, retry_after);
         self.retries.decide(job, run, node);

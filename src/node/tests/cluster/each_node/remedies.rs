@@ -15,7 +15,7 @@ use bellwether_base::rng::{Rng, mix};
 use bellwether_base::seeds::Seeds;
 use bellwether_http::Method;
 
-use super::super::fleet::{Fleet, items, node_name, text};
+use super::super::fleet::{Fleet, items, node_name, text, with_parameter};
 use super::super::injected_faults::is_detection;
 use super::super::machine::{MS, SECOND};
 use super::super::plan::Fault;
@@ -327,11 +327,6 @@ impl History {
     fn pick<T: Clone>(&mut self, values: &[T]) -> T {
         values[self.rng.below(values.len() as u64) as usize].clone()
     }
-}
-
-fn with_parameter(path: &str, parameter: &str) -> String {
-    let separator = if path.contains('?') { '&' } else { '?' };
-    format!("{path}{separator}{parameter}")
 }
 
 fn time_at(ms: u64) -> String {

@@ -9,6 +9,7 @@ use bellwether_http::Method;
 use bellwether_job::NotificationRule;
 use serde_json::Value;
 
+use super::super::fleet::with_parameter;
 use super::super::machine::{MS, SECOND};
 use super::super::plan::{Fault, Plan};
 use super::super::world::{Crew, World};
@@ -135,8 +136,7 @@ impl Trial {
 
     /// A consistent read, which may fail during the faults.
     pub(super) fn try_get(&mut self, at: usize, path: &str) -> Option<Value> {
-        let joint = if path.contains('?') { '&' } else { '?' };
-        let text = self.try_text(at, &format!("{path}{joint}consistent"))?;
+        let text = self.try_text(at, &with_parameter(path, "consistent"))?;
         Some(serde_json::from_str(&text).unwrap_or_else(|_| panic!("{path} is no JSON: {text}")))
     }
 
