@@ -11,7 +11,7 @@ use bellwether_cron::civil::format_utc;
 use bellwether_sys::file::read_limited;
 
 use super::secrets::{self, Reader, shown};
-use bellwether_tls::{self as tls, Identity, Lifetime, Pem, Server, Validity};
+use bellwether_tls::{self as tls, Lifetime, Pem, Server, TlsIdentity, Validity};
 
 /// Maximum size of a file with certificates, in bytes. The trust store of a system fits.
 const FILE_MAX_BYTES: u64 = 4 << 20;
@@ -60,7 +60,7 @@ impl TlsFiles {
     }
 
     /// Reads the files with the certificate and its key, but does not look into them.
-    pub(super) fn read_identity(&self, reader: Reader) -> Result<Identity, String> {
+    pub(super) fn read_identity(&self, reader: Reader) -> Result<TlsIdentity, String> {
         check_access(&self.certificate, reader)?;
         read_identity(&self.certificate, &self.key, reader)
     }
@@ -117,10 +117,10 @@ fn warn_from(Validity { from, until }: Validity) -> Wall {
 ///
 /// # Errors
 /// A message that describes what is wrong with a file and how to correct it.
-pub fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<Identity, String> {
+pub fn read_identity(chain: &Path, key: &Path, reader: Reader) -> Result<TlsIdentity, String> {
     let chain = read_public(chain)?;
     let bytes = secrets::read_private_bytes(key, reader)?;
-    Ok(Identity { chain, key: Pem { name: shown(key), bytes } })
+    Ok(TlsIdentity { chain, key: Pem { name: shown(key), bytes } })
 }
 
 /// Reads a file with certificates.

@@ -108,13 +108,13 @@ struct JobLines {
 
 #[derive(Debug)]
 enum Queued {
-    Line(Line),
+    Line(JournaldLine),
     /// Is dropped when the lines before it were sent.
     Marker(#[expect(dead_code, reason = "its receiver waits for the drop")] Sender<()>),
 }
 
 #[derive(Debug)]
-struct Line {
+struct JournaldLine {
     facility: &'static str,
     priority: u8,
     message: String,
@@ -198,7 +198,7 @@ impl JobLines {
         if pairs.iter().all(|(key, _)| key != "node") {
             fields.push(("BELLWETHER_NODE".into(), self.node.clone()));
         }
-        let line = Line { facility, priority, message: message.into(), fields };
+        let line = JournaldLine { facility, priority, message: message.into(), fields };
         self.queue.try_send(Queued::Line(line)).is_ok()
     }
 }
@@ -206,7 +206,9 @@ impl JobLines {
 /// Sends the lines in `queue`. Those that journald does not take go to `other`.
 fn forward(journald: &Journald, queue: &Receiver<Queued>, mut other: impl Write) {
     for queued in queue {
-        let Queued::Line(Line { facility, priority, message, fields }) = queued else { continue };
+        let Queued::Line(JournaldLine { facility, priority, message, fields }) = queued else {
+            continue;
+        };
         let mut all = vec![("SYSLOG_FACILITY", facility)];
         all.extend(fields.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         if journald.send(priority, &message, &all).is_err() {

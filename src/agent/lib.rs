@@ -115,14 +115,14 @@ pub struct AgentSettings {
     pub mail_password_file: Option<PathBuf>,
     /// How this node communicates with other nodes; `None` for a cluster of one node, which opens
     /// no port for other nodes.
-    pub peers: Option<Peers>,
+    pub peers: Option<PeerSettings>,
     /// Warnings about the settings, which the agent logs at its start.
     pub warnings: Vec<String>,
 }
 
 /// How a node communicates with others.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Peers {
+pub struct PeerSettings {
     /// Where it listens for other nodes, over UDP and TCP.
     pub bind: SocketAddr,
     /// The address that it gives to others instead of `bind`; port 0 means the port of `bind`.
@@ -141,7 +141,7 @@ pub struct Peers {
     pub keys: KeyFiles,
 }
 
-impl Peers {
+impl PeerSettings {
     /// The address at which others reach this node.
     pub fn address(&self) -> SocketAddr {
         match self.advertise {
@@ -155,7 +155,8 @@ impl Peers {
 impl AgentSettings {
     /// What a new data directory is created for.
     pub fn birth(&self) -> Birth {
-        let waits = |peers: &Peers| !peers.server || peers.expect > 1 || !peers.join.is_empty();
+        let waits =
+            |peers: &PeerSettings| !peers.server || peers.expect > 1 || !peers.join.is_empty();
         match &self.peers {
             Some(peers) if waits(peers) => Birth::Newcomer,
             Some(_) | None => Birth::Alone,

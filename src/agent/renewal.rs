@@ -15,7 +15,7 @@ use mio::Waker;
 
 use super::certificates::{ExpiryTimer, TlsFiles};
 use super::secrets::Reader;
-use bellwether_tls::Identity;
+use bellwether_tls::TlsIdentity;
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Stack size of the thread, in bytes.
@@ -38,7 +38,7 @@ pub(super) struct CertificateWatch {
 /// A changed certificate or key. It is reported at each look until it is settled.
 pub(super) struct Renewal {
     pub(super) stamps: Stamps,
-    pub(super) identity: Result<Identity, String>,
+    pub(super) identity: Result<TlsIdentity, String>,
 }
 
 /// The state of the certificate and of the key; `None` for a missing file.

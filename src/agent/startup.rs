@@ -29,7 +29,7 @@ use super::net::peers::{PeerSockets, Port};
 use super::recipients::RecipientSettings;
 use super::timezone::FileZones;
 use super::timezone::system::system_zone;
-use super::{AgentSettings, KeyFiles, NodeAddress, Peers, StartupError, secrets};
+use super::{AgentSettings, KeyFiles, NodeAddress, PeerSettings, StartupError, secrets};
 
 /// The API's Unix socket, in the data directory.
 pub const API_SOCKET: &str = "api.sock";
@@ -164,7 +164,7 @@ fn is_to_join(settings: &AgentSettings) -> bool {
     peers.expect > 1 || !peers.join.iter().any(|node| is_own(node, peers))
 }
 
-fn is_own(node: &NodeAddress, peers: &Peers) -> bool {
+fn is_own(node: &NodeAddress, peers: &PeerSettings) -> bool {
     match node {
         NodeAddress::Exact(address) => *address == peers.address(),
         NodeAddress::Name(name, port) => {

@@ -29,7 +29,7 @@ const RUNS_OFFERED: usize = 10;
 const RUNS_SEARCHED: usize = 200;
 
 /// The word at the cursor.
-struct Partial {
+struct PartialWord {
     kind: Kind,
     prefix: String,
     first_arg: String,
@@ -62,7 +62,7 @@ fn is_plain(value: &str) -> bool {
     value.chars().all(|c| !c.is_ascii() || c.is_alphanumeric() || "-_.,/@+".contains(c))
 }
 
-fn last_word(words: &[String]) -> Option<Partial> {
+fn last_word(words: &[String]) -> Option<PartialWord> {
     let (first, rest) = words.split_first()?;
     let (last, rest) = rest.split_last()?;
     let Ok(Named::Command(row, mut words)) = parser::find(first, rest) else { return None };
@@ -83,11 +83,15 @@ fn last_word(words: &[String]) -> Option<Partial> {
         }
         Token::Unknown(_) | Token::Malformed(_) => return None,
     };
-    Some(Partial { kind, prefix, first_arg: args.first().copied().unwrap_or_default().into() })
+    Some(PartialWord { kind, prefix, first_arg: args.first().copied().unwrap_or_default().into() })
 }
 
 /// The values of a `kind`; at least those that begin as `partial` does.
-fn values(client: &ApiClient<'_>, kind: Values, partial: &Partial) -> Result<Vec<String>, Failure> {
+fn values(
+    client: &ApiClient<'_>,
+    kind: Values,
+    partial: &PartialWord,
+) -> Result<Vec<String>, Failure> {
     let prefix = &partial.prefix;
     let search = format!("q={}&_end={NAMES_MAX}", in_path(prefix));
     let jobs = |filter: &str| {

@@ -21,7 +21,7 @@ const NAMED_MAX: usize = 10;
 const REPLY_MAX_BYTES: u64 = 4_096;
 
 /// The line of a command, its client, and where it prints.
-pub(super) struct Context<'a> {
+pub(super) struct CliContext<'a> {
     pub(super) client: ApiClient<'a>,
     pub(super) line: &'a CommandLine,
     pub(super) world: &'a World,
@@ -37,7 +37,7 @@ pub(super) struct Context<'a> {
     pub(super) has_colours: bool,
 }
 
-impl Context<'_> {
+impl CliContext<'_> {
     /// The zone in which times of day are read and shown.
     pub(super) fn zone(&self) -> &Zone {
         self.zone.get_or_init(|| {
@@ -67,7 +67,7 @@ impl Context<'_> {
         self.print_as(Content::Text, text)
     }
 
-    /// Like [`Context::print`], for any kind of content.
+    /// Like [`CliContext::print`], for any kind of content.
     pub(super) fn print_as(&self, content: Content, text: &[u8]) -> Result<(), Failure> {
         if let Some(last) = text.last() {
             self.is_mid_line.set(*last != b'\n');

@@ -8,13 +8,13 @@ use bellwether_base::text::{escape_control, nearest, quoted};
 
 use super::command::{Command, CommandLine, FORMATS, HELP, Kind, Opt, VERBOSE};
 use super::lexer::{self, Token};
-use super::table::Row;
+use super::table::CommandRow;
 use super::{UsageError, commands, table};
 
 /// What the words of a command line name.
 pub(super) enum Named {
     /// A command, and the words that are not a part of its name.
-    Command(&'static Row, Vec<String>),
+    Command(&'static CommandRow, Vec<String>),
     /// A family, such as `job`, without an action.
     Family { name: &'static str, wants_help: bool },
 }

@@ -31,7 +31,7 @@ const SECRETS: [&str; 8] = [
 ];
 
 /// A key of the file with its values.
-struct Item {
+struct DkronKey {
     key: String,
     /// The entry of a map is `KEY=VALUE`. `None` is a value that could not be read.
     values: Vec<Option<String>>,
@@ -81,8 +81,8 @@ fn equivalent(name: &str) -> Option<&'static Setting> {
     settings::suggest(name, settings::all()).and_then(settings::find)
 }
 
-fn translated(item: &Item) -> Vec<String> {
-    let Item { key, values } = item;
+fn translated(item: &DkronKey) -> Vec<String> {
+    let DkronKey { key, values } = item;
     let Some(setting) = equivalent(key) else {
         let shown = if is_key_like(key) { quoted(key) } else { "a key".into() };
         return vec![format!("# {shown} is not a setting")];
@@ -128,9 +128,9 @@ fn is_writable(text: &str) -> bool {
     escape_control(text) == text && entries.first().is_some_and(|entry| entry.value == text)
 }
 
-fn json(text: &str) -> Vec<Item> {
+fn json(text: &str) -> Vec<DkronKey> {
     let object = serde_json::from_str::<serde_json::Map<String, Value>>(text).unwrap_or_default();
-    object.into_iter().map(|(key, value)| Item { key, values: json_values(&value) }).collect()
+    object.into_iter().map(|(key, value)| DkronKey { key, values: json_values(&value) }).collect()
 }
 
 fn json_values(value: &Value) -> Vec<Option<String>> {
@@ -154,7 +154,7 @@ fn json_scalar(value: &Value) -> Option<String> {
     }
 }
 
-fn yaml(text: &str) -> Vec<Item> {
+fn yaml(text: &str) -> Vec<DkronKey> {
     let mut items = Vec::new();
     let mut lines = text.lines().peekable();
     while let Some(line) = lines.next() {
@@ -170,8 +170,10 @@ fn yaml(text: &str) -> Vec<Item> {
         }
         let key = key.trim().trim_matches('"');
         let is_list = equivalent(key).is_some_and(|setting| setting.values_max > 1);
-        items
-            .push(Item { key: key.to_owned(), values: yaml_values(first.trim(), &below, is_list) });
+        items.push(DkronKey {
+            key: key.to_owned(),
+            values: yaml_values(first.trim(), &below, is_list),
+        });
     }
     items
 }

@@ -6,14 +6,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use bellwether_api::{Role, SocketRole};
 
 use super::given::{Findings, GivenSetting};
-use super::value::{Address, Value, Values};
+use super::value::{Address, EffectiveValues, Value};
 use bellwether_agent::{Account, Guests, TlsFiles};
 
 /// The default: loopback, and the port of Dkron.
 const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 
 /// What a port alone listens on. It must include the address that the node advertises.
-pub(super) fn all_addresses(values: &Values) -> IpAddr {
+pub(super) fn all_addresses(values: &EffectiveValues) -> IpAddr {
     match values.all("advertise-addr").next() {
         Some((_, Value::Address(Address::Exact(SocketAddr::V6(_))))) => {
             Ipv6Addr::UNSPECIFIED.into()
@@ -26,7 +26,7 @@ impl Findings {
     /// The addresses of the API, where `anonymous` is the role of everyone who can reach them.
     pub(super) fn http_addrs(
         &mut self,
-        values: &Values,
+        values: &EffectiveValues,
         anonymous: Option<Role>,
         tls: Option<&TlsFiles>,
     ) -> Vec<SocketAddr> {
@@ -80,7 +80,11 @@ impl Findings {
     }
 
     /// Who may call the API besides root and the user of the agent.
-    pub(super) fn guests(&mut self, values: &Values, anonymous: Option<Role>) -> Guests<Account> {
+    pub(super) fn guests(
+        &mut self,
+        values: &EffectiveValues,
+        anonymous: Option<Role>,
+    ) -> Guests<Account> {
         let mut guests = Guests { anonymous, ..Guests::default() };
         let mut proxy = None;
         for (given, value) in values.all("socket-role") {

@@ -21,7 +21,7 @@ use bellwether_settings::types::{NotificationValue, Setting, Support, VARIABLE_P
 
 use super::given::{Findings, GivenSetting, SettingError, SettingSource};
 use super::notify_value::split_headers;
-use super::value::{Value, Values};
+use super::value::{EffectiveValues, Value};
 use super::{World, credentials, crypto_policy, dkron, file, notify, pass_env, value};
 use bellwether_agent as agent;
 use bellwether_agent::{AgentSettings, RereadSettings};
@@ -296,7 +296,7 @@ impl Sum {
     }
 
     /// The settings, and the values that they are made from.
-    fn settle(mut self, world: &World) -> Result<(AgentSettings, Values), Vec<String>> {
+    fn settle(mut self, world: &World) -> Result<(AgentSettings, EffectiveValues), Vec<String>> {
         let values = self.choose(world);
         let settings = self.settings(&values, world);
         let mut errors = self.found.errors;
@@ -309,7 +309,7 @@ impl Sum {
     }
 
     /// The settings as far as they are valid. Their errors are added to the findings.
-    fn settings(&mut self, values: &Values, world: &World) -> AgentSettings {
+    fn settings(&mut self, values: &EffectiveValues, world: &World) -> AgentSettings {
         let tls = self.found.tls_files(values);
         let http_addrs = self.found.http_addrs(values, role(values), tls.as_ref());
         let guests = self.found.guests(values, role(values));
@@ -364,8 +364,8 @@ impl Sum {
     }
 
     /// Checks all values and picks those that take effect.
-    fn choose(&mut self, world: &World) -> Values {
-        let mut values = Values::default();
+    fn choose(&mut self, world: &World) -> EffectiveValues {
+        let mut values = EffectiveValues::default();
         for given in std::mem::take(&mut self.given) {
             match given.setting.status {
                 Support::Works => self.add_values(&given, world, &mut values),
@@ -384,7 +384,7 @@ impl Sum {
         values
     }
 
-    fn add_values(&mut self, given: &GivenSetting, world: &World, values: &mut Values) {
+    fn add_values(&mut self, given: &GivenSetting, world: &World, values: &mut EffectiveValues) {
         for given in split(given) {
             let is_expanded = match given.setting.kind {
                 ValueKind::Path => value::check_expanded(&given.text, &|name| world.variable(name)),
@@ -405,7 +405,7 @@ impl Sum {
         }
     }
 
-    fn tags(&mut self, values: &Values) -> Vec<(String, String)> {
+    fn tags(&mut self, values: &EffectiveValues) -> Vec<(String, String)> {
         let mut tags = BTreeMap::new();
         for (given, value) in
             ["tag", "datacenter", "region"].iter().flat_map(|name| values.all(name))
@@ -426,7 +426,7 @@ fn sorted(texts: impl Iterator<Item = String>) -> Vec<String> {
 }
 
 /// The role of everyone who can reach a TCP address.
-fn role(values: &Values) -> Option<Role> {
+fn role(values: &EffectiveValues) -> Option<Role> {
     Role::from_name(&values.text("anonymous")?)
 }
 

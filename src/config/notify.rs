@@ -14,7 +14,7 @@ use bellwether_settings::SMTP_PORT;
 
 use super::World;
 use super::given::{Findings, SettingSource};
-use super::value::{Address, Value, Values};
+use super::value::{Address, EffectiveValues, Value};
 
 /// Whether the setting `name` is read only here, so that a reload applies it.
 pub(super) fn is_reloaded(name: &str) -> bool {
@@ -25,7 +25,11 @@ pub(super) fn is_reloaded(name: &str) -> bool {
 
 impl Findings {
     /// The settings of the agent for notifications, without the password in `mail-password-file`.
-    pub(super) fn notifications(&mut self, values: &Values, world: &World) -> NotificationSettings {
+    pub(super) fn notifications(
+        &mut self,
+        values: &EffectiveValues,
+        world: &World,
+    ) -> NotificationSettings {
         let text = |name| values.text(name).unwrap_or_default();
         let mail_server = self.mail_server(values, world);
         let mail_from = match values.text("mail-from") {
@@ -66,7 +70,7 @@ impl Findings {
     /// The rules for the jobs that have none of their own.
     fn rules(
         &mut self,
-        values: &Values,
+        values: &EffectiveValues,
         webhook: Option<&WebhookFormat>,
         start_webhook: Option<&WebhookFormat>,
     ) -> Vec<NotificationRule> {
@@ -122,7 +126,7 @@ impl Findings {
         }
     }
 
-    fn mail_server(&mut self, values: &Values, world: &World) -> Option<MailServer> {
+    fn mail_server(&mut self, values: &EffectiveValues, world: &World) -> Option<MailServer> {
         if let Some(given) = values.given("mail-password") {
             if values.given("mail-password-file").is_some() {
                 self.add_error(given, "is given beside mail-password-file");
@@ -161,7 +165,7 @@ impl Findings {
     /// The format of a webhook, from the settings with these names.
     fn format(
         &mut self,
-        values: &Values,
+        values: &EffectiveValues,
         [url, payload, headers]: [&str; 3],
     ) -> Option<WebhookFormat> {
         let url = values.text(url)?;

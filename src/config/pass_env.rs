@@ -7,7 +7,7 @@ use bellwether_base::text::quoted;
 use bellwether_settings::types::VARIABLE_PREFIX;
 
 use super::given::Findings;
-use super::value::Values;
+use super::value::EffectiveValues;
 
 /// Most variables that jobs get from the agent. Together with the variables of a job, they stay
 /// below the limit of an order to the launcher.
@@ -42,7 +42,7 @@ const OF_THE_AGENT: [&str; 18] = [
 
 /// The variables that jobs get, sorted by name.
 pub(super) fn choose(
-    values: &Values,
+    values: &EffectiveValues,
     variables: &[(OsString, OsString)],
     found: &mut Findings,
 ) -> Vec<(String, String)> {

@@ -9,8 +9,8 @@ use bellwether_settings::PEERS_PORT;
 
 use super::given::{Findings, GivenSetting, SettingSource};
 use super::listen::{all_addresses, is_loopback};
-use super::value::{Address, Value, Values};
-use bellwether_agent::{KeyFiles, KeySource, NodeAddress, Peers, Secret};
+use super::value::{Address, EffectiveValues, Value};
+use bellwether_agent::{KeyFiles, KeySource, NodeAddress, PeerSettings, Secret};
 
 /// The settings that enable communication with other nodes, whatever their value is.
 const ENABLING: [&str; 8] = [
@@ -26,7 +26,7 @@ const ENABLING: [&str; 8] = [
 
 impl Findings {
     /// How the node communicates with other nodes; `None` if no setting enables that.
-    pub(super) fn peers(&mut self, values: &Values) -> Option<Peers> {
+    pub(super) fn peers(&mut self, values: &EffectiveValues) -> Option<PeerSettings> {
         let expect = values.settings.bootstrap_expect;
         let enabling = enabling_setting(values)?;
         // A value that cannot be read must not also be reported as missing.
@@ -39,13 +39,13 @@ impl Findings {
         let work = values.settings.work;
         let keys = self.keys(values, server);
         let (bind, advertise) = self.addresses(values, enabling, &join, keys.gossip.is_some());
-        let peers = Peers { bind, advertise, join, expect, server, work, keys };
+        let peers = PeerSettings { bind, advertise, join, expect, server, work, keys };
         self.check_role(values.given("server").unwrap_or(enabling), &peers);
         Some(peers)
     }
 
     /// The addresses of nodes to join, without duplicates.
-    fn join(&mut self, values: &Values) -> Vec<NodeAddress> {
+    fn join(&mut self, values: &EffectiveValues) -> Vec<NodeAddress> {
         let mut join = Vec::new();
         for (given, value) in values.all("join").chain(values.all("retry-join")) {
             let address = match value {
@@ -65,8 +65,8 @@ impl Findings {
         join
     }
 
-    fn check_role(&mut self, given: &GivenSetting, peers: &Peers) {
-        let Peers { expect, server, work, .. } = *peers;
+    fn check_role(&mut self, given: &GivenSetting, peers: &PeerSettings) {
+        let PeerSettings { expect, server, work, .. } = *peers;
         if !server && expect > 1 {
             self.add_error(given, "only servers create a cluster, as bootstrap-expect requires");
         } else if !server && peers.join.is_empty() {
@@ -84,7 +84,7 @@ impl Findings {
         }
     }
 
-    fn keys(&mut self, values: &Values, server: bool) -> KeyFiles {
+    fn keys(&mut self, values: &EffectiveValues, server: bool) -> KeyFiles {
         let path = |name| values.text(name).map(PathBuf::from);
         let file = path("encrypt-file");
         let mut gossip = file.map(KeySource::File);
@@ -126,7 +126,7 @@ impl Findings {
     /// instead.
     fn addresses(
         &mut self,
-        values: &Values,
+        values: &EffectiveValues,
         enabling: &GivenSetting,
         join: &[NodeAddress],
         has_key: bool,
@@ -181,7 +181,7 @@ impl Findings {
 }
 
 /// The first setting that enables communication with other nodes.
-fn enabling_setting(values: &Values) -> Option<&GivenSetting> {
+fn enabling_setting(values: &EffectiveValues) -> Option<&GivenSetting> {
     if let Some(given) = ENABLING.iter().find_map(|name| values.given(name)) {
         Some(given)
     } else if values.settings.bootstrap_expect > 1 {

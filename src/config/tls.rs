@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::given::Findings;
-use super::value::Values;
+use super::value::EffectiveValues;
 use bellwether_agent::TlsFiles;
 use bellwether_tls as tls;
 
@@ -13,7 +13,7 @@ const NEEDS: [(&str, &str); 3] =
 
 impl Findings {
     /// The files with which the TCP addresses of the API serve TLS; `None` if they do not.
-    pub(super) fn tls_files(&mut self, values: &Values) -> Option<TlsFiles> {
+    pub(super) fn tls_files(&mut self, values: &EffectiveValues) -> Option<TlsFiles> {
         // A setting that cannot be read must not also be reported as missing.
         let lacks = |name| values.given(name).is_none() && !values.broken.contains(&name);
         for (name, needed) in NEEDS {

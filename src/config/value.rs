@@ -49,7 +49,7 @@ pub(crate) enum Address {
 
 /// The values that take effect, by name; defaults come from the table.
 #[derive(Default)]
-pub(super) struct Values {
+pub(super) struct EffectiveValues {
     chosen: BTreeMap<&'static str, Vec<(GivenSetting, Value)>>,
     /// Names of settings that have an invalid value.
     pub(super) broken: Vec<&'static str>,
@@ -57,7 +57,7 @@ pub(super) struct Values {
     pub(super) settings: Settings,
 }
 
-impl Values {
+impl EffectiveValues {
     /// Adds a value, unless a source with a higher priority has already given one. Returns the
     /// number of values that the setting then has.
     pub(super) fn add(&mut self, given: GivenSetting, value: Value) -> usize {

@@ -83,7 +83,7 @@ impl Field {
         }
     }
 
-    /// The position of the field, from 0. It must never change, because [`Spread::resolve`] depends
+    /// The position of the field, from 0. It must never change, because [`SpreadItem::resolve`] depends
     /// on it.
     pub(super) fn index(self) -> usize {
         match self {
@@ -99,7 +99,7 @@ impl Field {
 
 /// One `~` item. The job's name determines its value, or the first value if the item has a step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) struct Spread {
+pub(super) struct SpreadItem {
     pub(super) field: Field,
     pub(super) low: u8,
     /// At least `low`. For the day of week it may be 7.
@@ -109,7 +109,7 @@ pub(super) struct Spread {
     pub(super) step: u8,
 }
 
-impl Spread {
+impl SpreadItem {
     /// The bits for the job `name`. The first or only value is `low + h mod count`. This formula
     /// must never change. Here `count` is the step, or `high - low + 1` without a step. `h` is the
     /// [`stable_hash`] of the name's bytes followed by one byte for the field (second 0, minute 1,
@@ -157,7 +157,7 @@ pub(super) struct Calendar {
     /// Always false if one of these fields has all its values.
     pub(super) either: bool,
     /// Sorted; `None` if there are no spreads.
-    spreads: Option<Arc<[Spread]>>,
+    spreads: Option<Arc<[SpreadItem]>>,
 }
 
 impl Calendar {
@@ -173,13 +173,13 @@ impl Calendar {
         self.plain(field) == field.full()
     }
 
-    pub(super) fn spreads(&self) -> &[Spread] {
+    pub(super) fn spreads(&self) -> &[SpreadItem] {
         self.spreads.as_deref().unwrap_or_default()
     }
 
     /// Returns the normal form of this calendar with the given spreads. It removes items that have
     /// no effect.
-    pub(super) fn normal(mut self, spreads: Vec<Spread>, either: bool) -> Self {
+    pub(super) fn normal(mut self, spreads: Vec<SpreadItem>, either: bool) -> Self {
         let mut kept = Vec::new();
         for mut spread in spreads {
             if spread.high == 7 && spread.low == 0 {

@@ -6,7 +6,7 @@
 //! hour field begins with `*` exactly when the schedule follows elapsed time. If both day fields
 //! are restricted, one of them begins with `*` exactly when both must match.
 
-use super::calendar::{Calendar, Field, Spread};
+use super::calendar::{Calendar, Field, SpreadItem};
 use super::duration::format_short;
 use super::{Expression, ExpressionKind, Schedule, civil};
 use std::fmt;
@@ -173,8 +173,8 @@ fn special_items(calendar: &Calendar, field: Field, items: &mut Vec<String>) {
     }
 }
 
-fn spread_item(spread: &Spread) -> String {
-    let Spread { field, low, high, step } = *spread;
+fn spread_item(spread: &SpreadItem) -> String {
+    let SpreadItem { field, low, high, step } = *spread;
     let range = if low == field.min() && high == field.spread_max() {
         "~".to_owned()
     } else {

@@ -4,7 +4,7 @@
 use bellwether_base::english::counted;
 use bellwether_base::text::{Diagnostic, escape_control, nearest};
 
-use super::calendar::{Calendar, Field, SPREAD_LAST_DAY, Spread};
+use super::calendar::{Calendar, Field, SPREAD_LAST_DAY, SpreadItem};
 
 /// Most items in the list of one field.
 pub const FIELD_MAX_ITEMS: usize = 64;
@@ -84,7 +84,7 @@ pub(super) fn parse_fields(
 /// The result of the fields that are already parsed.
 struct CalendarBuilder<'w> {
     calendar: Calendar,
-    spreads: Vec<Spread>,
+    spreads: Vec<SpreadItem>,
     starred_days: bool,
     warnings: &'w mut Vec<Diagnostic>,
 }
@@ -253,7 +253,7 @@ impl ListItem<'_> {
         let high = high.min(allowed);
         let step = self.step(low, high, fields)?.unwrap_or(0);
         self.end()?;
-        fields.spreads.push(Spread { field: self.field, low, high, step });
+        fields.spreads.push(SpreadItem { field: self.field, low, high, step });
         Ok(false)
     }
 

@@ -60,7 +60,7 @@ pub fn read_crontab(bytes: &[u8], rules: &ImportRules) -> Crontab {
 /// Like [`read_crontab`]. `follows_cron` says that the jobs will get [`ImportedJob::follow_cron`],
 /// and need no remark on what that mends.
 pub fn read_lines(bytes: &[u8], rules: &ImportRules, follows_cron: bool) -> Crontab {
-    let mut reader = Reader {
+    let mut reader = CrontabReader {
         rules,
         follows_cron,
         found: Crontab::default(),
@@ -173,7 +173,7 @@ struct Comments {
     note: Option<String>,
 }
 
-struct Reader<'a> {
+struct CrontabReader<'a> {
     rules: &'a ImportRules,
     follows_cron: bool,
     found: Crontab,
@@ -183,7 +183,7 @@ struct Reader<'a> {
     free_bytes: usize,
 }
 
-impl Reader<'_> {
+impl CrontabReader<'_> {
     fn line(&mut self, raw: &RawLine<'_>, ignored: Option<&(usize, String)>) {
         let RawLine { number, ref text, .. } = *raw;
         if text.trim().contains('\r') {

@@ -5,7 +5,7 @@
 
 use super::error::{HttpError, RequestPart};
 use super::head::LineScanner;
-use super::limits::Limits;
+use super::limits::ConnectionLimits;
 use super::request::{BodyLength, check_trailers};
 
 /// Maximum number of digits in a chunk size, including leading zeros.
@@ -58,7 +58,7 @@ impl BodyReader {
         &mut self,
         input: &[u8],
         body: &mut Vec<u8>,
-        limits: &Limits,
+        limits: &ConnectionLimits,
     ) -> Result<(usize, bool), HttpError> {
         let mut used = 0;
         while let Some((taken, next)) = self.read_part(&input[used..], body, limits)? {
@@ -74,7 +74,7 @@ impl BodyReader {
         &mut self,
         input: &[u8],
         body: &mut Vec<u8>,
-        limits: &Limits,
+        limits: &ConnectionLimits,
     ) -> Result<Option<(usize, BodyPart)>, HttpError> {
         Ok(match (self.next, input) {
             (BodyPart::End, _) | (_, []) | (BodyPart::DataEnd, [b'\r']) => None,
@@ -108,7 +108,7 @@ impl BodyReader {
     fn read_size(
         &mut self,
         input: &[u8],
-        limits: &Limits,
+        limits: &ConnectionLimits,
     ) -> Result<Option<(usize, BodyPart)>, HttpError> {
         let max = limits.header_max_bytes;
         let too_large = || HttpError::too_large(RequestPart::Extensions, max);

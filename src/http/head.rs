@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use super::error::{HttpError, RequestPart};
-use super::limits::Limits;
+use super::limits::ConnectionLimits;
 use super::request::{METHOD_MAX_BYTES, check_request_line};
 
 /// How a client begins a TLS handshake: the type of the record, and the major version.
@@ -60,7 +60,7 @@ impl LineScanner {
         &mut self,
         input: &[u8],
         from: usize,
-        limits: &Limits,
+        limits: &ConnectionLimits,
     ) -> Result<Option<usize>, HttpError> {
         let max = limits.header_max_bytes;
         let too_large = || HttpError::too_large(RequestPart::Fields, max);
@@ -92,7 +92,7 @@ impl HeadScanner {
     pub(super) fn scan(
         &mut self,
         input: &[u8],
-        limits: &Limits,
+        limits: &ConnectionLimits,
     ) -> Result<Option<usize>, HttpError> {
         // A TLS handshake may have no line end, and its client waits for a response.
         if input.starts_with(&TLS_HANDSHAKE) {

@@ -22,7 +22,7 @@ mod upload;
 mod tests;
 
 pub use connection::Connection;
-pub use limits::{Limits, ListenerSettings, Streamed};
+pub use limits::{ConnectionLimits, ListenerSettings, Streamed};
 pub use request::{Headers, Method, Request};
 pub use response::{Body, Response};
 pub use target::TargetError;

@@ -8,12 +8,12 @@ pub struct ListenerSettings {
     /// The name of the node. Every response contains it in the field `X-Whom`.
     pub whom: String,
     /// The limits of each connection.
-    pub limits: Limits,
+    pub limits: ConnectionLimits,
 }
 
 /// The limits of one connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Limits {
+pub struct ConnectionLimits {
     /// Longest request target, in bytes; a longer one gets status 414.
     pub target_max_bytes: usize,
     /// Largest header section, in bytes, line ends included; a larger one gets status 431. The same
@@ -57,7 +57,7 @@ pub struct Streamed {
     pub body_max_bytes: usize,
 }
 
-impl Default for Limits {
+impl Default for ConnectionLimits {
     fn default() -> Self {
         Self {
             target_max_bytes: 8 * 1024,
@@ -76,7 +76,7 @@ impl Default for Limits {
     }
 }
 
-impl Limits {
+impl ConnectionLimits {
     /// The limits for the body of this request, if the caller takes it in pieces.
     pub(super) fn streamed(&self, method: &str, path: &str) -> Option<&Streamed> {
         let matches = |streamed: &&Streamed| {

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use super::error::{HttpError, RequestPart};
-use super::limits::Limits;
+use super::limits::ConnectionLimits;
 use super::target::{self, Target, TargetError};
 
 /// Longest method, in bytes. The longest one registered with IANA has 17.
@@ -138,7 +138,7 @@ const WHITE: [char; 2] = [' ', '\t'];
 ///
 /// # Errors
 /// A malformed line, another version of HTTP, and a method or target that is too long.
-pub(super) fn check_request_line(line: &[u8], limits: &Limits) -> Result<(), HttpError> {
+pub(super) fn check_request_line(line: &[u8], limits: &ConnectionLimits) -> Result<(), HttpError> {
     let mut parsed = httparse::Request::new(&mut []);
     match parsed.parse(line) {
         Ok(_) if parsed.version.is_some() => {}
@@ -172,7 +172,7 @@ fn has_other_version(line: &[u8]) -> bool {
 ///
 /// # Errors
 /// Fields that are malformed or too many.
-pub(super) fn check_trailers(section: &[u8], limits: &Limits) -> Result<(), HttpError> {
+pub(super) fn check_trailers(section: &[u8], limits: &ConnectionLimits) -> Result<(), HttpError> {
     let mut fields = vec![httparse::EMPTY_HEADER; limits.fields_max];
     match httparse::parse_headers(section, &mut fields) {
         Ok(_) => Ok(()),
@@ -180,7 +180,7 @@ pub(super) fn check_trailers(section: &[u8], limits: &Limits) -> Result<(), Http
     }
 }
 
-fn bad_fields(error: httparse::Error, limits: &Limits) -> HttpError {
+fn bad_fields(error: httparse::Error, limits: &ConnectionLimits) -> HttpError {
     match error {
         httparse::Error::TooManyHeaders => {
             HttpError::too_large(RequestPart::FieldCount, limits.fields_max)
@@ -200,7 +200,7 @@ pub(super) enum BodyLength {
 
 /// A parsed head: the request without its body, and how to continue.
 #[derive(Debug)]
-pub(super) struct Head {
+pub(super) struct RequestHead {
     /// The request, with an empty body.
     pub(super) request: Request,
     /// How the end of the body is found.
@@ -215,12 +215,12 @@ pub(super) struct Head {
     pub(super) keep_alive: bool,
 }
 
-impl Head {
+impl RequestHead {
     /// Parses `bytes`, a complete head.
     ///
     /// # Errors
     /// Malformed fields, and everything that makes the length of the body or the target ambiguous.
-    pub(super) fn parse(bytes: &[u8], limits: &Limits) -> Result<Self, HttpError> {
+    pub(super) fn parse(bytes: &[u8], limits: &ConnectionLimits) -> Result<Self, HttpError> {
         let lines = bytes.iter().filter(|byte| **byte == b'\n').count();
         let mut fields = vec![httparse::EMPTY_HEADER; lines.min(limits.fields_max)];
         let mut parsed = httparse::Request::new(&mut fields);

@@ -11,7 +11,7 @@ use bellwether_base::time::Mono;
 
 use super::body::BodyReader;
 use super::error::HttpError;
-use super::limits::Limits;
+use super::limits::ConnectionLimits;
 use super::request::BodyLength;
 
 /// The connection stops reading a streamed body when the caller has not taken this many bytes.
@@ -66,7 +66,7 @@ impl IncomingBody {
     pub(super) fn read(
         &mut self,
         input: &[u8],
-        limits: &Limits,
+        limits: &ConnectionLimits,
         now: Mono,
     ) -> Result<usize, HttpError> {
         if self.piece.is_last || input.is_empty() {
@@ -110,7 +110,7 @@ impl IncomingBody {
     /// The deadline of the body: `body_wait` after the head, plus the additional time for the
     /// received bytes. A client that sends a streamed body must also never pause for longer than
     /// `body_wait`.
-    pub(super) fn late_at(&self, limits: &Limits) -> Option<Mono> {
+    pub(super) fn late_at(&self, limits: &ConnectionLimits) -> Option<Mono> {
         let earned = self.received.checked_div(u64::from(limits.body_rate_min)).unwrap_or(0);
         let late_at = self.started + limits.body_wait.saturating_add(Duration::from_secs(earned));
         let silent_at = self.progress_at + limits.body_wait;

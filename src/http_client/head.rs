@@ -12,7 +12,7 @@ const PROTOCOL: &[u8] = b"HTTP/";
 
 /// The status line and the header fields.
 #[derive(Debug)]
-pub struct Head {
+pub struct ResponseHead {
     /// The status code.
     pub status: u16,
     /// 0 for HTTP/1.0, and 1 for HTTP/1.1.
@@ -51,7 +51,7 @@ pub enum Framing {
     UntilClose,
 }
 
-impl Head {
+impl ResponseHead {
     /// Reads up to the end of the final head. Appends all that it has read to `received`.
     pub fn read(reader: &mut impl BufRead, received: &mut Vec<u8>) -> Result<Self, HeadError> {
         loop {

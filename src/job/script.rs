@@ -32,7 +32,7 @@ pub fn about_script(script: &str, shell: &str, to_use_bash: &str) -> Vec<String>
              as a success; {set_shell}begin with \"set -o pipefail;\""
         ));
     }
-    if may_be_dash && let Some(syntax) = commands.iter().find_map(Command::bash_syntax) {
+    if may_be_dash && let Some(syntax) = commands.iter().find_map(SimpleCommand::bash_syntax) {
         let why = format!("dash, the /bin/sh of Debian, does not know {syntax}");
         warnings.push(format!("{why}; set {to_use_bash}"));
     }
@@ -41,13 +41,13 @@ pub fn about_script(script: &str, shell: &str, to_use_bash: &str) -> Vec<String>
 
 /// A program with its arguments. A word with quotes is empty.
 #[derive(Default)]
-struct Command<'a> {
+struct SimpleCommand<'a> {
     words: Vec<&'a str>,
     /// Whether it reads the output of the one before.
     is_piped: bool,
 }
 
-impl Command<'_> {
+impl SimpleCommand<'_> {
     fn program(&self) -> &str {
         let mut words = self.words.iter().skip_while(|word| word.contains('='));
         words.next().and_then(|word| word.rsplit('/').next()).unwrap_or_default()
@@ -75,9 +75,9 @@ impl Command<'_> {
     }
 }
 
-fn commands_of(words: &CommandWords) -> Vec<Command<'_>> {
+fn commands_of(words: &CommandWords) -> Vec<SimpleCommand<'_>> {
     let mut commands = Vec::new();
-    let mut command = Command::default();
+    let mut command = SimpleCommand::default();
     let mut is_comment = false;
     for (word, begins_line) in words.unquoted() {
         if begins_line {
@@ -102,7 +102,7 @@ fn commands_of(words: &CommandWords) -> Vec<Command<'_>> {
     commands
 }
 
-fn hides_failure(commands: &[Command<'_>]) -> bool {
+fn hides_failure(commands: &[SimpleCommand<'_>]) -> bool {
     commands.windows(2).any(|pair| {
         pair[1].is_piped
             && SINKS.contains(&pair[1].program())

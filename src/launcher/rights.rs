@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bellwether_base::codec::fields;
 use bellwether_sys::file::Dir;
-use bellwether_sys::user::{self, Identity};
+use bellwether_sys::user::{self, ProcessIdentity};
 
 /// The user and the group of the agent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,7 +58,7 @@ impl FileRights {
     /// If this process cannot switch to them.
     pub(super) fn as_job<T>(
         self,
-        job: Option<&Identity>,
+        job: Option<&ProcessIdentity>,
         action: impl FnOnce() -> T,
     ) -> io::Result<T> {
         let (Some(agent), Some(job)) = (self.agent, job) else { return Ok(action()) };

@@ -49,7 +49,7 @@ pub(crate) enum Contact {
 
 /// What is wrong with this node and its host.
 #[derive(Default)]
-pub(crate) struct Health {
+pub(crate) struct NodeHealth {
     host: HostStatus,
     /// When the log has last said that runs start late; `None` while they start on time.
     logged_late: Option<Mono>,
@@ -63,7 +63,7 @@ pub(crate) struct Health {
     no_journal_since: Option<Mono>,
 }
 
-impl Health {
+impl NodeHealth {
     pub(crate) fn host(&self) -> &HostStatus {
         &self.host
     }

@@ -58,7 +58,7 @@ use audit::Auditor;
 use clock::{ClockGuard, newest_wall};
 use effect::Effects;
 use file_sender::FileSender;
-use health::Health;
+use health::NodeHealth;
 use host_sender::HostSender;
 use leader::Leader;
 use lifecycle::Lifecycle;
@@ -67,7 +67,7 @@ use peers::Peers;
 use replication::Replica;
 use requests::Requests;
 use runner::Runner;
-use schedule::Schedule;
+use schedule::NodeSchedule;
 
 /// How many records from before its start a server applies in one turn: a few milliseconds of work.
 pub const REPLAYED_AT_ONCE: usize = 1_024;
@@ -90,9 +90,9 @@ pub struct Node {
     clock: ClockGuard,
     replica: Replica,
     peers: Peers,
-    schedule: Schedule,
+    schedule: NodeSchedule,
     runner: Runner,
-    health: Health,
+    health: NodeHealth,
     lifecycle: Lifecycle,
     auditor: Auditor,
     files: FileSender,
@@ -122,9 +122,9 @@ impl Node {
             clock: ClockGuard::new(newest_wall(&state, &records), now),
             replica: Replica::new(&local, state, records, checkpoint, now),
             peers: Peers::new(seed.rotate_left(7), now.mono),
-            schedule: Schedule::default(),
+            schedule: NodeSchedule::default(),
             runner: Runner::new(local.settings.values.running_max, runs, seed),
-            health: Health::default(),
+            health: NodeHealth::default(),
             lifecycle: Lifecycle::default(),
             auditor: Auditor::default(),
             files: FileSender::default(),

@@ -10,13 +10,13 @@ use crate::replication::Replica;
 
 /// When the jobs are due.
 #[derive(Default)]
-pub(crate) struct Schedule {
+pub(crate) struct NodeSchedule {
     scheduler: Scheduler,
     /// Whether the scheduler has read all jobs. It does so when this node first knows a leader.
     is_read: bool,
 }
 
-impl Schedule {
+impl NodeSchedule {
     pub(crate) fn scheduler(&self) -> &Scheduler {
         &self.scheduler
     }

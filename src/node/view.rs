@@ -14,7 +14,7 @@ use bellwether_scheduler::store::{Impairment, Member, MemberState, SCHEMA_MIN, S
 
 use crate::clock::ClockGuard;
 use crate::effect::DiskSpace;
-use crate::health::{Contact, Health, OVERDUE};
+use crate::health::{Contact, NodeHealth, OVERDUE};
 use crate::lifecycle::{Lifecycle, Stage};
 use crate::local::Local;
 use crate::peers::Peers;
@@ -35,7 +35,7 @@ pub(crate) struct View<'a> {
     pub(crate) peers: &'a Peers,
     pub(crate) scheduler: &'a Scheduler,
     pub(crate) runner: &'a Runner,
-    pub(crate) health: &'a Health,
+    pub(crate) health: &'a NodeHealth,
     pub(crate) lifecycle: &'a Lifecycle,
     /// The epoch in which this node leads; `None` if it does not.
     pub(crate) own_epoch: Option<Epoch>,

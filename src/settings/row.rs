@@ -11,21 +11,25 @@ use super::parse;
 use super::types::{Fallback, Setting, ValueKind};
 
 /// A setting whose value is a `T`.
-pub(super) struct Row<T> {
+pub(super) struct SettingRow<T> {
     pub(super) setting: Setting,
     /// Parses a text that the setting has accepted, so it need not check a range.
     pub(super) parse: fn(&str) -> Option<T>,
 }
 
-pub(super) const fn text(name: &'static str, value: &'static str, kind: ValueKind) -> Row<String> {
-    Row { setting: Setting::new(name, value, kind), parse: |text| Some(text.into()) }
+pub(super) const fn text(
+    name: &'static str,
+    value: &'static str,
+    kind: ValueKind,
+) -> SettingRow<String> {
+    SettingRow { setting: Setting::new(name, value, kind), parse: |text| Some(text.into()) }
 }
 
-pub(super) const fn path(name: &'static str, value: &'static str) -> Row<PathBuf> {
+pub(super) const fn path(name: &'static str, value: &'static str) -> SettingRow<PathBuf> {
     text(name, value, ValueKind::Path).parsed_by(|text| Some(text.into()))
 }
 
-pub(super) const fn flag(name: &'static str) -> Row<bool> {
+pub(super) const fn flag(name: &'static str) -> SettingRow<bool> {
     text(name, "BOOL", ValueKind::Flag).parsed_by(|text| parse::flag(text).ok())
 }
 
@@ -33,28 +37,31 @@ pub(super) const fn count<T: TryFrom<u64>>(
     name: &'static str,
     value: &'static str,
     range: RangeInclusive<u64>,
-) -> Row<T> {
+) -> SettingRow<T> {
     text(name, value, ValueKind::Count(range))
         .parsed_by(|text| text.parse::<u64>().ok()?.try_into().ok())
 }
 
-pub(super) const fn size(name: &'static str, range: RangeInclusive<u64>) -> Row<u64> {
+pub(super) const fn size(name: &'static str, range: RangeInclusive<u64>) -> SettingRow<u64> {
     text(name, "SIZE", ValueKind::Size(range))
         .parsed_by(|text| parse::size(text, &(0..=u64::MAX)).ok())
 }
 
-pub(super) const fn duration(name: &'static str, range: RangeInclusive<Duration>) -> Row<Duration> {
+pub(super) const fn duration(
+    name: &'static str,
+    range: RangeInclusive<Duration>,
+) -> SettingRow<Duration> {
     text(name, "DURATION", ValueKind::Duration(range))
         .parsed_by(|text| parse::time(text, &(Duration::ZERO..=Duration::MAX)).ok())
 }
 
-impl Row<String> {
-    pub(super) const fn parsed_by<T>(self, parse: fn(&str) -> Option<T>) -> Row<T> {
-        Row { setting: self.setting, parse }
+impl SettingRow<String> {
+    pub(super) const fn parsed_by<T>(self, parse: fn(&str) -> Option<T>) -> SettingRow<T> {
+        SettingRow { setting: self.setting, parse }
     }
 }
 
-impl<T> Row<T> {
+impl<T> SettingRow<T> {
     pub(super) const fn help(mut self, help: &'static str) -> Self {
         self.setting.help = help;
         self

@@ -13,7 +13,7 @@ pub const DESCRIPTORS_MAX: u64 = 65_536;
 
 /// A resource limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Limit {
+pub struct ResourceLimit {
     /// The limit that is enforced.
     pub soft: u64,
     /// How far the soft limit may be raised.
@@ -61,18 +61,18 @@ impl Resource {
     }
 }
 
-static ORIGINAL: OnceLock<Limit> = OnceLock::new();
+static ORIGINAL: OnceLock<ResourceLimit> = OnceLock::new();
 
 /// Raises the soft limit on descriptors to min(hard, [`DESCRIPTORS_MAX`]), never lowers it, and
 /// remembers the limit from before the first call. Returns the new limit.
 ///
 /// # Errors
 /// Those of getrlimit(2) and setrlimit(2).
-pub fn raise_descriptors() -> io::Result<Limit> {
+pub fn raise_descriptors() -> io::Result<ResourceLimit> {
     let before = descriptors()?;
     ORIGINAL.get_or_init(|| before);
     let wanted = before.hard.min(DESCRIPTORS_MAX);
-    let after = Limit { soft: before.soft.max(wanted), hard: before.hard };
+    let after = ResourceLimit { soft: before.soft.max(wanted), hard: before.hard };
     if after != before {
         set_descriptors(after)?;
     }
@@ -81,7 +81,7 @@ pub fn raise_descriptors() -> io::Result<Limit> {
 
 /// Sets the limit that children get, if this process has executed another program before. Call this
 /// before [`raise_descriptors`].
-pub fn remember_original(limit: Limit) {
+pub fn remember_original(limit: ResourceLimit) {
     let _ = ORIGINAL.set(limit);
 }
 
@@ -89,7 +89,7 @@ pub fn remember_original(limit: Limit) {
 ///
 /// # Errors
 /// Those of getrlimit(2).
-pub fn original_descriptors() -> io::Result<Limit> {
+pub fn original_descriptors() -> io::Result<ResourceLimit> {
     match ORIGINAL.get() {
         Some(&limit) => Ok(limit),
         None => descriptors(),
@@ -100,18 +100,18 @@ pub fn original_descriptors() -> io::Result<Limit> {
 ///
 /// # Errors
 /// Those of getrlimit(2).
-pub fn descriptors() -> io::Result<Limit> {
+pub fn descriptors() -> io::Result<ResourceLimit> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the kernel writes one rlimit into `limit`, which lives through the call.
     check(unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) })?;
-    Ok(Limit { soft: limit.rlim_cur, hard: limit.rlim_max })
+    Ok(ResourceLimit { soft: limit.rlim_cur, hard: limit.rlim_max })
 }
 
 /// Sets the limit of this process.
 ///
 /// # Errors
 /// Those of setrlimit(2).
-pub fn set_descriptors(limit: Limit) -> io::Result<()> {
+pub fn set_descriptors(limit: ResourceLimit) -> io::Result<()> {
     set_directly(Resource::Descriptors, limit).map_err(io::Error::from_raw_os_error)
 }
 
@@ -123,28 +123,31 @@ pub(super) fn lower_directly(resource: Resource, value: u64) -> Result<(), i32> 
         return Err(libc::EPERM);
     }
     let grace = if resource == Resource::Processor { CPU_GRACE_SECONDS } else { 0 };
-    set_directly(resource, Limit { soft: value, hard: value.saturating_add(grace).min(hard) })
+    set_directly(
+        resource,
+        ResourceLimit { soft: value, hard: value.saturating_add(grace).min(hard) },
+    )
 }
 
 /// Marks a child before its execve(2). Fails if its hard limit `RLIMIT_LOCKS` was lowered.
 pub(super) fn mark_directly(mark: ProcessMark) -> Result<(), i32> {
     let hard = get_directly(Resource::Locks)?.hard;
-    set_directly(Resource::Locks, Limit { soft: mark.0, hard })
+    set_directly(Resource::Locks, ResourceLimit { soft: mark.0, hard })
 }
 
 /// Sets a limit in a child before its execve(2): allocates no memory and does not use errno(3).
-pub(super) fn set_directly(resource: Resource, limit: Limit) -> Result<(), i32> {
+pub(super) fn set_directly(resource: Resource, limit: ResourceLimit) -> Result<(), i32> {
     let limit = [limit.soft, limit.hard];
     // SAFETY: the kernel reads two numbers from `limit`, which lives through the call.
     unsafe { prlimit(resource, limit.as_ptr().expose_provenance(), 0) }
 }
 
 /// The limit of a child before its execve(2): allocates no memory and does not use errno(3).
-pub(super) fn get_directly(resource: Resource) -> Result<Limit, i32> {
+pub(super) fn get_directly(resource: Resource) -> Result<ResourceLimit, i32> {
     let mut limit = [0_u64; 2];
     // SAFETY: the kernel writes two numbers into `limit`, which lives through the call.
     unsafe { prlimit(resource, 0, limit.as_mut_ptr().expose_provenance()) }?;
-    Ok(Limit { soft: limit[0], hard: limit[1] })
+    Ok(ResourceLimit { soft: limit[0], hard: limit[1] })
 }
 
 /// Calls prlimit(2) for this process. `new` is the new limit and `old` receives the current one;

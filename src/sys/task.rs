@@ -88,7 +88,7 @@ fn run_child(output: &File, body: impl FnOnce(&mut File)) -> ! {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::{self, Limit};
+    use crate::limits::{self, ResourceLimit};
 
     #[test]
     fn a_child_for_which_there_is_no_handle_is_killed() {
@@ -96,7 +96,7 @@ mod tests {
             // SAFETY: the argument is a number. The signal ends a test that would wait for ever.
             unsafe { libc::alarm(10) };
             // The output gets the last descriptor.
-            let limit = Limit { soft: 4, ..limits::descriptors().unwrap() };
+            let limit = ResourceLimit { soft: 4, ..limits::descriptors().unwrap() };
             limits::set_descriptors(limit).unwrap();
             let started = Task::start(|_| std::thread::park());
             assert_eq!(started.unwrap_err().raw_os_error(), Some(libc::EMFILE));

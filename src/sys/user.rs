@@ -35,7 +35,7 @@ pub struct User {
 
 /// Whose rights a process has.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Identity {
+pub struct ProcessIdentity {
     /// The user.
     pub uid: u32,
     /// The group.
@@ -44,9 +44,9 @@ pub struct Identity {
     pub groups: Vec<u32>,
 }
 
-fields!(Identity { uid, gid, groups });
+fields!(ProcessIdentity { uid, gid, groups });
 
-impl Identity {
+impl ProcessIdentity {
     /// Permanently switches a child to this identity before its execve(2). The user comes last,
     /// because only root may change the groups. Allocates no memory and does not use errno(3).
     ///

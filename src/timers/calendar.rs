@@ -13,7 +13,7 @@ pub(super) type Values = BTreeSet<u64>;
 
 /// The times at which all fields match.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Calendar {
+pub(super) struct TimerCalendar {
     /// The values of each [`Field`]; never empty.
     pub(super) fields: [Values; 7],
     /// `None` for the zone of the host.
@@ -76,7 +76,7 @@ impl Field {
     }
 }
 
-impl Calendar {
+impl TimerCalendar {
     /// Checks only the form of the name of a zone.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use bellwether_job::{Context, Spec};
 
 use super::calendar::Field;
 use super::name::UnitName;
-use super::schedule::{self, Times};
+use super::schedule::{self, TimerTimes};
 use super::timer::{Rhythm, Timer, check_service};
 use super::unit::Unit;
 use bellwether_job_files::{FileKind, LineOptions, check};
@@ -57,7 +57,7 @@ pub struct Import<'a> {
 
 /// The section of a job file.
 #[derive(Clone, Default)]
-struct Job {
+struct JobSection {
     name: String,
     keys: Vec<(&'static str, String)>,
     remarks: Vec<String>,
@@ -183,11 +183,11 @@ impl<'a> Import<'a> {
         self.sections += &format!("# {}\n", escape_control(text));
     }
 
-    fn jobs(&self, timer: &mut Timer<'_>) -> Result<Vec<Job>, String> {
+    fn jobs(&self, timer: &mut Timer<'_>) -> Result<Vec<JobSection>, String> {
         if self.timers.iter().any(|(_, name)| *name == timer.unit.name) {
             return Err("a timer of this name has been imported already".into());
         }
-        let mut jobs: Vec<Job> = Vec::new();
+        let mut jobs: Vec<JobSection> = Vec::new();
         match timer.rhythm(self.host.context.zones, self.host.zone)? {
             Rhythm::Interval(seconds) => {
                 let mut job = self.begin(timer, &jobs);
@@ -229,11 +229,11 @@ impl<'a> Import<'a> {
     }
 
     /// A job for `timer` without its times, whose name none of the `others` has.
-    fn begin(&self, timer: &Timer<'_>, others: &[Job]) -> Job {
+    fn begin(&self, timer: &Timer<'_>, others: &[JobSection]) -> JobSection {
         let stem = timer.unit.name.stem().replace(['@', ':', '\\'], "-");
         let stem = shortened(stem.trim_start_matches(['.', '-']), STEM_MAX_BYTES);
         let node = self.host.node.map_or(String::new(), |node| format!(".{node}"));
-        let mut job = Job { name: format!("{stem}{node}"), ..Job::default() };
+        let mut job = JobSection { name: format!("{stem}{node}"), ..JobSection::default() };
         let mut number = 1;
         while self.names.contains(&job.name) || others.iter().any(|it| it.name == job.name) {
             number += 1;
@@ -255,7 +255,7 @@ impl<'a> Import<'a> {
     }
 
     /// Whether `job` is ever due. Adds the remarks on its schedule.
-    fn examine_times(&self, job: &mut Job) -> Result<bool, String> {
+    fn examine_times(&self, job: &mut JobSection) -> Result<bool, String> {
         let spec = self.validate(job)?;
         let expression = cron::parse(&spec.schedule).map_err(|why| why.message)?;
         if cron::explain::about_seconds(&expression).is_some() {
@@ -289,7 +289,7 @@ impl<'a> Import<'a> {
     }
 
     /// Gives `job` as much of `delay`, in seconds, as it may have.
-    fn spread(&self, job: &mut Job, delay: u64) {
+    fn spread(&self, job: &mut JobSection, delay: u64) {
         let fits = |seconds| {
             let mut job = job.clone();
             job.set("spread", format_short(seconds));
@@ -308,7 +308,7 @@ impl<'a> Import<'a> {
     }
 
     /// The job as an agent on the host would store it.
-    fn validate(&self, job: &Job) -> Result<Spec, String> {
+    fn validate(&self, job: &JobSection) -> Result<Spec, String> {
         let source = Source { node: "node".into(), path: "/timers.conf".into() };
         let kind = if self.host.node.is_some() { FileKind::Applied } else { FileKind::Jobs };
         let context = Context { default_zone: self.host.zone.name(), ..self.host.context };
@@ -321,12 +321,12 @@ impl<'a> Import<'a> {
     }
 }
 
-impl Job {
+impl JobSection {
     fn set(&mut self, key: &'static str, value: impl Into<String>) {
         self.keys.push((key, value.into()));
     }
 
-    fn set_times(&mut self, times: &Times, is_persistent: bool) {
+    fn set_times(&mut self, times: &TimerTimes, is_persistent: bool) {
         self.set("schedule", &times.schedule);
         if let Some(zone) = &times.zone {
             self.set("timezone", zone);

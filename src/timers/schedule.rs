@@ -10,7 +10,7 @@ use bellwether_base::time::Second;
 use bellwether_cron::civil::utc_offset_minutes;
 use bellwether_cron::{JobTraits, Schedule, Zone};
 
-use super::calendar::{Calendar, FROM_END, Field, Values, WEEKDAYS};
+use super::calendar::{FROM_END, Field, TimerCalendar, Values, WEEKDAYS};
 
 const WEEK: i64 = 7 * 86_400;
 /// After 28 years, dates have the same days of the week again.
@@ -25,7 +25,7 @@ const LAST_WEEK: u64 = 6;
 
 /// The times of one job.
 #[derive(Clone, Debug)]
-pub(super) struct Times {
+pub(super) struct TimerTimes {
     pub(super) schedule: String,
     pub(super) zone: Option<String>,
     pub(super) years: RangeInclusive<u64>,
@@ -41,7 +41,7 @@ struct DayFields {
 ///
 /// # Errors
 /// If there are no such schedules.
-pub(super) fn convert(calendars: Vec<Calendar>) -> Result<Vec<Times>, String> {
+pub(super) fn convert(calendars: Vec<TimerCalendar>) -> Result<Vec<TimerTimes>, String> {
     let merged = merge(calendars);
     if let [one, other] = &merged[..] {
         if let Some(times) = day_or_weekday(one, other) {
@@ -68,8 +68,8 @@ pub(super) fn convert(calendars: Vec<Calendar>) -> Result<Vec<Times>, String> {
 }
 
 /// Replaces calendars by their unions, as long as a union is a calendar.
-fn merge(calendars: Vec<Calendar>) -> Vec<Calendar> {
-    let mut merged: Vec<Calendar> = Vec::new();
+fn merge(calendars: Vec<TimerCalendar>) -> Vec<TimerCalendar> {
+    let mut merged: Vec<TimerCalendar> = Vec::new();
     for mut calendar in calendars {
         while let Some(at) = merged.iter().position(|other| is_union_exact(other, &calendar)) {
             let other = merged.remove(at);
@@ -83,7 +83,7 @@ fn merge(calendars: Vec<Calendar>) -> Vec<Calendar> {
 }
 
 /// Whether the union of each field gives no time that neither calendar has.
-fn is_union_exact(one: &Calendar, other: &Calendar) -> bool {
+fn is_union_exact(one: &TimerCalendar, other: &TimerCalendar) -> bool {
     if one.zone != other.zone {
         return false;
     }
@@ -91,11 +91,11 @@ fn is_union_exact(one: &Calendar, other: &Calendar) -> bool {
     differences == 1 || is_subset(one, other) || is_subset(other, one)
 }
 
-fn is_subset(part: &Calendar, whole: &Calendar) -> bool {
+fn is_subset(part: &TimerCalendar, whole: &TimerCalendar) -> bool {
     part.fields.iter().zip(&whole.fields).all(|(part, whole)| part.is_subset(whole))
 }
 
-fn may_coincide(one: &Calendar, other: &Calendar) -> bool {
+fn may_coincide(one: &TimerCalendar, other: &TimerCalendar) -> bool {
     if one.zone != other.zone {
         return true;
     }
@@ -108,7 +108,7 @@ fn may_coincide(one: &Calendar, other: &Calendar) -> bool {
 }
 
 /// The days of `calendar` in a month of `length` days, counted from its start.
-fn dates(calendar: &Calendar, length: u64) -> Values {
+fn dates(calendar: &TimerCalendar, length: u64) -> Values {
     let mut dates = Values::new();
     for &day in calendar.get(Field::Day) {
         match day.checked_sub(FROM_END) {
@@ -121,7 +121,7 @@ fn dates(calendar: &Calendar, length: u64) -> Values {
 
 /// The union of two calendars of which one chooses days of the month, and the other days of the
 /// week. That is what a schedule means if neither field begins with `*`.
-fn day_or_weekday(by_day: &Calendar, by_weekday: &Calendar) -> Option<Vec<Times>> {
+fn day_or_weekday(by_day: &TimerCalendar, by_weekday: &TimerCalendar) -> Option<Vec<TimerTimes>> {
     let mut others = TIME_OF_DAY.into_iter().chain([Field::Month, Field::Year]);
     let fits = by_day.zone == by_weekday.zone
         && others.all(|field| by_day.get(field) == by_weekday.get(field))
@@ -137,7 +137,7 @@ fn day_or_weekday(by_day: &Calendar, by_weekday: &Calendar) -> Option<Vec<Times>
 
 /// The two fields of days. A day must match both only if one begins with `*`, and the least that
 /// such a field can have is the 1st, as `*/31`, or Sunday, as `*/7`.
-fn day_and_weekday(calendar: &Calendar) -> Option<DayFields> {
+fn day_and_weekday(calendar: &TimerCalendar) -> Option<DayFields> {
     let days = calendar.get(Field::Day);
     let weekdays = calendar.get(Field::Weekday);
     let is_every_day = calendar.is_full(Field::Day);
@@ -200,7 +200,7 @@ fn weekdays_in_weeks(weekdays: &Values, weeks: &Values) -> String {
 }
 
 /// One job for each range of consecutive years.
-fn times_of(calendar: &Calendar, day_fields: &DayFields) -> Vec<Times> {
+fn times_of(calendar: &TimerCalendar, day_fields: &DayFields) -> Vec<TimerTimes> {
     let DayFields { days, weekdays } = day_fields;
     let second = field_text(calendar, Field::Second);
     let minute = field_text(calendar, Field::Minute);
@@ -212,12 +212,12 @@ fn times_of(calendar: &Calendar, day_fields: &DayFields) -> Vec<Times> {
     }
     let mut times = Vec::new();
     for years in consecutive_ranges(calendar.get(Field::Year)) {
-        times.push(Times { schedule: schedule.clone(), zone: calendar.zone.clone(), years });
+        times.push(TimerTimes { schedule: schedule.clone(), zone: calendar.zone.clone(), years });
     }
     times
 }
 
-fn field_text(calendar: &Calendar, field: Field) -> String {
+fn field_text(calendar: &TimerCalendar, field: Field) -> String {
     let may_have_star = field != Field::Hour || calendar.zone.as_deref() == Some("UTC");
     stepped(calendar.get(field), field.range(), may_have_star)
 }

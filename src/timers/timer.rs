@@ -5,10 +5,10 @@ use std::time::Duration;
 use bellwether_base::text::quoted;
 use bellwether_cron::{Zone, Zones};
 
-use super::calendar::Calendar;
+use super::calendar::TimerCalendar;
 use super::name::UnitName;
 use super::span;
-use super::unit::{Assignment, Unit, boolean};
+use super::unit::{Directive, Unit, boolean};
 
 /// Most lines such as `OnCalendar` in a timer.
 const TRIGGERS_MAX: usize = 64;
@@ -40,14 +40,14 @@ pub struct Timer<'a> {
     pub service: UnitName,
     pub(super) unit: &'a Unit,
     /// The lines that make it elapse.
-    pub(super) triggers: Vec<&'a Assignment>,
+    pub(super) triggers: Vec<&'a Directive>,
     /// What a job does in another way, and the lines that systemd ignores.
     pub(super) remarks: Vec<String>,
 }
 
 /// When a timer elapses again and again.
 pub(super) enum Rhythm {
-    Calendars(Vec<Calendar>),
+    Calendars(Vec<TimerCalendar>),
     /// In seconds.
     Interval(u64),
 }
@@ -81,7 +81,7 @@ impl<'a> Timer<'a> {
         Ok(timer)
     }
 
-    fn read(&mut self, entry: &'a Assignment) -> Result<(), String> {
+    fn read(&mut self, entry: &'a Directive) -> Result<(), String> {
         let key = entry.key.as_str();
         let is_span = INTERVALS.contains(&key) || STARTS.iter().any(|(start, _)| *start == key);
         let is_valid = if key == "OnCalendar" || is_span {
@@ -108,7 +108,7 @@ impl<'a> Timer<'a> {
         Ok(())
     }
 
-    fn value(&self, entry: &Assignment) -> Result<String, String> {
+    fn value(&self, entry: &Directive) -> Result<String, String> {
         let expanded = self.unit.name.expand(&entry.value);
         expanded.map_err(|why| format!("{}: {why}", self.unit.cite(entry)))
     }
@@ -155,7 +155,7 @@ impl<'a> Timer<'a> {
     fn interval(
         &mut self,
         span: Duration,
-        entry: &Assignment,
+        entry: &Directive,
         has_start: bool,
     ) -> Result<Rhythm, String> {
         if span.is_zero() || span.subsec_nanos() != 0 {
@@ -245,7 +245,7 @@ impl<'a> Timer<'a> {
 }
 
 /// The units that `entry` of `unit` lists.
-fn units_in(unit: &Unit, entry: &Assignment) -> Vec<UnitName> {
+fn units_in(unit: &Unit, entry: &Directive) -> Vec<UnitName> {
     let parse = |word| UnitName::parse(&unit.name.expand(word).ok()?).ok();
     entry.value.split_whitespace().filter_map(parse).map(|it| it.used_by(&unit.name)).collect()
 }
@@ -304,8 +304,8 @@ fn service_of(unit: &Unit) -> Result<UnitName, String> {
 }
 
 /// The conditions and dependencies without which the timer is not active.
-fn requirements(unit: &Unit) -> Vec<&Assignment> {
-    let mut found: Vec<&Assignment> = Vec::new();
+fn requirements(unit: &Unit) -> Vec<&Directive> {
+    let mut found: Vec<&Directive> = Vec::new();
     for entry in unit.section("Unit") {
         let family = ["Condition", "Assert"].into_iter().find(|it| entry.key.starts_with(it));
         if entry.value.is_empty() {
@@ -317,11 +317,11 @@ fn requirements(unit: &Unit) -> Vec<&Assignment> {
     found
 }
 
-fn read_calendar(text: &str, zones: &dyn Zones, local: &Zone) -> Result<Calendar, String> {
+fn read_calendar(text: &str, zones: &dyn Zones, local: &Zone) -> Result<TimerCalendar, String> {
     if text.contains('#') {
         return Err("systemd reads no comment after a value, and ignores this line".into());
     }
-    let calendar = Calendar::parse(text)?;
+    let calendar = TimerCalendar::parse(text)?;
     let Some(zone) = calendar.zone.as_deref().filter(|zone| *zone != "UTC") else {
         return Ok(calendar);
     };

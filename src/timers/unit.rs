@@ -21,12 +21,12 @@ pub struct Unit {
     pub(super) error: Option<String>,
     /// The lines that systemd ignores, each with its place and the reason.
     pub(super) ignored: Vec<String>,
-    assignments: Vec<Assignment>,
+    assignments: Vec<Directive>,
 }
 
 /// A line `key=value`.
 #[derive(Clone, Debug)]
-pub(super) struct Assignment {
+pub(super) struct Directive {
     section: &'static str,
     pub(super) key: String,
     pub(super) value: String,
@@ -129,7 +129,7 @@ impl Unit {
         let key = key.trim_matches(BLANKS).to_owned();
         let value = value.trim_matches(BLANKS).to_owned();
         let file = self.files.len() - 1;
-        self.assignments.push(Assignment { section, key, value, file, line });
+        self.assignments.push(Directive { section, key, value, file, line });
         Ok(())
     }
 
@@ -141,7 +141,7 @@ impl Unit {
     pub(super) fn section(
         &self,
         name: &'static str,
-    ) -> impl DoubleEndedIterator<Item = &Assignment> {
+    ) -> impl DoubleEndedIterator<Item = &Directive> {
         self.assignments.iter().filter(move |assignment| assignment.section == name)
     }
 
@@ -157,12 +157,12 @@ impl Unit {
     }
 
     /// `assignment` with its file and line, for a message.
-    pub(super) fn cite(&self, assignment: &Assignment) -> String {
+    pub(super) fn cite(&self, assignment: &Directive) -> String {
         format!("{}:{}: {}", self.files[assignment.file], assignment.line, assignment.text())
     }
 }
 
-impl Assignment {
+impl Directive {
     /// The assignment, shortened if it is long.
     pub(super) fn text(&self) -> String {
         format!("{}={}", shown_name(&self.key), shown_name(&self.value))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bellwether_base::time::Wall;
 
-use super::{Client, HandshakeError, Identity, NOT_BUILT, Pem, Server, Stream, Trusted};
+use super::{Client, HandshakeError, NOT_BUILT, Pem, Server, Stream, TlsIdentity, Trusted};
 
 /// Certificates that no handshake will use.
 pub struct Roots;
@@ -20,7 +20,7 @@ impl Roots {
 ///
 /// # Errors
 /// Always.
-pub fn server(_: &Identity, _: Option<&Pem>, _: Wall) -> Result<Box<dyn Server>, String> {
+pub fn server(_: &TlsIdentity, _: Option<&Pem>, _: Wall) -> Result<Box<dyn Server>, String> {
     Err(NOT_BUILT.into())
 }
 
@@ -28,7 +28,7 @@ pub fn server(_: &Identity, _: Option<&Pem>, _: Wall) -> Result<Box<dyn Server>,
 ///
 /// # Errors
 /// Always.
-pub fn client(_: &Trusted, _: Option<&Identity>) -> Result<Box<dyn Client>, String> {
+pub fn client(_: &Trusted, _: Option<&TlsIdentity>) -> Result<Box<dyn Client>, String> {
     Err(NOT_BUILT.into())
 }
 
@@ -40,7 +40,7 @@ pub fn handshake(
     _: &str,
     _: Box<dyn Stream>,
     _: Option<Trusted>,
-    _: Option<&Identity>,
+    _: Option<&TlsIdentity>,
 ) -> Result<Box<dyn Stream>, HandshakeError> {
     Err(HandshakeError::Protocol(NOT_BUILT.into()))
 }
@@ -53,7 +53,7 @@ pub fn shared_handshake(
     _: &str,
     _: Box<dyn Stream + Send>,
     _: Option<Arc<Roots>>,
-    _: Option<&Identity>,
+    _: Option<&TlsIdentity>,
 ) -> Result<Box<dyn Stream + Send>, HandshakeError> {
     Err(HandshakeError::Protocol(NOT_BUILT.into()))
 }

@@ -35,7 +35,7 @@ pub struct Pem {
 }
 
 /// What one side proves itself with.
-pub struct Identity {
+pub struct TlsIdentity {
     /// Its own certificate, followed by those of the intermediate CAs.
     pub chain: Pem,
     /// The private key of the first certificate.
@@ -158,7 +158,7 @@ pub trait Server: Debug {
     ///
     /// # Errors
     /// Those of [`server`].
-    fn renewed(&self, identity: &Identity, now: Wall) -> Result<Box<dyn Server>, String>;
+    fn renewed(&self, identity: &TlsIdentity, now: Wall) -> Result<Box<dyn Server>, String>;
 
     /// Checks the client of `session`, which may come from an earlier `Server`. A handshake only
     /// proves that the client has the key of its certificate, so that a client without a valid one

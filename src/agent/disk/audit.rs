@@ -71,7 +71,7 @@ enum Work {
     Stop,
 }
 
-struct Worker {
+struct AuditThread {
     dir: Dir,
     store: StoreId,
     storage: Result<FileStorage, StorageError>,
@@ -102,7 +102,7 @@ impl AuditWriter {
         let (taken_out, taken) = bounded(1);
         let (wake, woken) = bounded(1);
         let is_idle = Arc::new(AtomicBool::new(false));
-        let mut worker = Worker {
+        let mut worker = AuditThread {
             dir,
             store,
             storage: Err(StorageError::NotFound),
@@ -166,7 +166,7 @@ impl Queue {
     }
 }
 
-impl Worker {
+impl AuditThread {
     fn run(
         &mut self,
         (work, woken): (&Receiver<Work>, &Receiver<()>),

@@ -196,12 +196,12 @@ struct Thread {
     waker: Arc<Waker>,
     /// The group that could not be written because the disk was full.
     stuck: Option<WriteGroup>,
-    snapshot: Option<Snapshot>,
+    snapshot: Option<OpenSnapshot>,
     parts: SnapshotParts,
 }
 
 /// A snapshot that is being written.
-struct Snapshot {
+struct OpenSnapshot {
     index: Index,
     /// Set once all chunks are written.
     ending: Option<KeptOutputs>,
@@ -364,11 +364,11 @@ impl Thread {
         let done = match work {
             SnapshotWork::Begin => {
                 let audited = Some(self.audit.confirm());
-                self.snapshot = Some(Snapshot { index, ending: None, audited });
+                self.snapshot = Some(OpenSnapshot { index, ending: None, audited });
                 journal.snapshot_begin(storage, index)
             }
             SnapshotWork::BeginFrom(position) => {
-                self.snapshot = Some(Snapshot { index, ending: None, audited: None });
+                self.snapshot = Some(OpenSnapshot { index, ending: None, audited: None });
                 journal.snapshot_begin_from_peer(storage, position)
             }
             // The thread has abandoned this snapshot, and the node did not know that yet.
@@ -438,7 +438,7 @@ impl Thread {
         match error {
             WriteError::NoSpace | WriteError::Damaged(_) | WriteError::NotNewer => {
                 warn!(why:% = error; "snapshot aborted");
-                if let Some(Snapshot { index, .. }) = given_up {
+                if let Some(OpenSnapshot { index, .. }) = given_up {
                     self.report(Ok(Input::Snapshot(index, SnapshotEvent::GivenUp)));
                 }
                 Ok(())

@@ -139,7 +139,7 @@ pub(super) struct Agent<'a> {
     publisher: Publisher,
     now: Now,
     manager: ServiceManager,
-    stop: signals::Stop,
+    stop: signals::GracefulStop,
     exit_by: Option<Mono>,
     failed: bool,
     dir: Dir,

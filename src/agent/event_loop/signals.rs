@@ -14,7 +14,7 @@ use bellwether_sys::signal::Signal;
 use super::Agent;
 
 /// The graceful stop of an agent.
-pub(super) struct Stop {
+pub(super) struct GracefulStop {
     /// How long it may take, and when that time is up.
     pub(super) timeout: Duration,
     pub(super) by: Option<Mono>,
@@ -22,7 +22,7 @@ pub(super) struct Stop {
     was_terminated: bool,
 }
 
-impl Stop {
+impl GracefulStop {
     pub(super) fn within(timeout: Duration) -> Self {
         Self { timeout, by: None, was_terminated: false }
     }

@@ -25,7 +25,7 @@ use super::super::{AgentSettings, Guests, SettingsReader, StartupError};
 use super::Carried;
 use super::files::JobFiles;
 use super::host::HostWatch;
-use super::signals::Stop;
+use super::signals::GracefulStop;
 use super::{ALARM, Agent, DISK, LAUNCHER, SIGNALS, write_log};
 use crate::disk::audit::AuditWriter;
 use crate::disk::audit_copy::JournaldCopy;
@@ -139,7 +139,7 @@ impl<'a> Agent<'a> {
             publisher: Publisher::default(),
             now,
             manager: ServiceManager::of_environment(now.mono),
-            stop: Stop::within(settings.leave_timeout),
+            stop: GracefulStop::within(settings.leave_timeout),
             exit_by: None,
             failed: false,
             dir: opened.dir,

@@ -21,7 +21,7 @@ use bellwether_sys::{random, tcp};
 
 use super::dns::{self, NameLookup};
 use super::listener::WAITING_MAX;
-use crate::Peers;
+use crate::PeerSettings;
 use crate::secrets::KeyFiles;
 
 const DATAGRAMS: Token = Token(8);
@@ -129,7 +129,7 @@ impl PeerSockets {
         port: Port,
         mesh: Mesh,
         me: NodeId,
-        settings: &Peers,
+        settings: &PeerSettings,
         registry: &Registry,
     ) -> io::Result<Self> {
         let Port { mut datagrams, mut listener, .. } = port;

@@ -12,7 +12,7 @@ use bellwether_api::{self as api, SocketRole};
 use bellwether_base::ident::RequestId;
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_base::timer::TimerQueue;
-use bellwether_http::{Body, Connection, Limits, ListenerSettings, Method, Response};
+use bellwether_http::{Body, Connection, ConnectionLimits, ListenerSettings, Method, Response};
 use bellwether_scheduler::audit::AccessRule;
 
 use super::access::{ApiAccess, Credentials, SocketUser};
@@ -69,7 +69,7 @@ pub(crate) struct Conns {
 impl Conns {
     /// At most `max` connections.
     pub(crate) fn new(settings: ListenerSettings, max: usize, access: ApiAccess) -> Self {
-        let limits = Limits { streamed: Some(api::streamed()), ..settings.limits };
+        let limits = ConnectionLimits { streamed: Some(api::streamed()), ..settings.limits };
         Self {
             settings: Arc::new(ListenerSettings { limits, ..settings }),
             max,
@@ -500,7 +500,7 @@ mod tests {
 
     use super::*;
     use crate::net::local_users::LocalUsers;
-    use bellwether_tls::{Identity, Lifetime, ListedCertificate, Session};
+    use bellwether_tls::{Lifetime, ListedCertificate, Session, TlsIdentity};
 
     /// A server for clients that send nothing.
     #[derive(Debug)]
@@ -523,7 +523,7 @@ mod tests {
             unreachable!()
         }
 
-        fn renewed(&self, _: &Identity, _: Wall) -> Result<Box<dyn Server>, String> {
+        fn renewed(&self, _: &TlsIdentity, _: Wall) -> Result<Box<dyn Server>, String> {
             unreachable!()
         }
 

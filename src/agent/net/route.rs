@@ -10,7 +10,7 @@ use bellwether_sys::signal::{Signal, SignalPipe};
 use bellwether_sys::{clock, file};
 
 use super::dns::NodeAddress;
-use crate::Peers;
+use crate::PeerSettings;
 
 /// How long the start waits for a route. The names of containers resolve some time after they
 /// start.
@@ -21,7 +21,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// If there is no route in time, or the agent is stopped first.
-pub(crate) fn choose_address(peers: &mut Peers, signals: &SignalPipe) -> Result<(), String> {
+pub(crate) fn choose_address(peers: &mut PeerSettings, signals: &SignalPipe) -> Result<(), String> {
     if !peers.address().ip().is_unspecified() {
         return Ok(());
     }

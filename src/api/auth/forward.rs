@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use bellwether_http::{Headers, Request};
 
 use super::caller::{Caller, CallerOrigin};
-use crate::router::params::{DRY_RUN, Param, SET};
+use crate::router::params::{DRY_RUN, RouteParam, SET};
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
 /// position in this list, so new fields must be added at the end.
@@ -37,7 +37,7 @@ pub const RESPONSE_FIELDS: [&str; 12] = [
 /// of version 0.7.0 send such paths.
 const LIMITED_PATH: &str = "/limited";
 /// Parameters that limit what a change does.
-const LIMITING: [Param; 2] = [DRY_RUN, SET];
+const LIMITING: [RouteParam; 2] = [DRY_RUN, SET];
 
 /// Prepares a request and its caller for forwarding to the leader. This node has already authorised
 /// the caller, so the forwarded request has no credentials and no `Host`. It keeps only the header

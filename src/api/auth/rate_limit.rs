@@ -15,12 +15,12 @@ const ADDRESSES_MAX: usize = 4_096;
 /// The recent wrong tokens, by the [`network`] that they came from.
 #[derive(Debug, Default)]
 pub(super) struct RateLimit {
-    windows: BTreeMap<IpAddr, Window>,
+    windows: BTreeMap<IpAddr, FailureWindow>,
 }
 
 /// The wrong tokens of one network during one [`WINDOW`].
 #[derive(Debug)]
-struct Window {
+struct FailureWindow {
     start: Mono,
     count: u32,
 }
@@ -40,9 +40,9 @@ impl RateLimit {
         if self.windows.len() >= ADDRESSES_MAX && !self.windows.contains_key(&network) {
             self.evict(now);
         }
-        let window = self.windows.entry(network).or_insert(Window::new(now));
+        let window = self.windows.entry(network).or_insert(FailureWindow::new(now));
         if !window.is_open(now) {
-            *window = Window::new(now);
+            *window = FailureWindow::new(now);
         }
         window.count += 1;
     }
@@ -59,7 +59,7 @@ impl RateLimit {
     }
 }
 
-impl Window {
+impl FailureWindow {
     fn new(start: Mono) -> Self {
         Self { start, count: 0 }
     }

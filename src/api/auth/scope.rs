@@ -32,11 +32,11 @@ const NO_NAME: &str = "";
 
 /// A set of jobs: those that meet all of its limits. The default has no limit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Scope(Option<Arc<Limits>>);
+pub struct Scope(Option<Arc<ScopeLimits>>);
 
 /// At least one of these is set.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-struct Limits {
+struct ScopeLimits {
     /// The name of a job must match one of these, unless there is none.
     patterns: Vec<String>,
     /// The `run_as_user` of a job.
@@ -58,7 +58,10 @@ impl Scope {
     /// The scope of a caller without rights.
     pub(crate) fn no_jobs() -> &'static Self {
         static NO_JOBS: LazyLock<Scope> = LazyLock::new(|| {
-            Scope::limited_to(Limits { patterns: vec![NO_NAME.into()], ..Limits::default() })
+            Scope::limited_to(ScopeLimits {
+                patterns: vec![NO_NAME.into()],
+                ..ScopeLimits::default()
+            })
         });
         &NO_JOBS
     }
@@ -76,7 +79,7 @@ impl Scope {
             return Err("must be names of jobs, separated by commas; * stands for any text".into());
         }
         let patterns = patterns.split(',').map(str::to_owned).collect();
-        Ok(Self::limited_to(Limits { patterns, ..self.into_limits() }))
+        Ok(Self::limited_to(ScopeLimits { patterns, ..self.into_limits() }))
     }
 
     /// Limits the scope to jobs whose `run_as_user` is `user`.
@@ -87,7 +90,7 @@ impl Scope {
         if user.len() > USER_MAX_BYTES || user.is_empty() || check_user(user).is_err() {
             return Err(format!("must be the name of a user, of at most {USER_MAX_BYTES} bytes"));
         }
-        Ok(Self::limited_to(Limits { user: Some(user.into()), ..self.into_limits() }))
+        Ok(Self::limited_to(ScopeLimits { user: Some(user.into()), ..self.into_limits() }))
     }
 
     /// Limits a scope with a user to the account `uid`: jobs of another account with that name are
@@ -96,7 +99,7 @@ impl Scope {
         if self.user().is_none() {
             return self;
         }
-        Self::limited_to(Limits { uid, ..self.into_limits() })
+        Self::limited_to(ScopeLimits { uid, ..self.into_limits() })
     }
 
     /// Limits the scope to jobs whose tag `node` is `node`, so that they run only there.
@@ -105,7 +108,7 @@ impl Scope {
     /// A clause, if no node can have this name.
     pub fn with_node(self, node: &str) -> Result<Self, String> {
         check_name(node)?;
-        Ok(Self::limited_to(Limits { node: Some(node.into()), ..self.into_limits() }))
+        Ok(Self::limited_to(ScopeLimits { node: Some(node.into()), ..self.into_limits() }))
     }
 
     /// Limits the scope to HTTP jobs that only call a URL below one of `prefixes`, which are
@@ -114,7 +117,7 @@ impl Scope {
     /// # Errors
     /// A clause without the text, if a prefix is invalid or if there are too many.
     pub fn with_urls(self, prefixes: &str) -> Result<Self, String> {
-        Ok(Self::limited_to(Limits { urls: parse_prefixes(prefixes)?, ..self.into_limits() }))
+        Ok(Self::limited_to(ScopeLimits { urls: parse_prefixes(prefixes)?, ..self.into_limits() }))
     }
 
     /// The jobs of the scope that run as `user`.
@@ -132,8 +135,8 @@ impl Scope {
 
     /// The jobs of the scope that are in `selection`, which replaces an earlier one.
     pub(crate) fn selecting(&self, selection: Selection) -> Self {
-        let limits = Limits { selection, ..self.clone().into_limits() };
-        if limits == Limits::default() { Self::ALL_JOBS } else { Self::limited_to(limits) }
+        let limits = ScopeLimits { selection, ..self.clone().into_limits() };
+        if limits == ScopeLimits::default() { Self::ALL_JOBS } else { Self::limited_to(limits) }
     }
 
     pub(crate) fn selection(&self) -> Option<&Selection> {
@@ -289,11 +292,11 @@ impl Scope {
         tags.get(NODE_TAG).is_some_and(|tag| tag == node)
     }
 
-    fn limited_to(limits: Limits) -> Self {
+    fn limited_to(limits: ScopeLimits) -> Self {
         Self(Some(Arc::new(limits)))
     }
 
-    fn into_limits(self) -> Limits {
+    fn into_limits(self) -> ScopeLimits {
         self.0.map(Arc::unwrap_or_clone).unwrap_or_default()
     }
 }

@@ -138,7 +138,7 @@ impl ApiToken {
     /// The valid lines of a token file, and its first errors. A token that is in two lines is valid
     /// in neither.
     pub fn parse_file(text: &str) -> (Vec<Self>, Vec<TokenFileError>) {
-        let mut file = TokenFile::default();
+        let mut file = TokenFileParser::default();
         let mut errors = Vec::new();
         for (number, line) in (1..).zip(text.lines()) {
             if let Err(what) = file.add_line(number, line)
@@ -153,13 +153,13 @@ impl ApiToken {
 
 /// A token file while it is read.
 #[derive(Default)]
-struct TokenFile {
+struct TokenFileParser {
     tokens: Vec<ApiToken>,
     /// The last line that has each hash.
     line_numbers: BTreeMap<TokenHash, usize>,
 }
 
-impl TokenFile {
+impl TokenFileParser {
     fn add_line(&mut self, number: usize, line: &str) -> Result<(), String> {
         let without_comment = line.split('#').next().unwrap_or_default();
         if without_comment.trim().is_empty() {

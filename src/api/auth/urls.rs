@@ -62,7 +62,7 @@ const REFUSED_IN_PATH: [&str; 5] = ["..", "%2e", "%2f", "%5c", "%25"];
 pub(super) struct UrlPrefix {
     /// As it was written.
     pub(super) text: String,
-    target: Target,
+    target: UrlTarget,
 }
 
 /// What a scope with URLs allows.
@@ -75,7 +75,7 @@ pub(super) struct CallLimits<'a> {
 
 /// Where a request goes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Target {
+struct UrlTarget {
     receiver: String,
     /// Without the query. It begins with a slash.
     path: String,
@@ -94,7 +94,7 @@ pub(super) fn parse_prefixes(list: &str) -> Result<Vec<UrlPrefix>, String> {
                         in ASCII and without \"?\" or \"*\""
                 .into());
         }
-        prefixes.push(UrlPrefix { text: text.into(), target: Target::parse(text)? });
+        prefixes.push(UrlPrefix { text: text.into(), target: UrlTarget::parse(text)? });
     }
     Ok(prefixes)
 }
@@ -139,7 +139,7 @@ impl CallLimits<'_> {
             }
         }
         let target =
-            Target::parse(&url).map_err(|why| in_key("url", &format!("this one {why}")))?;
+            UrlTarget::parse(&url).map_err(|why| in_key("url", &format!("this one {why}")))?;
         if !self.prefixes.iter().any(|prefix| prefix.target.contains(&target)) {
             let all: Vec<&str> = self.prefixes.iter().map(|prefix| &*prefix.text).collect();
             return Err(in_key("url", &format!("give one below {}", all.join(" or "))));
@@ -167,7 +167,7 @@ impl CallLimits<'_> {
     }
 }
 
-impl Target {
+impl UrlTarget {
     /// Refuses a URL that a client and a server may read in different ways.
     fn parse(text: &str) -> Result<Self, &'static str> {
         let url = Url::parse(text)?;
@@ -237,7 +237,7 @@ mod tests {
             ("http://h/in", "http://h/in/#?/../x", false),
         ] {
             let allowed = &parse_prefixes(prefix).unwrap()[0].target;
-            let found = Target::parse(url).is_ok_and(|target| allowed.contains(&target));
+            let found = UrlTarget::parse(url).is_ok_and(|target| allowed.contains(&target));
             assert_eq!(found, wanted, "{prefix} {url}");
         }
     }

@@ -21,7 +21,7 @@ use bellwether_scheduler::store::{Job, RestorePart, SET_KEY, set_of};
 use super::locks::RestoredLocks;
 use super::report::{UnchangedJob, UnchangedJobs};
 use super::settle::{
-    Link, LinkCheck, Links, Pruned, PrunedJob, SetMembers, SparedJob, check_unchanged,
+    JobLink, LinkCheck, Links, Pruned, PrunedJob, SetMembers, SparedJob, check_unchanged,
 };
 use crate::change::Editor;
 use crate::error::{ApiError, ErrorCode, Remedy};
@@ -259,7 +259,7 @@ impl RestorePlan {
     ) -> Result<bool, ApiError> {
         let put = &part.put;
         if self.prune || self.is_dry {
-            let link = Link {
+            let link = JobLink {
                 parent: put.timing.parent.clone(),
                 is_ephemeral: put.facts.ends.is_ephemeral(),
             };

@@ -24,14 +24,14 @@ const NAMED_MAX: usize = 10;
 
 /// How a job of a restore is linked to others.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct JobLink {
     /// Empty if the job has no parent.
     pub(super) parent: String,
     pub(super) is_ephemeral: bool,
 }
 
 /// The jobs of a restore, by name.
-pub(super) type Links = BTreeMap<String, Link>;
+pub(super) type Links = BTreeMap<String, JobLink>;
 
 /// Jobs to delete, each after its child jobs.
 pub(crate) type Pruned = Vec<PrunedJob>;

@@ -16,7 +16,7 @@ use bellwether_scheduler::store::{Impairment, Member, MemberState, Servers};
 use super::{ambiguous, member_named, member_object, members_named};
 use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
-use crate::router::params::{ADD, NEW, OLD, Param, REMOVE, TO};
+use crate::router::params::{ADD, NEW, OLD, REMOVE, RouteParam, TO};
 use crate::types::{JsonStr, MemberStatus, Voter, VoterList};
 use crate::{ApiAction, ApiView, Call, ChangeKey, Handled, OnApplied, cluster, conflict};
 
@@ -277,7 +277,7 @@ fn body(call: &Call<'_>) -> Result<Map<String, Value>, ApiError> {
 
 fn name(
     body: &mut Map<String, Value>,
-    Param { key, .. }: Param,
+    RouteParam { key, .. }: RouteParam,
 ) -> Result<Option<String>, ApiError> {
     match body.remove(key) {
         None | Some(Value::Null) => Ok(None),
@@ -286,7 +286,10 @@ fn name(
     }
 }
 
-fn names(body: &mut Map<String, Value>, Param { key, .. }: Param) -> Result<Vec<String>, ApiError> {
+fn names(
+    body: &mut Map<String, Value>,
+    RouteParam { key, .. }: RouteParam,
+) -> Result<Vec<String>, ApiError> {
     let wrong = || malformed(&format!("\"{key}\" must be a list of at most {NAMED_MAX} names"));
     let list = match body.remove(key) {
         None | Some(Value::Null) => return Ok(Vec::new()),

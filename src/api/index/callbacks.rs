@@ -9,7 +9,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_job::callback::receiver;
 use bellwether_scheduler::store::Job;
 
-use super::order::{Order, Rank};
+use super::order::{JobOrder, Rank};
 use crate::ApiView;
 use crate::jobs::read::stage::OneOff;
 use crate::types::Stage;
@@ -30,9 +30,9 @@ pub(crate) struct Class {
 
 /// The callbacks of one class.
 #[derive(Debug, Default)]
-pub(crate) struct Members {
+pub(crate) struct ClassMembers {
     /// Ranked by the second of their due time.
-    pub(crate) by_time: Order,
+    pub(crate) by_time: JobOrder,
     /// Those whose last attempt has failed, by its end.
     pub(crate) failures: BTreeSet<(Wall, JobId)>,
 }
@@ -66,7 +66,7 @@ impl Place {
 #[derive(Debug, Default)]
 pub(crate) struct Callbacks {
     /// None of them is empty.
-    classes: BTreeMap<Rc<Class>, Members>,
+    classes: BTreeMap<Rc<Class>, ClassMembers>,
     places: BTreeMap<JobId, Place>,
     /// The text of all ranks.
     empty: Rc<str>,
@@ -74,7 +74,7 @@ pub(crate) struct Callbacks {
 
 impl Callbacks {
     /// The classes, with those of one receiver together.
-    pub(crate) fn classes(&self) -> impl Iterator<Item = (&Class, &Members)> {
+    pub(crate) fn classes(&self) -> impl Iterator<Item = (&Class, &ClassMembers)> {
         self.classes.iter().map(|(class, members)| (&**class, members))
     }
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
-use bellwether_scheduler::schedule::{Budget, Timeline};
+use bellwether_scheduler::schedule::{Budget, JobTimeline};
 use bellwether_scheduler::store::{Job, JobTiming};
 
 use crate::ApiError;
@@ -50,13 +50,13 @@ pub(crate) struct DueCounter {
     ends: Vec<Second>,
     /// By timing, and the time after which was counted.
     shared: BTreeMap<(Rc<JobTiming>, Second), Counts>,
-    partial: Option<Partial>,
+    partial: Option<PartialCounts>,
     work_left: usize,
 }
 
 /// The counts of one version of a job, from `after` up to `until`.
 #[derive(Debug)]
-struct Partial {
+struct PartialCounts {
     job: (JobId, u64),
     after: Second,
     until: Second,
@@ -73,7 +73,7 @@ impl DueCounter {
     pub(crate) fn count(
         &mut self,
         job: &Job,
-        times: Option<Timeline<'_>>,
+        times: Option<JobTimeline<'_>>,
         budget: &mut Budget,
     ) -> Result<Option<Counts>, TooMuchWork> {
         budget.spend(1);
@@ -85,8 +85,12 @@ impl DueCounter {
             return Ok(Some(Rc::clone(counts)));
         }
         let begun = self.partial.take().filter(|partial| partial.job == version);
-        let mut partial =
-            begun.unwrap_or(Partial { job: version, after, until: after, counts: Vec::new() });
+        let mut partial = begun.unwrap_or(PartialCounts {
+            job: version,
+            after,
+            until: after,
+            counts: Vec::new(),
+        });
         loop {
             if budget.is_spent() {
                 self.partial = Some(partial);

@@ -9,7 +9,7 @@ use bellwether_scheduler::store::{Job, JobCursor, StateChange};
 use super::due_counter::{DueCounter, TooMuchWork, add};
 use super::ended_runs::{is_frequent, wanted};
 use crate::error::ApiError;
-use crate::router::params::{FROM, Param};
+use crate::router::params::{FROM, RouteParam};
 use crate::{ApiView, Call};
 
 /// Most steps of a timeline, and its shortest and usual step, in seconds.
@@ -35,7 +35,7 @@ impl Steps {
     ///
     /// # Errors
     /// 400 for an invalid value, and for too many steps.
-    pub(crate) fn of(call: &Call<'_>, length: &Param) -> Result<Self, ApiError> {
+    pub(crate) fn of(call: &Call<'_>, length: &RouteParam) -> Result<Self, ApiError> {
         let step = match call.duration(length)? {
             None => STEP_DEFAULT,
             Some(step) => {
@@ -91,7 +91,7 @@ impl Steps {
 
 /// The numbers of due times in the steps that a client requested last.
 #[derive(Debug, Default)]
-pub(crate) struct DueTimes(Option<DueCounts>);
+pub(crate) struct DueTimeCounts(Option<DueCounts>);
 
 #[derive(Debug)]
 pub(crate) struct DueCounts {
@@ -107,7 +107,7 @@ pub(crate) struct DueCounts {
     is_changed: bool,
 }
 
-impl DueTimes {
+impl DueTimeCounts {
     /// Notes that due times may have changed.
     pub(crate) fn note(&mut self, change: &StateChange) {
         let changes_times = matches!(
@@ -144,7 +144,7 @@ impl DueTimes {
         Some(result.map(|()| due))
     }
 
-    /// Counts the due times of the next jobs. Returns whether [`DueTimes::get`] has a result.
+    /// Counts the due times of the next jobs. Returns whether [`DueTimeCounts::get`] has a result.
     pub(crate) fn fill(&mut self, view: &ApiView<'_>, steps: &Steps, budget: &mut Budget) -> bool {
         debug_assert!(!view.scope.is_limited(), "all callers share these counts");
         if self.get(view, steps).is_some() {

@@ -18,7 +18,7 @@ use bellwether_scheduler::store::{
 };
 
 use super::callbacks::{Callbacks, Place};
-use super::order::{Order, Rank};
+use super::order::{JobOrder, Rank};
 use crate::auth::selection::Selection;
 use crate::jobs::read::stage;
 use crate::response::paging::JobQuery;
@@ -111,7 +111,7 @@ struct SortedJobs {
     query: ListQuery,
     scope: Scope,
     ranks: BTreeMap<JobId, Rank>,
-    order: Order,
+    order: JobOrder,
     callbacks: Callbacks,
     /// `None` unless the stage of a job decides its place.
     stage_changes: Option<StageChanges>,
@@ -168,7 +168,7 @@ impl SortedJobs {
             query: query.clone(),
             scope: view.scope.clone(),
             ranks: BTreeMap::new(),
-            order: Order::default(),
+            order: JobOrder::default(),
             callbacks: Callbacks::default(),
             stage_changes: has_stages.then(StageChanges::default),
             cursor: JobCursor::START,
@@ -304,7 +304,7 @@ impl Default for JobLists {
 
 impl JobLists {
     /// The list for `query`, if it is ready. Otherwise, call [`JobLists::fill`] until it is.
-    pub(crate) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&Order> {
+    pub(crate) fn get(&self, view: &ApiView<'_>, query: &ListQuery) -> Option<&JobOrder> {
         Some(&self.ready(view, query)?.order)
     }
 

@@ -69,26 +69,26 @@ pub(crate) struct MetadataCounter {
     begun: Index,
     /// How many steps have spent their budget.
     full_steps: u32,
-    keys: BTreeMap<String, Values>,
+    keys: BTreeMap<String, MetadataValues>,
     has_more_keys: bool,
 }
 
 #[derive(Debug, Default)]
-struct Values {
-    counts: BTreeMap<String, Counts>,
+struct MetadataValues {
+    counts: BTreeMap<String, ValueCounts>,
     has_more: bool,
 }
 
 /// The jobs with one value. Each counts in at most one of the first three fields.
 #[derive(Clone, Copy, Debug, Default)]
-struct Counts {
+struct ValueCounts {
     failing: u64,
     missed: u64,
     disabled: u64,
     jobs: u64,
 }
 
-impl Counts {
+impl ValueCounts {
     fn of(job: &Job) -> Self {
         let mut counts = Self { jobs: 1, ..Self::default() };
         if job.is_failing() {
@@ -108,7 +108,7 @@ impl MetadataCounter {
             cursor: JobCursor::START,
             begun: view.state.applied(),
             full_steps: 0,
-            keys: [(SET.key.to_owned(), Values::default())].into(),
+            keys: [(SET.key.to_owned(), MetadataValues::default())].into(),
             has_more_keys: false,
         }
     }
@@ -131,7 +131,7 @@ impl MetadataCounter {
                 continue;
             }
             budget.scan_entries(job.history_len());
-            let counts = Counts::of(job);
+            let counts = ValueCounts::of(job);
             for (key, value) in metadata {
                 budget.spend(1);
                 self.count(key, value, counts);
@@ -141,7 +141,7 @@ impl MetadataCounter {
         None
     }
 
-    fn count(&mut self, key: String, value: String, job: Counts) {
+    fn count(&mut self, key: String, value: String, job: ValueCounts) {
         if self.keys.len() >= KEYS_MAX && !self.keys.contains_key(&key) {
             self.has_more_keys = true;
             return;
@@ -167,12 +167,12 @@ impl MetadataCounter {
     }
 }
 
-impl Values {
+impl MetadataValues {
     fn object(&self, key: &str) -> MetadataKey {
         let mut sorted: Vec<_> = self.counts.iter().collect();
         sorted.stable_sort_by_key(|(_, counts)| Reverse((counts.failing, counts.jobs)));
-        let object = |(value, counts): (&String, &Counts)| {
-            let Counts { failing, missed, disabled, jobs } = *counts;
+        let object = |(value, counts): (&String, &ValueCounts)| {
+            let ValueCounts { failing, missed, disabled, jobs } = *counts;
             MetadataValue { value: value.clone().into(), jobs, failing, missed, disabled }
         };
         MetadataKey {

@@ -20,12 +20,12 @@ use super::ApiView;
 use bellwether_scheduler::schedule::Budget;
 use bellwether_scheduler::store::{Record, State, StateChange};
 use callbacks::Callbacks;
-use due_times::{DueTimes, Steps};
+use due_times::{DueTimeCounts, Steps};
 use ended_runs::EndedRuns;
 use job_lists::{JobLists, ListQuery};
 use last_lines::LastLines;
 use metadata_counts::SharedMetadata;
-use order::Order;
+use order::JobOrder;
 
 /// What must be read from the state before a request can be served.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -62,15 +62,15 @@ impl From<Need> for Pending {
 pub struct Overview {
     pub(super) lists: JobLists,
     pub(super) ended: EndedRuns,
-    pub(super) due: DueTimes,
-    pub(super) due_at_once: DueTimes,
+    pub(super) due: DueTimeCounts,
+    pub(super) due_at_once: DueTimeCounts,
     pub(super) metadata: SharedMetadata,
     pub(super) last_lines: LastLines,
 }
 
 impl Overview {
     /// The jobs of a list, if it is up to date.
-    pub(super) fn list(&self, view: &ApiView<'_>, query: ListQuery) -> Result<&Order, Pending> {
+    pub(super) fn list(&self, view: &ApiView<'_>, query: ListQuery) -> Result<&JobOrder, Pending> {
         self.lists.get(view, &query).ok_or_else(|| Need::List(query.into()).into())
     }
 

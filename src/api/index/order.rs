@@ -38,7 +38,7 @@ pub(crate) struct RankedJob {
 
 /// A set of jobs, sorted by rank and id.
 #[derive(Debug, Default)]
-pub(crate) struct Order {
+pub(crate) struct JobOrder {
     /// None of them is empty.
     chunks: Vec<Chunk>,
     len: usize,
@@ -51,14 +51,14 @@ struct Chunk {
     texts: Vec<Rc<str>>,
 }
 
-/// A position in an [`Order`].
+/// A position in an [`JobOrder`].
 struct Location {
     chunk_index: usize,
     /// The position in that chunk.
     at: usize,
 }
 
-impl Order {
+impl JobOrder {
     pub(crate) fn len(&self) -> usize {
         self.len
     }
@@ -75,7 +75,7 @@ impl Order {
         whole.iter().map(Chunk::len).sum::<usize>() + rest
     }
 
-    /// [`Order::count_before`] for each of the ascending `numbers`, in one pass.
+    /// [`JobOrder::count_before`] for each of the ascending `numbers`, in one pass.
     pub(crate) fn counts_before(&self, numbers: &[i64]) -> Vec<usize> {
         let mut chunks = self.chunks.iter().peekable();
         let mut passed = 0;
@@ -91,7 +91,7 @@ impl Order {
     }
 
     /// The jobs at these positions, as far as they exist.
-    pub(crate) fn snapshot(&self, positions: Range<usize>) -> Snapshot {
+    pub(crate) fn snapshot(&self, positions: Range<usize>) -> OrderSnapshot {
         let mut parts = VecDeque::new();
         let mut first = 0;
         for chunk in &self.chunks {
@@ -100,11 +100,11 @@ impl Order {
             let range = start..end;
             if !range.is_empty() {
                 let entries = Rc::clone(&chunk.entries);
-                parts.push_back(Part { entries, range, is_reversed: false });
+                parts.push_back(OrderChunk { entries, range, is_reversed: false });
             }
             first += chunk.len();
         }
-        Snapshot(parts)
+        OrderSnapshot(parts)
     }
 
     /// Adds a job that is not in the set.
@@ -192,23 +192,23 @@ impl Chunk {
 
 /// Jobs in the order that they had at one moment.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Snapshot(VecDeque<Part>);
+pub(crate) struct OrderSnapshot(VecDeque<OrderChunk>);
 
 #[derive(Clone, Debug)]
-struct Part {
+struct OrderChunk {
     entries: Rc<Vec<RankedJob>>,
     range: Range<usize>,
     is_reversed: bool,
 }
 
-impl Snapshot {
+impl OrderSnapshot {
     /// The number of jobs that are left.
     pub(crate) fn len(&self) -> usize {
         self.0.iter().map(|part| part.range.len()).sum()
     }
 
     pub(crate) fn reversed(self) -> Self {
-        let flipped = |part: Part| Part { is_reversed: !part.is_reversed, ..part };
+        let flipped = |part: OrderChunk| OrderChunk { is_reversed: !part.is_reversed, ..part };
         Self(self.0.into_iter().rev().map(flipped).collect())
     }
 
@@ -217,19 +217,19 @@ impl Snapshot {
     }
 }
 
-impl From<Vec<RankedJob>> for Snapshot {
+impl From<Vec<RankedJob>> for OrderSnapshot {
     fn from(entries: Vec<RankedJob>) -> Self {
         let range = 0..entries.len();
-        Self([Part { entries: Rc::new(entries), range, is_reversed: false }].into())
+        Self([OrderChunk { entries: Rc::new(entries), range, is_reversed: false }].into())
     }
 }
 
-impl Iterator for Snapshot {
+impl Iterator for OrderSnapshot {
     type Item = RankedJob;
 
     fn next(&mut self) -> Option<RankedJob> {
         loop {
-            let Part { entries, range, is_reversed } = self.0.front_mut()?;
+            let OrderChunk { entries, range, is_reversed } = self.0.front_mut()?;
             let next = if *is_reversed { range.next_back() } else { range.next() };
             if let Some(at) = next {
                 return Some(entries[at]);
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn an_order_agrees_with_a_sorted_set_and_its_snapshots_never_change() {
-        let mut order = Order::default();
+        let mut order = JobOrder::default();
         let mut model = BTreeSet::new();
         let mut rng = Rng::new(7);
         let mut snapshots = Vec::new();

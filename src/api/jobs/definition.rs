@@ -19,7 +19,7 @@ use bellwether_scheduler::store::Member;
 use super::read::render;
 use crate::error::{ApiError, ErrorCode};
 use crate::response::fields::Fields;
-use crate::router::params::Param;
+use crate::router::params::RouteParam;
 use crate::status::standing;
 use crate::{ApiView, Call, Handled};
 
@@ -108,7 +108,10 @@ pub(crate) fn optional_object(call: &Call<'_>) -> Result<Map<String, Value>, Api
 ///
 /// # Errors
 /// 400 also for a key that is not among `known`.
-pub(super) fn known_body(call: &Call<'_>, known: &[Param]) -> Result<Map<String, Value>, ApiError> {
+pub(super) fn known_body(
+    call: &Call<'_>,
+    known: &[RouteParam],
+) -> Result<Map<String, Value>, ApiError> {
     let keys = optional_object(call)?;
     let known: Vec<&str> = known.iter().map(|param| param.key).collect();
     match keys.keys().find(|key| !known.contains(&key.as_str())) {

@@ -42,12 +42,12 @@ pub(crate) fn tagged(headers: &Headers, tag: String, response: Response) -> Resp
 
 /// What a task keeps of its request to make the response.
 #[derive(Clone)]
-pub(crate) struct Responder {
+pub(crate) struct TaggedReply {
     headers: Headers,
     is_pretty: bool,
 }
 
-impl Responder {
+impl TaggedReply {
     pub(crate) fn of(call: &Call<'_>) -> Self {
         Self { headers: call.headers().clone(), is_pretty: call.wants_pretty() }
     }

@@ -12,7 +12,7 @@ use super::incremental::next_within;
 use super::stream::{ExecutionItem, spend_on_run};
 use crate::ApiView;
 use crate::index::Pending;
-use crate::index::order::{RankedJob, Snapshot};
+use crate::index::order::{OrderSnapshot, RankedJob};
 use crate::jobs::read::render::{JobStyle, OPEN_RUNS, has_many_children};
 use crate::jobs::read::{stage, state};
 use crate::runs::history::outcomes;
@@ -50,7 +50,7 @@ impl<I> Print<I> {
 /// Hashes the next jobs. The last step returns the hash; `None` if there are too many.
 pub(crate) fn of_jobs(
     view: &ApiView<'_>,
-    print: &mut Print<Snapshot>,
+    print: &mut Print<OrderSnapshot>,
     fields: &Fields,
     style: JobStyle,
     budget: &mut Budget,

@@ -13,7 +13,7 @@ use bellwether_scheduler::store::Job;
 
 use crate::auth::selection::Selection;
 use crate::error::ApiError;
-use crate::index::order::{Order, Rank, Snapshot};
+use crate::index::order::{JobOrder, OrderSnapshot, Rank};
 use crate::jobs::read::placement::is_on_node;
 use crate::router::params::{
     DISABLED, END, GROUP, JOB_SORT, METADATA, ON_NODE, ORDER, START, STATUS, USER,
@@ -23,7 +23,7 @@ use crate::types::JobStateName;
 use crate::{ApiView, Call};
 
 /// A page of a list that is not read to its end.
-pub(crate) struct Window<T> {
+pub(crate) struct PageWindow<T> {
     pub(crate) items: VecDeque<T>,
     /// The number of all items, if the list ends on this page.
     pub(crate) total: Option<usize>,
@@ -98,18 +98,18 @@ impl Page {
     }
 
     /// This page of `items`, of which it reads only as many as it needs.
-    pub(crate) fn window<T>(&self, items: impl Iterator<Item = T>) -> Window<T> {
+    pub(crate) fn window<T>(&self, items: impl Iterator<Item = T>) -> PageWindow<T> {
         let end = self.end.unwrap_or(usize::MAX);
         let mut found: VecDeque<T> = items.take(self.items_needed()).collect();
         let total = if found.len() <= end { Some(found.len()) } else { None };
         found.truncate(end);
         found.drain(..self.start.min(found.len()));
-        Window { items: found, total }
+        PageWindow { items: found, total }
     }
 
     /// This page of a sorted list. Jobs with the number [`Rank::LAST`] come last in both
     /// directions.
-    pub(crate) fn of_order(&self, order: &Order) -> Snapshot {
+    pub(crate) fn of_order(&self, order: &JobOrder) -> OrderSnapshot {
         let positions = self.positions(order.len());
         if !self.descending {
             return order.snapshot(positions);

@@ -17,7 +17,7 @@ use bellwether_scheduler::store::{Backup, BackupStep, Job, Killed, State};
 
 use super::fields::Fields;
 use crate::backup::report::RestoreResults;
-use crate::index::order::Snapshot;
+use crate::index::order::OrderSnapshot;
 use crate::jobs::read::dependents::ParentObject;
 use crate::jobs::read::render;
 use crate::jobs::read::render::JobStyle;
@@ -75,7 +75,7 @@ pub struct ResponseStream {
 /// The objects that a stream still has to write.
 #[derive(Debug)]
 pub(crate) enum Items {
-    Jobs(Snapshot, JobStyle),
+    Jobs(OrderSnapshot, JobStyle),
     Backup(BackupLines),
     Restored(RestoreResults),
     /// Runs and skips, of any jobs.
@@ -174,7 +174,7 @@ impl ResponseStream {
 
     /// Creates the stream for the object of one job.
     pub(crate) fn of_parent(parent: ParentObject, style: JobStyle) -> Self {
-        let nothing = Self::new(Items::Jobs(Snapshot::default(), style)).single();
+        let nothing = Self::new(Items::Jobs(OrderSnapshot::default(), style)).single();
         Self { parent: Some(parent), is_empty: false, ..nothing }
     }
 

@@ -14,7 +14,7 @@ use bellwether_http::{Headers, Request};
 use bellwether_scheduler::store::{Claim, Job};
 
 use super::idempotency::has_own_key;
-use super::params::{FROM, LOCAL_ZONE, MASKED, Param, ParamKind, REACHES, is_unknown};
+use super::params::{FROM, LOCAL_ZONE, MASKED, ParamKind, REACHES, RouteParam, is_unknown};
 use crate::auth::caller::Caller;
 use crate::change::{Change, Editor};
 use crate::error::{ApiError, ErrorCode};
@@ -29,7 +29,7 @@ pub(crate) struct Call<'a> {
     pub(crate) peer: &'a Caller,
     request: &'a Request,
     /// The parameters that the route names.
-    params: &'static [Param],
+    params: &'static [RouteParam],
     /// The variable segments of the path, decoded, in order.
     segments: &'a [String],
 }
@@ -39,7 +39,7 @@ impl<'a> Call<'a> {
         view: &'a ApiView<'a>,
         peer: &'a Caller,
         request: &'a Request,
-        params: &'static [Param],
+        params: &'static [RouteParam],
         segments: &'a [String],
     ) -> Self {
         Self { view, peer, request, params, segments }
@@ -59,7 +59,7 @@ impl<'a> Call<'a> {
     }
 
     /// Whether the query has `param`, with any value.
-    pub(crate) fn has(&self, param: &Param) -> bool {
+    pub(crate) fn has(&self, param: &RouteParam) -> bool {
         self.values(param).next().is_some()
     }
 
@@ -84,12 +84,12 @@ impl<'a> Call<'a> {
     }
 
     /// The text of `param`; `None` if it is missing or empty.
-    pub(crate) fn text(&self, param: &Param) -> Option<&'a str> {
+    pub(crate) fn text(&self, param: &RouteParam) -> Option<&'a str> {
         self.values(param).next().filter(|value| !value.is_empty())
     }
 
     /// Whether the route names `param`.
-    pub(crate) fn takes(&self, param: &Param) -> bool {
+    pub(crate) fn takes(&self, param: &RouteParam) -> bool {
         self.params.contains(param)
     }
 
@@ -97,7 +97,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is not a duration.
-    pub(crate) fn duration(&self, param: &Param) -> Result<Option<Duration>, ApiError> {
+    pub(crate) fn duration(&self, param: &RouteParam) -> Result<Option<Duration>, ApiError> {
         let Some(text) = self.text(param) else { return Ok(None) };
         let invalid = |_| param.invalid("must be a duration such as 90s or 15m");
         duration::parse_human(text).map(Some).map_err(invalid)
@@ -107,7 +107,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is not an integer.
-    pub(crate) fn number(&self, param: &Param) -> Result<Option<usize>, ApiError> {
+    pub(crate) fn number(&self, param: &RouteParam) -> Result<Option<usize>, ApiError> {
         match self.text(param) {
             None => Ok(None),
             // A number that overflows has the same effect as no limit.
@@ -122,7 +122,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if the value is none of the words.
-    pub(crate) fn word(&self, param: &Param) -> Result<Option<&'static str>, ApiError> {
+    pub(crate) fn word(&self, param: &RouteParam) -> Result<Option<&'static str>, ApiError> {
         let (ParamKind::Word(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(None);
         };
@@ -136,7 +136,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// 400 if one of them is unknown.
-    pub(crate) fn words(&self, param: &Param) -> Result<Vec<&'static str>, ApiError> {
+    pub(crate) fn words(&self, param: &RouteParam) -> Result<Vec<&'static str>, ApiError> {
         let (ParamKind::Words(words), Some(text)) = (param.kind, self.text(param)) else {
             return Ok(Vec::new());
         };
@@ -156,7 +156,7 @@ impl<'a> Call<'a> {
     /// 400 if the value is not a time, or needs a time zone that this node does not have.
     pub(crate) fn time(
         &self,
-        param: &Param,
+        param: &RouteParam,
         direction: Direction,
     ) -> Result<Option<Wall>, ApiError> {
         Ok(self.moment(param, self.view.now.wall, direction)?.map(|moment| moment.at))
@@ -165,7 +165,7 @@ impl<'a> Call<'a> {
     /// Like [`Call::time`], for the end of a range: a time of day is the first one after `start`.
     pub(crate) fn end_time(
         &self,
-        param: &Param,
+        param: &RouteParam,
         direction: Direction,
         start: Option<Wall>,
     ) -> Result<Option<Wall>, ApiError> {
@@ -185,7 +185,7 @@ impl<'a> Call<'a> {
     /// Like [`Call::end_time`], with the form of the text.
     pub(crate) fn end_moment(
         &self,
-        param: &Param,
+        param: &RouteParam,
         direction: Direction,
         start: Option<Wall>,
     ) -> Result<Option<Moment>, ApiError> {
@@ -205,7 +205,7 @@ impl<'a> Call<'a> {
     /// The time of `param` as seen from `now`, with the form of the text.
     pub(crate) fn moment(
         &self,
-        param: &Param,
+        param: &RouteParam,
         now: Wall,
         direction: Direction,
     ) -> Result<Option<Moment>, ApiError> {
@@ -233,13 +233,13 @@ impl<'a> Call<'a> {
     }
 
     /// The names and strings of `param`, which is written as `key[name]=text`.
-    pub(crate) fn texts(&self, param: &Param) -> Vec<(&'a str, &'a str)> {
+    pub(crate) fn texts(&self, param: &RouteParam) -> Vec<(&'a str, &'a str)> {
         self.check(param);
         let query = self.request.query.iter();
         query.filter_map(|(key, value)| Some((param.name_in(key)?, value.as_str()))).collect()
     }
 
-    pub(super) fn values(&self, param: &Param) -> impl Iterator<Item = &'a str> + use<'a> {
+    pub(super) fn values(&self, param: &RouteParam) -> impl Iterator<Item = &'a str> + use<'a> {
         self.check(param);
         let wanted = param.key;
         let query = self.request.query.iter().filter(move |(key, _)| key == wanted);
@@ -247,7 +247,7 @@ impl<'a> Call<'a> {
     }
 
     /// Tests reach every handler, and fail if one reads a parameter that its route does not name.
-    fn check(&self, param: &Param) {
+    fn check(&self, param: &RouteParam) {
         debug_assert!(self.takes(param), "the route does not name {param:?}");
     }
 

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use bellwether_http::{Body, Request, Response};
 use bellwether_job::format::request::listed_keys;
 
-use super::params::{Param, REASON, is_unknown};
+use super::params::{REASON, RouteParam, is_unknown};
 use super::route::{BodyKind, Route};
 use super::table;
 use crate::jobs::definition::IGNORED_FIELD;
@@ -78,7 +78,7 @@ impl IgnoredInput {
         field: &'static str,
         unknown: &Map<String, Value>,
         part: &str,
-        known: &[Param],
+        known: &[RouteParam],
     ) {
         if unknown.is_empty() {
             return;
@@ -115,6 +115,6 @@ impl IgnoredInput {
 }
 
 /// A reason may also have the key that it has in a job.
-fn names(param: &Param, key: &str) -> bool {
+fn names(param: &RouteParam, key: &str) -> bool {
     param.key == key || *param == REASON && key == "disabled_reason"
 }

@@ -7,7 +7,7 @@ use bellwether_job::{definition_schema, job_schema};
 use bellwether_json::object::{JsonSchema, described};
 use bellwether_scheduler::audit::LogEntry;
 
-use super::params::{CONSISTENT, PRETTY, Param, ParamKind};
+use super::params::{CONSISTENT, PRETTY, ParamKind, RouteParam};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};
 use crate::types::{
     ErrorBody, Execution, GroupKeys, JobStateKeys, JsonStr, Member, Readiness, RecipientKeys,
@@ -125,7 +125,7 @@ fn operation_id(route: &Route) -> String {
     [&*method].into_iter().chain(words).collect::<Vec<_>>().join("_")
 }
 
-fn parameter(param: Param) -> Value {
+fn parameter(param: RouteParam) -> Value {
     let mut parameter = json!({
         "name": param.key,
         "in": "query",
@@ -163,7 +163,7 @@ fn request_body(body: BodyKind) -> Option<Value> {
         BodyKind::JobKeys => json!({ JSON: { "schema": reference("JobDefinition") } }),
         BodyKind::Keys(keys) => {
             let property =
-                |key: &Param| (key.key.to_owned(), described(key.kind.schema(), key.help));
+                |key: &RouteParam| (key.key.to_owned(), described(key.kind.schema(), key.help));
             let properties: Map<String, Value> = keys.iter().map(property).collect();
             json!({ JSON: { "schema": { "type": "object", "properties": properties } } })
         }

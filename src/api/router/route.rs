@@ -5,7 +5,7 @@ use serde_json::Value;
 use bellwether_http::Method;
 use bellwether_json::object::JsonSchema;
 
-use super::params::{DRY_RUN, Param};
+use super::params::{DRY_RUN, RouteParam};
 use crate::{Call, Handled, Role};
 
 pub(crate) type Handler = fn(&Call<'_>) -> Handled;
@@ -34,7 +34,7 @@ pub(crate) struct Route {
     /// What the route does, in the imperative and without a full stop.
     pub(crate) summary: &'static str,
     /// The parameters of the query that the handler reads.
-    pub(crate) query: Vec<Param>,
+    pub(crate) query: Vec<RouteParam>,
     /// What the handler reads in the body of the request.
     pub(crate) body: BodyKind,
     /// The status of the response if the request succeeds.
@@ -80,7 +80,7 @@ pub(crate) enum BodyKind {
     /// Some keys of the definition of a job.
     JobKeys,
     /// An object with some of these keys.
-    Keys(&'static [Param]),
+    Keys(&'static [RouteParam]),
     /// The lines of a backup, or a list of jobs.
     Backup,
 }
@@ -188,7 +188,7 @@ impl Route {
     }
 
     /// Adds parameters of the query.
-    pub(crate) fn takes(mut self, query: &[Param]) -> Self {
+    pub(crate) fn takes(mut self, query: &[RouteParam]) -> Self {
         self.query.extend_from_slice(query);
         self
     }

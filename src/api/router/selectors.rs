@@ -3,7 +3,7 @@
 use bellwether_job::fields::url::Url;
 use bellwether_job::fields::value::Word;
 
-use super::params::{CALLBACK_FILTERS, HTTP_STATUS, KIND, Param, RECEIVER, STAGE, TAGS, TEXT};
+use super::params::{CALLBACK_FILTERS, HTTP_STATUS, KIND, RECEIVER, RouteParam, STAGE, TAGS, TEXT};
 use crate::auth::selection::Selection;
 use crate::types::{NO_STATUS, Stage};
 use crate::{ApiError, Call};
@@ -12,7 +12,7 @@ use crate::{ApiError, Call};
 ///
 /// # Errors
 /// 400 for an invalid value.
-pub(crate) fn selection(call: &Call<'_>, metadata: &Param) -> Result<Selection, ApiError> {
+pub(crate) fn selection(call: &Call<'_>, metadata: &RouteParam) -> Result<Selection, ApiError> {
     // An unset variable in a script must not select all jobs.
     for filter in &CALLBACK_FILTERS {
         let values = Vec::from_iter(call.values(filter));

@@ -14,10 +14,10 @@ use super::query::{RunQuery, group};
 use super::{RunList, existing_job};
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::{Rank, RankedJob, Snapshot};
+use crate::index::order::{OrderSnapshot, Rank, RankedJob};
 use crate::response::incremental;
 use crate::response::incremental::{next_within, once};
-use crate::response::paging::{Page, Window};
+use crate::response::paging::{Page, PageWindow};
 use crate::response::stream::ExecutionItem;
 use crate::router::params::JOB;
 use crate::{ApiError, ApiView, Call, Handled};
@@ -39,7 +39,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     }
     let list = RunList::of(call, false)?;
     Ok(incremental::start(call.view, move |view, budget| {
-        let Window { items, total } = newest.step(view, budget)?;
+        let PageWindow { items, total } = newest.step(view, budget)?;
         Ok(list.respond(items, total))
     }))
 }
@@ -61,7 +61,7 @@ pub(crate) struct NewestRuns {
     wanted: RunQuery,
     page: Page,
     /// The jobs that are still to be read, each with the group of its newest run, newest first.
-    jobs: Option<Snapshot>,
+    jobs: Option<OrderSnapshot>,
     /// The newest runs so far, as many as the page needs: by group, then in the order of reading.
     found: BTreeMap<(Reverse<i64>, usize), (JobId, ExecutionItem)>,
     read: usize,
@@ -77,7 +77,7 @@ impl NewestRuns {
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,
-    ) -> Result<Window<(JobId, ExecutionItem)>, Pending> {
+    ) -> Result<PageWindow<(JobId, ExecutionItem)>, Pending> {
         loop {
             let jobs = once(&mut self.jobs, || {
                 let jobs = view.overview.list(view, ListQuery::Runs(self.wanted.for_jobs()))?;

@@ -32,12 +32,12 @@ pub struct LeftoverQuery {
     pub kill: Option<RunId>,
     scope: Scope,
     pub(crate) is_pretty: bool,
-    deletion: Option<Deletion>,
+    deletion: Option<JobDeletion>,
 }
 
 /// The deletion of a job, which ends what its runs have left.
 #[derive(Debug)]
-struct Deletion {
+struct JobDeletion {
     job: JobId,
     /// Later runs may belong to a new job of the same name.
     last_claim: Index,
@@ -89,21 +89,21 @@ pub(crate) fn kill(call: &Call<'_>) -> Handled {
 pub(crate) fn after_deletion(call: &Call<'_>, job: &Job, response: Response) -> OnApplied {
     let mut query = query(call, Some(&job.name), None);
     query.deletion =
-        Some(Deletion { job: job.id, last_claim: call.view.state.applied(), response });
+        Some(JobDeletion { job: job.id, last_claim: call.view.state.applied(), response });
     OnApplied::Leftovers(query)
 }
 
 impl LeftoverQuery {
     /// The response to the deletion that this query follows, if there is one.
     pub fn deletion_response(&self, state: &State) -> Option<Response> {
-        let Deletion { job, response, .. } = self.deletion.as_ref()?;
+        let JobDeletion { job, response, .. } = self.deletion.as_ref()?;
         Some(if state.job(*job).is_some() { overtaken() } else { self.finish(response.clone()) })
     }
 
     /// The kills that follow when a node has `found` these runs. Only a deletion has any.
     pub fn kills(&self, state: &State, found: &[Leftover]) -> Vec<Self> {
         let deletion = self.deletion.as_ref().filter(|it| state.job(it.job).is_none());
-        let Some(Deletion { last_claim, .. }) = deletion else { return Vec::new() };
+        let Some(JobDeletion { last_claim, .. }) = deletion else { return Vec::new() };
         let kill = |leftover: &Leftover| Self {
             job: self.job.clone(),
             kill: Some(leftover.run),

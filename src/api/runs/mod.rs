@@ -26,7 +26,7 @@ use std::rc::Rc;
 
 use super::error::{ApiError, ErrorCode};
 use super::index::Pending;
-use super::response::etag::Responder;
+use super::response::etag::TaggedReply;
 use super::response::fields::Fields;
 use super::response::fingerprint::Print;
 use super::response::incremental::{Outcome, next_within};
@@ -92,7 +92,7 @@ pub(super) fn list_outcomes(call: &Call<'_>) -> Handled {
     let shown = window.items.iter().filter_map(|due| outcomes::object(call.view, job, due));
     let mut body = Vec::new();
     fields.put_array(shown.map(|object| object.to_json()), &mut body);
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     Ok(incremental::start(call.view, move |_, _| {
         Ok(responder.json(std::mem::take(&mut body), total))
     }))
@@ -270,7 +270,7 @@ fn all_open_runs(view: &ApiView<'_>) -> Vec<(RunId, JobId)> {
 pub(super) struct RunList {
     fields: Fields,
     style: Style,
-    responder: Responder,
+    responder: TaggedReply,
 }
 
 impl RunList {
@@ -291,7 +291,7 @@ impl RunList {
             resolution: fields.names("resolution"),
             ..style
         };
-        Ok(Self { fields, style, responder: Responder::of(call) })
+        Ok(Self { fields, style, responder: TaggedReply::of(call) })
     }
 
     /// Responds with `items`. `total` is the number of runs on all pages, if it is known.

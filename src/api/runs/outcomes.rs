@@ -144,13 +144,13 @@ pub(crate) fn unaccounted<'a>(due: &DueTime<'a>) -> Vec<(FinalState, HistoryEntr
 }
 
 /// A set of executions of one job, which is read from its due times when it is first needed.
-pub(crate) struct Selection<'a> {
+pub(crate) struct ExecutionSelection<'a> {
     job: &'a Job,
     select: fn(&DueTime<'a>) -> Vec<HistoryEntry<'a>>,
     found: OnceCell<BTreeSet<ExecutionKey>>,
 }
 
-impl<'a> Selection<'a> {
+impl<'a> ExecutionSelection<'a> {
     /// The executions in whose place no retry and no rerun has run.
     pub(crate) fn not_superseded(job: &'a Job) -> Self {
         Self { job, select: not_superseded, found: OnceCell::new() }

@@ -10,7 +10,7 @@ use bellwether_scheduler::schedule::{Budget, NODE_TAG};
 use bellwether_scheduler::store::{FinalState, Job};
 
 use super::history::{id_of, newest_first};
-use super::outcomes::Selection;
+use super::outcomes::ExecutionSelection;
 use super::render::HistoryEntry;
 use crate::error::ApiError;
 use crate::index::order::Rank;
@@ -110,7 +110,7 @@ impl RunQuery {
         &self,
         job: &'a Job,
     ) -> impl Fn(&HistoryEntry<'_>, &mut Budget) -> bool + use<'a> {
-        let unaccounted = self.hides_repeated.then(|| Selection::unaccounted(job));
+        let unaccounted = self.hides_repeated.then(|| ExecutionSelection::unaccounted(job));
         move |shown, budget| unaccounted.as_ref().is_some_and(|it| !it.contains(shown, budget))
     }
 

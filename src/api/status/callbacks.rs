@@ -36,7 +36,7 @@ pub(crate) fn is_folded(view: &ApiView<'_>, job: &Job) -> bool {
 }
 
 /// Callbacks in parts. `S` is what tells their states apart, the worst first.
-pub(super) struct Parts<S> {
+pub(super) struct CallbackParts<S> {
     fold: Fold<(S, Key), FirstCallback>,
     examined: usize,
     unexamined: usize,
@@ -68,13 +68,13 @@ struct FirstCallback {
     reason: String,
 }
 
-impl<S> Default for Parts<S> {
+impl<S> Default for CallbackParts<S> {
     fn default() -> Self {
         Self { fold: Fold::default(), examined: 0, unexamined: 0 }
     }
 }
 
-impl<S: Ord + Copy> Parts<S> {
+impl<S: Ord + Copy> CallbackParts<S> {
     /// Whether the next callback is to be [added](Self::add). Otherwise, this counts it.
     pub(super) fn takes_next(&mut self) -> bool {
         if self.examined == EXAMINED_MAX {

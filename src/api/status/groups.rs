@@ -2,7 +2,7 @@
 //! one on each host.
 //!
 //! [`GroupTally`] divides the jobs into *parts*, each with the same worst problem and the same
-//! cause. [`Rows`] gives a group one place in a list.
+//! cause. [`GroupRows`] gives a group one place in a list.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -277,18 +277,18 @@ pub fn group_status(view: &ApiView<'_>, id: JobId) -> Option<JobGroup> {
 
 /// A list of jobs in which each group has one row, at the position of its first job.
 #[derive(Default)]
-pub(crate) struct Rows {
-    pub(crate) rows: Vec<Row>,
+pub(crate) struct GroupRows {
+    pub(crate) rows: Vec<GroupRow>,
     places: BTreeMap<Rc<GroupName>, usize>,
 }
 
 /// One job of a list, with the later ones of its group.
-pub(crate) struct Row {
+pub(crate) struct GroupRow {
     pub(crate) first: RankedJob,
     pub(crate) others: Vec<RankedJob>,
 }
 
-impl Rows {
+impl GroupRows {
     /// Adds the next entries of `list`, until the budget is spent.
     pub(crate) fn add(
         &mut self,
@@ -303,7 +303,7 @@ impl Rows {
             let place = group.map_or(end, |it| *self.places.entry(Rc::clone(it)).or_insert(end));
             match self.rows.get_mut(place) {
                 Some(row) => row.others.push(entry),
-                None => self.rows.push(Row { first: entry, others: Vec::new() }),
+                None => self.rows.push(GroupRow { first: entry, others: Vec::new() }),
             }
         }
         Ok(())

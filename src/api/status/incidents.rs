@@ -15,7 +15,7 @@ use bellwether_scheduler::store::{Closure, Incident, IncidentKind, Job, JobCurso
 
 use crate::index::Pending;
 use crate::jobs::read::state::of_incident;
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::incremental;
 use crate::response::paging::Page;
 use crate::router::params::{END, ENDED_SINCE, EXECUTION, INCIDENT_STATE, JOB};
@@ -50,7 +50,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     }
     let mut job = None;
     let mut unread = Vec::new();
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     Ok(incremental::start(call.view, move |view, budget| {
         while !budget.is_spent() {
             if let Some(incident) = unread.pop() {

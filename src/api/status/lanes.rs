@@ -15,8 +15,8 @@ use bellwether_scheduler::store::{GroupName, Job, SKIPS_MAX};
 
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::{Order, Snapshot};
-use crate::response::etag::Responder;
+use crate::index::order::{JobOrder, OrderSnapshot};
+use crate::response::etag::TaggedReply;
 use crate::response::incremental::{self, next_within, once};
 use crate::response::paging::Page;
 use crate::router::params::{GROUPED, JOB};
@@ -42,7 +42,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let is_grouped = call.has(&GROUPED);
     let one = call.text(&JOB).map(|name| call.job_named(name)).transpose()?;
     let mut chosen = one.map(|job| Chosen { ids: page.cut([job.id]), jobs: 1, is_last: true });
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let mut alerting = None;
     let mut search = None;
     let mut lanes: Vec<Lane> = Vec::new();
@@ -53,7 +53,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
             let search = once(&mut search, || {
                 let alerting = once(&mut alerting, || needing_attention(view))?.clone();
                 let all = view.overview.list(view, ListQuery::Lanes(period.in_whole_hours()))?;
-                Ok(Search::new(alerting, all, is_grouped))
+                Ok(LaneSearch::new(alerting, all, is_grouped))
             })?;
             search.step(view, period, page, budget)
         })?;
@@ -99,11 +99,11 @@ struct Chosen {
 }
 
 /// Finds the jobs of one page, in steps.
-struct Search {
-    alerting: Snapshot,
+struct LaneSearch {
+    alerting: OrderSnapshot,
     /// The list is that of whole hours, so these may still have nothing in the period itself.
-    candidates: Snapshot,
-    all: Snapshot,
+    candidates: OrderSnapshot,
+    all: OrderSnapshot,
     jobs: usize,
     is_grouped: bool,
     seen_jobs: BTreeSet<JobId>,
@@ -111,8 +111,8 @@ struct Search {
     found: Vec<JobId>,
 }
 
-impl Search {
-    fn new(alerting: Snapshot, all: &Order, is_grouped: bool) -> Self {
+impl LaneSearch {
+    fn new(alerting: OrderSnapshot, all: &JobOrder, is_grouped: bool) -> Self {
         Self {
             alerting,
             candidates: all.snapshot(0..all.count_before(EMPTY)),

@@ -33,24 +33,24 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
 }
 
 /// The holders of a lock on one node, or in the cluster.
-struct LockInstance<'a> {
+struct LockHolders<'a> {
     name: &'a str,
     used: &'a LockUse,
     node: Option<NodeId>,
     holders: Vec<(RunId, u16)>,
 }
 
-fn instances_of<'a>(name: &'a str, used: &'a LockUse) -> impl Iterator<Item = LockInstance<'a>> {
+fn instances_of<'a>(name: &'a str, used: &'a LockUse) -> impl Iterator<Item = LockHolders<'a>> {
     let mut instances = BTreeMap::<_, Vec<_>>::new();
     for holder in used.holders() {
         instances.entry(holder.node).or_default().push((holder.run, holder.slots));
     }
-    instances.into_iter().map(move |(node, holders)| LockInstance { name, used, node, holders })
+    instances.into_iter().map(move |(node, holders)| LockHolders { name, used, node, holders })
 }
 
 fn object<'a>(
     state: &'a State,
-    LockInstance { name, used, node, holders }: LockInstance<'a>,
+    LockHolders { name, used, node, holders }: LockHolders<'a>,
 ) -> HeldLock<'a> {
     let holder = |run| LockHolder {
         job: job_of(state, run).map_or("", |job| &job.name).into(),

@@ -4,12 +4,12 @@ use bellwether_json::object::ToJson;
 
 use crate::index::metadata_counts::MetadataCounter;
 use crate::index::{Need, Pending};
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::incremental;
 use crate::{Call, Handled};
 
 pub(crate) fn show(call: &Call<'_>) -> Handled {
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let mut own = MetadataCounter::new(call.view);
     Ok(incremental::start(call.view, move |view, budget| {
         // The node's counts are for all jobs together, so the jobs of a scope are counted here.

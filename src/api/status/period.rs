@@ -10,7 +10,7 @@ use crate::index::order::Rank;
 use crate::router::params::FROM;
 use crate::runs::activity::unknown_since;
 use crate::runs::history::{id_of, newest_first};
-use crate::runs::outcomes::Selection;
+use crate::runs::outcomes::ExecutionSelection;
 use crate::runs::render::HistoryEntry;
 use crate::types::{ExecutionState, RunSpan};
 use crate::{ApiError, ApiView, Call};
@@ -107,22 +107,22 @@ impl Period {
         view: &ApiView<'_>,
         job: &'a Job,
         budget: &mut Budget,
-    ) -> impl Iterator<Item = Span<'a>> {
+    ) -> impl Iterator<Item = LaneSpan<'a>> {
         budget.scan_entries(job.history_len());
-        let current = Selection::not_superseded(job);
-        let spans = newest_first(job).map(|shown| Span::of(view, shown)).filter(move |span| {
+        let current = ExecutionSelection::not_superseded(job);
+        let spans = newest_first(job).map(|shown| LaneSpan::of(view, shown)).filter(move |span| {
             span.start.second() <= self.until && span.end.is_none_or(|end| end >= self.from.wall())
         });
         spans.map(move |span| {
             let is_superseded =
                 span.severity() > Severity::Open && !current.contains(&span.shown, budget);
-            Span { is_superseded, ..span }
+            LaneSpan { is_superseded, ..span }
         })
     }
 }
 
 /// One run or one range of skipped due times.
-pub(super) struct Span<'a> {
+pub(super) struct LaneSpan<'a> {
     pub(super) shown: HistoryEntry<'a>,
     state: ExecutionState,
     pub(super) start: Wall,
@@ -159,7 +159,7 @@ impl Severity {
     }
 }
 
-impl<'a> Span<'a> {
+impl<'a> LaneSpan<'a> {
     fn of(view: &ApiView<'_>, shown: HistoryEntry<'a>) -> Self {
         let (start, end, count) = match shown {
             HistoryEntry::Run(_) => (shown.started_at(view), shown.finished_at(), 1),

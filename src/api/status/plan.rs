@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use bellwether_api_types::NAMED_MAX;
 use bellwether_base::time::Second;
-use bellwether_scheduler::schedule::{Budget, Timeline, usual_duration};
+use bellwether_scheduler::schedule::{Budget, JobTimeline, usual_duration};
 use bellwether_scheduler::store::{Job, State};
 
 use crate::index::order::Rank;
@@ -49,7 +49,11 @@ impl UpcomingQuery {
         Some(Rank { number: next.0, text: Rc::clone(&job.name) })
     }
 
-    pub(super) fn due_times<'a>(&self, view: &ApiView<'a>, job: &'a Job) -> Option<Timeline<'a>> {
+    pub(super) fn due_times<'a>(
+        &self,
+        view: &ApiView<'a>,
+        job: &'a Job,
+    ) -> Option<JobTimeline<'a>> {
         if self.is_plan {
             view.scheduler.planned_runs(job)
         } else {

@@ -9,12 +9,12 @@ use bellwether_base::sort::StableSort;
 use bellwether_scheduler::schedule::{Budget, RecentRuns};
 use bellwether_scheduler::store::{GroupName, Job};
 
-use super::callbacks::{Parts, is_folded};
+use super::callbacks::{CallbackParts, is_folded};
 use super::groups::GroupTally;
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::{RankedJob, Snapshot};
+use crate::index::order::{OrderSnapshot, RankedJob};
 use crate::jobs::read::state::{health, is_held, problems_of};
 use crate::response::incremental::{next_within, once};
 use crate::types::{JobGroup, JobProblems, JobStateName};
@@ -28,21 +28,21 @@ const LEADING: usize = 5;
 /// The jobs that may have a problem according to the indexes, in two lists. Each list has the
 /// newest problem first.
 #[derive(Default)]
-pub(crate) struct Candidates {
-    of_health: Option<Snapshot>,
-    of_incidents: Option<Snapshot>,
+pub(crate) struct ProblemCandidates {
+    of_health: Option<OrderSnapshot>,
+    of_incidents: Option<OrderSnapshot>,
 }
 
 /// The candidates that have not been read yet.
 pub(crate) struct CandidateLists<'a> {
     /// The jobs that may be failing, late or long.
-    pub(crate) of_health: &'a mut Snapshot,
+    pub(crate) of_health: &'a mut OrderSnapshot,
     /// The jobs with an open incident that is not part of a failure streak, such as a miss. A job
     /// can be in both lists.
-    pub(crate) of_incidents: &'a mut Snapshot,
+    pub(crate) of_incidents: &'a mut OrderSnapshot,
 }
 
-impl Candidates {
+impl ProblemCandidates {
     pub(crate) fn lists(&mut self, view: &ApiView<'_>) -> Result<CandidateLists<'_>, Pending> {
         let of_health = once(&mut self.of_health, || needing_attention(view))?;
         let of_incidents = once(&mut self.of_incidents, || {
@@ -54,7 +54,7 @@ impl Candidates {
 }
 
 /// The jobs that may be failing, late or long, the newest problem first.
-pub(super) fn needing_attention(view: &ApiView<'_>) -> Result<Snapshot, Pending> {
+pub(super) fn needing_attention(view: &ApiView<'_>) -> Result<OrderSnapshot, Pending> {
     let is_paused = view.state.paused().is_some();
     let jobs = view.overview.list(view, ListQuery::Attention { is_paused })?;
     let count = jobs.count_before(view.now.wall.second().0.saturating_add(1));
@@ -72,15 +72,15 @@ pub(super) struct Problems {
     /// How many of the jobs with a problem are silenced, or have their alerts held back.
     pub(super) silenced: usize,
     /// The callbacks among them, apart from the silenced and held ones.
-    pub(super) callbacks: Parts<JobStateName>,
-    pub(super) silenced_callbacks: Parts<JobStateName>,
+    pub(super) callbacks: CallbackParts<JobStateName>,
+    pub(super) silenced_callbacks: CallbackParts<JobStateName>,
 }
 
 /// Examines the jobs that may have a problem, in steps.
 #[derive(Default)]
 pub(super) struct ProblemList {
-    candidates: Candidates,
-    progress: BTreeMap<CandidateKind, Progress>,
+    candidates: ProblemCandidates,
+    progress: BTreeMap<CandidateKind, SearchProgress>,
     seen_jobs: BTreeSet<JobId>,
     seen_groups: BTreeSet<Rc<GroupName>>,
     /// The jobs that are only counted, by their group. A job can occur once for each list of
@@ -112,7 +112,7 @@ enum CandidateKind {
 }
 
 #[derive(Default)]
-struct Progress {
+struct SearchProgress {
     read: usize,
     /// How many candidates were examined. All jobs of a group count as one.
     examined: usize,

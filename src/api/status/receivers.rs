@@ -11,10 +11,10 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_json::object::ToJson;
 use bellwether_scheduler::schedule::Budget;
 
-use crate::index::callbacks::{Callbacks, Class, Members};
+use crate::index::callbacks::{Callbacks, Class, ClassMembers};
 use crate::index::due_times::Steps;
 use crate::index::job_lists::ListQuery;
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::incremental;
 use crate::router::params::RECEIVER_STEP;
 use crate::runs::history::id_of;
@@ -26,7 +26,7 @@ use crate::{ApiView, Call, Handled, Overview};
 /// Most receivers that have an item of their own.
 pub(crate) const RECEIVERS_MAX: usize = 20;
 
-type Classes<'a> = Vec<(&'a Class, &'a Members)>;
+type Classes<'a> = Vec<(&'a Class, &'a ClassMembers)>;
 
 /// Lists the receivers, those with the most undelivered callbacks first.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
@@ -35,7 +35,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     if call.text(&RECEIVER_STEP).is_some() {
         bounds = Steps::of(call, &RECEIVER_STEP)?.bounds();
     }
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     Ok(incremental::start(call.view, move |view, _| {
         let callbacks = view.overview.callbacks(view, ListQuery::Callbacks)?;
         Ok(responder.json(receivers(view, callbacks, until, &bounds).to_json(), None))
@@ -98,7 +98,7 @@ fn weight(classes: &Classes<'_>, now: Second) -> (usize, usize) {
 
 fn counts(classes: &Classes<'_>, now: Second, until: Second) -> Receiver {
     let mut item = Receiver::default();
-    for (class, Members { by_time, .. }) in classes {
+    for (class, ClassMembers { by_time, .. }) in classes {
         *item.stages.of(class.stage) += by_time.len();
         let past = by_time.count_before(now.0 + 1);
         let time_at = |position: usize| {

@@ -4,7 +4,7 @@ use bellwether_json::object::ToJson;
 
 use crate::index::ended_runs::{EndedRuns, KEPT_DAYS};
 use crate::index::{Need, Pending};
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::incremental;
 use crate::router::params::DAYS;
 use crate::types::Stats;
@@ -18,7 +18,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
         Ok(None | Some(0)) | Err(_) => DAYS_DEFAULT,
         Ok(Some(days)) => i64::try_from(days).unwrap_or(KEPT_DAYS).min(KEPT_DAYS),
     };
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let mut in_scope = EndedRuns::default();
     Ok(incremental::start(call.view, move |view, budget| {
         let mut ended = &view.overview.ended;

@@ -21,7 +21,7 @@ use crate::index::job_lists::ListQuery;
 use crate::index::order::Rank;
 use crate::jobs::notify::recipients::{settings_name_recipient, without_recipient};
 use crate::jobs::read::render::undelivered;
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::incremental;
 use crate::response::incremental::once;
 use crate::response::paging::{JobQuery, Page};
@@ -43,7 +43,7 @@ const UNSTARTED_MS: i64 = 24 * 3_600_000;
 
 pub(crate) fn show(call: &Call<'_>) -> Handled {
     let page = Page::first(SHOWN_MAX);
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let style = call.job_style();
     let wants_next = !call.has(&WITHOUT_NEXT);
     let since = Wall(call.view.now.wall.0.saturating_sub(UNSTARTED_MS));

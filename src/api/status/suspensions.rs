@@ -10,7 +10,7 @@ use bellwether_scheduler::store::{JOBS_MAX, Job, PLANNED_SILENCES_MAX, REVISIONS
 
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::incremental::{self, next_within};
 use crate::response::paging::{JobQuery, Page};
 use crate::types::{JsonStr, Suspension, SuspensionKind};
@@ -24,7 +24,7 @@ const SHOWN_MAX: usize = 200;
 /// grouped by job; the job whose last silence ends first comes first.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
     let page = Page::limited(call, SHOWN, (2 + PLANNED_SILENCES_MAX) * JOBS_MAX)?;
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let now = call.view.now.wall;
     let all: Vec<JobId> = call.view.state.silenced_jobs(now).collect();
     let mut unread = all.into_iter();

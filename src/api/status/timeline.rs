@@ -12,12 +12,12 @@ use crate::index::due_counter::{TooMuchWork, add};
 use crate::index::due_times::{DueCounts, Steps};
 use crate::index::ended_runs::{EndedRuns, RETRIED};
 use crate::index::job_lists::ListQuery;
-use crate::index::order::{RankedJob, Snapshot};
+use crate::index::order::{OrderSnapshot, RankedJob};
 use crate::index::{Need, Pending};
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::incremental;
 use crate::response::incremental::{Outcome, next_within, once};
-use crate::response::paging::{JobQuery, Page, Window};
+use crate::response::paging::{JobQuery, Page, PageWindow};
 use crate::router::params::{FREQUENT, JOB, STEP};
 use crate::types::{Timeline, TimelineStep};
 use crate::{ApiError, ApiView, Call, Handled};
@@ -36,7 +36,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     if call.view.scope.is_limited() {
         return of_scope(call, steps, frequent);
     }
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     Ok(incremental::start(call.view, move |view, _| {
         let ended = &view.overview.ended;
         let counted = if ended.is_read() { view.overview.due.get(view, &steps) } else { None };
@@ -50,7 +50,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
 /// The timeline for a caller with a scope. It reads the histories, because the node's counts are
 /// only for all jobs together.
 fn of_scope(call: &Call<'_>, steps: Steps, frequent: Option<bool>) -> Handled {
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let mut due = DueCounts::new(call.view, &steps);
     let mut ended = EndedRuns::default();
     let mut unread = None;
@@ -94,7 +94,7 @@ fn jobs_in_scope(view: &ApiView<'_>) -> Result<impl Iterator<Item = JobId> + use
 
 fn of_job(call: &Call<'_>, steps: Steps, name: &str) -> Handled {
     let id = call.job_named(name)?.id;
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let mut counter = steps.counter(call.view);
     Ok(incremental::start(call.view, move |view, budget| {
         let mut due = steps.zeros();
@@ -142,9 +142,9 @@ fn timeline(steps: &Steps, ended: &EndedRuns, frequent: Option<bool>, due: &[u64
 /// Lists the jobs that are failing, late or long, the newest problem first.
 pub(crate) fn attention(call: &Call<'_>) -> Handled {
     let mut alerts = AlertList::new(Page::limited(call, ATTENTION_MAX, ATTENTION_MAX)?);
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     Ok(incremental::start(call.view, move |view, budget| {
-        let Window { items: found, total } = alerts.step(view, budget)?;
+        let PageWindow { items: found, total } = alerts.step(view, budget)?;
         let items: Vec<_> = found.iter().map(JobAlerts::object).collect();
         Ok(responder.json(items.to_json(), total))
     }))
@@ -154,7 +154,7 @@ pub(crate) fn attention(call: &Call<'_>) -> Handled {
 pub(super) struct AlertList {
     page: Page,
     /// The jobs that are still to be read.
-    jobs: Option<Snapshot>,
+    jobs: Option<OrderSnapshot>,
     found: Vec<JobAlerts>,
 }
 
@@ -168,7 +168,7 @@ impl AlertList {
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,
-    ) -> Result<Window<JobAlerts>, Pending> {
+    ) -> Result<PageWindow<JobAlerts>, Pending> {
         let jobs = once(&mut self.jobs, || needing_attention(view))?;
         while self.found.len() < self.page.items_needed() {
             let Some(RankedJob { id, .. }) = next_within(budget, jobs)? else { break };

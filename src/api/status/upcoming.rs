@@ -7,14 +7,14 @@ use bellwether_json::object::ToJson;
 use bellwether_scheduler::schedule::Budget;
 use bellwether_scheduler::store::Job;
 
-use super::groups::{Row, Rows};
+use super::groups::{GroupRow, GroupRows};
 use super::plan::{self, UpcomingQuery};
 use super::timeline::too_much_work;
 use crate::index::Pending;
 use crate::index::due_counter::DueCounter;
 use crate::index::job_lists::ListQuery;
 use crate::jobs::read::offsets;
-use crate::response::etag::Responder;
+use crate::response::etag::TaggedReply;
 use crate::response::fields::Fields;
 use crate::response::incremental::{self, once};
 use crate::response::paging::{JobQuery, Page};
@@ -43,7 +43,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     // However short the time, a job needs three due times to be frequent.
     let frequent_from = (FREQUENT_FROM * reach).div_ceil(86_400).clamp(3, LISTED_TIMES_MAX + 1);
     let is_grouped = call.has(&GROUPED);
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let query = UpcomingQuery {
         scope: call.view.scope.clone(),
         node: call.text(&ON_NODE).map(str::to_owned),
@@ -51,7 +51,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     };
     let mut counter = DueCounter::new(now, vec![until]);
     let mut unread = None;
-    let mut rows = Rows::default();
+    let mut rows = GroupRows::default();
     let mut shown = None;
     let mut objects = Vec::new();
     Ok(incremental::start(&call.view.unselected(), move |view, budget| {
@@ -62,7 +62,10 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         })?;
         let (shown, total) = once(&mut shown, || {
             if !is_grouped {
-                return Ok((due.map(|first| Row { first, others: Vec::new() }).collect(), *jobs));
+                return Ok((
+                    due.map(|first| GroupRow { first, others: Vec::new() }).collect(),
+                    *jobs,
+                ));
             }
             rows.add(view.state, due, budget)?;
             let total = rows.rows.len();
@@ -114,7 +117,7 @@ fn list_for(view: &ApiView<'_>, query: &UpcomingQuery) -> ListQuery {
 fn item_of<'a>(
     view: &ApiView<'a>,
     job: &'a Job,
-    row: &Row,
+    row: &GroupRow,
     budget: &mut Budget,
 ) -> UpcomingJob<'a> {
     let next = Second(row.first.number).wall();

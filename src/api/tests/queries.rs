@@ -1,7 +1,7 @@
 //! Tests that hold for the query parameters of all reading routes.
 
 use super::*;
-use crate::router::params::{Param, ParamKind};
+use crate::router::params::{ParamKind, RouteParam};
 use crate::router::table::ROUTES;
 
 /// A cluster with the job `a`, whose run `4-n1-1` started at noon.
@@ -15,7 +15,7 @@ fn world() -> World {
 }
 
 /// Each parameter of each reading route, with a request that lacks only its value.
-fn all_params() -> impl Iterator<Item = (Param, String)> {
+fn all_params() -> impl Iterator<Item = (RouteParam, String)> {
     ROUTES.iter().filter(|route| !route.changes).flat_map(|route| {
         let path = route.path.replace("{job}", "a").replace("{id}", "4-n1-1");
         route.query.iter().map(move |param| (*param, format!("GET {path}?{}=", param.key)))

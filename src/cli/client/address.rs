@@ -12,12 +12,12 @@ const SCHEMES: &str = "a URL begins with https:// or http://";
 pub(super) enum Address {
     /// The path of a Unix socket.
     Socket(String),
-    Url(Url),
+    Url(AgentUrl),
 }
 
 /// The address of an agent in the network, or of a proxy before it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Url {
+pub(super) struct AgentUrl {
     pub(super) is_https: bool,
     /// `HOST[:PORT]` as it was written.
     pub(super) authority: String,
@@ -66,11 +66,11 @@ impl Address {
         };
         let authority = authority.into();
         let prefix = path.trim_end_matches('/').into();
-        Ok(Self::Url(Url { is_https, authority, host: host.into(), port, prefix }))
+        Ok(Self::Url(AgentUrl { is_https, authority, host: host.into(), port, prefix }))
     }
 }
 
-impl Url {
+impl AgentUrl {
     pub(super) fn connect(&self) -> std::io::Result<TcpStream> {
         let never = Deadline(None);
         tcp::connect(&tcp::resolve(&self.host, self.port, never)?, never)
@@ -138,7 +138,7 @@ mod tests {
         ] {
             let found = match Address::parse(text) {
                 Ok(Address::Socket(path)) => format!("socket {path}"),
-                Ok(Address::Url(Url { is_https, host, port, prefix, .. })) => {
+                Ok(Address::Url(AgentUrl { is_https, host, port, prefix, .. })) => {
                     format!("{is_https} {host} {port} {prefix}")
                 }
                 Err(why) => why.get(..wanted.len()).unwrap_or(why).to_owned(),

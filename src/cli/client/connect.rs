@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bellwether_settings::types::variable_name;
 
-use super::address::{Address, Url, without_secrets};
+use super::address::{Address, AgentUrl, without_secrets};
 use crate::command::{CA_FILE, CLIENT_CERT, CLIENT_KEY, CommandLine, Opt};
 use crate::messages::CLIENT;
 use bellwether_agent::secrets::Reader;
@@ -33,7 +33,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An address at which to look for an agent.
 #[derive(Clone, Debug)]
-pub(super) struct Endpoint {
+pub(super) struct AgentEndpoint {
     /// It may have a secret, so messages display the endpoint.
     address: String,
     /// The file with the certificate of this agent, if the address comes from its settings.
@@ -43,9 +43,9 @@ pub(super) struct Endpoint {
 /// A connection to an agent, after the handshake.
 pub(super) struct Link {
     pub(super) stream: Box<dyn Stream>,
-    pub(super) endpoint: Endpoint,
+    pub(super) endpoint: AgentEndpoint,
     /// `None` for a Unix socket.
-    pub(super) url: Option<Url>,
+    pub(super) url: Option<AgentUrl>,
 }
 
 /// Connects to the agents that a command line and the environment name.
@@ -82,10 +82,10 @@ impl<'a> Connector<'a> {
     /// A message that says what to do.
     pub(super) fn connect(
         &mut self,
-        known: Option<&Endpoint>,
+        known: Option<&AgentEndpoint>,
         timeout: Option<Duration>,
     ) -> Result<Link, String> {
-        let named = known.cloned().or_else(|| self.given("addr").map(Endpoint::at));
+        let named = known.cloned().or_else(|| self.given("addr").map(AgentEndpoint::at));
         let hint = match named {
             Some(_) => "",
             None if Path::new(SERVICE_UNIT).exists() => {
@@ -113,24 +113,24 @@ impl<'a> Connector<'a> {
     }
 
     /// Where the agent of this host may listen. The settings are read only if they are needed.
-    fn endpoints_of_host(&self) -> Box<dyn Iterator<Item = Endpoint> + 'a> {
+    fn endpoints_of_host(&self) -> Box<dyn Iterator<Item = AgentEndpoint> + 'a> {
         let world = self.world;
         let is_named = self.variable(&variable_name("config")).is_some();
         if is_named && let Some(endpoints) = endpoints_with_tls(world) {
             return Box::new(endpoints.into_iter());
         }
         let others = std::iter::once_with(|| {
-            endpoints_with_tls(world).unwrap_or_else(|| vec![Endpoint::at(DEFAULT_ADDRESS)])
+            endpoints_with_tls(world).unwrap_or_else(|| vec![AgentEndpoint::at(DEFAULT_ADDRESS)])
         });
         let others = others.flatten().filter(|endpoint| !SOCKETS.contains(&&*endpoint.address));
-        Box::new(SOCKETS.map(Endpoint::at).into_iter().chain(others))
+        Box::new(SOCKETS.map(AgentEndpoint::at).into_iter().chain(others))
     }
 
     fn open(
         &mut self,
-        endpoint: &Endpoint,
+        endpoint: &AgentEndpoint,
         timeout: Option<Duration>,
-    ) -> Result<(Box<dyn Stream>, Option<Url>), ConnectError> {
+    ) -> Result<(Box<dyn Stream>, Option<AgentUrl>), ConnectError> {
         let address = Address::parse(&endpoint.address);
         match address.map_err(|why| format!("the address of the agent is invalid: {why}"))? {
             Address::Socket(path) => {
@@ -144,8 +144,8 @@ impl<'a> Connector<'a> {
 
     fn open_url(
         &mut self,
-        endpoint: &Endpoint,
-        url: &Url,
+        endpoint: &AgentEndpoint,
+        url: &AgentUrl,
         timeout: Option<Duration>,
     ) -> Result<Box<dyn Stream>, ConnectError> {
         let about = |why: &str| format!("{endpoint}: {why}");
@@ -174,7 +174,7 @@ impl<'a> Connector<'a> {
         Ok(stream)
     }
 
-    fn tls(&mut self, endpoint: &Endpoint) -> Result<Rc<dyn tls::Client>, String> {
+    fn tls(&mut self, endpoint: &AgentEndpoint) -> Result<Rc<dyn tls::Client>, String> {
         if let Some(client) = &self.tls {
             return Ok(Rc::clone(client));
         }
@@ -215,13 +215,13 @@ impl<'a> Connector<'a> {
     }
 }
 
-impl Endpoint {
+impl AgentEndpoint {
     fn at(address: impl Into<String>) -> Self {
         Self { address: address.into(), certificate: None }
     }
 }
 
-impl fmt::Display for Endpoint {
+impl fmt::Display for AgentEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&without_secrets(&self.address))
     }
@@ -229,13 +229,13 @@ impl fmt::Display for Endpoint {
 
 /// Where the agent listens, if the settings of this host have TLS. The default address would refuse
 /// a request then, and the certificate seldom has a name for the loopback device.
-fn endpoints_with_tls(world: &World) -> Option<Vec<Endpoint>> {
+fn endpoints_with_tls(world: &World) -> Option<Vec<AgentEndpoint>> {
     let settings = load::load(Vec::new(), world).ok()?;
     let tls = settings.tls?;
     let socket = |path: PathBuf| {
         let has_slash = path.components().nth(1).is_some();
         let path = if has_slash { path } else { Path::new(".").join(path) };
-        Endpoint::at(path.to_string_lossy())
+        AgentEndpoint::at(path.to_string_lossy())
     };
     let port = settings.http_addrs.first().map(|&bound| {
         let ip = match bound {
@@ -244,14 +244,14 @@ fn endpoints_with_tls(world: &World) -> Option<Vec<Endpoint>> {
             SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
         };
         let address = format!("https://{}", SocketAddr::new(ip, bound.port()));
-        Endpoint { address, certificate: Some(tls.certificate) }
+        AgentEndpoint { address, certificate: Some(tls.certificate) }
     });
     let sockets = settings.values.socket.into_iter();
     let sockets = sockets.chain([settings.values.data_dir.join(API_SOCKET)]).map(socket);
     Some(sockets.chain(port).collect())
 }
 
-fn log_attempt(endpoint: &Endpoint, error: Option<&ConnectError>) {
+fn log_attempt(endpoint: &AgentEndpoint, error: Option<&ConnectError>) {
     let result = match error {
         None => "connected".into(),
         Some(ConnectError::Absent(error)) => reason(error),

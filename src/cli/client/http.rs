@@ -11,10 +11,10 @@ use serde_json::Value;
 use bellwether_base::text::escape_control;
 use bellwether_http::HTTPS_REQUIRED;
 use bellwether_http_client::body::Body;
-use bellwether_http_client::head::{Head, HeadError};
+use bellwether_http_client::head::{HeadError, ResponseHead};
 
-use super::address::{Url, without_query, without_secrets};
-use super::connect::{Connector, Endpoint, Link};
+use super::address::{AgentUrl, without_query, without_secrets};
+use super::connect::{AgentEndpoint, Connector, Link};
 use crate::command::CommandLine;
 use crate::messages::CLIENT;
 use bellwether_agent::secrets;
@@ -105,7 +105,7 @@ impl Client {
     }
 
     /// Where the agent was found.
-    pub(super) fn endpoint(&self) -> &Endpoint {
+    pub(super) fn endpoint(&self) -> &AgentEndpoint {
         &self.link.endpoint
     }
 
@@ -235,7 +235,7 @@ impl ClientResponse {
 
     /// What is wrong with the address, if the response shows that the API has not served the
     /// request. Every response of an agent has the field `X-Whom`, which those of a proxy lack.
-    fn misdirection(&mut self, url: &Url, target: &str) -> Option<String> {
+    fn misdirection(&mut self, url: &AgentUrl, target: &str) -> Option<String> {
         let is_json = self.field("Content-Type").is_some_and(|kind| kind.contains("json"));
         let is_agent = self.field("X-Whom").is_some() || is_json;
         Some(match (self.status, is_agent) {
@@ -289,7 +289,7 @@ impl ClientResponse {
     /// have.
     pub fn read(stream: impl Read + 'static, may_have_body: bool) -> io::Result<Self> {
         let mut reader = BufReader::new(stream);
-        let head = Head::read(&mut reader, &mut Vec::new())?;
+        let head = ResponseHead::read(&mut reader, &mut Vec::new())?;
         if head.is_cut {
             return Err(HeadError::Empty.into());
         }

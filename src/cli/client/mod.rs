@@ -32,7 +32,7 @@ use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;
 use bellwether_base::text::{escape_control, nearest, quoted};
 use bellwether_config::World;
-use connect::{Connector, Endpoint};
+use connect::{AgentEndpoint, Connector};
 use failure::Failure;
 use http::{Client, ClientResponse, NO_RESPONSE, RequestBody};
 
@@ -49,7 +49,7 @@ pub(super) struct ApiClient<'a> {
     world: &'a World,
     pub(super) timeout: Cell<Duration>,
     /// Where the first connection was accepted. What was checked there holds for no other agent.
-    endpoint: OnceCell<Endpoint>,
+    endpoint: OnceCell<AgentEndpoint>,
     connector: RefCell<Connector<'a>>,
     has_checked_schema: Cell<bool>,
     has_warned: Cell<bool>,
@@ -58,7 +58,7 @@ pub(super) struct ApiClient<'a> {
 }
 
 /// A request that has not been sent yet.
-pub(super) struct Request {
+pub(super) struct ApiRequest {
     method: String,
     /// The path, with an optional query.
     target: String,
@@ -71,7 +71,7 @@ pub(super) struct Request {
     has_timeout: bool,
 }
 
-impl Request {
+impl ApiRequest {
     /// A request that changes nothing.
     pub(super) fn get(target: &str) -> Self {
         Self { may_change: false, needs_schema: false, ..Self::change("GET", target) }
@@ -145,7 +145,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// Sends a request, and returns the response whatever its status is.
-    pub(super) fn exchange(&self, mut request: Request) -> Result<ClientResponse, Failure> {
+    pub(super) fn exchange(&self, mut request: ApiRequest) -> Result<ClientResponse, Failure> {
         if request.may_change {
             let command = self.line.command;
             assert!(command.effect == Effect::Changes, "{} must change nothing", command.name);
@@ -173,7 +173,7 @@ impl<'a> ApiClient<'a> {
             return Ok(());
         }
         let members: Vec<Member<'_>> = match self
-            .accepted(self.transmit(Request::get("/v1/members?_end=1"))?)
+            .accepted(self.transmit(ApiRequest::get("/v1/members?_end=1"))?)
         {
             // The request that follows is refused too, and says better why.
             Err(it) if it.is(ErrorCode::Forbidden) || it.is(ErrorCode::NotAServer) => Vec::new(),
@@ -181,7 +181,7 @@ impl<'a> ApiClient<'a> {
         };
         // The schema is also low in the first seconds of a new cluster.
         if members.iter().any(|member| member.protocol_current < SCHEMA_MIN) {
-            let response = self.accepted(self.transmit(Request::get("/v1/members"))?)?;
+            let response = self.accepted(self.transmit(ApiRequest::get("/v1/members"))?)?;
             let all: Vec<Member<'_>> = read_json(response)?;
             if all.iter().any(|member| member.protocol_max < SCHEMA_MIN) {
                 return Err(Failure::refused(
@@ -194,7 +194,7 @@ impl<'a> ApiClient<'a> {
         Ok(())
     }
 
-    fn transmit(&self, request: Request) -> Result<ClientResponse, Failure> {
+    fn transmit(&self, request: ApiRequest) -> Result<ClientResponse, Failure> {
         let timeout = if request.has_timeout { Some(self.timeout.get()) } else { None };
         let client = self.connect(timeout)?;
         let header = request.header.iter().map(|(name, value)| (*name, value.as_str()));
@@ -233,7 +233,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// Sends a request, and returns the response unless it is an error.
-    pub(super) fn send(&self, request: Request) -> Result<ClientResponse, Failure> {
+    pub(super) fn send(&self, request: ApiRequest) -> Result<ClientResponse, Failure> {
         let has_effect = request.wants_effect && self.line.is_dry_run();
         let mut response = self.accepted(self.exchange(request)?)?;
         if has_effect {
@@ -244,7 +244,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// The consequences of this `kind` that `request` would have.
-    pub(super) fn foresee(&self, request: Request, kind: ConsequenceKind) -> Vec<Consequence> {
+    pub(super) fn foresee(&self, request: ApiRequest, kind: ConsequenceKind) -> Vec<Consequence> {
         // The request itself says what is wrong.
         let Ok(response) = self.preview(request.with_effect()) else { return Vec::new() };
         let keys: DryRunKeys = read_json(response).unwrap_or_default();
@@ -254,22 +254,22 @@ impl<'a> ApiClient<'a> {
     }
 
     /// Sends a request, and reads the JSON of the response.
-    pub(super) fn fetch<T: DeserializeOwned>(&self, request: Request) -> Result<T, Failure> {
+    pub(super) fn fetch<T: DeserializeOwned>(&self, request: ApiRequest) -> Result<T, Failure> {
         self.send(request).and_then(read_json)
     }
 
     /// The response to a GET request, whose body can be read while it arrives.
     pub(super) fn open(&self, target: &str) -> Result<ClientResponse, Failure> {
-        self.send(Request::get(target))
+        self.send(ApiRequest::get(target))
     }
 
     pub(super) fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
-        self.fetch(Request::get(target))
+        self.fetch(ApiRequest::get(target))
     }
 
     /// The response that a change would get.
-    pub(super) fn preview(&self, request: Request) -> Result<ClientResponse, Failure> {
-        self.send(Request { is_dry_run: true, ..request })
+    pub(super) fn preview(&self, request: ApiRequest) -> Result<ClientResponse, Failure> {
+        self.send(ApiRequest { is_dry_run: true, ..request })
     }
 
     fn accepted(&self, response: ClientResponse) -> Result<ClientResponse, Failure> {
@@ -330,7 +330,7 @@ impl<'a> ApiClient<'a> {
     }
 
     /// The jobs of the groups with this name.
-    pub(super) fn group(&self, name: &str) -> Result<Vec<FileJob>, Failure> {
+    pub(super) fn group(&self, name: &str) -> Result<Vec<JobWithSource>, Failure> {
         let part = in_path(name);
         self.get(&format!("/v1/jobs?group={part}&q={part}.&fields=name,tags,source_file"))
     }
@@ -405,7 +405,7 @@ impl<'a> ApiClient<'a> {
 
 /// A job with the keys that say which file defines it.
 #[derive(Deserialize)]
-pub(super) struct FileJob {
+pub(super) struct JobWithSource {
     pub(super) name: String,
     #[serde(flatten)]
     pub(super) keys: SourceKeys,
@@ -457,6 +457,6 @@ mod tests {
     fn a_command_that_only_reads_cannot_send_a_change() {
         let directory = tempfile::tempdir().unwrap();
         let line = command_line(&format!("jobs --addr {}/api.sock", directory.path().display()));
-        let _ = ApiClient::new(&line, &World::real()).send(Request::post("/v1/pause"));
+        let _ = ApiClient::new(&line, &World::real()).send(ApiRequest::post("/v1/pause"));
     }
 }

@@ -22,7 +22,7 @@ use bellwether_sys::clock;
 use super::client::ApiClient;
 use super::client::failure::{Alias, Failure};
 use super::command::CommandLine;
-use super::context::Context;
+use super::context::CliContext;
 pub use super::crontab;
 use super::format::color;
 use super::terminal::Stream;
@@ -30,7 +30,7 @@ use bellwether_config::World;
 pub use host::{keygen, reload};
 
 /// The implementation of a command.
-pub(super) type Handler = fn(&Context<'_>) -> Result<ExitCode, Failure>;
+pub(super) type Handler = fn(&CliContext<'_>) -> Result<ExitCode, Failure>;
 
 /// Runs a command, prints its error, and returns the exit code.
 pub(super) fn run<'a>(
@@ -43,7 +43,7 @@ pub(super) fn run<'a>(
         log::warn!("{warning}");
     }
     let is_terminal = out.is_terminal();
-    let cx = Context {
+    let cx = CliContext {
         client: ApiClient::new(line, world),
         line,
         world,
@@ -74,7 +74,7 @@ fn with_job(line: &CommandLine, alias: &Alias) -> Option<CommandLine> {
     (resolved != *line).then_some(CommandLine { warnings: Vec::new(), ..resolved })
 }
 
-fn conclude(cx: &Context<'_>, result: Result<ExitCode, Failure>) -> ExitCode {
+fn conclude(cx: &CliContext<'_>, result: Result<ExitCode, Failure>) -> ExitCode {
     if cx.is_terminal && cx.is_mid_line.get() {
         // Otherwise the prompt would continue the line.
         let _ = cx.print(b"\n");

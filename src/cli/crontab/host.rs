@@ -27,7 +27,7 @@ pub(super) fn check_on_host(
     rules: &ImportRules,
     is_installed: bool,
 ) {
-    let mut host = Host::new(root, rules, is_installed);
+    let mut host = ImportHost::new(root, rules, is_installed);
     let mut users = BTreeSet::new();
     let mut zones = BTreeMap::new();
     let knows_zone = World::real().knows_zone;
@@ -59,11 +59,11 @@ pub(super) fn check_on_host(
 
 /// What cron on this host gives the lines of `user` through PAM, and their jobs lack.
 pub(crate) fn session_remarks(rules: &ImportRules, user: &str) -> Vec<String> {
-    let mut host = Host::new(Path::new("/"), rules, true);
+    let mut host = ImportHost::new(Path::new("/"), rules, true);
     if host.account(user).is_some() { host.about_user(user) } else { Vec::new() }
 }
 
-struct Host<'a> {
+struct ImportHost<'a> {
     root: &'a Path,
     rules: &'a ImportRules,
     session: Session,
@@ -73,7 +73,7 @@ struct Host<'a> {
     accounts: BTreeMap<String, Option<User>>,
 }
 
-impl<'a> Host<'a> {
+impl<'a> ImportHost<'a> {
     fn new(root: &'a Path, rules: &'a ImportRules, is_installed: bool) -> Self {
         let session = Session::read(root, rules.dialect);
         let today = clock::now().wall.second().0 / 86_400;

@@ -38,7 +38,7 @@ pub struct RecoverCommand {
 }
 
 /// A recovery that is not written yet.
-struct Plan {
+struct RecoveryPlan {
     hard: Hard,
     kept: LogPosition,
     recovery: Recovery,
@@ -75,7 +75,7 @@ fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
             info!("{name}: this server needs no other voter, so there is nothing to recover");
             return Ok(ExitCode::SUCCESS);
         }
-        let plan = Plan::of(found)?;
+        let plan = RecoveryPlan::of(found)?;
         for warning in &plan.warnings {
             warn!("{warning}");
         }
@@ -89,7 +89,7 @@ fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
         return Ok(code);
     }
     let subdirectory = match plan {
-        Some(Plan { hard, kept, mut recovery, .. }) => {
+        Some(RecoveryPlan { hard, kept, mut recovery, .. }) => {
             rebuild::replace(&dir, rebuild::SUPERSEDED, &hard, kept, &mut recovery)?
         }
         None => rebuild::put_in_place(&dir)?,
@@ -99,7 +99,7 @@ fn recover(command: &RecoverCommand, name: &str) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-impl Plan {
+impl RecoveryPlan {
     fn of(found: Survey) -> Result<Self, String> {
         if found.is_sound() && found.kept.index == Index(0) {
             return Err("it has no journal; run this command on a server of the cluster".into());

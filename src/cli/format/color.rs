@@ -5,7 +5,7 @@ use bellwether_api_types::types::ExecutionState::{Running, Starting, Terminating
 use bellwether_api_types::types::MISCONFIGURED;
 use bellwether_scheduler::store::FinalState::{Failed, Lost, Missed, Skipped, Succeeded, TimedOut};
 
-use crate::context::Context;
+use crate::context::CliContext;
 use bellwether_config::World;
 
 const RED: &str = "31";
@@ -46,7 +46,7 @@ pub(crate) fn wants_colours(world: &World) -> bool {
     !is_set && world.variable("TERM").is_some_and(|terminal| terminal != "dumb")
 }
 
-impl Context<'_> {
+impl CliContext<'_> {
     /// `text`, which begins with a state, with the mark of this state if a person reads it.
     pub(crate) fn marked(&self, text: &str) -> String {
         if !self.is_terminal || text.is_empty() {

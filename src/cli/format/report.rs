@@ -18,20 +18,20 @@ use bellwether_json::rfc3339;
 use bellwether_scheduler::audit::shown_changed_part;
 
 use super::table::{Format, each};
-use crate::client::Request;
+use crate::client::ApiRequest;
 use crate::client::failure::Failure;
-use crate::context::{Context, named_jobs};
+use crate::context::{CliContext, named_jobs};
 
 /// Collects the results of a restore while they arrive.
-pub(crate) struct Report<'a, 'b> {
-    cx: &'a Context<'b>,
+pub(crate) struct RestoreSummary<'a, 'b> {
+    cx: &'a CliContext<'b>,
     counts: BTreeMap<RestoreResult, usize>,
     /// The warnings that were printed, each with the further jobs that have it.
     warnings: BTreeMap<String, Vec<String>>,
 }
 
-impl<'a, 'b> Report<'a, 'b> {
-    pub(crate) fn new(cx: &'a Context<'b>) -> Self {
+impl<'a, 'b> RestoreSummary<'a, 'b> {
+    pub(crate) fn new(cx: &'a CliContext<'b>) -> Self {
         Self { cx, counts: BTreeMap::new(), warnings: BTreeMap::new() }
     }
 
@@ -132,8 +132,8 @@ impl<'a, 'b> Report<'a, 'b> {
 /// Asks for confirmation if the restore `request` would delete jobs. Returns their number, if the
 /// agent can tell it in advance.
 pub(crate) fn confirm_removals(
-    cx: &Context<'_>,
-    request: Request,
+    cx: &CliContext<'_>,
+    request: ApiRequest,
 ) -> Result<Option<usize>, Failure> {
     let preview = match cx.client.preview(request) {
         // A dry run has a lower limit than the restore itself.

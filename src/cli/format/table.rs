@@ -7,7 +7,7 @@ use serde::de::{DeserializeOwned, Deserializer as _, SeqAccess, Visitor};
 use super::wrap::{INDENT, wrap};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE};
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::terminal::Content;
 use bellwether_api_types::types::{Execution, ExecutionState, JsonStr};
 use bellwether_base::time::Wall;
@@ -37,7 +37,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    pub(crate) fn of(cx: &Context<'_>) -> Self {
+    pub(crate) fn of(cx: &CliContext<'_>) -> Self {
         match cx.line.option("output") {
             Some("wide") => Self::Wide,
             Some("json") => Self::Json,
@@ -48,10 +48,10 @@ impl Format {
 }
 
 /// A table whose first rows are kept until the widths of its columns are known.
-pub(crate) struct Rows<'a, 'b> {
-    cx: &'a Context<'b>,
+pub(crate) struct TableRows<'a, 'b> {
+    cx: &'a CliContext<'b>,
     head: Vec<&'static str>,
-    first: Vec<Row>,
+    first: Vec<TableRow>,
     /// The width of each column; 0 if it is left out.
     widths: Option<Vec<usize>>,
     /// The columns that a narrow terminal does without, the most important first.
@@ -66,7 +66,7 @@ pub(crate) struct Rows<'a, 'b> {
     lines: Lines,
 }
 
-struct Row {
+struct TableRow {
     cells: Vec<String>,
     remark: String,
 }
@@ -77,20 +77,20 @@ pub(super) struct Lines(String);
 
 impl Lines {
     /// Adds a line, which must have its end.
-    pub(crate) fn push(&mut self, cx: &Context<'_>, line: &str) -> Result<(), Failure> {
+    pub(crate) fn push(&mut self, cx: &CliContext<'_>, line: &str) -> Result<(), Failure> {
         self.0.push_str(line);
         if self.0.len() < LINES_BYTES { Ok(()) } else { self.finish(cx) }
     }
 
     /// Prints what is left.
-    pub(crate) fn finish(&mut self, cx: &Context<'_>) -> Result<(), Failure> {
+    pub(crate) fn finish(&mut self, cx: &CliContext<'_>) -> Result<(), Failure> {
         cx.print_as(Content::Coloured, std::mem::take(&mut self.0).as_bytes())
     }
 }
 
 /// Prints the `name` of each object in a list, a line each.
 pub(crate) fn names<T: DeserializeOwned>(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     response: ClientResponse,
     name: fn(T) -> JsonStr<'static>,
 ) -> Result<(), Failure> {
@@ -99,8 +99,8 @@ pub(crate) fn names<T: DeserializeOwned>(
     lines.finish(cx)
 }
 
-impl<'a, 'b> Rows<'a, 'b> {
-    pub(crate) fn new(cx: &'a Context<'b>, head: &[&'static str], empty: &'static str) -> Self {
+impl<'a, 'b> TableRows<'a, 'b> {
+    pub(crate) fn new(cx: &'a CliContext<'b>, head: &[&'static str], empty: &'static str) -> Self {
         let result = head.iter().position(|name| ["STATE", "RESULT"].contains(name));
         let head = head.to_vec();
         Self {
@@ -132,7 +132,7 @@ impl<'a, 'b> Rows<'a, 'b> {
         remark: String,
     ) -> Result<(), Failure> {
         let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
-        let row = Row { cells: row.into_iter().map(or_dash).collect(), remark };
+        let row = TableRow { cells: row.into_iter().map(or_dash).collect(), remark };
         match &self.widths {
             Some(widths) => {
                 let line = self.line(&row, widths);
@@ -160,7 +160,7 @@ impl<'a, 'b> Rows<'a, 'b> {
         let mut rows = std::mem::take(&mut self.first);
         if !self.cx.line.has("no-header") {
             let cells = self.head.iter().map(|name| (*name).to_owned()).collect();
-            rows.insert(0, Row { cells, remark: String::new() });
+            rows.insert(0, TableRow { cells, remark: String::new() });
         }
         if self.cx.is_fitted() {
             let mut limits = NARROW_CELL_MAX..=CELL_MAX;
@@ -181,7 +181,7 @@ impl<'a, 'b> Rows<'a, 'b> {
     }
 
     /// The widths without the optional columns, and without values longer than `cell_max`.
-    fn required_widths(&self, rows: &[Row], cell_max: usize) -> Vec<usize> {
+    fn required_widths(&self, rows: &[TableRow], cell_max: usize) -> Vec<usize> {
         let mut widths = vec![0; self.head.len()];
         for (column, name) in self.head.iter().enumerate() {
             if !self.optional.contains(name) {
@@ -196,7 +196,7 @@ impl<'a, 'b> Rows<'a, 'b> {
     }
 
     /// The lines of one row.
-    fn line(&self, Row { cells, remark }: &Row, widths: &[usize]) -> String {
+    fn line(&self, TableRow { cells, remark }: &TableRow, widths: &[usize]) -> String {
         let mut lines = String::new();
         let mut line = String::new();
         let mut is_full = false;
@@ -227,7 +227,7 @@ impl<'a, 'b> Rows<'a, 'b> {
 }
 
 /// The length of the longest value in `column` that has at most `max` characters.
-fn width_of(rows: &[Row], column: usize, max: usize) -> usize {
+fn width_of(rows: &[TableRow], column: usize, max: usize) -> usize {
     let lengths = rows.iter().filter_map(|row| Some(row.cells.get(column)?.chars().count()));
     lengths.filter(|length| *length <= max).max().unwrap_or(1)
 }
@@ -276,13 +276,13 @@ pub(crate) fn each<T: DeserializeOwned>(
 }
 
 /// Copies the body of a response to the output, as it arrives.
-pub(crate) fn copy(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+pub(crate) fn copy(cx: &CliContext<'_>, response: ClientResponse) -> Result<(), Failure> {
     copy_as(cx, Content::Text, response, &mut 0)
 }
 
 /// Like [`copy`], for any kind of content. Adds what it has printed to `copied_bytes`.
 pub(crate) fn copy_as(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     content: Content,
     mut response: ClientResponse,
     copied_bytes: &mut u64,
@@ -300,7 +300,7 @@ pub(crate) fn copy_as(
     }
 }
 
-impl Context<'_> {
+impl CliContext<'_> {
     /// Whether lines are fitted to a terminal. They are not in a pipe, or with `-o wide`.
     pub(crate) fn is_fitted(&self) -> bool {
         self.is_terminal && Format::of(self) != Format::Wide
@@ -395,7 +395,7 @@ pub(crate) fn length(seconds: u64) -> String {
 }
 
 /// How long a run took, such as `1m30s`; empty while it is open.
-pub(crate) fn took(cx: &Context<'_>, run: &Execution<'_>) -> String {
+pub(crate) fn took(cx: &CliContext<'_>, run: &Execution<'_>) -> String {
     let is_reported = run.exit_code.is_some() || run.signal.is_some();
     if run.state.is(ExecutionState::Ended(FinalState::Lost)) && !is_reported {
         return String::new();

@@ -26,7 +26,7 @@ pub enum InteractiveShell {
 }
 
 /// What can follow the name of the program, of a family or of a command.
-struct Scope {
+struct CompletionScope {
     /// The name and its aliases, each in double quotes and beginning with the program.
     names: Vec<String>,
     subcommands: Vec<Subcommand>,
@@ -34,7 +34,7 @@ struct Scope {
     args: Candidates,
 }
 
-/// A word that continues the name of a [`Scope`].
+/// A word that continues the name of a [`CompletionScope`].
 struct Subcommand {
     word: &'static str,
     summary: String,
@@ -72,7 +72,7 @@ pub(crate) fn text(shell: InteractiveShell) -> String {
 }
 
 /// `separator` goes between the patterns of a case. `write` makes the code for one scope.
-fn fill(template: &str, separator: &str, write: fn(&Scope) -> String) -> String {
+fn fill(template: &str, separator: &str, write: fn(&CompletionScope) -> String) -> String {
     let scopes = scopes();
     let names: Vec<_> = scopes.iter().map(|scope| scope.names.join(separator)).collect();
     template
@@ -80,7 +80,7 @@ fn fill(template: &str, separator: &str, write: fn(&Scope) -> String) -> String 
         .replace("{commands}\n", &scopes.iter().map(write).collect::<String>())
 }
 
-fn scopes() -> Vec<Scope> {
+fn scopes() -> Vec<CompletionScope> {
     let mut scopes = vec![menu("", first_words())];
     for Subcommand { word: family, .. } in first_words() {
         if actions(family).next().is_none() {
@@ -96,16 +96,16 @@ fn scopes() -> Vec<Scope> {
 }
 
 /// A scope with nothing but subcommands.
-fn menu(name: &str, subcommands: Vec<Subcommand>) -> Scope {
+fn menu(name: &str, subcommands: Vec<Subcommand>) -> CompletionScope {
     let names = vec![full_name(name)];
-    Scope { names, subcommands, options: Vec::new(), args: Candidates::Words(&[]) }
+    CompletionScope { names, subcommands, options: Vec::new(), args: Candidates::Words(&[]) }
 }
 
-fn scope(command: &Command) -> Scope {
+fn scope(command: &Command) -> CompletionScope {
     let mut kinds = command.args.iter().map(|arg| arg.kind);
     let kind = kinds.find(|kind| *kind != Kind::Text).unwrap_or(Kind::Text);
     let names = [&command.name].into_iter().chain(command.aliases);
-    Scope {
+    CompletionScope {
         names: names.map(|name| full_name(name)).collect(),
         subcommands: if kind == Kind::Command { first_words() } else { action_words(command.name) },
         options: match command.name {
@@ -174,7 +174,7 @@ fn candidates(kind: Kind) -> Candidates {
     }
 }
 
-fn bash(scope: &Scope) -> String {
+fn bash(scope: &CompletionScope) -> String {
     let options: Vec<_> = scope.options.iter().map(|option| format!("--{}", option.name)).collect();
     let mut text = format!("        {})\n", scope.names.join(" | "));
     let _ = writeln!(text, "            options=\"{}\"", options.join(" "));
@@ -212,7 +212,7 @@ fn compgen_words(words: &[&str]) -> String {
     format!("-W \"{}\"", words.join(" "))
 }
 
-fn zsh(scope: &Scope) -> String {
+fn zsh(scope: &CompletionScope) -> String {
     let mut text = format!("        {})\n", scope.names.join(" | "));
     for Subcommand { word, summary } in &scope.subcommands {
         let item = shell_word(&format!("{word}:{summary}"));
@@ -266,7 +266,7 @@ fn zsh_action(candidates: Candidates) -> String {
     }
 }
 
-fn fish(scope: &Scope) -> String {
+fn fish(scope: &CompletionScope) -> String {
     let start = format!("complete -c bellwether -n '__bellwether_is {}'", scope.names.join(" "));
     let mut text = format!("{start} {}\n", fish_values(scope.args));
     for Subcommand { word, summary } in &scope.subcommands {

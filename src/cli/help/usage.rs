@@ -147,7 +147,7 @@ fn option_help(option: &Opt) -> String {
 /// The commands as subsections of mdoc(7), for bellwether(1).
 #[cfg(test)]
 pub(crate) fn man_commands() -> String {
-    let group = |(heading, rows): &(&str, &[table::Row])| {
+    let group = |(heading, rows): &(&str, &[table::CommandRow])| {
         let items: String = rows.iter().map(|row| man_command(&row.command)).collect();
         format!(".Ss {heading}\n.Bl -tag -width Ds\n{items}.El\n")
     };

@@ -1,7 +1,9 @@
 //! The rows of the commands about the cluster, its data, and the program itself.
 
 use super::jobs::{FOR, UNTIL};
-use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, OUTPUT_NARROW, Row, YES, changes, reads, serves};
+use super::{
+    CommandRow, NO_HEADER, OUTPUT, OUTPUT_JSON, OUTPUT_NARROW, YES, changes, reads, serves,
+};
 use crate::Invocation;
 use crate::command::{Arg, Kind, Opt};
 use crate::commands::access::{api, whoami};
@@ -15,7 +17,7 @@ const NODE: Arg = Arg::new("NODE", Kind::NODE);
 const FILE: Arg = Arg::new("FILE", Kind::File);
 const DIR: &[Arg] = &[Arg::new("DIR", Kind::Directory)];
 
-pub(super) const CLUSTER: &[Row] = &[
+pub(super) const CLUSTER: &[CommandRow] = &[
     reads("nodes", "list the nodes of the cluster")
         .takes(&[OUTPUT, NO_HEADER])
         .aliases(&["members", "node list", "node ls"])
@@ -109,7 +111,7 @@ Both may be IDs. If the new server has the name of the old one, give that name t
         .remote(voters::transfer),
 ];
 
-pub(super) const DATA: &[Row] = &[
+pub(super) const DATA: &[CommandRow] = &[
     changes("backup", "write all jobs into a file")
         .args(&[FILE.optional()])
         .help(
@@ -210,7 +212,7 @@ continue, but the new agent does not know them. Root acts as the owner of DIR.",
         .local(|line| Ok(Invocation::Reset(reset::parse(line)))),
 ];
 
-pub(super) const AGENT: &[Row] = &[
+pub(super) const AGENT: &[CommandRow] = &[
     serves("agent", "run an agent in the foreground")
         .guesses(&["start", "serve", "server", "daemon"])
         .help("Runs an agent in the foreground. See bellwether(8).")
@@ -309,7 +311,7 @@ $BELLWETHER_TOKEN_FILE or ~/.config/bellwether/token, which only its owner may r
         .local(|line| keygen::parse_token(line).map(Invocation::MakeToken)),
 ];
 
-pub(super) const OTHER: &[Row] = &[
+pub(super) const OTHER: &[CommandRow] = &[
     changes("api", "send a request to the API of an agent")
         .args(&[Arg::new("METHOD", Kind::Text).optional(), Arg::new("PATH", Kind::Text)])
         .takes(&[Opt::value("data", "DATA").short('d').help(

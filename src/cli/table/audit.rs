@@ -1,6 +1,6 @@
 //! The rows of the commands that read the audit log.
 
-use super::{OUTPUT_JSON, Row, reads};
+use super::{CommandRow, OUTPUT_JSON, reads};
 use crate::command::{Arg, Kind, Opt, Values};
 use crate::commands::audit;
 
@@ -12,7 +12,7 @@ const LOG: Opt =
          last two.",
     );
 
-pub(super) const AUDIT: &[Row] = &[
+pub(super) const AUDIT: &[CommandRow] = &[
     reads("audit", "show who has changed what, and what was refused")
         .args(&[Arg::for_option("JOB", &JOB)])
         .takes(&[

@@ -1,11 +1,11 @@
 //! The rows of the commands that recover a cluster.
 
-use super::{Row, changes};
+use super::{CommandRow, changes};
 use crate::Invocation;
 use crate::command::{Arg, Kind, Opt};
 use crate::datadir::survivor;
 
-pub(super) const RECOVER: &[Row] = &[changes("cluster recover", "continue from one server")
+pub(super) const RECOVER: &[CommandRow] = &[changes("cluster recover", "continue from one server")
     .args(&[Arg::new("DIR", Kind::Directory).optional()])
     .takes(&[Opt::flag("yes").short('y').help(
         "Recovers without confirmation. Required without a terminal: otherwise the command only \

@@ -1,7 +1,7 @@
 //! The rows of the commands about jobs and their runs.
 
 use super::selectors::{HTTP_STATUS, KIND, RECEIVER, SET, STAGE, USER};
-use super::{NO_HEADER, OUTPUT, OUTPUT_JSON, Row, YES, changes, reads, serves};
+use super::{CommandRow, NO_HEADER, OUTPUT, OUTPUT_JSON, YES, changes, reads, serves};
 use crate::Invocation;
 use crate::command::{Arg, Kind, Opt, Values};
 use crate::commands::{access, cluster, jobs, runs, status};
@@ -27,7 +27,7 @@ pub(super) const UNTIL: Opt =
 const EXTEND: Opt = Opt::flag("extend")
     .help("Keeps an earlier suspension that lasts at least as long. Implied for several jobs.");
 
-pub(super) const INSPECT: &[Row] = &[
+pub(super) const INSPECT: &[CommandRow] = &[
     reads("status", "show what needs you, what runs, and what is next")
         .args(&[SELECTORS])
         .takes(&[
@@ -241,7 +241,7 @@ For a browser on another host, forward the port:
         .remote(access::ui::ui),
 ];
 
-pub(super) const CONTROL: &[Row] = &[
+pub(super) const CONTROL: &[CommandRow] = &[
     changes("run", "run a job now")
         .args(&[JOB.repeated()])
         .takes(&[
@@ -424,7 +424,7 @@ is the job of the group dump on web1.",
         .remote(jobs::silence::unsilence),
 ];
 
-pub(super) const DEFINE: &[Row] = &[
+pub(super) const DEFINE: &[CommandRow] = &[
     changes("add", "create a job in one line")
         .args(&[
             Arg::new("NAME", Kind::Name),

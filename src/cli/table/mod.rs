@@ -17,7 +17,7 @@ use super::command::{Command, CommandLine, Effect, FORMATS, Kind, Opt};
 use super::commands::Handler;
 
 /// A command and its implementation.
-pub(super) struct Row {
+pub(super) struct CommandRow {
     pub(super) command: Command,
     pub(super) action: Action,
 }
@@ -34,7 +34,7 @@ pub(super) enum Action {
 }
 
 /// The headings of the help and the manual, each with its commands.
-pub(super) static GROUPS: [(&str, &[Row]); 11] = [
+pub(super) static GROUPS: [(&str, &[CommandRow]); 11] = [
     ("Inspect jobs and runs", jobs::INSPECT),
     ("Start and stop runs", jobs::CONTROL),
     ("Define jobs", jobs::DEFINE),
@@ -48,12 +48,12 @@ pub(super) static GROUPS: [(&str, &[Row]); 11] = [
     ("Other commands", admin::OTHER),
 ];
 
-pub(super) fn rows() -> impl Iterator<Item = &'static Row> + Clone {
+pub(super) fn rows() -> impl Iterator<Item = &'static CommandRow> + Clone {
     GROUPS.iter().flat_map(|(_, rows)| *rows)
 }
 
 /// The row with this name or alias.
-pub(super) fn find(name: &str) -> Option<&'static Row> {
+pub(super) fn find(name: &str) -> Option<&'static CommandRow> {
     rows().find(|row| row.command.is_named(name))
 }
 
@@ -97,20 +97,20 @@ const fn serves(name: &'static str, summary: &'static str) -> Command {
 }
 
 impl Command {
-    const fn remote(self, handler: Handler) -> Row {
-        Row { command: Self { is_remote: true, ..self }, action: Action::Remote(handler) }
+    const fn remote(self, handler: Handler) -> CommandRow {
+        CommandRow { command: Self { is_remote: true, ..self }, action: Action::Remote(handler) }
     }
 
     /// For a handler that sends no request, so that the command has no options about the agent.
-    const fn offline(self, handler: Handler) -> Row {
-        Row { command: self, action: Action::Remote(handler) }
+    const fn offline(self, handler: Handler) -> CommandRow {
+        CommandRow { command: self, action: Action::Remote(handler) }
     }
 
-    const fn local(self, interpret: fn(&CommandLine) -> Result<Invocation, String>) -> Row {
-        Row { command: self, action: Action::Local(interpret) }
+    const fn local(self, interpret: fn(&CommandLine) -> Result<Invocation, String>) -> CommandRow {
+        CommandRow { command: self, action: Action::Local(interpret) }
     }
 
-    const fn daemon(self, parse: fn(&[String]) -> Result<Invocation, String>) -> Row {
-        Row { command: self, action: Action::Daemon(parse) }
+    const fn daemon(self, parse: fn(&[String]) -> Result<Invocation, String>) -> CommandRow {
+        CommandRow { command: self, action: Action::Daemon(parse) }
     }
 }

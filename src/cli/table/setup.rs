@@ -1,6 +1,6 @@
 //! The rows of the commands that turn installed nodes into a cluster.
 
-use super::{Row, changes};
+use super::{CommandRow, changes};
 use crate::command::{Arg, Kind, Opt};
 use crate::commands::cluster::setup;
 
@@ -13,7 +13,7 @@ const CONFIG: Opt = Opt::value("config", "FILE")
     .help("The configuration file of the service. Default: /etc/bellwether/bellwether.conf");
 const KEY_FILE: Opt = Opt::value("key-file", "FILE").kind(Kind::File);
 
-pub(super) const SETUP: &[Row] = &[
+pub(super) const SETUP: &[CommandRow] = &[
     changes("cluster init", "let other nodes join this one")
         .takes(&[
             BIND_ADDR,

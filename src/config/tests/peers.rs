@@ -1,18 +1,18 @@
 //! How a node meets others, by its settings.
 
 use super::*;
-use bellwether_agent::{Birth, KeyFiles, KeySource, Peers, Secret};
+use bellwether_agent::{Birth, KeyFiles, KeySource, PeerSettings, Secret};
 
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZg==";
 
 /// The peers of `bellwether agent FLAGS`, flags with blanks between, and the warnings.
-fn peers(flags: &str) -> Result<(Option<Peers>, Vec<String>), Vec<String>> {
+fn peers(flags: &str) -> Result<(Option<PeerSettings>, Vec<String>), Vec<String>> {
     let flags: Vec<&str> = flags.split_whitespace().collect();
     load(&flags, &[]).map(|settings| (settings.peers, settings.warnings))
 }
 
 /// `BIND ADVERTISE JOIN,... EXPECT ROLE`, as rows show it.
-fn shown(peers: &Peers) -> String {
+fn shown(peers: &PeerSettings) -> String {
     let or_none = |text: String| if text.is_empty() { "-".into() } else { text };
     let join: Vec<String> = peers.join.iter().map(ToString::to_string).collect();
     let role = match (peers.server, peers.work) {

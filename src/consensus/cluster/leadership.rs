@@ -39,7 +39,7 @@ pub(super) struct Leadership {
     /// The number of the newest heartbeat round.
     pub(super) round: u64,
     /// The rounds that no majority has confirmed yet, oldest first.
-    unconfirmed: VecDeque<Round>,
+    unconfirmed: VecDeque<ReadRound>,
     /// When the newest round that a majority has confirmed began.
     pub(super) confirmed: Mono,
     heartbeat_at: Mono,
@@ -50,7 +50,7 @@ pub(super) struct Leadership {
 }
 
 #[derive(Debug)]
-struct Round {
+struct ReadRound {
     number: u64,
     began_at: Mono,
 }
@@ -197,7 +197,7 @@ impl Leadership {
         self.heartbeat_at = now + HEARTBEAT;
         // If there are too many, the oldest ones are kept: they will be confirmed first.
         if self.unconfirmed.len() < ROUNDS_MAX {
-            self.unconfirmed.push_back(Round { number: self.round, began_at: now });
+            self.unconfirmed.push_back(ReadRound { number: self.round, began_at: now });
         }
         for peer in self.followers.values_mut() {
             peer.heartbeat_due = true;

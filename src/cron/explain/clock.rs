@@ -3,7 +3,7 @@
 use bellwether_base::english::{all_of, plural};
 
 use super::words::{list, name, ordinal, progression, runs, unit, values};
-use crate::calendar::{Calendar, Field, Spread};
+use crate::calendar::{Calendar, Field, SpreadItem};
 
 /// Most times of day that are listed individually.
 const TIMES_MAX: u32 = 6;
@@ -25,7 +25,7 @@ pub(super) fn clock(calendar: &Calendar) -> ClockPhrase {
     let minutes = calendar.plain(Field::Minute);
     let hours = calendar.plain(Field::Hour);
     let every_hour = calendar.is_full(Field::Hour);
-    let is_clock = |spread: &Spread| spread.field <= Field::Hour;
+    let is_clock = |spread: &SpreadItem| spread.field <= Field::Hour;
     if calendar.spreads().iter().any(is_clock) {
         let text = spread_text(calendar);
         return ClockPhrase { text, names_times: !every_hour, is_everywhere: every_hour };
@@ -190,8 +190,8 @@ fn noun(field: Field, bits: u64) -> String {
 }
 
 /// `one minute between 0 and 59`, `every 15th minute from one between 0 and 14`.
-pub(super) fn spread_noun(spread: &Spread) -> String {
-    let Spread { field, low, high, step } = *spread;
+pub(super) fn spread_noun(spread: &SpreadItem) -> String {
+    let SpreadItem { field, low, high, step } = *spread;
     let unit = unit(field);
     let between = |last: u8| format!("between {} and {}", name(field, low), name(field, last));
     if step == 0 {

@@ -4,7 +4,7 @@ use bellwether_base::time::{Mono, Now};
 
 use super::{Connection, ConnectionPhase, Exchange};
 use crate::error::HttpError;
-use crate::request::{Head, Method};
+use crate::request::{Method, RequestHead};
 use crate::upload::IncomingBody;
 
 impl Connection {
@@ -48,7 +48,7 @@ impl Connection {
             }
             return Ok(false);
         };
-        let head = Head::parse(&input[scanner.skipped()..length], limits)?;
+        let head = RequestHead::parse(&input[scanner.skipped()..length], limits)?;
         self.input.consume(length);
         self.exchange = Exchange {
             head_only: head.request.method == Method::Head,

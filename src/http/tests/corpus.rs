@@ -367,7 +367,7 @@ fn bytes_beyond_ascii_in_a_value_are_kept_if_they_are_utf8() {
 
 /// Feeds `input` at once and byte by byte, and returns the statuses.
 #[track_caller]
-fn statuses_with(limits: &Limits, input: &[u8]) -> Vec<u16> {
+fn statuses_with(limits: &ConnectionLimits, input: &[u8]) -> Vec<u16> {
     let mut whole = Peer::with(limits.clone());
     whole.feed(input);
     let mut bytewise = Peer::with(limits.clone());
@@ -380,7 +380,7 @@ fn statuses_with(limits: &Limits, input: &[u8]) -> Vec<u16> {
 
 #[test]
 fn each_size_limit_holds_to_the_byte() {
-    let limits = Limits::default();
+    let limits = ConnectionLimits::default();
     let target = |bytes: usize| {
         format!("GET /{} HTTP/1.1\r\nHost: n\r\n\r\n", "x".repeat(bytes - 1)).into_bytes()
     };

@@ -327,7 +327,7 @@ fn a_refused_client_may_continue_to_send_for_a_while() {
     assert!(peer.connection.is_done());
 
     let mut peer = refuse();
-    let max = Limits::default().linger_max_bytes;
+    let max = ConnectionLimits::default().linger_max_bytes;
     peer.connection.received(&vec![0; max - b"bad\r\n".len() - 1], peer.now);
     assert!(!peer.connection.is_done());
     peer.connection.received(b"x", peer.now);
@@ -338,7 +338,7 @@ fn a_refused_client_may_continue_to_send_for_a_while() {
 fn a_refused_client_that_sends_too_much_is_no_longer_read() {
     let mut peer = Peer::new();
     peer.connection.received(b"bad\r\n", peer.now);
-    peer.connection.received(&vec![0; Limits::default().linger_max_bytes], peer.now);
+    peer.connection.received(&vec![0; ConnectionLimits::default().linger_max_bytes], peer.now);
     assert!(!peer.connection.wants_read());
     assert!(!peer.connection.is_done(), "its answer is still to be sent");
 }

@@ -46,10 +46,10 @@ impl ParsedResponse {
 
 impl Peer {
     fn new() -> Self {
-        Self::with(Limits::default())
+        Self::with(ConnectionLimits::default())
     }
 
-    fn with(limits: Limits) -> Self {
+    fn with(limits: ConnectionLimits) -> Self {
         let settings = ListenerSettings { whom: WHOM.into(), limits };
         let now = Now { mono: Mono(5_000_000_000), wall: Wall(784_111_777_000) };
         let connection = Connection::new(Arc::new(settings), now);

@@ -5,11 +5,11 @@ use super::*;
 /// Most memory that a streamed body may hold, in bytes.
 const HELD_MAX_BYTES: usize = 64 * 1024;
 
-fn streaming(max: usize) -> Limits {
+fn streaming(max: usize) -> ConnectionLimits {
     let method = "POST";
     let path = "/v1/jobs";
     let streamed = Some(Streamed { method, path, body_max_bytes: max });
-    Limits { body_max_bytes: 10, streamed, ..Limits::default() }
+    ConnectionLimits { body_max_bytes: 10, streamed, ..ConnectionLimits::default() }
 }
 
 fn known(bytes: usize) -> Vec<u8> {
@@ -31,11 +31,11 @@ fn begun(fields: &[&str], body: &str) -> Peer {
 
 #[test]
 fn one_method_and_path_take_larger_bodies() {
-    let others = Limits {
+    let others = ConnectionLimits {
         streamed: Some(Streamed { path: "/v1/job", ..streaming(20).streamed.unwrap() }),
         ..streaming(20)
     };
-    let puts = Limits {
+    let puts = ConnectionLimits {
         streamed: Some(Streamed { method: "PUT", ..streaming(20).streamed.unwrap() }),
         ..streaming(20)
     };

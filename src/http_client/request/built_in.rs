@@ -8,11 +8,11 @@ use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use bellwether_tls::Stream;
 
 use super::connect::Prepared;
-use super::failure::{Code, Failure, text_of};
-use super::hop::{Hop, HopEnd, Output};
+use super::failure::{Code, RequestFailure, text_of};
+use super::hop::{Hop, HopEnd, RunOutput};
 use super::url;
 use crate::body::Body;
-use crate::head::{Framing, Head, HeadError};
+use crate::head::{Framing, HeadError, ResponseHead};
 
 const BUFFER_BYTES: usize = 16 << 10;
 const GZIP_START: [u8; 2] = [0x1f, 0x8b];
@@ -21,9 +21,9 @@ const ENCODINGS_MAX: usize = 5;
 
 /// What is known about a hop so far.
 #[derive(Default)]
-struct Progress {
+struct HopProgress {
     address: Option<SocketAddr>,
-    head: Option<Head>,
+    head: Option<ResponseHead>,
     framing: Option<Framing>,
     body_bytes: u64,
     redirect: Option<(u16, String)>,
@@ -32,7 +32,7 @@ struct Progress {
 }
 
 enum Stop {
-    Failed(Failure),
+    Failed(RequestFailure),
     /// Nobody reads the output.
     Unread(io::Error),
 }
@@ -40,10 +40,10 @@ enum Stop {
 pub(super) fn exchange(
     hop: &Hop<'_>,
     Prepared { mut connection, message }: Prepared,
-    output: &mut Output<'_>,
+    output: &mut RunOutput<'_>,
 ) -> io::Result<HopEnd> {
     let address = connection.transport.socket.peer_addr().ok();
-    let mut progress = Progress { address, ..Progress::default() };
+    let mut progress = HopProgress { address, ..HopProgress::default() };
     let end = match progress.exchange(hop, &mut connection.stream, &message, output) {
         Ok(()) => HopEnd::default(),
         Err(Stop::Failed(failure)) => failure.into(),
@@ -60,23 +60,23 @@ pub(super) fn exchange(
 }
 
 /// The end of a hop that has got no connection.
-pub(super) fn unsent(hop: &Hop<'_>, failure: Failure) -> HopEnd {
-    HopEnd { status_line: Progress::default().status_line(hop), ..failure.into() }
+pub(super) fn unsent(hop: &Hop<'_>, failure: RequestFailure) -> HopEnd {
+    HopEnd { status_line: HopProgress::default().status_line(hop), ..failure.into() }
 }
 
-impl Progress {
+impl HopProgress {
     fn exchange(
         &mut self,
         hop: &Hop<'_>,
         stream: &mut dyn Stream,
         message: &str,
-        output: &mut Output<'_>,
+        output: &mut RunOutput<'_>,
     ) -> Result<(), Stop> {
         // A server may respond and close before it has read the body.
         let sent = stream.write_all(message.as_bytes());
         let mut reader = BufReader::with_capacity(BUFFER_BYTES, Closable(stream));
         let mut heads = Vec::new();
-        let head = Head::read(&mut reader, &mut heads);
+        let head = ResponseHead::read(&mut reader, &mut heads);
         if hop.prints_heads() {
             output.print(&heads).map_err(Stop::Unread)?;
         }
@@ -155,7 +155,7 @@ impl Progress {
     fn status_line(&self, hop: &Hop<'_>) -> String {
         let status = self.head.as_ref().map_or(hop.last_status, |head| head.status);
         let version = match &self.head {
-            Some(Head { minor_version: 0, .. }) => "1",
+            Some(ResponseHead { minor_version: 0, .. }) => "1",
             Some(_) => "1.1",
             None => "0",
         };
@@ -179,7 +179,7 @@ impl Progress {
 
 /// Whether the server expects another request. After an error, it may not have read all of this
 /// one, and would take the rest for the beginning of the next.
-fn keeps_connection(head: &Head) -> bool {
+fn keeps_connection(head: &ResponseHead) -> bool {
     (200..300).contains(&head.status)
         && head.minor_version == 1
         && !head.items("Connection").any(|option| option == "close")
@@ -190,7 +190,7 @@ fn print_body(
     body: &mut dyn Read,
     encodings: &[String],
     hop: &Hop<'_>,
-    output: &mut Output<'_>,
+    output: &mut RunOutput<'_>,
 ) -> Result<(), Stop> {
     let mut first = [0];
     // An empty body is in no encoding.
@@ -302,7 +302,7 @@ impl Read for Closable<'_> {
 }
 
 fn failed(code: Code, message: impl Into<String>) -> Stop {
-    Stop::Failed(Failure::new(code, message))
+    Stop::Failed(RequestFailure::new(code, message))
 }
 
 fn unpack_failure(hop: &Hop<'_>, error: &io::Error) -> Stop {

@@ -16,13 +16,13 @@ use bellwether_base::exec::{CALL_MARK, KEEP_ALIVE};
 use bellwether_base::ident::RunId;
 use bellwether_job::fields::http::WRITE_FAILED;
 use bellwether_launcher::protocol::caller::{
-    Call, CallEnd, CallerReply, CallerRequest, OUTPUT_MAX_BYTES, REQUEST_MAX_BYTES,
+    CallEnd, CallOrder, CallerReply, CallerRequest, OUTPUT_MAX_BYTES, REQUEST_MAX_BYTES,
 };
 use bellwether_sys::{clock, file, limits, process};
 
 use super::cancel::Canceller;
-use super::failure::{Code, Failure, text_of};
-use super::hop::Context;
+use super::failure::{Code, RequestFailure, text_of};
+use super::hop::RequestContext;
 use super::pool::{Pool, REUSE_WITHIN};
 use super::roots::RootFiles;
 use super::threads::Threads;
@@ -37,7 +37,7 @@ const DEADLINE_MARGIN: Duration = Duration::from_secs(5);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What all threads share.
-struct Caller {
+struct SharedState {
     socket: UnixDatagram,
     environment: Environment,
     /// The open calls. Whoever removes one reports its end.
@@ -49,7 +49,7 @@ struct Caller {
 
 /// Serves the launcher for as long as it listens. The exit code makes the open calls `lost`.
 pub fn run(environment: &Environment) -> ExitCode {
-    if let Ok(caller) = Caller::open(environment) {
+    if let Ok(caller) = SharedState::open(environment) {
         // Nobody is left to hear of an error.
         let _ = caller.serve();
         for canceller in lock(&caller.calls).values() {
@@ -59,7 +59,7 @@ pub fn run(environment: &Environment) -> ExitCode {
     ExitCode::from(WRITE_FAILED as u8)
 }
 
-impl Caller {
+impl SharedState {
     fn open(environment: &Environment) -> io::Result<Arc<Self>> {
         // The memory contains the secrets of jobs.
         process::forbid_dumps()?;
@@ -96,7 +96,7 @@ impl Caller {
         }
     }
 
-    fn start(self: &Arc<Self>, call: Call, started: Instant) -> io::Result<()> {
+    fn start(self: &Arc<Self>, call: CallOrder, started: Instant) -> io::Result<()> {
         let run = call.run;
         let canceller = Arc::new(Canceller::default());
         lock(&self.calls).insert(run, Arc::clone(&canceller));
@@ -105,17 +105,17 @@ impl Caller {
         let task = move || drop(caller.call(&call, &canceller, started));
         let Err(error) = self.threads.run(Box::new(task)) else { return Ok(()) };
         let why = format!("cannot start a thread: {}", text_of(&error));
-        let failure = Failure::new(Code::NoResources, why);
+        let failure = RequestFailure::new(Code::NoResources, why);
         self.reply(&CallerReply::Output(run, failure.to_string().into()))?;
         self.end(run, Some(failure.code as u8), Duration::ZERO)
     }
 
-    fn call(&self, call: &Call, canceller: &Canceller, started: Instant) -> io::Result<()> {
+    fn call(&self, call: &CallOrder, canceller: &Canceller, started: Instant) -> io::Result<()> {
         let earlier_calls = clock::thread_time();
         let environment = self.environment_of(call);
         let may_reuse = environment.variable(CALL_MARK).is_some_and(|value| value == KEEP_ALIVE);
         let timeout = Duration::from_millis(call.timeout_ms);
-        let context = Context {
+        let context = RequestContext {
             environment: &environment,
             started,
             time_limit: if timeout.is_zero() { None } else { Some(timeout + DEADLINE_MARGIN) },
@@ -130,7 +130,7 @@ impl Caller {
     }
 
     /// What the own process of `call` would see.
-    fn environment_of(&self, call: &Call) -> Environment {
+    fn environment_of(&self, call: &CallOrder) -> Environment {
         let mut environment = self.environment.clone();
         for assignment in &call.variables {
             let mut parts = assignment.splitn(2, |byte| *byte == b'=').map(OsStr::from_bytes);
@@ -158,7 +158,7 @@ impl Caller {
 
 /// Passes the output of a call to the launcher.
 struct CallOutput<'a> {
-    caller: &'a Caller,
+    caller: &'a SharedState,
     run: RunId,
     canceller: &'a Canceller,
 }

@@ -10,10 +10,10 @@ use crate::lock;
 /// Knows the connection or the curl through which a call can send. The call must register each
 /// before it gives it a byte.
 #[derive(Default)]
-pub(super) struct Canceller(Mutex<State>);
+pub(super) struct Canceller(Mutex<CancelState>);
 
 #[derive(Default)]
-struct State {
+struct CancelState {
     is_cancelled: bool,
     socket: Weak<TcpStream>,
     curl: Option<Child>,
@@ -54,7 +54,7 @@ impl Canceller {
     }
 }
 
-impl State {
+impl CancelState {
     fn enforce(&mut self) {
         if !self.is_cancelled {
             return;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_agent::certificates::read_public;
-use bellwether_tls::{self as tls, HandshakeError, Identity, Roots, Stream};
+use bellwether_tls::{self as tls, HandshakeError, Roots, Stream, TlsIdentity};
 
-use super::failure::{Code, Failure, text_of};
+use super::failure::{Code, RequestFailure, text_of};
 use super::hop::Hop;
-use super::pool::{Connection, Route};
-use super::url::Target;
+use super::pool::{ConnectionKey, PooledConnection};
+use super::url::Destination;
 use super::{message, roots};
 use crate::tcp::{self, TimedStream};
 
@@ -21,20 +21,20 @@ const KEEPALIVE: Duration = Duration::from_secs(60);
 
 /// A hop of which nothing was sent yet.
 pub(super) struct Prepared {
-    pub(super) connection: Connection,
+    pub(super) connection: PooledConnection,
     /// The head and the body of the request.
     pub(super) message: String,
 }
 
-pub(super) fn open(hop: &Hop<'_>) -> Result<Prepared, Failure> {
-    let target = Target::parse(hop.url())
-        .map_err(|why| Failure::new(Code::BadUrl, format!("the URL {why}")))?;
+pub(super) fn open(hop: &Hop<'_>) -> Result<Prepared, RequestFailure> {
+    let target = Destination::parse(hop.url())
+        .map_err(|why| RequestFailure::new(Code::BadUrl, format!("the URL {why}")))?;
     let message = message::write(hop.request, &target)?;
     if target.is_https && tls::UNSUPPORTED.is_some() {
         let why = "this program was built without TLS, so HTTPS needs curl";
-        return Err(Failure::new(Code::NotBuiltIn, why));
+        return Err(RequestFailure::new(Code::NotBuiltIn, why));
     }
-    let route = Route {
+    let route = ConnectionKey {
         is_https: target.is_https,
         host: target.host.clone(),
         port: target.port,
@@ -54,12 +54,12 @@ pub(super) fn open(hop: &Hop<'_>) -> Result<Prepared, Failure> {
     if route.is_https {
         stream = handshake(hop, &route, stream)?;
     }
-    let connection = Connection { stream, transport, route, since: hop.context.started };
+    let connection = PooledConnection { stream, transport, route, since: hop.context.started };
     Ok(Prepared { connection, message })
 }
 
-fn connect(hop: &Hop<'_>, target: &Target) -> Result<TcpStream, Failure> {
-    let Target { host, port, .. } = target;
+fn connect(hop: &Hop<'_>, target: &Destination) -> Result<TcpStream, RequestFailure> {
+    let Destination { host, port, .. } = target;
     let mut shown_host = host.clone();
     let mut shown_port = port.to_string();
     if hop.request.redirects() > 0 {
@@ -70,34 +70,34 @@ fn connect(hop: &Hop<'_>, target: &Target) -> Result<TcpStream, Failure> {
     let addresses = tcp::resolve(host, *port, hop.deadline()).map_err(|error| {
         if is_timeout(&error) {
             let why = format!("Resolving timed out after {} milliseconds", hop.elapsed_ms());
-            return Failure::new(Code::TimedOut, why);
+            return RequestFailure::new(Code::TimedOut, why);
         }
-        Failure::new(Code::UnknownHost, format!("Could not resolve host: {shown_host}"))
+        RequestFailure::new(Code::UnknownHost, format!("Could not resolve host: {shown_host}"))
     })?;
     tcp::connect(&addresses, hop.deadline()).map_err(|error| {
         let ms = hop.elapsed_ms();
         let what = format!("Failed to connect to {shown_host} port {shown_port} after {ms} ms");
         if is_timeout(&error) {
-            return Failure::new(Code::TimedOut, format!("{what}: Timeout was reached"));
+            return RequestFailure::new(Code::TimedOut, format!("{what}: Timeout was reached"));
         }
-        Failure::new(Code::NoConnection, format!("{what}: {}", text_of(&error)))
+        RequestFailure::new(Code::NoConnection, format!("{what}: {}", text_of(&error)))
     })
 }
 
 fn handshake(
     hop: &Hop<'_>,
-    route: &Route,
+    route: &ConnectionKey,
     socket: Box<dyn Stream + Send>,
-) -> Result<Box<dyn Stream + Send>, Failure> {
+) -> Result<Box<dyn Stream + Send>, RequestFailure> {
     // These messages quote paths, and the names in certificates.
-    let failure = |code, why: String| Failure::new(code, hop.mask.masked(&why));
+    let failure = |code, why: String| RequestFailure::new(code, hop.mask.masked(&why));
     let trusted = trusted(hop, route).map_err(|why| failure(Code::TrustStore, why))?;
     let identity = identity(hop).map_err(|why| failure(Code::OwnCertificate, why))?;
     let stream = tls::shared_handshake(&route.host, socket, trusted, identity.as_ref());
     stream.map_err(|error| match error {
         _ if hop.deadline().left().is_err() => {
             let why = format!("Connection timed out after {} milliseconds", hop.elapsed_ms());
-            Failure::new(Code::TimedOut, why)
+            RequestFailure::new(Code::TimedOut, why)
         }
         HandshakeError::Identity(why) => failure(Code::OwnCertificate, why),
         HandshakeError::Certificate(why) => failure(Code::ServerCertificate, why),
@@ -108,7 +108,7 @@ fn handshake(
 }
 
 /// `None` if the job accepts any certificate.
-fn trusted(hop: &Hop<'_>, route: &Route) -> Result<Option<Arc<Roots>>, String> {
+fn trusted(hop: &Hop<'_>, route: &ConnectionKey) -> Result<Option<Arc<Roots>>, String> {
     if route.is_insecure {
         return Ok(None);
     }
@@ -124,10 +124,13 @@ fn trusted(hop: &Hop<'_>, route: &Route) -> Result<Option<Arc<Roots>>, String> {
     }
 }
 
-fn identity(hop: &Hop<'_>) -> Result<Option<Identity>, String> {
+fn identity(hop: &Hop<'_>) -> Result<Option<TlsIdentity>, String> {
     let Some(escaped) = hop.request.get("cert") else { return Ok(None) };
     let chain = escaped.replace("\\:", ":").replace("\\\\", "\\");
     let key = hop.request.get("key").unwrap_or(&chain);
     // Like curl, this does not ask who else can read the key.
-    Ok(Some(Identity { chain: read_public(Path::new(&chain))?, key: read_public(Path::new(key))? }))
+    Ok(Some(TlsIdentity {
+        chain: read_public(Path::new(&chain))?,
+        key: read_public(Path::new(key))?,
+    }))
 }

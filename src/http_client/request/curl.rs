@@ -10,8 +10,8 @@ use bellwether_job::fields::http::{CURL, SIGNING_KEY, config, trust_only};
 use bellwether_job::fields::request::CurlReport;
 use bellwether_job::fields::response::{STATUS, UNKNOWN_ENCODING, error_start};
 
-use super::hop::{Hop, HopEnd, LastBytes, Output};
-use crate::head::{Head, is_interim};
+use super::hop::{Hop, HopEnd, LastBytes, RunOutput};
+use crate::head::{ResponseHead, is_interim};
 use crate::trust::TrustStore;
 
 /// How many of the last bytes that curl prints after a head are kept.
@@ -50,7 +50,7 @@ pub(super) fn start(hop: &Hop<'_>) -> io::Result<Curl> {
 }
 
 /// Prints the response, and waits for the end of `curl`.
-pub(super) fn finish(hop: &Hop<'_>, curl: Curl, output: &mut Output<'_>) -> io::Result<HopEnd> {
+pub(super) fn finish(hop: &Hop<'_>, curl: Curl, output: &mut RunOutput<'_>) -> io::Result<HopEnd> {
     let received = receive(hop, curl, output);
     let mut process = hop.context.canceller.release_curl().ok_or(io::ErrorKind::BrokenPipe)?;
     if received.is_err() {
@@ -84,7 +84,7 @@ fn masked_error(error: &str, code: i32, mask: &OutputMask) -> String {
     mask.masked(error)
 }
 
-fn is_followed(hop: &Hop<'_>, head: &Head) -> bool {
+fn is_followed(hop: &Hop<'_>, head: &ResponseHead) -> bool {
     hop.request.is_redirect(head.status) && head.values("location").any(|value| !value.is_empty())
 }
 
@@ -93,8 +93,8 @@ fn is_followed(hop: &Hop<'_>, head: &Head) -> bool {
 fn receive(
     hop: &Hop<'_>,
     curl: Curl,
-    output: &mut Output<'_>,
-) -> io::Result<(Option<Head>, String)> {
+    output: &mut RunOutput<'_>,
+) -> io::Result<(Option<ResponseHead>, String)> {
     let pipes = curl.stdout.zip(curl.stderr);
     let (mut stdout, stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
     let mut stderr = BufReader::new(stderr);
@@ -125,7 +125,7 @@ fn receive(
 struct Heads {
     text: String,
     /// The status and the [`FIELDS`] of the final one.
-    last: Head,
+    last: ResponseHead,
 }
 
 /// Reads up to the end of the final head. If curl ends before that, its report is in `report`.
@@ -147,8 +147,12 @@ fn read_heads(heads: &mut impl BufRead, report: &mut LastBytes) -> io::Result<Op
             }
             Some(status) if is_empty => {
                 let text = std::mem::replace(report, LastBytes::new(REPORT_MAX_BYTES)).text();
-                let last =
-                    Head { status: status.unwrap_or(0), minor_version: 1, fields, is_cut: false };
+                let last = ResponseHead {
+                    status: status.unwrap_or(0),
+                    minor_version: 1,
+                    fields,
+                    is_cut: false,
+                };
                 return Ok(Some(Heads { text, last }));
             }
             // No head has come, or it has broken off.

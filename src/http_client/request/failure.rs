@@ -38,19 +38,19 @@ impl Code {
 }
 
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct RequestFailure {
     pub(super) code: Code,
     message: String,
 }
 
-impl Failure {
+impl RequestFailure {
     pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 }
 
 /// The line in which the leader looks for the reason.
-impl fmt::Display for Failure {
+impl fmt::Display for RequestFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}{}", error_start(self.code as i32), self.message)
     }

@@ -9,17 +9,17 @@ use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::EmptyingRedirect;
 
 use super::cancel::Canceller;
-use super::failure::Failure;
+use super::failure::RequestFailure;
 use super::pool::Pool;
 use super::roots::RootFiles;
 use crate::Environment;
-use crate::head::Head;
+use crate::head::ResponseHead;
 use crate::tcp::Deadline;
 use crate::trust::TrustStore;
 
 /// What a request gets from the process in which it is sent.
 #[derive(Clone, Copy)]
-pub(super) struct Context<'a> {
+pub(super) struct RequestContext<'a> {
     pub(super) environment: &'a Environment,
     /// When the first hop began.
     pub(super) started: Instant,
@@ -34,7 +34,7 @@ pub(super) struct Context<'a> {
 
 pub(super) struct Hop<'a> {
     pub(super) request: &'a HttpRequest,
-    pub(super) context: Context<'a>,
+    pub(super) context: RequestContext<'a>,
     /// For what an error quotes from a server or the environment.
     pub(super) mask: &'a OutputMask,
     /// The status to report if there is no response.
@@ -82,19 +82,19 @@ pub(super) struct HopEnd {
     /// The status and the absolute URL of a redirect that is to be followed.
     pub(super) redirect: Option<(u16, String)>,
     /// The final head of the response.
-    pub(super) head: Option<Head>,
+    pub(super) head: Option<ResponseHead>,
     /// The option `write-out` with its values.
     pub(super) status_line: String,
 }
 
-impl From<Failure> for HopEnd {
-    fn from(failure: Failure) -> Self {
+impl From<RequestFailure> for HopEnd {
+    fn from(failure: RequestFailure) -> Self {
         Self { code: failure.code as i32, error: failure.to_string(), ..Self::default() }
     }
 }
 
 /// The output of the run.
-pub(super) struct Output<'a> {
+pub(super) struct RunOutput<'a> {
     pub(super) out: &'a mut dyn Write,
     /// Applies only to the body, so that no credential can hide the status.
     pub(super) mask: OutputMask,
@@ -108,7 +108,7 @@ pub(super) struct Output<'a> {
     pub(super) location: Option<String>,
 }
 
-impl Output<'_> {
+impl RunOutput<'_> {
     pub(super) fn print(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.end.write_all(bytes)?;
         self.out.write_all(bytes)?;

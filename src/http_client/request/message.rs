@@ -4,8 +4,8 @@ use bellwether_base::text::to_base64;
 use bellwether_job::fields::http::is_header;
 use bellwether_job::fields::request::HttpRequest;
 
-use super::failure::{Code, Failure};
-use super::url::Target;
+use super::failure::{Code, RequestFailure};
+use super::url::Destination;
 
 const USER_AGENT: &str = concat!("bellwether/", env!("CARGO_PKG_VERSION"));
 
@@ -36,13 +36,16 @@ const OPTIONS: [&str; 22] = [
 ];
 
 /// The head and the body.
-pub(super) fn write(request: &HttpRequest, target: &Target) -> Result<String, Failure> {
+pub(super) fn write(request: &HttpRequest, target: &Destination) -> Result<String, RequestFailure> {
     if let Some(name) = request.names().find(|it| !it.starts_with('#') && !OPTIONS.contains(it)) {
-        return Err(Failure::new(Code::NotBuiltIn, format!("the option {name} needs curl")));
+        return Err(RequestFailure::new(Code::NotBuiltIn, format!("the option {name} needs curl")));
     }
     let own = |name: &str| request.headers().find(|line| is_header(line, name));
     if own("Transfer-Encoding").is_some() {
-        return Err(Failure::new(Code::NotBuiltIn, "the header Transfer-Encoding needs curl"));
+        return Err(RequestFailure::new(
+            Code::NotBuiltIn,
+            "the header Transfer-Encoding needs curl",
+        ));
     }
     let body = request.get("data-raw");
     let method = match request.get("request") {

@@ -43,10 +43,10 @@ use bellwether_job::{masked_url, response_mask};
 use bellwether_sys::clock;
 
 use crate::Environment;
-use crate::head::Head;
+use crate::head::ResponseHead;
 use cancel::Canceller;
-use failure::{Code, Failure};
-use hop::{Context, Hop, HopEnd, LastBytes, Output};
+use failure::{Code, RequestFailure};
+use hop::{Hop, HopEnd, LastBytes, RequestContext, RunOutput};
 
 /// How many of the last bytes of a body are searched.
 const BODY_MAX_BYTES: usize = 16 << 20;
@@ -58,7 +58,7 @@ const UNMASKED_WAIT_MAX: u32 = 99_999;
 pub fn run(environment: &Environment, out: &mut dyn Write) -> ExitCode {
     let mut input = String::new();
     let read = io::stdin().take(OPTIONS_MAX_BYTES as u64).read_to_string(&mut input);
-    let context = Context {
+    let context = RequestContext {
         environment,
         started: Instant::now(),
         time_limit: None,
@@ -70,13 +70,13 @@ pub fn run(environment: &Environment, out: &mut dyn Write) -> ExitCode {
     ExitCode::from(code.unwrap_or(WRITE_FAILED) as u8)
 }
 
-fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i32> {
+fn send(input: &str, context: RequestContext<'_>, out: &mut dyn Write) -> io::Result<i32> {
     let mut request = HttpRequest::read(input);
     let expression = request.expected_body().and_then(|text| expression::compile(text).ok());
     let body = LastBytes::new(if expression.is_some() { BODY_MAX_BYTES } else { 0 });
     let prepared = add_secrets(&mut request, context.environment);
     let mask = mask_for(&request, context.environment);
-    let mut output = Output {
+    let mut output = RunOutput {
         out,
         mask: mask.clone(),
         body,
@@ -86,7 +86,7 @@ fn send(input: &str, context: Context<'_>, out: &mut dyn Write) -> io::Result<i3
     };
     let end = match prepared {
         Ok(()) => send_hops(request, context, &mask, &mut output)?,
-        Err(why) => Failure::new(Code::BadArgument, why).into(),
+        Err(why) => RequestFailure::new(Code::BadArgument, why).into(),
     };
     output.end_body()?;
     let match_line = match expression {
@@ -123,7 +123,7 @@ fn mask_for(request: &HttpRequest, environment: &Environment) -> OutputMask {
 }
 
 /// The wait that `head` asks for. It must stay a number, so a secret in it is not replaced.
-fn shown_wait(head: &Head, mask: &OutputMask) -> Option<u32> {
+fn shown_wait(head: &ResponseHead, mask: &OutputMask) -> Option<u32> {
     let seconds = retry_after::wait_seconds(head, clock::now().wall)?;
     let digits = seconds.to_string();
     Some(if mask.masked(&digits) == digits { seconds } else { seconds.min(UNMASKED_WAIT_MAX) })
@@ -132,9 +132,9 @@ fn shown_wait(head: &Head, mask: &OutputMask) -> Option<u32> {
 /// Follows the redirects, and returns the end of the last hop.
 fn send_hops(
     mut request: HttpRequest,
-    mut context: Context<'_>,
+    mut context: RequestContext<'_>,
     mask: &OutputMask,
-    output: &mut Output<'_>,
+    output: &mut RunOutput<'_>,
 ) -> io::Result<HopEnd> {
     let needs_curl = why_only_curl(context.environment);
     let is_like_curl = request.follow_in_place_of_curl();
@@ -168,16 +168,16 @@ fn send_hops(
         }
         if is_like_curl {
             let why = format!("Maximum ({REDIRECTIONS_MAX}) redirects followed");
-            let failure = Failure::new(Code::TooManyRedirects, why);
+            let failure = RequestFailure::new(Code::TooManyRedirects, why);
             return Ok(HopEnd { status_line: end.status_line, ..failure.into() });
         }
         let why = format!("more than {REDIRECTIONS_MAX} redirects");
-        return Ok(Failure::new(Code::TooManyRedirects, why).into());
+        return Ok(RequestFailure::new(Code::TooManyRedirects, why).into());
     }
 }
 
 /// The masked, absolute URL to which the response with this `head` redirects.
-fn location_in(head: &Head, hop: &Hop<'_>) -> Option<String> {
+fn location_in(head: &ResponseHead, hop: &Hop<'_>) -> Option<String> {
     if !(300..400).contains(&head.status) {
         return None;
     }
@@ -189,7 +189,7 @@ fn has_method_or_body(request: &HttpRequest) -> bool {
     request.has("request") || request.has("data-raw")
 }
 
-fn send_hop(hop: &Hop<'_>, output: &mut Output<'_>) -> io::Result<HopEnd> {
+fn send_hop(hop: &Hop<'_>, output: &mut RunOutput<'_>) -> io::Result<HopEnd> {
     // A server may ask for the certificate after the handshake, which only curl supports.
     if hop.request.has("cert")
         && let Ok(curl) = curl::start(hop)
@@ -208,12 +208,12 @@ fn send_hop(hop: &Hop<'_>, output: &mut Output<'_>) -> io::Result<HopEnd> {
     Ok(built_in::unsent(hop, failure))
 }
 
-fn send_with_curl(hop: &Hop<'_>, why: &str, output: &mut Output<'_>) -> io::Result<HopEnd> {
+fn send_with_curl(hop: &Hop<'_>, why: &str, output: &mut RunOutput<'_>) -> io::Result<HopEnd> {
     match curl::start(hop) {
         Ok(curl) => curl::finish(hop, curl, output),
         Err(error) => {
             let message = format!("{error}; install curl, which {why} needs");
-            Ok(Failure::new(Code::NotStarted, message).into())
+            Ok(RequestFailure::new(Code::NotStarted, message).into())
         }
     }
 }

@@ -18,18 +18,18 @@ pub(super) const REUSE_WITHIN: Duration = Duration::from_secs(1);
 /// Most idle connections.
 const IDLE_MAX: usize = 512;
 
-pub(super) struct Connection {
+pub(super) struct PooledConnection {
     pub(super) stream: Box<dyn Stream + Send>,
     /// What is below the TLS of `stream`.
     pub(super) transport: TimedStream,
-    pub(super) route: Route,
+    pub(super) route: ConnectionKey,
     /// When its first call began.
     pub(super) since: Instant,
 }
 
 /// What calls must have in common to share a connection.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Route {
+pub(super) struct ConnectionKey {
     pub(super) is_https: bool,
     pub(super) host: String,
     pub(super) port: u16,
@@ -38,11 +38,11 @@ pub(super) struct Route {
 }
 
 #[derive(Default)]
-pub(super) struct Pool(Mutex<Vec<Connection>>);
+pub(super) struct Pool(Mutex<Vec<PooledConnection>>);
 
 impl Pool {
     /// An idle connection. The server may still close it before it reads the next request.
-    pub(super) fn take(&self, route: &Route) -> Option<Connection> {
+    pub(super) fn take(&self, route: &ConnectionKey) -> Option<PooledConnection> {
         loop {
             let mut connection = self.take_newest(route)?;
             if !connection.is_expired() && connection.is_silent() {
@@ -51,14 +51,14 @@ impl Pool {
         }
     }
 
-    fn take_newest(&self, route: &Route) -> Option<Connection> {
+    fn take_newest(&self, route: &ConnectionKey) -> Option<PooledConnection> {
         let mut idle = lock(&self.0);
         let index = idle.iter().rposition(|connection| connection.route == *route)?;
         Some(idle.remove(index))
     }
 
     /// Keeps a connection whose last response was read completely.
-    pub(super) fn put(&self, connection: Connection) {
+    pub(super) fn put(&self, connection: PooledConnection) {
         let mut idle = lock(&self.0);
         if idle.len() < IDLE_MAX && !connection.is_expired() {
             idle.push(connection);
@@ -70,7 +70,7 @@ impl Pool {
     }
 }
 
-impl Connection {
+impl PooledConnection {
     fn is_expired(&self) -> bool {
         self.since.elapsed() >= REUSE_WITHIN
     }

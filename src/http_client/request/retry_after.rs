@@ -5,14 +5,14 @@ use jiff::tz::Offset;
 
 use bellwether_base::time::Wall;
 
-use crate::head::Head;
+use crate::head::ResponseHead;
 
 /// The forms of a date, without the weekday and the zone. Some servers write all digits of the year
 /// in the form with dashes.
 const DATE_FORMATS: [&str; 4] = ["%d %b %Y %T", "%d-%b-%y %T", "%d-%b-%Y %T", "%b %d %T %Y"];
 
 /// How many seconds a response asks the client to wait. `now` stands in for a missing `Date`.
-pub(super) fn wait_seconds(head: &Head, now: Wall) -> Option<u32> {
+pub(super) fn wait_seconds(head: &ResponseHead, now: Wall) -> Option<u32> {
     let field = |name| std::str::from_utf8(head.values(name).next()?).ok();
     let value = field("Retry-After")?;
     let seconds = if value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {

@@ -6,7 +6,7 @@ use bellwether_base::text::percent_encode;
 use bellwether_job::fields::url::Url;
 
 #[derive(PartialEq, Eq, Debug)]
-pub(super) struct Target {
+pub(super) struct Destination {
     pub(super) is_https: bool,
     /// A name, or an IP address without brackets.
     pub(super) host: String,
@@ -17,7 +17,7 @@ pub(super) struct Target {
     pub(super) path: String,
 }
 
-impl Target {
+impl Destination {
     /// The error is a clause that does not quote the text.
     pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
         let url = Url::parse(text)?;
@@ -142,7 +142,7 @@ mod tests {
                 location.push_str(pieces[rng.below(pieces.len() as u64) as usize]);
             }
             let url = resolve("http://u:p@h", location.as_bytes());
-            let Ok(target) = Target::parse(&url) else { continue };
+            let Ok(target) = Destination::parse(&url) else { continue };
             let is_plain = target.path.bytes().all(|byte| byte.is_ascii_graphic());
             assert!(is_plain && target.path.starts_with('/'), "seed {seed}: {url}");
             assert!(target.host == "h" || !url.contains("u:p"), "seed {seed}: {url}");

@@ -54,29 +54,29 @@ impl Limits {
 }
 
 /// A key of the object `limits`.
-struct Limit {
+struct LimitKey {
     key: &'static str,
     field: fn(&mut Limits) -> &mut Option<u64>,
     range: RangeInclusive<u64>,
 }
 
 /// Sorted by key, like the objects that clients send.
-const LIMITS: [Limit; 8] = [
-    Limit { key: "cpu_percent", field: |all| &mut all.run.cpu_percent, range: 1..=1_000_000 },
-    Limit {
+const LIMITS: [LimitKey; 8] = [
+    LimitKey { key: "cpu_percent", field: |all| &mut all.run.cpu_percent, range: 1..=1_000_000 },
+    LimitKey {
         key: "cpu_seconds",
         field: |all| &mut all.process.cpu_seconds,
         range: 1..=365 * 86_400,
     },
-    Limit { key: MEMORY, field: |all| &mut all.process.memory, range: 1 << 20..=1 << 50 },
-    Limit { key: "nice", field: |all| &mut all.process.nice, range: 0..=NICE_MAX },
-    Limit { key: "open_files", field: |all| &mut all.process.open_files, range: 3..=1 << 30 },
-    Limit { key: "processes", field: |all| &mut all.process.processes, range: 1..=1 << 22 },
-    Limit { key: "tasks", field: |all| &mut all.run.tasks, range: 1..=1 << 22 },
-    Limit { key: TOTAL_MEMORY, field: |all| &mut all.run.memory, range: 1 << 20..=1 << 50 },
+    LimitKey { key: MEMORY, field: |all| &mut all.process.memory, range: 1 << 20..=1 << 50 },
+    LimitKey { key: "nice", field: |all| &mut all.process.nice, range: 0..=NICE_MAX },
+    LimitKey { key: "open_files", field: |all| &mut all.process.open_files, range: 3..=1 << 30 },
+    LimitKey { key: "processes", field: |all| &mut all.process.processes, range: 1..=1 << 22 },
+    LimitKey { key: "tasks", field: |all| &mut all.run.tasks, range: 1..=1 << 22 },
+    LimitKey { key: TOTAL_MEMORY, field: |all| &mut all.run.memory, range: 1 << 20..=1 << 50 },
 ];
 
-impl Limit {
+impl LimitKey {
     fn is_size(&self) -> bool {
         [MEMORY, TOTAL_MEMORY].contains(&self.key)
     }

@@ -1,5 +1,5 @@
 //! Answers what the policy allows: which user and secrets a process gets, who may give orders, and
-//! where the spool is. It also polls the [`Timers`] of the units that the policy names, and the
+//! where the spool is. It also polls the [`UnitTimers`] of the units that the policy names, and the
 //! [`MovedLines`] of crontabs.
 //!
 //! A launcher that runs as root reads its policy file whenever it has changed. A file with an error
@@ -29,13 +29,13 @@ use bellwether_base::exec::policy::{
 use bellwether_base::time::Mono;
 use bellwether_sys::file::{Dir, FileVersion};
 use bellwether_sys::process::Pid;
-use bellwether_sys::user::{self, Identity};
+use bellwether_sys::user::{self, ProcessIdentity};
 use bellwether_sys::watch::DirWatch;
 use bellwether_sys::{clock, procfs};
 
 use crate::rights::{AgentIds, FileRights, is_trusted};
 use crate::spool::directories::open_of_root;
-use crate::unit::timers::Timers;
+use crate::unit::timers::UnitTimers;
 use crontabs::MovedLines;
 use file::{ParsedPolicy, PolicyFile, invalid};
 use grants::Grants;
@@ -102,7 +102,7 @@ pub(super) struct WatchedPolicy {
     last_valid: Grants,
     spool_error: Option<String>,
     users: Users,
-    timers: Timers,
+    timers: UnitTimers,
     moved_lines: MovedLines,
     /// The users that may be members of a group, and when an order has last named each.
     requested_users: BTreeMap<String, Mono>,
@@ -153,7 +153,7 @@ impl Policy {
             current: ParsedPolicy::default(),
             spool_error: None,
             users: Users::new(rights),
-            timers: Timers::default(),
+            timers: UnitTimers::default(),
             moved_lines: MovedLines::default(),
             requested_users: BTreeMap::new(),
         };
@@ -646,6 +646,6 @@ fn own_user() -> io::Result<JobUser> {
 
 /// The user with [`UNASSIGNED_ID`].
 fn unassigned_user() -> JobUser {
-    let identity = Identity { uid: UNASSIGNED_ID, gid: UNASSIGNED_ID, groups: Vec::new() };
+    let identity = ProcessIdentity { uid: UNASSIGNED_ID, gid: UNASSIGNED_ID, groups: Vec::new() };
     JobUser { name: UNASSIGNED_ID.to_string(), home: "/".into(), identity: Some(identity) }
 }

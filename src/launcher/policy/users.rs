@@ -16,7 +16,7 @@ use bellwether_base::exec::policy::{GROUP_PREFIX, UserState};
 use bellwether_base::time::Mono;
 use bellwether_sys::process::Pid;
 use bellwether_sys::task::Task;
-use bellwether_sys::user::{self, Identity, LOOKUP_INTERVAL};
+use bellwether_sys::user::{self, LOOKUP_INTERVAL, ProcessIdentity};
 
 use crate::rights::FileRights;
 
@@ -40,7 +40,7 @@ pub(crate) struct JobUser {
     pub(crate) name: String,
     pub(crate) home: String,
     /// `None` for the user of the launcher.
-    pub(crate) identity: Option<Identity>,
+    pub(crate) identity: Option<ProcessIdentity>,
 }
 
 fields!(JobUser { name, home, identity });
@@ -250,7 +250,7 @@ impl Users {
 
 impl Lookup {
     /// The IDs of the user and of its groups, if they are known.
-    pub(crate) fn identity(&self) -> Option<&Identity> {
+    pub(crate) fn identity(&self) -> Option<&ProcessIdentity> {
         self.user.as_ref()?.identity.as_ref()
     }
 
@@ -303,7 +303,7 @@ fn write_user_lookup(name: &str, output: &mut File) {
     let user_with = |groups| JobUser {
         name: name.to_owned(),
         home: account.home.to_string_lossy().into_owned(),
-        identity: Some(Identity { uid: account.uid, gid: account.gid, groups }),
+        identity: Some(ProcessIdentity { uid: account.uid, gid: account.gid, groups }),
     };
 
     let mut result = Lookup::without_user(UserState::Unconfirmed);
@@ -355,7 +355,7 @@ mod tests {
     }
 
     fn account(state: UserState, uid: u32, groups: &[u32]) -> Lookup {
-        let identity = Some(Identity { uid, gid: 1, groups: groups.to_vec() });
+        let identity = Some(ProcessIdentity { uid, gid: 1, groups: groups.to_vec() });
         let user = Some(JobUser { name: "a".into(), home: "/".into(), identity });
         Lookup { user, ..Lookup::without_user(state) }
     }

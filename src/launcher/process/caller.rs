@@ -19,7 +19,7 @@ use bellwether_sys::{clock, file};
 
 use super::children::identify;
 use crate::policy::users::JobUser;
-use crate::protocol::caller::{Call, CallerReply, CallerRequest, REQUEST_MAX_BYTES};
+use crate::protocol::caller::{CallOrder, CallerReply, CallerRequest, REQUEST_MAX_BYTES};
 
 /// How long a caller lives without a call.
 const IDLE_LIFETIME: Duration = Duration::from_secs(30);
@@ -27,7 +27,7 @@ const IDLE_LIFETIME: Duration = Duration::from_secs(30);
 const CALLS_MAX: usize = 4_096;
 
 /// A caller. It exits when this value is dropped.
-pub(crate) struct Caller {
+pub(crate) struct CallerProcess {
     /// `None` after it was reaped.
     pub(crate) pid: Option<Pid>,
     /// The process of all its runs, for the agent.
@@ -37,7 +37,7 @@ pub(crate) struct Caller {
     /// `None` if it gets no further calls.
     pub(crate) profile: Option<Profile>,
     pub(crate) runs: BTreeSet<RunId>,
-    /// Whether [`Caller::receive`] may return a reply.
+    /// Whether [`CallerProcess::receive`] may return a reply.
     pub(crate) is_readable: bool,
     /// The report of its start, until it is ready.
     report: Option<SpawnReport>,
@@ -63,7 +63,7 @@ pub(crate) struct SavedCaller {
 
 fields!(SavedCaller { pid, socket, runs });
 
-impl Caller {
+impl CallerProcess {
     pub(crate) fn started(child: Spawned, socket: UnixDatagram, profile: Profile) -> Self {
         Self { profile: Some(profile), report: Some(child.report), ..Self::new(child.pid, socket) }
     }
@@ -113,7 +113,7 @@ impl Caller {
     }
 
     /// Hands `call` over. If this returns false, the caller has got nothing of it.
-    pub(crate) fn start(&mut self, call: Call) -> bool {
+    pub(crate) fn start(&mut self, call: CallOrder) -> bool {
         let run = call.run;
         if self.runs.len() >= CALLS_MAX || !self.send(&CallerRequest::Start(call)) {
             return false;
@@ -213,15 +213,20 @@ mod tests {
     use crate::testing::run;
 
     /// A caller without a process, and its end of the socket.
-    fn connected() -> (Caller, UnixDatagram) {
+    fn connected() -> (CallerProcess, UnixDatagram) {
         let [socket, other] = packet_pair().unwrap();
         socket.set_nonblocking(true).unwrap();
         other.set_nonblocking(true).unwrap();
-        (Caller { pid: None, ..Caller::new(Pid::own(), socket) }, other)
+        (CallerProcess { pid: None, ..CallerProcess::new(Pid::own(), socket) }, other)
     }
 
-    fn call(number: usize) -> Call {
-        Call { run: run(number as u64), input: String::new(), variables: vec![], timeout_ms: 0 }
+    fn call(number: usize) -> CallOrder {
+        CallOrder {
+            run: run(number as u64),
+            input: String::new(),
+            variables: vec![],
+            timeout_ms: 0,
+        }
     }
 
     #[test]

@@ -50,7 +50,7 @@ const REMOVE_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct Cgroups {
     rights: FileRights,
     /// The delegated cgroup, or why there is none.
-    root: Result<Root, String>,
+    root: Result<CgroupRoot, String>,
     /// The names of the cgroups that belong to no open run.
     unused: BTreeSet<String>,
     remove_at: Option<Mono>,
@@ -59,7 +59,7 @@ pub(crate) struct Cgroups {
 }
 
 #[derive(Debug)]
-struct Root {
+struct CgroupRoot {
     cgroup: Cgroup,
     /// Its path, as /proc/PID/cgroup shows it.
     path: String,
@@ -280,7 +280,7 @@ fn unenforceable_limit(limits: RunLimits) -> Option<&'static str> {
 
 /// Moves this process into its leaf, and enables the controllers. Returns the delegated cgroup, or
 /// why there is none.
-fn take_over() -> Result<Root, String> {
+fn take_over() -> Result<CgroupRoot, String> {
     const NOT_DELEGATED: &str = "no cgroup v2 is delegated to the launcher";
     let own_path = procfs::cgroup(Pid::own()).ok_or(NOT_DELEGATED)?;
     // This process may be in its leaf already, as after an upgrade.
@@ -301,7 +301,7 @@ fn take_over() -> Result<Root, String> {
     if let Err(why) = switch_controllers(&root, '+') {
         log::warn!(why:%; "cannot enable the controllers of the cgroup");
     }
-    Ok(Root { cgroup: root, path: path.to_owned() })
+    Ok(CgroupRoot { cgroup: root, path: path.to_owned() })
 }
 
 /// Moves this process, and then all others in `root`, into the leaf.

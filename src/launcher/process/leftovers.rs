@@ -26,7 +26,7 @@ const QUESTIONS_MAX: usize = 64;
 /// The runs that may have processes, now or when they have ended.
 #[derive(Debug, Default)]
 pub(crate) struct Leftovers {
-    pub(crate) runs: BTreeMap<RunId, LeftoverRun>,
+    pub(crate) runs: BTreeMap<RunId, RunWithLeftovers>,
     questions: Vec<LeftoverQuestion>,
     /// How many runs have ended since all of them were checked.
     unchecked: usize,
@@ -34,7 +34,7 @@ pub(crate) struct Leftovers {
 
 /// One of these runs.
 #[derive(Clone, Debug)]
-pub(crate) struct LeftoverRun {
+pub(crate) struct RunWithLeftovers {
     job: String,
     kill_grace: Duration,
     /// `None` while the run is open.
@@ -44,7 +44,7 @@ pub(crate) struct LeftoverRun {
 }
 
 // The next program after an upgrade reads these, and the next launcher from the cgroup of the run.
-fields!(LeftoverRun { job, kill_grace, tracked, kill_at });
+fields!(RunWithLeftovers { job, kill_grace, tracked, kill_at });
 
 impl Leftovers {
     /// Notes that the run of `order` has a process.
@@ -53,7 +53,8 @@ impl Leftovers {
             && let Some(job) = order.variable("BELLWETHER_JOB_NAME")
         {
             let kill_grace = Duration::from_millis(order.kill_grace_ms);
-            let kept = LeftoverRun { job: job.into(), kill_grace, tracked: None, kill_at: None };
+            let kept =
+                RunWithLeftovers { job: job.into(), kill_grace, tracked: None, kill_at: None };
             cgroups.set_origin(order.run, &(order.run, kept.clone()).to_bytes());
             self.runs.insert(order.run, kept);
         }
@@ -73,7 +74,9 @@ impl Leftovers {
     /// Adds the runs that earlier launchers have left in cgroups.
     pub(crate) fn adopt(&mut self, cgroups: &Cgroups) {
         for origin in cgroups.origins() {
-            let Ok((run, mut kept)) = <(RunId, LeftoverRun)>::from_bytes(&origin) else { continue };
+            let Ok((run, mut kept)) = <(RunId, RunWithLeftovers)>::from_bytes(&origin) else {
+                continue;
+            };
             kept.tracked = Some(TrackedRun::orphan(run, 0, true));
             self.runs.entry(run).or_insert(kept);
         }
@@ -135,7 +138,7 @@ impl Leftovers {
     }
 }
 
-impl LeftoverRun {
+impl RunWithLeftovers {
     /// Sends the signal that is due to the processes of an ended run. Returns those that are left.
     fn sweep(
         &mut self,

@@ -18,7 +18,7 @@ use bellwether_sys::spawn::{
 };
 use bellwether_sys::{clock, file, limits, signal, unix_socket};
 
-use super::caller::{Caller, Profile};
+use super::caller::{CallerProcess, Profile};
 use super::children::Child;
 use super::mounts;
 use crate::policy::Policy;
@@ -40,7 +40,7 @@ const DEFAULT_LANG: &str = "C.UTF-8";
 #[derive(Debug)]
 pub(crate) struct Spawner {
     null: File,
-    pub(crate) descriptors: limits::Limit,
+    pub(crate) descriptors: limits::ResourceLimit,
     signals: signal::Changed,
 }
 
@@ -207,7 +207,11 @@ impl Spawner {
     }
 
     /// Starts a caller for `order` and others like it. Nothing of that run is in its environment.
-    pub(crate) fn start_caller(&self, order: &SpawnOrder, profile: Profile) -> io::Result<Caller> {
+    pub(crate) fn start_caller(
+        &self,
+        order: &SpawnOrder,
+        profile: Profile,
+    ) -> io::Result<CallerProcess> {
         let own_order = SpawnOrder {
             program: Program::of(&CALLER),
             env: profile.env.clone(),
@@ -221,7 +225,7 @@ impl Spawner {
         socket.set_nonblocking(true)?;
         let child = spawn::spawn(image, input.as_fd(), self.null.as_fd())
             .map_err(|error| io::Error::from_raw_os_error(error.errno))?;
-        Ok(Caller::started(child, socket, profile))
+        Ok(CallerProcess::started(child, socket, profile))
     }
 
     /// Starts this program as root with `args`, as the supervisor for `run`. It does not miss a

@@ -14,13 +14,13 @@ pub const OUTPUT_MAX_BYTES: usize = 16 * 1024;
 /// A message to the caller. It has no `Debug`, because of the secrets.
 pub enum CallerRequest {
     /// Make this call.
-    Start(Call),
+    Start(CallOrder),
     /// Send no further byte of this call, and report its end.
     Cancel(RunId),
 }
 
 /// What the process of a request would get.
-pub struct Call {
+pub struct CallOrder {
     /// The run.
     pub run: RunId,
     /// The options of the request.
@@ -62,5 +62,5 @@ variants!(CallerReply "kind" {
     Output = 66 (run, bytes),
     Ended = 67 (run, end),
 });
-fields!(Call { run, input, variables, timeout_ms });
+fields!(CallOrder { run, input, variables, timeout_ms });
 fields!(CallEnd { code, cpu_ms, max_rss_kib });

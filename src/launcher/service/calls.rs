@@ -1,4 +1,4 @@
-//! How a launcher has HTTP requests sent by a [`Caller`], in place of a process for each.
+//! How a launcher has HTTP requests sent by a [`CallerProcess`], in place of a process for each.
 //!
 //! Such a *call* is a run like any other: the table has its timeout, and its output is spooled
 //! here. If no caller takes an order, for whatever reason, it gets a process of its own.
@@ -18,8 +18,8 @@ use bellwether_sys::signal::FatalSignal;
 use super::admit::WaitingOrder;
 use super::{CALLERS, Service, add_output};
 use crate::policy::users::JobUser;
-use crate::process::caller::{Caller, Profile, SavedCaller};
-use crate::protocol::caller::{Call, CallerReply};
+use crate::process::caller::{CallerProcess, Profile, SavedCaller};
+use crate::protocol::caller::{CallOrder, CallerReply};
 use crate::table::slot::{LeaderExit, Usage};
 
 /// Most callers of a launcher.
@@ -48,7 +48,7 @@ impl Service {
         started.and_then(|caller| self.add_caller(caller)).is_ok()
     }
 
-    fn add_caller(&mut self, caller: Caller) -> io::Result<()> {
+    fn add_caller(&mut self, caller: CallerProcess) -> io::Result<()> {
         let source = &mut SourceFd(&caller.socket.as_raw_fd());
         self.poll.registry().register(source, CALLERS, Interest::READABLE | Interest::WRITABLE)?;
         self.callers.push(caller);
@@ -76,7 +76,7 @@ impl Service {
             variables.push(assignment.into_bytes());
         }
         let input = order.extras.input.clone();
-        let call = Call { run, input, variables, timeout_ms: order.timeout_ms };
+        let call = CallOrder { run, input, variables, timeout_ms: order.timeout_ms };
         let is_late = self.start_deadline.is_some_and(|at| at <= clock::mono());
         if provided.is_err() || is_late || !caller.start(call) {
             self.secrets.release(run);
@@ -159,7 +159,7 @@ impl Service {
     /// Takes over the callers of the program before this one, and repeats its cancellations.
     pub(super) fn resume_callers(&mut self, callers: Vec<SavedCaller>) -> io::Result<()> {
         for saved in callers {
-            let mut caller = Caller::resumed(saved)?;
+            let mut caller = CallerProcess::resumed(saved)?;
             for (run, _) in self.table.signalled_runs() {
                 if caller.runs.contains(&run) {
                     caller.cancel(run);
@@ -173,10 +173,10 @@ impl Service {
 
 /// The caller that takes the calls of `user` on a node with the variables `env`.
 fn find<'c>(
-    callers: &'c mut [Caller],
+    callers: &'c mut [CallerProcess],
     user: &JobUser,
     env: &[(String, String)],
-) -> Option<&'c mut Caller> {
+) -> Option<&'c mut CallerProcess> {
     let fits = |profile: &Profile| profile.user == *user && profile.env == env;
     callers.iter_mut().find(|caller| caller.profile.as_ref().is_some_and(fits))
 }

@@ -8,7 +8,7 @@ use bellwether_sys::clock;
 
 use super::{Service, endpoint};
 use crate::IDLE_EXIT;
-use crate::table::{RunCounts, STOP_GRACE_MAX};
+use crate::table::{STOP_GRACE_MAX, TableSize};
 use crate::unit::is_shutting_down;
 
 /// How long a launcher that is to stop waits for killed processes, beyond the grace period.
@@ -80,7 +80,7 @@ impl Service {
     /// Ends all runs in limited time. The second call kills what still runs.
     pub(super) fn stop(&mut self, mode: StopMode) {
         self.stop_mode = mode;
-        let RunCounts { runs, alive } = self.table.counts();
+        let TableSize { runs, alive } = self.table.counts();
         if self.stop_deadline.is_some() {
             log::warn!(alive; "the launcher received a second stop request, and kills its runs");
             return self.table.kill_at_once(clock::mono());

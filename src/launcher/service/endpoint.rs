@@ -12,12 +12,12 @@ use super::upgrade_state::UpgradeState;
 use crate::{LOCK, PID, SOCKET};
 
 /// The locked file, and the socket for agents.
-pub(super) struct Endpoint {
+pub(super) struct LauncherEndpoint {
     pub(super) lock: File,
     pub(super) listener: UnixListener,
 }
 
-impl Endpoint {
+impl LauncherEndpoint {
     /// Takes the lock of the directory and listens there; `None` if another launcher has the lock.
     pub(super) fn acquire(dir: &Dir) -> io::Result<Option<Self>> {
         let lock = dir.file(LOCK, Access::Create)?;

@@ -36,7 +36,7 @@ use bellwether_sys::{clock, limits, random};
 
 use crate::policy::Policy;
 use crate::policy::file::PolicyFile;
-use crate::process::caller::Caller;
+use crate::process::caller::CallerProcess;
 use crate::process::cgroups::Cgroups;
 use crate::process::children::Children;
 use crate::process::leftovers::Leftovers;
@@ -46,14 +46,14 @@ use crate::reload::ReloadReport;
 use crate::secrets::RunSecrets;
 use crate::spool::Spool;
 use crate::table::slot::LeaderExit;
-use crate::table::{LauncherEffect, RunCounts, Table, ends};
-use crate::unit::record::{Origin, UnitRuns};
+use crate::table::{LauncherEffect, RunTable, TableSize, ends};
+use crate::unit::record::{UnitOrigin, UnitRuns};
 use crate::{LauncherSettings, PID, SOCKET};
 use admit::WaitingOrder;
 use end::StopMode;
-use endpoint::Endpoint;
+use endpoint::LauncherEndpoint;
 use link::AgentLink;
-use orphans::Orphan;
+use orphans::OrphanedRun;
 use upgrade::Successor;
 use upgrade_state::UpgradeState;
 
@@ -80,7 +80,7 @@ pub(super) struct Service {
     dir: Dir,
     listener: UnixListener,
     signals: SignalPipe,
-    table: Table,
+    table: RunTable,
     /// Orders that wait for their turn or for the lookup of a user.
     waiting: BTreeMap<RunId, WaitingOrder>,
     /// Whether one of them was ready at the end of the last turn.
@@ -92,7 +92,7 @@ pub(super) struct Service {
     /// When the result of a reload is reported, even if lookups are still in progress.
     reload_report_deadline: Option<Mono>,
     children: Children,
-    callers: Vec<Caller>,
+    callers: Vec<CallerProcess>,
     spool: Spool,
     secrets: RunSecrets,
     units: UnitRuns,
@@ -117,7 +117,7 @@ pub(super) struct Service {
     /// The lock is held until the process ends.
     lock: File,
     /// Runs of earlier launchers that are being ended.
-    orphans: Vec<Orphan>,
+    orphans: Vec<OrphanedRun>,
     /// The path of this program.
     program: PathBuf,
     successor: Option<Successor>,
@@ -156,7 +156,7 @@ fn add_output(
     run: RunId,
     bytes: &[u8],
     secrets: &mut RunSecrets,
-    table: &mut Table,
+    table: &mut RunTable,
     spool: &mut Spool,
 ) {
     let masked = secrets.mask(run).map(|mask| mask.push(bytes));
@@ -182,16 +182,18 @@ impl Service {
         // Best effort: older kernels don't support this; jobs then start later under load.
         let _ = process::ask_for_short_slices();
         if let Some(state) = &upgrade_state {
-            let limit =
-                limits::Limit { soft: state.descriptors_soft, hard: state.descriptors_hard };
+            let limit = limits::ResourceLimit {
+                soft: state.descriptors_soft,
+                hard: state.descriptors_hard,
+            };
             limits::remember_original(limit);
         }
         let descriptors = limits::raise_descriptors()?;
         let endpoint = match &upgrade_state {
-            Some(state) => Some(Endpoint::inherit(state)?),
-            None => Endpoint::acquire(&dir)?,
+            Some(state) => Some(LauncherEndpoint::inherit(state)?),
+            None => LauncherEndpoint::acquire(&dir)?,
         };
-        let Some(Endpoint { lock, listener }) = endpoint else { return Ok(None) };
+        let Some(LauncherEndpoint { lock, listener }) = endpoint else { return Ok(None) };
         let mut listener = UnixListener::from_std(listener);
         let poll = create_poll(&mut listener, &signals, &policy)?;
         let secrets = upgrade_state.as_ref().and_then(|state| state.trailer.secrets);
@@ -204,7 +206,7 @@ impl Service {
             dir,
             listener,
             signals,
-            table: Table::new(Instance(random::u64()?)),
+            table: RunTable::new(Instance(random::u64()?)),
             waiting: BTreeMap::new(),
             has_ready_orders: false,
             start_deadline: None,
@@ -242,7 +244,7 @@ impl Service {
     }
 
     /// Takes over the cgroups and the runs of units that earlier launchers have left.
-    fn adopt(&mut self, origins: Vec<Origin>) {
+    fn adopt(&mut self, origins: Vec<UnitOrigin>) {
         self.cgroups.adopt_others(&self.table.open_runs(), clock::mono());
         self.leftovers.adopt(&self.cgroups);
         self.resume_units(origins);
@@ -372,7 +374,7 @@ impl Service {
             self.cgroups.poll_timeout(),
             self.policy.poll_timeout(),
             self.spool.poll_timeout(),
-            self.callers.iter().filter_map(Caller::idle_deadline).min(),
+            self.callers.iter().filter_map(CallerProcess::idle_deadline).min(),
         ];
         let earliest = deadlines.into_iter().flatten().min()?;
         Some(earliest.since(now))
@@ -384,7 +386,7 @@ impl Service {
                 Signal::Child => self.reap()?,
                 Signal::Terminate => self.stop(StopMode::Exit),
                 Signal::User1 => {
-                    let RunCounts { runs, alive } = self.table.counts();
+                    let TableSize { runs, alive } = self.table.counts();
                     log::info!(runs, alive; "state");
                 }
                 Signal::Hangup => self.begin_upgrade(self.program.clone()),

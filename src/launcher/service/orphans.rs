@@ -25,7 +25,7 @@ const ORPHANS_MAX: usize = 10_000;
 
 /// A run of an earlier launcher that is being ended.
 #[derive(Debug)]
-pub(super) struct Orphan {
+pub(super) struct OrphanedRun {
     run: RunId,
     leader: Process,
     tracked: TrackedRun,
@@ -51,7 +51,13 @@ impl Service {
         let signal_at = clock::mono() + delay;
         let has_cgroup = self.cgroups.is_populated(run);
         let tracked = TrackedRun::orphan(run, leader.pid, has_cgroup);
-        self.orphans.push(Orphan { run, leader, tracked, signal_at, has_logged_refusal: false });
+        self.orphans.push(OrphanedRun {
+            run,
+            leader,
+            tracked,
+            signal_at,
+            has_logged_refusal: false,
+        });
         self.tracker.request_sweep();
     }
 
@@ -66,8 +72,8 @@ impl Service {
         !self.orphans.is_empty()
     }
 
-    fn sweep_orphan(&mut self, orphan: &mut Orphan, list: Option<&ProcessList>) -> bool {
-        let Orphan { run, leader, tracked, signal_at, has_logged_refusal } = orphan;
+    fn sweep_orphan(&mut self, orphan: &mut OrphanedRun, list: Option<&ProcessList>) -> bool {
+        let OrphanedRun { run, leader, tracked, signal_at, has_logged_refusal } = orphan;
         let now = clock::mono();
         let is_signal_due = *signal_at <= now;
         if !tracked.is_ending() {

@@ -14,7 +14,7 @@ use crate::process::children::Child;
 use crate::process::spawner::SpawnError;
 use crate::process::tracker::TrackedRun;
 use crate::table::slot::LeaderExit;
-use crate::unit::record::{Origin, UnitEnd};
+use crate::unit::record::{UnitEnd, UnitOrigin};
 use crate::unit::supervisor::Mode;
 
 impl Service {
@@ -27,7 +27,7 @@ impl Service {
             if let Some(why) = self.policy.status().unit_refusal(&order.extras.unit) {
                 return Err(refused(why));
             }
-            let added = self.units.add(&Origin { started: clock::now(), order: order.clone() });
+            let added = self.units.add(&UnitOrigin { started: clock::now(), order: order.clone() });
             added.map_err(|why| refused(format!("unit: cannot write to /run: {why}")))?;
         }
         let dir = self.units.dir_of(run);
@@ -39,8 +39,8 @@ impl Service {
     }
 
     /// Continues the runs of units that a launcher has left when it crashed.
-    pub(super) fn resume_units(&mut self, origins: Vec<Origin>) {
-        for Origin { started, mut order } in origins {
+    pub(super) fn resume_units(&mut self, origins: Vec<UnitOrigin>) {
+        for UnitOrigin { started, mut order } in origins {
             if self.table.has(order.run) {
                 continue;
             }

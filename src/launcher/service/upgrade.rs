@@ -22,9 +22,9 @@ use bellwether_sys::{clock, limits, signal};
 use super::Service;
 use super::upgrade_state::{Header, Trailer, UpgradeState};
 use crate::policy::users::LOOKUP_TIMEOUT;
-use crate::process::caller::Caller;
+use crate::process::caller::CallerProcess;
 use crate::programs::LAUNCHER_PROGRAM;
-use crate::table::{RunCounts, Table};
+use crate::table::{RunTable, TableSize};
 use crate::{RELOAD_SOCKET, ReloadReport, Resume};
 
 /// How long a program may take to answer before another one may be asked.
@@ -46,7 +46,7 @@ impl Service {
         let is_complete = self.policy.is_complete();
         let delay = if is_complete { Duration::ZERO } else { 2 * LOOKUP_TIMEOUT };
         self.reload_report_deadline = Some(clock::mono() + delay);
-        self.table = Table::resumed(upgrade_state.instance, upgrade_state.slots);
+        self.table = RunTable::resumed(upgrade_state.instance, upgrade_state.slots);
         self.table.kills_leftovers.extend(upgrade_state.header.kills_leftovers);
         self.leftovers.runs.extend(upgrade_state.header.leftovers);
         // Some of them may be in their grace period.
@@ -120,7 +120,7 @@ impl Service {
         if self.stop_deadline.is_some() {
             return;
         }
-        let RunCounts { runs, alive } = self.table.counts();
+        let TableSize { runs, alive } = self.table.counts();
         log::info!(program:?, runs, alive; "the launcher is upgraded");
         self.policy.cancel_lookups();
         let Err(why) = self.execute(program);
@@ -191,7 +191,7 @@ impl Service {
 
     fn upgrade_state(&self, secrets: Option<u32>) -> UpgradeState {
         let descriptors = self.spawner.descriptors;
-        let callers = Vec::from_iter(self.callers.iter().filter_map(Caller::save));
+        let callers = Vec::from_iter(self.callers.iter().filter_map(CallerProcess::save));
         UpgradeState {
             header: Header {
                 format: UpgradeState::FORMAT,

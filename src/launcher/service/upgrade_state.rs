@@ -13,7 +13,7 @@ use bellwether_sys::{file, process};
 
 use crate::process::caller::SavedCaller;
 use crate::process::children::SavedChild;
-use crate::process::leftovers::LeftoverRun;
+use crate::process::leftovers::RunWithLeftovers;
 use crate::process::tracker::TrackedRun;
 use crate::rights::AgentIds;
 use crate::spool::SpoolLimits;
@@ -68,7 +68,7 @@ pub(crate) struct Header {
     /// [`UpgradeState::FORMAT`], or [`FORMAT_WITHOUT_CALLERS`].
     pub(crate) format: u32,
     pub(crate) kills_leftovers: Vec<RunId>,
-    pub(crate) leftovers: Vec<(RunId, LeftoverRun)>,
+    pub(crate) leftovers: Vec<(RunId, RunWithLeftovers)>,
     pub(crate) callers: Vec<SavedCaller>,
 }
 

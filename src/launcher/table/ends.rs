@@ -10,7 +10,7 @@ use bellwether_base::exec::order::{LauncherEvent, ListedRun};
 use bellwether_base::ident::RunId;
 use bellwether_sys::file::{Access, Dir};
 
-use super::{RunCounts, Table};
+use super::{RunTable, TableSize};
 use crate::protocol::{self, EventReader};
 
 /// The name of the file.
@@ -46,8 +46,8 @@ fn read_bytes(dir: &Dir) -> io::Result<Vec<u8>> {
 }
 
 /// Writes the ended runs of `table`. Deletes the file if there are none.
-pub(crate) fn write(dir: &Dir, table: &mut Table) {
-    let RunCounts { runs, alive } = table.counts();
+pub(crate) fn write(dir: &Dir, table: &mut RunTable) {
+    let TableSize { runs, alive } = table.counts();
     let mut bytes = Vec::new();
     table.agent_connected();
     while let Some(reply) = table.poll_reply(&|_| None) {

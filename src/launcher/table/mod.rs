@@ -56,7 +56,7 @@ pub use stop::STOP_GRACE_MAX;
 /// Something that the loop must do.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LauncherEffect {
-    /// Start this process. Call [`Table::fork_failed`] or [`Table::expired`] if it is not created.
+    /// Start this process. Call [`RunTable::fork_failed`] or [`RunTable::expired`] if it is not created.
     Spawn(Box<SpawnOrder>),
     /// Send the signal to all processes of this run.
     Signal(RunId, FatalSignal),
@@ -68,7 +68,7 @@ pub(super) enum LauncherEffect {
 
 /// The table.
 #[derive(Debug)]
-pub(super) struct Table {
+pub(super) struct RunTable {
     instance: Instance,
     slots: BTreeMap<RunId, RunSlot>,
     timers: TimerQueue<Mono, RunId>,
@@ -89,7 +89,7 @@ pub(super) struct Table {
 
 /// The size of the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct RunCounts {
+pub(super) struct TableSize {
     pub(super) runs: usize,
     /// How many of them have not ended.
     pub(super) alive: usize,
@@ -111,7 +111,7 @@ enum ListingState {
     Done,
 }
 
-impl Table {
+impl RunTable {
     /// An empty table of the launcher `instance`.
     pub(super) fn new(instance: Instance) -> Self {
         Self {
@@ -143,7 +143,7 @@ impl Table {
         self.replies.clear();
     }
 
-    /// Carries out a command. Call it only while [`Table::accepts_commands`] is true.
+    /// Carries out a command. Call it only while [`RunTable::accepts_commands`] is true.
     pub(super) fn command(&mut self, command: LauncherCommand, now: Now) {
         match command {
             LauncherCommand::Spawn(order) => self.spawn(order, now),
@@ -180,7 +180,7 @@ impl Table {
     }
 
     /// Notes that the process for [`LauncherEffect::Spawn`] could not be created. The caller
-    /// passes a message about the reason to [`Table::output`] before.
+    /// passes a message about the reason to [`RunTable::output`] before.
     pub(super) fn fork_failed(&mut self, run: RunId, stage: StartStage, errno: i32, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         // The agent may have ordered and killed this run in the same turn.
@@ -212,7 +212,7 @@ impl Table {
     }
 
     /// Notes that the child could not execute its program. The child still has to be reaped. The
-    /// caller passes a message about the reason to [`Table::output`].
+    /// caller passes a message about the reason to [`RunTable::output`].
     pub(super) fn exec_failed(&mut self, run: RunId, stage: StartStage, errno: i32, now: Now) {
         if let Some(slot) = self.slots.get_mut(&run) {
             slot.failure = Some(Failure::Start(StartFailure { stage, errno, at: now.wall }));
@@ -294,7 +294,7 @@ impl Table {
         exit.output_bytes == exit.tail.len() as u64
     }
 
-    /// Whether [`Table::handle_timeout`] ends the run at `now` although its output is still open.
+    /// Whether [`RunTable::handle_timeout`] ends the run at `now` although its output is still open.
     pub(super) fn stops_reading(&self, run: RunId, now: Mono) -> bool {
         let Some(slot) = self.slots.get(&run) else { return false };
         matches!(slot.state, SlotState::Draining(..))
@@ -312,8 +312,8 @@ impl Table {
     }
 
     /// Notes that the leader of the run was reaped. Before this call, the caller must pass all
-    /// output that has arrived to [`Table::output`]. A run that is being ended stays open until
-    /// [`Table::all_gone`].
+    /// output that has arrived to [`RunTable::output`]. A run that is being ended stays open until
+    /// [`RunTable::all_gone`].
     pub(super) fn reaped(&mut self, run: RunId, end: LeaderExit, now: Now) {
         let Some(slot) = self.slots.get_mut(&run) else { return };
         match slot.state {
@@ -339,7 +339,7 @@ impl Table {
         }
     }
 
-    /// When [`Table::handle_timeout`] must be called at the latest.
+    /// When [`RunTable::handle_timeout`] must be called at the latest.
     pub(super) fn poll_timeout(&self) -> Option<Mono> {
         self.timers.next_deadline()
     }
@@ -387,7 +387,7 @@ impl Table {
         }
     }
 
-    /// Whether [`Table::poll_reply`] may return another reply.
+    /// Whether [`RunTable::poll_reply`] may return another reply.
     pub(super) fn has_replies(&self) -> bool {
         match self.listing {
             ListingState::NoAgent => false,
@@ -407,8 +407,8 @@ impl Table {
     }
 
     /// How many runs are in the table, and how many of them have not ended.
-    pub(super) fn counts(&self) -> RunCounts {
-        RunCounts { runs: self.slots.len(), alive: self.alive }
+    pub(super) fn counts(&self) -> TableSize {
+        TableSize { runs: self.slots.len(), alive: self.alive }
     }
 
     fn spawn(&mut self, order: SpawnOrder, now: Now) {

@@ -9,12 +9,12 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_sys::signal::FatalSignal;
 
 use super::slot::{EndFailure, Failure, RunSlot, SlotState};
-use super::{RUNS_MAX, Table};
+use super::{RUNS_MAX, RunTable};
 
 /// The longest grace period of a run when the launcher is stopped.
 pub const STOP_GRACE_MAX: Duration = Duration::from_secs(60);
 
-impl Table {
+impl RunTable {
     /// The table of a launcher that continues with these runs.
     pub(crate) fn resumed(instance: Instance, slots: Vec<(RunId, RunSlot)>) -> Self {
         let mut table = Self::new(instance);
@@ -103,7 +103,7 @@ impl Table {
         }
     }
 
-    /// Ends one run as [`Table::stop`] does, unless it is being ended anyway.
+    /// Ends one run as [`RunTable::stop`] does, unless it is being ended anyway.
     pub(crate) fn stop_run(&mut self, run: RunId, why: AbnormalEnd, now: Now) {
         if let Some(slot) = self.slots.get_mut(&run)
             && matches!(slot.state, SlotState::Starting | SlotState::Running)
@@ -113,7 +113,7 @@ impl Table {
         }
     }
 
-    /// Ends the grace period of all runs that [`Table::stop`] has terminated.
+    /// Ends the grace period of all runs that [`RunTable::stop`] has terminated.
     pub(crate) fn kill_at_once(&mut self, now: Mono) {
         for (run, signal) in self.signalled_runs() {
             if signal == FatalSignal::Terminate {

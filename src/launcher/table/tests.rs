@@ -24,7 +24,7 @@ fn process(pid: u32) -> Process {
 
 /// A table with a connected agent.
 struct Bench {
-    table: Table,
+    table: RunTable,
     now: u64,
     /// The runs whose process was asked for.
     identified: RefCell<Vec<u64>>,
@@ -33,7 +33,7 @@ struct Bench {
 impl Bench {
     fn new() -> Self {
         let mut bench =
-            Self { table: Table::new(INSTANCE), now: 0, identified: RefCell::default() };
+            Self { table: RunTable::new(INSTANCE), now: 0, identified: RefCell::default() };
         bench.table.agent_connected();
         assert_eq!(bench.replies(), ["welcome", "listed"]);
         bench
@@ -417,7 +417,7 @@ fn the_ends_that_nobody_has_acknowledged_pass_to_the_next_launcher() {
     bench.reap(2, false);
     bench.table.agent_connected();
     let list: Vec<LauncherReply> = std::iter::from_fn(|| bench.reply()).collect();
-    let mut next = Table::new(Instance(10));
+    let mut next = RunTable::new(Instance(10));
     for reply in list.clone() {
         if let LauncherReply::Listed(run, entry) = reply {
             next.restore(run, entry, at(0));
@@ -425,7 +425,7 @@ fn the_ends_that_nobody_has_acknowledged_pass_to_the_next_launcher() {
     }
     assert_eq!(
         next.counts(),
-        RunCounts { runs: 3, alive: 0 },
+        TableSize { runs: 3, alive: 0 },
         "a run that has not ended does not pass"
     );
     assert_eq!(next.tails_bytes, bench.table.tails_bytes);
@@ -469,7 +469,7 @@ fn an_order_that_expires_before_its_fork_leaves_no_entry() {
         bench.table.expired(run(1));
         bench.advance(10_000);
         assert_eq!(bench.replies(), ["refused 1"]);
-        assert_eq!(bench.table.counts(), RunCounts { runs: 0, alive: 0 });
+        assert_eq!(bench.table.counts(), TableSize { runs: 0, alive: 0 });
     }
 }
 
@@ -489,7 +489,7 @@ fn a_start_that_fails_leaves_an_entry_with_its_step() {
     assert_eq!(bench.replies(), ["run 2 failed Directory 2"]);
     bench.ack(1);
     bench.ack(2);
-    assert_eq!(bench.table.counts(), RunCounts { runs: 0, alive: 0 });
+    assert_eq!(bench.table.counts(), TableSize { runs: 0, alive: 0 });
 }
 
 #[test]
@@ -565,7 +565,7 @@ fn orders_that_cannot_be_carried_out_leave_no_entry() {
     for number in 1..=RUNS_MAX as u64 + 1 {
         bench.order(number, 0, 0);
     }
-    assert_eq!(bench.table.counts(), RunCounts { runs: RUNS_MAX, alive: RUNS_MAX });
+    assert_eq!(bench.table.counts(), TableSize { runs: RUNS_MAX, alive: RUNS_MAX });
     assert_eq!(bench.replies(), [format!("run {} failed Refused 11", RUNS_MAX + 1)]);
 }
 
@@ -657,7 +657,8 @@ fn any_order_of_events_keeps_the_table_consistent() {
 /// Plays a loop that makes mistakes only where the real one can: a process is reaped once.
 fn shuffle(seed: u64) {
     let mut rng = Rng::new(seed);
-    let mut bench = Bench { table: Table::new(INSTANCE), now: 0, identified: RefCell::default() };
+    let mut bench =
+        Bench { table: RunTable::new(INSTANCE), now: 0, identified: RefCell::default() };
     let mut alive = BTreeSet::new();
     let mut lingering = BTreeSet::new();
     for _ in 0..400 {
@@ -702,7 +703,7 @@ fn shuffle(seed: u64) {
                 LauncherEffect::Signal(..) | LauncherEffect::EndOrphan(..) => {}
             }
         }
-        let RunCounts { runs, alive: count } = bench.table.counts();
+        let TableSize { runs, alive: count } = bench.table.counts();
         let living = |slot: &&RunSlot| !slot.is_over();
         assert_eq!(bench.table.slots.values().filter(living).count(), count);
         assert!(count <= runs && alive.len() <= count);

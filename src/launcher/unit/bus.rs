@@ -14,7 +14,7 @@ use std::time::Duration;
 use bellwether_base::time::Mono;
 use bellwether_sys::clock;
 
-use super::message::{self, Call, FIXED_BYTES, Properties, Reply};
+use super::message::{self, FIXED_BYTES, MethodCall, Properties, Reply};
 
 const SOCKET: &str = "/run/dbus/system_bus_socket";
 /// How long a call may usually take: the default of D-Bus.
@@ -68,7 +68,7 @@ impl Bus {
         let path = path_of(unit);
         let rule = format!("type='signal',sender='{SYSTEMD}',path='{path}'");
         self.call_message_bus("AddMatch", "s", &[&rule])?;
-        let reply = self.call(&Call {
+        let reply = self.call(&MethodCall {
             destination: SYSTEMD,
             path: &path,
             interface: "org.freedesktop.systemd1.Unit",
@@ -108,7 +108,7 @@ impl Bus {
     /// The properties of `unit` at one moment.
     pub(super) fn properties(&mut self, unit: &str) -> io::Result<Reply<Properties>> {
         let all_interfaces = "";
-        let reply = self.call(&Call {
+        let reply = self.call(&MethodCall {
             destination: SYSTEMD,
             path: &path_of(unit),
             interface: "org.freedesktop.DBus.Properties",
@@ -126,7 +126,7 @@ impl Bus {
         signature: &str,
         args: &[&str],
     ) -> io::Result<Reply<Vec<String>>> {
-        self.call(&Call {
+        self.call(&MethodCall {
             destination: SYSTEMD,
             path: "/org/freedesktop/systemd1",
             interface: "org.freedesktop.systemd1.Manager",
@@ -138,7 +138,7 @@ impl Bus {
 
     /// Calls a method of the bus itself.
     fn call_message_bus(&mut self, member: &str, signature: &str, args: &[&str]) -> io::Result<()> {
-        let reply = self.call(&Call {
+        let reply = self.call(&MethodCall {
             destination: MESSAGE_BUS,
             path: "/org/freedesktop/DBus",
             interface: MESSAGE_BUS,
@@ -152,7 +152,7 @@ impl Bus {
 
     /// Sends `call` and waits for its reply. Keeps the changes that arrive meanwhile. The two
     /// decoders ignore the messages that other users of the bus can send to this connection.
-    fn call(&mut self, call: &Call<'_>) -> io::Result<Reply<Vec<String>>> {
+    fn call(&mut self, call: &MethodCall<'_>) -> io::Result<Reply<Vec<String>>> {
         // A serial must not be 0.
         self.serial = self.serial.checked_add(1).unwrap_or(1);
         self.deadline = clock::mono() + self.call_wait;

@@ -30,7 +30,7 @@ pub(super) type Sink<'a> = &'a mut dyn FnMut(&[u8]);
 
 /// Reads the messages of a journal from a certain time on, each once.
 #[derive(Debug)]
-pub(super) struct Reader {
+pub(super) struct JournaldReader {
     /// Usually empty.
     namespace: String,
     since: Wall,
@@ -38,7 +38,7 @@ pub(super) struct Reader {
     cursor: Option<String>,
 }
 
-impl Reader {
+impl JournaldReader {
     pub(super) fn new(namespace: &str, since: Wall) -> Self {
         Self { namespace: namespace.into(), since, cursor: None }
     }

@@ -38,7 +38,7 @@ pub(super) type Properties = BTreeMap<String, String>;
 pub(super) type Reply<T> = Result<T, String>;
 
 /// A call of a method.
-pub(super) struct Call<'a> {
+pub(super) struct MethodCall<'a> {
     pub(super) destination: &'a str,
     pub(super) path: &'a str,
     pub(super) interface: &'a str,
@@ -48,7 +48,7 @@ pub(super) struct Call<'a> {
     pub(super) args: &'a [&'a str],
 }
 
-impl Call<'_> {
+impl MethodCall<'_> {
     /// The message for this call. Its reply refers to `serial`.
     pub(super) fn encode(&self, serial: u32) -> Vec<u8> {
         let mut fields = Vec::new();
@@ -118,7 +118,7 @@ fn pad(out: &mut Vec<u8>, alignment: usize) {
 
 /// The length of the message that begins with these [`FIXED_BYTES`]; `None` if it is too long.
 pub(super) fn length_of(message: &[u8]) -> Option<usize> {
-    let mut input = Decoder { message, offset: BODY_LENGTH_OFFSET };
+    let mut input = BusDecoder { message, offset: BODY_LENGTH_OFFSET };
     let body_length = input.number(4)?;
     let _serial = input.number(4)?;
     let fields_length = input.number(4)?;
@@ -183,7 +183,7 @@ struct Message {
 
 impl Message {
     fn decode(message: &[u8]) -> Option<Self> {
-        let mut input = Decoder { message, offset: FIELDS_LENGTH_OFFSET };
+        let mut input = BusDecoder { message, offset: FIELDS_LENGTH_OFFSET };
         let fields = dictionary(&input.values(b"a(yv)", 0)?);
         let header = Self { fields, body: Vec::new() };
         input.align(8);
@@ -225,12 +225,12 @@ fn first_type_length(signature: &[u8]) -> Option<usize> {
 }
 
 /// Reads the values of a message. Each method returns `None` if the message is malformed.
-struct Decoder<'a> {
+struct BusDecoder<'a> {
     message: &'a [u8],
     offset: usize,
 }
 
-impl Decoder<'_> {
+impl BusDecoder<'_> {
     /// A string for each number, string and variant in the next values, which have the types of
     /// `signature`. They are inside `depth` other values.
     fn values(&mut self, mut signature: &[u8], depth: usize) -> Option<Vec<String>> {
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn a_call_is_encoded_with_its_padding() {
-        let call = Call {
+        let call = MethodCall {
             destination: "d.e",
             path: "/p",
             interface: "i.f",

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use bellwether_base::exec::order::ExitStatus;
 use bellwether_base::time::Wall;
 
-use super::record::{Attempt, Outcome, UnitEnd};
+use super::record::{Outcome, UnitAttempt, UnitEnd};
 use super::{journal, streams};
 
 /// Selects the messages of systemd such as "Main process exited, code=exited, status=203/EXEC":
@@ -21,41 +21,41 @@ const CAUSE_MATCHES: [&str; 2] = ["_TRANSPORT=stdout", "_TRANSPORT=journal"];
 const LAST_LINE_MAX_BYTES: usize = 400;
 
 /// The output of one run.
-pub(super) struct Output {
+pub(super) struct UnitOutput {
     unit: String,
     /// The directory of the run.
     dir: PathBuf,
     /// `None` until the first output is printed.
-    reader: Option<journal::Reader>,
+    reader: Option<journal::JournaldReader>,
     /// Why the journal may lack the last output.
     sync_error: Option<journal::Failure>,
 }
 
-impl Output {
+impl UnitOutput {
     pub(super) fn new(unit: &str, dir: &Path) -> Self {
         Self { unit: unit.into(), dir: dir.into(), reader: None, sync_error: None }
     }
 
     /// Begins to note the streams of the unit, so that their messages are printed, too.
-    pub(super) fn watch_streams(&self, attempt: &Attempt) {
+    pub(super) fn watch_streams(&self, attempt: &UnitAttempt) {
         if let Err(why) = streams::watch(&self.unit, &attempt.namespace, &self.dir) {
             print(&format!("bellwether: output may be missing: {why}\n"));
         }
     }
 
     /// Waits until the journal has all that the unit has written.
-    pub(super) fn sync(&mut self, attempt: &Attempt) {
+    pub(super) fn sync(&mut self, attempt: &UnitAttempt) {
         self.sync_error = journal::sync(&attempt.namespace).err();
     }
 
     /// Prints the new messages of a unit that still runs.
-    pub(super) fn print_new(&mut self, attempt: &Attempt) {
+    pub(super) fn print_new(&mut self, attempt: &UnitAttempt) {
         // A call that fails leaves its part to the last one.
         let _ = self.print_messages(attempt, None);
     }
 
     /// Prints the rest of the output of a run that has ended after `attempt`.
-    pub(super) fn finish(&mut self, attempt: &Attempt, outcome: &Outcome) {
+    pub(super) fn finish(&mut self, attempt: &UnitAttempt, outcome: &Outcome) {
         let until = Some(outcome.at.wall);
         let read_error = self.print_messages(attempt, until).err();
         let journal_error = read_error.or(self.sync_error.take());
@@ -82,9 +82,9 @@ impl Output {
     }
 
     /// The last line of the unit, or else what systemd has said about the exit of its last process.
-    fn cause(&self, attempt: &Attempt, until: Option<Wall>) -> Option<String> {
+    fn cause(&self, attempt: &UnitAttempt, until: Option<Wall>) -> Option<String> {
         let mut last_line = LastLine::default();
-        let mut reader = journal::Reader::new(&attempt.namespace, attempt.since);
+        let mut reader = journal::JournaldReader::new(&attempt.namespace, attempt.since);
         reader
             .read(&self.matches(&CAUSE_MATCHES), until, &mut |bytes| last_line.add(bytes))
             .ok()?;
@@ -101,7 +101,7 @@ impl Output {
     /// Reads the messages of systemd about the unit, or only those that `filter` matches.
     fn read_systemd(
         &self,
-        attempt: &Attempt,
+        attempt: &UnitAttempt,
         until: Option<Wall>,
         filter: Option<&str>,
         sink: journal::Sink<'_>,
@@ -110,12 +110,12 @@ impl Output {
         if let Some(filter) = filter {
             matches.push(filter.into());
         }
-        let _ = journal::Reader::new("", attempt.since).read(&matches, until, sink);
+        let _ = journal::JournaldReader::new("", attempt.since).read(&matches, until, sink);
     }
 
     fn print_messages(
         &mut self,
-        attempt: &Attempt,
+        attempt: &UnitAttempt,
         until: Option<Wall>,
     ) -> Result<(), journal::Failure> {
         let matches = self.matches(&[]);
@@ -123,7 +123,7 @@ impl Output {
             Some(reader) => reader,
             None => {
                 print(&attempt.warnings);
-                self.reader.insert(journal::Reader::new(&attempt.namespace, attempt.since))
+                self.reader.insert(journal::JournaldReader::new(&attempt.namespace, attempt.since))
             }
         };
         reader.read(&matches, until, &mut journal::write_output)
@@ -231,10 +231,10 @@ echo '-- cursor: 1'
         };
         let message = if end == UnitEnd::Succeeded { "" } else { "ours\n" };
         let outcome = Outcome { end, message: message.into(), cpu_ms: 0, at: Now::default() };
-        let mut output = Output::new("a.service", Path::new("/nonexistent"));
+        let mut output = UnitOutput::new("a.service", Path::new("/nonexistent"));
         print(SEPARATOR);
-        output.print_new(&Attempt::default());
-        output.finish(&Attempt::default(), &outcome);
+        output.print_new(&UnitAttempt::default());
+        output.finish(&UnitAttempt::default(), &outcome);
         print(SEPARATOR);
     }
 

@@ -34,14 +34,14 @@ pub(crate) trait Record: Codec {
 
 /// What the launcher writes before it starts the first supervisor.
 #[derive(Debug)]
-pub(crate) struct Origin {
+pub(crate) struct UnitOrigin {
     pub(crate) started: Now,
     pub(crate) order: SpawnOrder,
 }
 
 /// What a supervisor writes before it starts the unit, and again when that has an invocation.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Attempt {
+pub(crate) struct UnitAttempt {
     /// The output of the run begins at this time in the journal.
     pub(super) since: Wall,
     /// The namespace of the unit's journal; usually empty.
@@ -84,8 +84,8 @@ pub(crate) enum UnitEnd {
     Unknown,
 }
 
-fields!(Origin { started, order });
-fields!(Attempt { since, namespace, old_invocation, old_condition_time, invocation, warnings });
+fields!(UnitOrigin { started, order });
+fields!(UnitAttempt { since, namespace, old_invocation, old_condition_time, invocation, warnings });
 fields!(Outcome { end, message, cpu_ms, at });
 variants!(UnitEnd "end" {
     Exited = 0 (status),
@@ -96,11 +96,11 @@ variants!(UnitEnd "end" {
     Failed = 5 (status, why),
 });
 
-impl Record for Origin {
+impl Record for UnitOrigin {
     const FILE: &str = "origin";
 }
 
-impl Record for Attempt {
+impl Record for UnitAttempt {
     const FILE: &str = "attempt";
 }
 
@@ -119,7 +119,7 @@ pub(crate) struct UnitRuns {
 
 impl UnitRuns {
     /// The runs of the launcher of `data`, and the origins of those that exist already.
-    pub(crate) fn open(data: &Dir, rights: FileRights) -> io::Result<(Self, Vec<Origin>)> {
+    pub(crate) fn open(data: &Dir, rights: FileRights) -> io::Result<(Self, Vec<UnitOrigin>)> {
         let (device, inode) = data.id()?;
         let dir = PathBuf::from(format!("/run/bellwether-units.{device:x}-{inode:x}"));
         let origins = rights.as_root(|| read_origins(&dir));
@@ -138,7 +138,7 @@ impl UnitRuns {
     }
 
     /// Adds a run.
-    pub(crate) fn add(&mut self, origin: &Origin) -> io::Result<()> {
+    pub(crate) fn add(&mut self, origin: &UnitOrigin) -> io::Result<()> {
         let run = origin.order.run;
         let dir = self.dir_of(run);
         self.rights.as_root(|| {
@@ -169,9 +169,9 @@ impl UnitRuns {
 }
 
 /// The origins of the runs in `dir`; none unless only root can have created it.
-fn read_origins(dir: &Path) -> Vec<Origin> {
+fn read_origins(dir: &Path) -> Vec<UnitOrigin> {
     // In a container, every user may be able to create names in /run.
     let Ok(dir) = Dir::open_of_root(dir) else { return Vec::new() };
     let Ok(entries) = fs::read_dir(dir.magic_path()) else { return Vec::new() };
-    entries.flatten().filter_map(|entry| Origin::read(&entry.path())).collect()
+    entries.flatten().filter_map(|entry| UnitOrigin::read(&entry.path())).collect()
 }

@@ -28,7 +28,7 @@ const INTERVAL: Duration = Duration::from_millis(10);
 pub(super) fn watch(unit: &str, namespace: &str, run: &Path) -> io::Result<()> {
     let journal =
         if namespace.is_empty() { "journal".into() } else { format!("journal.{namespace}") };
-    let mut search = Search {
+    let mut search = StreamSearch {
         streams: Path::new("/run/systemd").join(journal).join("streams"),
         unit: unit.into(),
         run: run.into(),
@@ -50,7 +50,7 @@ pub(super) fn noted(run: &Path) -> Vec<String> {
     ids
 }
 
-struct Search {
+struct StreamSearch {
     /// The directory in which journald has a file for each open stream.
     streams: PathBuf,
     unit: String,
@@ -60,7 +60,7 @@ struct Search {
     known: BTreeSet<OsString>,
 }
 
-impl Search {
+impl StreamSearch {
     fn repeat(&mut self) {
         let mut last_modified = None;
         let mut had_changed = false;
@@ -120,7 +120,7 @@ mod tests {
             let state = format!("STREAM_ID={number:032x}\nUNIT=a.service\n");
             fs::write(streams.path().join(number.to_string()), state).unwrap();
         }
-        let mut search = Search {
+        let mut search = StreamSearch {
             streams: streams.path().into(),
             unit: "a.service".into(),
             run: run.path().into(),

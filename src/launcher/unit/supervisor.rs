@@ -24,8 +24,8 @@ use bellwether_sys::{clock, file};
 
 use super::bus::{Bus, CALL_WAIT};
 use super::message::{Properties, Reply};
-use super::output::{Output, print};
-use super::record::{Attempt, Origin, Outcome, Record, UnitEnd};
+use super::output::{UnitOutput, print};
+use super::record::{Outcome, Record, UnitAttempt, UnitEnd, UnitOrigin};
 use super::shutdown;
 use super::verdict::{self, FAILED, Observation, Verdict, property};
 
@@ -106,7 +106,7 @@ struct Supervisor {
     /// `None` before the first call, and after one that has failed.
     bus: Option<Bus>,
     seen: Observation,
-    output: Output,
+    output: UnitOutput,
     /// Whether this process has received SIGTERM, with which the launcher asks to stop the unit.
     must_stop: bool,
 }
@@ -127,7 +127,7 @@ enum StartResult {
 
 impl Supervisor {
     fn open(dir: &Path) -> io::Result<Self> {
-        let origin = Origin::read(dir).ok_or(io::ErrorKind::NotFound)?;
+        let origin = UnitOrigin::read(dir).ok_or(io::ErrorKind::NotFound)?;
         let name = origin.order.extras.unit;
         // Only root can change the parent of `dir`: see `UnitRuns::add`.
         // The table has accepted the order, so `name` ends in ".service" and has no slash.
@@ -135,7 +135,7 @@ impl Supervisor {
         Ok(Self {
             signals: SignalPipe::new()?,
             lock: File::create(lock_path)?,
-            output: Output::new(&name, dir),
+            output: UnitOutput::new(&name, dir),
             dir: dir.into(),
             name,
             bus: None,
@@ -153,7 +153,7 @@ impl Supervisor {
             Mode::Resume => {
                 // This process has not seen what the unit has done so far.
                 self.seen.has_gap = true;
-                if let Some(attempt) = Attempt::read(&self.dir) {
+                if let Some(attempt) = UnitAttempt::read(&self.dir) {
                     self.output.watch_streams(&attempt);
                 }
             }
@@ -163,7 +163,7 @@ impl Supervisor {
         if outcome.end == EXPIRED {
             return Ok(());
         }
-        match Attempt::read(&self.dir) {
+        match UnitAttempt::read(&self.dir) {
             Some(attempt) => self.output.finish(&attempt, &outcome),
             None => print(&outcome.message),
         }
@@ -197,7 +197,7 @@ impl Supervisor {
         if self.must_stop || Outcome::read(&self.dir).is_some() {
             return Ok(StartResult::NotStarted(Verdict::new(NOT_STARTED, "was not started")));
         }
-        let attempt = Attempt {
+        let attempt = UnitAttempt {
             since: clock::now().wall,
             namespace: property(&unit, "LogNamespace").into(),
             old_invocation: property(&unit, "InvocationID").into(),
@@ -246,7 +246,7 @@ impl Supervisor {
             if let Some(outcome) = Outcome::read(&self.dir) {
                 return Ok(outcome);
             }
-            let attempt = Attempt::read(&self.dir);
+            let attempt = UnitAttempt::read(&self.dir);
             if print_at <= clock::mono() {
                 print_at = self.print_new_output(attempt.as_ref());
             }
@@ -293,7 +293,7 @@ impl Supervisor {
     }
 
     /// Writes the outcome if the run has ended. Returns whether it has.
-    fn judge(&mut self, unit: &Properties, stored: Option<Attempt>) -> io::Result<bool> {
+    fn judge(&mut self, unit: &Properties, stored: Option<UnitAttempt>) -> io::Result<bool> {
         let Some(stored) = stored else {
             let why = "was not started, because the launcher has crashed";
             self.write_outcome(Verdict::new(NOT_STARTED, why), 0)?;
@@ -330,7 +330,7 @@ impl Supervisor {
     }
 
     /// Prints the new output, and returns when to do that again.
-    fn print_new_output(&mut self, attempt: Option<&Attempt>) -> Mono {
+    fn print_new_output(&mut self, attempt: Option<&UnitAttempt>) -> Mono {
         let began = clock::mono();
         if let Some(attempt) = attempt {
             self.output.print_new(attempt);

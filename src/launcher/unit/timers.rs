@@ -20,7 +20,7 @@ const TIMERS_MAX: usize = 512;
 
 /// The latest result, and the search in progress.
 #[derive(Debug, Default)]
-pub(crate) struct Timers {
+pub(crate) struct UnitTimers {
     /// Each unit, and its timer.
     pub(crate) active: Vec<(String, String)>,
     task: Option<Task>,
@@ -30,7 +30,7 @@ pub(crate) struct Timers {
     due: Mono,
 }
 
-impl Timers {
+impl UnitTimers {
     /// Begins a search for the units of `patterns` if one is due. Needs the rights of root.
     pub(crate) fn step(&mut self, patterns: &[String], now: Mono) {
         if patterns.is_empty() || now < self.due {

@@ -6,7 +6,7 @@ use bellwether_base::exec::order::{AbnormalEnd, ExitStatus};
 use bellwether_base::exec::unit::{UNIT_FAILED, UnitFailure};
 
 use super::message::Properties;
-use super::record::{Attempt, UnitEnd};
+use super::record::{UnitAttempt, UnitEnd};
 
 pub(super) const FAILED: ExitStatus = ExitStatus::Code(UNIT_FAILED);
 
@@ -147,7 +147,7 @@ fn not_loaded(name: &str, load_state: &str) -> Verdict {
 /// nobody has held the unit, systemd may have forgotten that it has run.
 pub(super) fn judge(
     unit: &Properties,
-    attempt: &mut Attempt,
+    attempt: &mut UnitAttempt,
     seen: &Observation,
 ) -> Option<Verdict> {
     let invocation = property(unit, "InvocationID");
@@ -174,7 +174,7 @@ fn forgotten() -> Verdict {
 }
 
 /// The end of a run for which systemd has begun no invocation.
-fn not_started(unit: &Properties, attempt: &Attempt) -> Verdict {
+fn not_started(unit: &Properties, attempt: &UnitAttempt) -> Verdict {
     // Otherwise, the results of conditions and assertions are those of an earlier start.
     let is_checked = property(unit, "ConditionTimestampMonotonic") != attempt.old_condition_time;
     if is_checked && property(unit, "ConditionResult") == FALSE {
@@ -309,7 +309,7 @@ mod tests {
     /// Judges the invocation `new` with its last `changes`.
     #[track_caller]
     fn check_end(seen: &Observation, changes: &str, wanted: Option<(UnitEnd, &str)>) {
-        let mut attempt = Attempt { old_invocation: "old".into(), ..Attempt::default() };
+        let mut attempt = UnitAttempt { old_invocation: "old".into(), ..UnitAttempt::default() };
         let unit = unit(&format!("InvocationID=new,{changes}"));
         check(judge(&unit, &mut attempt, seen), wanted, changes);
         assert_eq!(attempt.invocation, "new");
@@ -402,11 +402,11 @@ mod tests {
             ("InvocationID=", "new", false, unknown),
             ("InvocationID=next,ActiveState=active", "new", false, unknown),
         ] {
-            let mut attempt = Attempt {
+            let mut attempt = UnitAttempt {
                 old_invocation: "old".into(),
                 old_condition_time: "1".into(),
                 invocation: seen.into(),
-                ..Attempt::default()
+                ..UnitAttempt::default()
             };
             let observation = Observation { has_gap, ..Observation::default() };
             check(judge(&unit(changes), &mut attempt, &observation), wanted, changes);

@@ -7,7 +7,7 @@ use bellwether_base::time::{Mono, Second};
 use bellwether_scheduler::run::session::SessionBody;
 use bellwether_scheduler::store::{Member, MemberState, Operation, Record};
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::effect::{DiskSpace, Level};
 use crate::view::View;
 use crate::{BY_NODE, BY_SCHEDULER};
@@ -19,7 +19,7 @@ const LINGER: Duration = Duration::from_millis(100);
 
 impl Leader {
     /// Handles the message of `node` that it is stopping.
-    pub(super) fn node_retired(&mut self, cx: &mut Context<'_>, node: NodeId) {
+    pub(super) fn node_retired(&mut self, cx: &mut LeaderContext<'_>, node: NodeId) {
         self.dispatch.node_retired(cx.replica.state(), node);
         // The node then tells the next leader.
         if cx.lifecycle.is_handing_over() {
@@ -39,7 +39,7 @@ impl Leader {
     }
 
     /// Lets the nodes go whose stops are recorded by now.
-    pub(super) fn confirm_stops(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn confirm_stops(&mut self, cx: &mut LeaderContext<'_>) {
         let state = cx.replica.state();
         let is_recorded = |node: &NodeId| state.has_stopped(*node) || state.member(*node).is_none();
         let mut recorded: Vec<NodeId> = self.stopping.iter().copied().filter(is_recorded).collect();
@@ -51,13 +51,13 @@ impl Leader {
         }
     }
 
-    fn confirm_stop(&mut self, cx: &mut Context<'_>, node: NodeId) {
+    fn confirm_stop(&mut self, cx: &mut LeaderContext<'_>, node: NodeId) {
         cx.effects.send_session(node, self.sessions.brief_again(node));
     }
 
     /// Takes back this node's own orders, records its stop, and hands over. If nobody can take
     /// over, the other nodes hear that they will have no leader for a while.
-    pub(crate) fn retire(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn retire(&mut self, cx: &mut LeaderContext<'_>) {
         let node = cx.local.me();
         self.dispatch.node_retired(cx.replica.state(), node);
         self.carry_out_tasks(cx);
@@ -77,7 +77,7 @@ impl Leader {
     }
 
     /// Removes the transient workers that are gone.
-    pub(super) fn remove_transient_workers(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn remove_transient_workers(&mut self, cx: &mut LeaderContext<'_>) {
         let view = cx.view();
         if !view.may_decide() || self.is_restoring() {
             return;
@@ -121,7 +121,7 @@ pub(super) fn timed_drains(view: View<'_>) -> impl Iterator<Item = (NodeId, Seco
 }
 
 /// Ends the drains whose time has come.
-pub(super) fn end_drains(cx: &mut Context<'_>) {
+pub(super) fn end_drains(cx: &mut LeaderContext<'_>) {
     let now = cx.now.wall.second();
     let over: Vec<_> = timed_drains(cx.view()).filter(|&(_, end)| end <= now).collect();
     for (node, _) in over {

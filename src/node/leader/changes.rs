@@ -12,7 +12,7 @@ use bellwether_base::time::Mono;
 use bellwether_http::Response;
 use bellwether_scheduler::store::{Job, Operation, Record, RequestKey, StateChange};
 
-use super::{Context, Leader, NO_LONGER_LEADS};
+use super::{Leader, LeaderContext, NO_LONGER_LEADS};
 use crate::BY_NODE;
 use crate::replication::Replica;
 use crate::requests::ClientRequest;
@@ -86,7 +86,7 @@ impl Leader {
     /// Makes a change, or lets it wait.
     pub(crate) fn make_change(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         client: ClientRequest,
         mut change: ChangeRequest,
     ) {
@@ -142,7 +142,12 @@ impl Leader {
     }
 
     /// Appends the record of a change, which gets its response when the record is applied.
-    fn append_change(&mut self, cx: &mut Context<'_>, record: Record, pending: PendingChange) {
+    fn append_change(
+        &mut self,
+        cx: &mut LeaderContext<'_>,
+        record: Record,
+        pending: PendingChange,
+    ) {
         let index = cx.append(record, &pending.actor);
         if let Some(key) = &pending.key {
             self.changes.keys.insert(key.text.clone(), index);
@@ -192,7 +197,7 @@ impl Leader {
     /// there are more than can be decided at once.
     pub(super) fn decide_due_times(
         &self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         job: JobId,
         disables: bool,
     ) -> bool {
@@ -221,7 +226,7 @@ impl Leader {
     /// the same response. Returns all other requests.
     pub(crate) fn let_repeated_wait(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         client: ClientRequest,
     ) -> Option<ClientRequest> {
         let key = client.key();
@@ -234,7 +239,7 @@ impl Leader {
         None
     }
 
-    fn let_wait(&mut self, cx: &mut Context<'_>, lock: ChangeKey, client: ClientRequest) {
+    fn let_wait(&mut self, cx: &mut LeaderContext<'_>, lock: ChangeKey, client: ClientRequest) {
         if self.changes.waiting.len() < WAITING_MAX {
             let key = client.key().map(String::from);
             self.changes.waiting.push(WaitingChange { request: client.id, lock, key });
@@ -273,7 +278,7 @@ impl Leader {
     /// record has just created, if the client has requested it with `runoncreate`.
     pub(super) fn respond_applied(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         index: Index,
         change: &StateChange,
     ) {
@@ -328,7 +333,7 @@ impl Leader {
 
     /// Responds that the outcome is unknown, if a change has waited too long. Its job and its key
     /// stay locked, because it may still be applied.
-    pub(super) fn respond_late(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn respond_late(&mut self, cx: &mut LeaderContext<'_>) {
         let now = cx.now.mono;
         let Changes { pending, waiting, .. } = &mut self.changes;
         for pending in pending.values_mut().take_while(|pending| pending.late_at <= now) {
@@ -346,7 +351,7 @@ impl Leader {
 
     /// Refuses all requests that wait for another change, because the disk is full. Only repeated
     /// requests continue to wait for the response to the first one.
-    pub(super) fn refuse_waiting(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn refuse_waiting(&mut self, cx: &mut LeaderContext<'_>) {
         let Changes { keys, waiting, .. } = &mut self.changes;
         let is_new = |waiting: &mut WaitingChange| {
             waiting.key.as_ref().is_none_or(|key| !keys.contains_key(key))
@@ -357,7 +362,7 @@ impl Leader {
     }
 
     /// Responds to all changes, because this node no longer leads.
-    pub(super) fn end_changes(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_changes(&mut self, cx: &mut LeaderContext<'_>) {
         let Changes { pending, waiting, .. } = std::mem::take(&mut self.changes);
         for pending in pending.into_values() {
             cx.reply(pending.request, api::outcome_unknown());

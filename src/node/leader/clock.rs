@@ -6,7 +6,7 @@ use bellwether_cron::civil::format_utc;
 use bellwether_scheduler::schedule::SetBackJobs;
 use bellwether_scheduler::store::{Interruption, InterruptionCause, Record, SET_BACK_MAX, SetBack};
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_NODE;
 use crate::effect::Level;
 
@@ -14,7 +14,7 @@ impl Leader {
     /// Writes into the journal that this leader decided nothing since `from`.
     pub(crate) fn note_interruption(
         &self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         from: Wall,
         cause: InterruptionCause,
     ) {
@@ -25,7 +25,7 @@ impl Leader {
 
     /// Lets jobs go on at once that were decided by a clock that showed a later time. Logs how many
     /// have to wait.
-    pub(super) fn continue_after_set_back(&self, cx: &mut Context<'_>) {
+    pub(super) fn continue_after_set_back(&self, cx: &mut LeaderContext<'_>) {
         let to = cx.now.wall.second();
         let record = |jobs: &[JobId]| Record::ClockSetBack(SetBack { to, jobs: jobs.into() });
         let found = cx.scheduler.set_back(cx.replica.state(), cx.now);

@@ -11,7 +11,7 @@ use bellwether_base::time::{Mono, Wall};
 use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
 use bellwether_scheduler::store::{Condition, Impairment, Member, MemberState, Record};
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_NODE;
 use crate::effect::{DiskSpace, Level};
 use crate::health::REPORT_EVERY;
@@ -85,7 +85,7 @@ impl Leader {
     }
 
     /// Decides the conditions of all nodes, if that is due.
-    pub(super) fn examine_conditions(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn examine_conditions(&mut self, cx: &mut LeaderContext<'_>) {
         let now = cx.now.mono;
         let due = self.conditions.examine_at;
         let own = cx.view().impairment();
@@ -118,7 +118,7 @@ impl Leader {
 
     /// A leader without a launcher delivers no notifications, one whose disk is nearly full refuses
     /// changes, and one whose disk is full starts nothing.
-    fn hand_over_if_impaired(&mut self, cx: &mut Context<'_>) {
+    fn hand_over_if_impaired(&mut self, cx: &mut LeaderContext<'_>) {
         let Some(own) = self.dispatch.condition(cx.local.me()) else { return };
         let is_full = own.cause == Impairment::DiskFull;
         let has_lasted = own.since + HAND_OVER_AFTER <= cx.now.wall;
@@ -169,7 +169,7 @@ impl Leader {
         before.filter(lasts).or(recorded.filter(lasts)).or(Some(Condition { cause, since }))
     }
 
-    fn record_conditions(&mut self, cx: &mut Context<'_>) {
+    fn record_conditions(&mut self, cx: &mut LeaderContext<'_>) {
         let state = cx.replica.state();
         if !may_record(cx.view()) || self.conditions.recorded > state.applied() {
             return;

@@ -8,7 +8,7 @@ use bellwether_scheduler::store::Record;
 
 use crate::clock::ClockGuard;
 use crate::effect::Effects;
-use crate::health::Health;
+use crate::health::NodeHealth;
 use crate::lifecycle::Lifecycle;
 use crate::local::Local;
 use crate::peers::Peers;
@@ -18,13 +18,13 @@ use crate::runner::Runner;
 use crate::view::View;
 
 /// The other parts of a node that leads in `epoch`.
-pub(crate) struct Context<'a> {
+pub(crate) struct LeaderContext<'a> {
     pub(crate) epoch: Epoch,
     pub(crate) local: &'a Local,
     pub(crate) now: Now,
     pub(crate) clock: &'a ClockGuard,
     pub(crate) peers: &'a Peers,
-    pub(crate) health: &'a Health,
+    pub(crate) health: &'a NodeHealth,
     /// The leader appends records.
     pub(crate) replica: &'a mut Replica,
     /// It decides due times.
@@ -38,7 +38,7 @@ pub(crate) struct Context<'a> {
     pub(crate) effects: &'a mut Effects,
 }
 
-impl Context<'_> {
+impl LeaderContext<'_> {
     pub(crate) fn view(&self) -> View<'_> {
         View {
             local: self.local,

@@ -11,7 +11,7 @@ use bellwether_scheduler::store::{Facts, Job, JobPut, Operation, Record};
 
 use super::absences::{end_drains, timed_drains};
 use super::changes::{keep_decided_due_times, may_unpause, replaces_expired_pause};
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_SCHEDULER;
 use crate::effect::Level;
 use crate::view::View;
@@ -21,7 +21,7 @@ const ENABLED_AT_ONCE: usize = 256;
 
 impl Leader {
     /// Appends the records for what has expired.
-    pub(super) fn end_expired(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_expired(&mut self, cx: &mut LeaderContext<'_>) {
         let now = cx.now.wall.second();
         if !cx.view().may_decide() || self.is_restoring() {
             return;
@@ -38,7 +38,11 @@ impl Leader {
 
     /// Ends the expired pause or suspension that `change` would replace, and so extend over the due
     /// times since its end. Returns whether the change must wait for that record.
-    pub(super) fn end_replaced(&mut self, cx: &mut Context<'_>, change: &ChangeRequest) -> bool {
+    pub(super) fn end_replaced(
+        &mut self,
+        cx: &mut LeaderContext<'_>,
+        change: &ChangeRequest,
+    ) -> bool {
         if replaces_expired_pause(cx.view(), &change.record) {
             end_pause(cx);
             return true;
@@ -72,7 +76,7 @@ impl Leader {
             .filter(move |&(_, id)| view.state().job(id).is_some_and(is_readable))
     }
 
-    fn enable(&mut self, cx: &mut Context<'_>, id: JobId, until: Second) {
+    fn enable(&mut self, cx: &mut LeaderContext<'_>, id: JobId, until: Second) {
         let Some(job) = cx.replica.state().job(id) else { return };
         if !cx.replica.unapplied().is_settled(id, cx.replica.state()) {
             return;
@@ -96,7 +100,7 @@ impl Leader {
     }
 }
 
-fn end_pause(cx: &mut Context<'_>) {
+fn end_pause(cx: &mut LeaderContext<'_>) {
     cx.append(Record::Operation(Operation::Unpause), BY_SCHEDULER);
     cx.effects.log(Level::Info, "the pause has ended", Vec::new());
 }

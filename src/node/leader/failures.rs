@@ -10,14 +10,14 @@ use bellwether_scheduler::run::launch::{execution_id, node_name, skip_node_name}
 use bellwether_scheduler::schedule::{NodeReach, why_no_node};
 use bellwether_scheduler::store::{EndedRun, FinalState, SkipReason, SkippedTimes, State};
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::effect::{Effect, Level, LogRecord};
 use crate::runner::run_ends::{cause_fields, headline};
 
 impl Leader {
     /// Logs the runs that the last applied record has ended without success, and the due times that
     /// it has skipped.
-    pub(super) fn log_failures(&self, cx: &mut Context<'_>) {
+    pub(super) fn log_failures(&self, cx: &mut LeaderContext<'_>) {
         let state = cx.replica.state();
         for run in state.ended() {
             let end = run.ending.end;

@@ -10,7 +10,7 @@ use bellwether_base::ident::{NodeId, RequestId};
 use bellwether_consensus::cluster::Config;
 use bellwether_scheduler::store::{Record, Servers};
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_NODE;
 use crate::clock::OFF_MS;
 use crate::effect::Level;
@@ -25,7 +25,7 @@ impl Leader {
     /// or failed.
     pub(crate) fn hand_over(
         &self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         to: Option<NodeId>,
         request: Option<RequestId>,
     ) {
@@ -39,7 +39,7 @@ impl Leader {
     }
 
     /// Hands over to any voter. Returns false if none can lead.
-    pub(crate) fn try_handover(&self, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn try_handover(&self, cx: &mut LeaderContext<'_>) -> bool {
         if cx.replica.consensus().transfer_target().is_none() {
             return false;
         }
@@ -49,7 +49,7 @@ impl Leader {
 
     /// Hands over to a voter with a correct clock, if this leader's clock has been wrong for too
     /// long.
-    pub(crate) fn hand_over_for_clock(&self, cx: &mut Context<'_>) {
+    pub(crate) fn hand_over_for_clock(&self, cx: &mut LeaderContext<'_>) {
         if cx.lifecycle.is_handing_over() {
             return;
         }
@@ -67,7 +67,7 @@ impl Leader {
 
     /// Hands over to the next voter if a job can't run because this system lacks its time zone.
     /// That voter may lack it, too, and then does the same, until each of them has tried once.
-    pub(super) fn hand_over_for_zones(&self, cx: &mut Context<'_>) {
+    pub(super) fn hand_over_for_zones(&self, cx: &mut LeaderContext<'_>) {
         let now = cx.now.mono;
         let is_tried = cx.lifecycle.has_tried_zones(now);
         let is_free = !cx.lifecycle.is_leaving() && !cx.lifecycle.is_handing_over();
@@ -87,7 +87,7 @@ impl Leader {
     }
 
     /// Continues the handover, or gives it up when the time is up.
-    pub(super) fn continue_handover(&self, cx: &mut Context<'_>) {
+    pub(super) fn continue_handover(&self, cx: &mut LeaderContext<'_>) {
         let Some(Handover { to, until, request }) = cx.lifecycle.handover() else { return };
         if until <= cx.now.mono {
             cx.lifecycle.end_handover();
@@ -113,7 +113,7 @@ impl Leader {
     }
 
     /// Takes the next step towards the wanted voters, if one is possible now.
-    pub(super) fn change_voters(&self, cx: &mut Context<'_>) {
+    pub(super) fn change_voters(&self, cx: &mut LeaderContext<'_>) {
         if cx.lifecycle.is_leaving() || cx.lifecycle.is_handing_over() {
             return;
         }
@@ -130,7 +130,7 @@ impl Leader {
     }
 }
 
-fn configure(cx: &mut Context<'_>, next: Config) {
+fn configure(cx: &mut LeaderContext<'_>, next: Config) {
     let servers = cx.replica.state().servers();
     let cluster = servers.cluster;
     let wanted = servers.wanted.clone();

@@ -17,7 +17,7 @@ mod restore;
 mod schema;
 mod workers;
 
-pub(crate) use context::Context;
+pub(crate) use context::LeaderContext;
 
 use core::net::SocketAddr;
 use std::collections::{BTreeSet, VecDeque};
@@ -106,7 +106,10 @@ pub(crate) struct Leader {
 impl Leader {
     /// Begins to lead, because the first record of the epoch is committed. `early_messages` have
     /// arrived since the election.
-    pub(crate) fn new(cx: &mut Context<'_>, early_messages: Vec<(NodeId, SessionMessage)>) -> Self {
+    pub(crate) fn new(
+        cx: &mut LeaderContext<'_>,
+        early_messages: Vec<(NodeId, SessionMessage)>,
+    ) -> Self {
         let epoch = cx.epoch;
         let now = cx.now;
         let index = cx.replica.state().applied();
@@ -165,7 +168,7 @@ impl Leader {
 
     /// Stops leading. Responds to all waiting requests: the next leader determines whether the
     /// appended changes are made.
-    pub(crate) fn end(mut self, cx: &mut Context<'_>) {
+    pub(crate) fn end(mut self, cx: &mut LeaderContext<'_>) {
         self.end_tests(cx);
         self.end_changes(cx);
         self.end_restore(cx);
@@ -199,7 +202,7 @@ impl Leader {
     }
 
     /// Decides what is due, apart from restores and notifications.
-    pub(crate) fn decide(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn decide(&mut self, cx: &mut LeaderContext<'_>) {
         self.raise_schema(cx);
         self.follow_space(cx);
         // During a handover to another leader, this node decides nothing new.
@@ -247,7 +250,7 @@ impl Leader {
     }
 
     /// Announces this leader to the next nodes that don't receive the journal.
-    fn announce(&mut self, cx: &mut Context<'_>) {
+    fn announce(&mut self, cx: &mut LeaderContext<'_>) {
         let now = cx.now.mono;
         if self.unaware.is_empty() || self.announce_at > now {
             return;
@@ -261,7 +264,7 @@ impl Leader {
     }
 
     /// Lets the scheduler decide what is due, and appends its decisions.
-    fn claim_due_times(&mut self, cx: &mut Context<'_>) {
+    fn claim_due_times(&mut self, cx: &mut LeaderContext<'_>) {
         if cx.view().may_decide() {
             self.continue_after_set_back(cx);
         }
@@ -288,12 +291,12 @@ impl Leader {
         self.hand_over_for_zones(cx);
     }
 
-    pub(crate) fn adopt_callbacks(&mut self, cx: &Context<'_>) {
+    pub(crate) fn adopt_callbacks(&mut self, cx: &LeaderContext<'_>) {
         self.dispatch.adopt_callbacks(cx.replica.state(), cx.scheduler, cx.now);
     }
 
     /// Reruns what the nodes that can work again have missed, as far as one step goes.
-    pub(crate) fn catch_up(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn catch_up(&mut self, cx: &mut LeaderContext<'_>) {
         if self.catchup_timeout(cx.view()).is_none_or(|at| at > cx.now.mono) {
             return;
         }
@@ -335,7 +338,7 @@ impl Leader {
     }
 
     /// Acts on the change that the last applied record has made.
-    pub(crate) fn applied(&mut self, cx: &mut Context<'_>, change: StateChange) {
+    pub(crate) fn applied(&mut self, cx: &mut LeaderContext<'_>, change: StateChange) {
         let index = cx.replica.state().applied();
         self.watch_applied(cx, &change);
         self.metrics.applied(cx.replica.state(), cx.scheduler, &change);
@@ -357,7 +360,7 @@ impl Leader {
     /// The leader orders its own node to run jobs in the same way as other nodes, but without the
     /// network. The loop ends, because a run can't return to an earlier phase without the disk or
     /// the launcher.
-    pub(crate) fn carry_out_tasks(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn carry_out_tasks(&mut self, cx: &mut LeaderContext<'_>) {
         let me = cx.local.me();
         let now = cx.now;
         let may_dispatch = !cx.lifecycle.is_handing_over() && cx.view().has_current_schema();
@@ -392,7 +395,7 @@ impl Leader {
     }
 
     /// Pauses while the disk of this node is full, or that of a voter which the majority needs.
-    fn follow_space(&mut self, cx: &mut Context<'_>) {
+    fn follow_space(&mut self, cx: &mut LeaderContext<'_>) {
         let is_own_full = cx.health.space() == DiskSpace::Full;
         let is_full = is_own_full || cx.view().lacks_writers();
         if is_full && self.full_since.is_none() {
@@ -409,7 +412,7 @@ impl Leader {
     }
 
     /// Appends a checkpoint, unless the last one is not applied yet.
-    pub(crate) fn append_checkpoint(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn append_checkpoint(&mut self, cx: &mut LeaderContext<'_>) {
         if self.checkpoint <= cx.replica.state().applied() {
             self.checkpoint = cx.replica.append_checkpoint(cx.now.wall);
         }
@@ -425,7 +428,7 @@ impl Leader {
         }
     }
 
-    fn api_view<'a>(&'a self, cx: &'a Context<'_>) -> ApiView<'a> {
+    fn api_view<'a>(&'a self, cx: &'a LeaderContext<'_>) -> ApiView<'a> {
         cx.requests.api_view(cx.view(), Some(self.view()))
     }
 }
@@ -441,7 +444,7 @@ fn stalled_since(state: &State) -> Option<Wall> {
 }
 
 /// Names the jobs that can't run because of their time zone or their definition in the log.
-fn report_unplanned(cx: &mut Context<'_>, jobs: &BTreeSet<JobId>) {
+fn report_unplanned(cx: &mut LeaderContext<'_>, jobs: &BTreeSet<JobId>) {
     for &id in jobs.iter().take(UNPLANNED_MAX) {
         let Some(job) = cx.replica.state().job(id) else { continue };
         let name = job.name.to_string();

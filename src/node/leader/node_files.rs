@@ -15,7 +15,7 @@ use bellwether_scheduler::run::session::SessionBody;
 use bellwether_scheduler::store::{MemberState, Record, State};
 
 use super::changes::keep_decided_due_times;
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_SCHEDULER;
 use crate::effect::{DiskSpace, Level};
 use crate::view::View;
@@ -33,7 +33,7 @@ const INVALID_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct FileDeliveries {
     /// At most one for each node, in the order of their turns.
-    queue: VecDeque<Delivery>,
+    queue: VecDeque<FileDelivery>,
     /// When the next delivery of each node may begin.
     next_at: BTreeMap<NodeId, Mono>,
     /// The paths of each node whose jobs were not stored.
@@ -41,7 +41,7 @@ pub(super) struct FileDeliveries {
 }
 
 #[derive(Debug)]
-struct Delivery {
+struct FileDelivery {
     /// `None` for a name that no node has any more.
     from: Option<NodeId>,
     /// The start of the node that has read the files.
@@ -56,7 +56,7 @@ struct Delivery {
     is_compared: bool,
 }
 
-impl Delivery {
+impl FileDelivery {
     fn new(from: Option<NodeId>, node: String, files: Box<NodeFiles>, not_before: Mono) -> Self {
         Self {
             from,
@@ -92,8 +92,8 @@ impl Leader {
             return;
         }
         let not_before = next_at.get(&from).map_or(view.now.mono, |at| view.now.mono.max(*at));
-        let delivery = Delivery::new(Some(from), member.name.clone(), files, not_before);
-        queue.push_back(Delivery { boot: Some(member.boot), ..delivery });
+        let delivery = FileDelivery::new(Some(from), member.name.clone(), files, not_before);
+        queue.push_back(FileDelivery { boot: Some(member.boot), ..delivery });
     }
 
     /// Whether `node` has jobs of files, and one may differ from what it has read since its start.
@@ -123,8 +123,8 @@ impl Leader {
         });
         let after = last_index(view);
         for node in former {
-            let empty = Delivery::new(None, node, Box::default(), view.now.mono);
-            queue.push_back(Delivery { after, ..empty });
+            let empty = FileDelivery::new(None, node, Box::default(), view.now.mono);
+            queue.push_back(FileDelivery { after, ..empty });
         }
     }
 
@@ -139,14 +139,14 @@ impl Leader {
     }
 
     /// Continues with one delivery. Returns its receipt if it is that of this node.
-    pub(crate) fn store_files(&mut self, cx: &mut Context<'_>) -> Option<FileReceipt> {
+    pub(crate) fn store_files(&mut self, cx: &mut LeaderContext<'_>) -> Option<FileReceipt> {
         let now = cx.now.mono;
         if self.files_timeout(cx.view())? > now {
             return None;
         }
         let may_store = self.may_store_files(cx.view());
         let is_ready =
-            |it: &Delivery| it.is_ready(cx.replica.state(), may_store) && it.not_before <= now;
+            |it: &FileDelivery| it.is_ready(cx.replica.state(), may_store) && it.not_before <= now;
         let at = self.files.queue.iter().position(is_ready)?;
         let mut delivery = self.files.queue.remove(at)?;
         let mut plan = api::plan_files(&self.api_view(cx), &delivery.node, &delivery.files);
@@ -181,7 +181,12 @@ impl Leader {
     }
 
     /// Lets the jobs run that have waited for these files, except those with `pending` changes.
-    fn files_compared(&mut self, cx: &Context<'_>, delivery: &Delivery, pending: &[FileChange]) {
+    fn files_compared(
+        &mut self,
+        cx: &LeaderContext<'_>,
+        delivery: &FileDelivery,
+        pending: &[FileChange],
+    ) {
         let state = cx.replica.state();
         let Some(member) = delivery.from.and_then(|from| state.member(from)) else { return };
         if delivery.boot != Some(member.boot) || !self.dispatch.awaits_files(state, member.id) {
@@ -197,8 +202,8 @@ impl Leader {
     /// Appends all `changes`, or none if one of them must wait. Returns whether it has.
     fn append_changes(
         &mut self,
-        cx: &mut Context<'_>,
-        Delivery { from, node, .. }: &Delivery,
+        cx: &mut LeaderContext<'_>,
+        FileDelivery { from, node, .. }: &FileDelivery,
         mut changes: Vec<FileChange>,
     ) -> bool {
         let waits = |change: &FileChange| {
@@ -246,8 +251,8 @@ impl Leader {
 
     fn finish_delivery(
         &mut self,
-        cx: &mut Context<'_>,
-        Delivery { from, files, .. }: &Delivery,
+        cx: &mut LeaderContext<'_>,
+        FileDelivery { from, files, .. }: &FileDelivery,
         faults: Vec<FileFault>,
     ) -> Option<FileReceipt> {
         let from = (*from)?;

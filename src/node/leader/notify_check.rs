@@ -12,7 +12,7 @@ use bellwether_notification::{Caveat, Recipient};
 use bellwether_scheduler::store::{Notification, Subject};
 
 use super::notifications::{caveat, notification_context, start_delivery};
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::unavailable::overloaded_by;
 use crate::view::View;
 
@@ -46,7 +46,7 @@ impl Leader {
     /// Sends the messages of a test.
     pub(crate) fn test_notifications(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         request: RequestId,
         test: NotificationTest,
     ) {
@@ -91,7 +91,7 @@ impl Leader {
     }
 
     /// Responds to the tests whose messages are all delivered or given up.
-    pub(super) fn respond_to_tests(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn respond_to_tests(&mut self, cx: &mut LeaderContext<'_>) {
         for running in &mut self.notification_tests.running {
             for (run, message) in &mut running.messages {
                 if message.result.is_some() || !running.test.sends {
@@ -127,7 +127,7 @@ impl Leader {
     }
 
     /// Responds to all tests, because this node no longer leads.
-    pub(super) fn end_tests(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_tests(&mut self, cx: &mut LeaderContext<'_>) {
         for test in &mut self.notification_tests.running {
             test.until = cx.now.mono;
         }

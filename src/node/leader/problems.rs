@@ -5,7 +5,7 @@ use bellwether_base::time::Mono;
 use bellwether_scheduler::problems::{HostReport, describe};
 use bellwether_scheduler::store::Record;
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_NODE;
 use crate::effect::Level;
 use crate::view::View;
@@ -26,7 +26,7 @@ impl Leader {
     }
 
     /// Continues the search for problems, and appends its result.
-    pub(crate) fn record_problems(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn record_problems(&mut self, cx: &mut LeaderContext<'_>) {
         if self.problems_timeout(cx.view()).is_none_or(|at| cx.now.mono < at) {
             return;
         }
@@ -37,7 +37,7 @@ impl Leader {
     }
 }
 
-fn log_change(cx: &mut Context<'_>, record: &Record) {
+fn log_change(cx: &mut LeaderContext<'_>, record: &Record) {
     let Record::Problem(problem) = record else { return };
     let state = cx.replica.state();
     let fields = vec![("what", describe(state, problem, None))];

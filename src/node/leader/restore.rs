@@ -19,7 +19,7 @@ use bellwether_scheduler::audit::{AuditTask, NodeAction, NodeEvent};
 use bellwether_scheduler::store::{Record, RestoreCommit, RestorePart, Restored, StateChange};
 
 use super::changes::has_undecided_due_times;
-use super::{Context, Leader, NO_LONGER_LEADS};
+use super::{Leader, LeaderContext, NO_LONGER_LEADS};
 use crate::PIECE_WAIT;
 use crate::effect::{DiskSpace, Effect, Level};
 use crate::requests::PeerRequest;
@@ -89,7 +89,7 @@ impl Restoring {
     }
 
     /// Refuses a restore that this node can't finish.
-    fn check(&self, cx: &Context<'_>) -> Result<(), Response> {
+    fn check(&self, cx: &LeaderContext<'_>) -> Result<(), Response> {
         if cx.requests.is_revoked(self.request) {
             return Err(api::revoked());
         }
@@ -108,7 +108,7 @@ impl Restoring {
     }
 
     /// Stages the next of the jobs that are read.
-    fn stage_jobs(&mut self, cx: &mut Context<'_>) {
+    fn stage_jobs(&mut self, cx: &mut LeaderContext<'_>) {
         let mut staged = 0;
         while staged < TURN_BYTES
             && let Some(part) = self.held.pop_front()
@@ -140,7 +140,7 @@ impl Restoring {
 
     /// Deletes the jobs that the restore prunes. An empty restore ends the list, and has the
     /// idempotency key: after a crash before it, the client's next attempt does the rest.
-    fn prune(&mut self, cx: &mut Context<'_>) {
+    fn prune(&mut self, cx: &mut LeaderContext<'_>) {
         let actor = &self.restore.actor.clone();
         for (name, job) in self.restore.take_pruned() {
             cx.append(Record::JobDelete { job, kill: false }, actor);
@@ -152,7 +152,7 @@ impl Restoring {
     }
 
     /// Logs how many jobs have changed, and how.
-    fn log(&self, cx: &mut Context<'_>, restored: &[(Rc<str>, JobId, Restored)]) {
+    fn log(&self, cx: &mut LeaderContext<'_>, restored: &[(Rc<str>, JobId, Restored)]) {
         let count = |kind| restored.iter().filter(|(.., result)| *result == kind).count();
         let counts = [
             ("jobs", restored.len()),
@@ -175,13 +175,13 @@ impl Restoring {
     }
 
     /// Responds with what was done, or with what a dry run would do.
-    fn respond(mut self, cx: &mut Context<'_>, restored: Vec<(Rc<str>, JobId, Restored)>) {
+    fn respond(mut self, cx: &mut LeaderContext<'_>, restored: Vec<(Rc<str>, JobId, Restored)>) {
         let (head, stream) = self.restore.answer(restored);
         cx.responder().reply_stream(self.request, head, stream);
     }
 
     /// Ends the restore without any change of the jobs.
-    fn give_up(self, cx: &mut Context<'_>, response: Response) {
+    fn give_up(self, cx: &mut LeaderContext<'_>, response: Response) {
         let Self { request, restore, held, .. } = self;
         // Any commit record discards what is staged, also for another restore.
         if restore.jobs() > held.len() {
@@ -197,7 +197,7 @@ impl Leader {
     /// pieces, and otherwise complete.
     pub(crate) fn begin_restore(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         request: RequestId,
         mut restore: Box<Restore>,
         body: Vec<u8>,
@@ -230,7 +230,7 @@ impl Leader {
     /// that node, and its number for the restore.
     pub(crate) fn receive_forwarded_piece(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         sender: PeerRequest,
         at: u64,
         piece: Option<BodyPiece>,
@@ -247,7 +247,7 @@ impl Leader {
     /// Handles the next piece of the body, or `None` if the client has disconnected.
     pub(crate) fn receive_restore_piece(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         request: RequestId,
         piece: Option<BodyPiece>,
     ) {
@@ -306,7 +306,7 @@ impl Leader {
     /// Continues the restores that are under way. It reads more only if `may_read` says that a turn
     /// of the event loop has begun, as one turn may bring many inputs. Returns whether a restore
     /// has ended without a commit, so that other changes need not wait any more.
-    pub(crate) fn continue_restore(&mut self, cx: &mut Context<'_>, may_read: bool) -> bool {
+    pub(crate) fn continue_restore(&mut self, cx: &mut LeaderContext<'_>, may_read: bool) -> bool {
         let may_read = may_read && !cx.lifecycle.is_handing_over();
         // No restore may read the jobs while another one changes them.
         self.continue_uploads(cx, may_read && !self.is_restoring());
@@ -325,7 +325,7 @@ impl Leader {
     }
 
     /// Responds to all restores, because this node no longer leads.
-    pub(super) fn end_restore(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_restore(&mut self, cx: &mut LeaderContext<'_>) {
         for restoring in self.restoring.take().into_iter().chain(self.uploads.drain(..)) {
             let response = if restoring.is_committing() {
                 api::outcome_unknown()
@@ -340,7 +340,7 @@ impl Leader {
     /// force.
     pub(super) fn restore_applied(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         index: Index,
         change: StateChange,
     ) {
@@ -406,7 +406,7 @@ impl Leader {
 
     /// Ends those of the restores without the journal that can't succeed, and lets one of the
     /// others read. That one comes last in the next turn.
-    fn continue_uploads(&mut self, cx: &mut Context<'_>, may_read: bool) {
+    fn continue_uploads(&mut self, cx: &mut LeaderContext<'_>, may_read: bool) {
         let mut reader = None;
         for _ in 0..self.uploads.len() {
             let Some(upload) = self.uploads.pop_front() else { break };
@@ -427,7 +427,7 @@ impl Leader {
 
     /// Gives the journal to the first of the restores that need it and have the most rights. They
     /// wait for a complete restore, but not for one whose client may never finish.
-    fn assign_journal(&mut self, cx: &mut Context<'_>) {
+    fn assign_journal(&mut self, cx: &mut LeaderContext<'_>) {
         while self.restoring.as_ref().is_none_or(Restoring::is_open) {
             let ready = self.uploads.iter().enumerate().filter(|(_, it)| it.needs_journal());
             let first = ready.min_by_key(|(_, it)| it.restore.uploader()).map(|(at, _)| at);
@@ -455,7 +455,7 @@ impl Leader {
     /// Returns whether the restore is a dry run that has ended.
     fn restore_step(
         &self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         restoring: &mut Restoring,
         may_stage: bool,
     ) -> Result<bool, Response> {
@@ -492,7 +492,11 @@ impl Leader {
         Ok(false)
     }
 
-    fn read_jobs(&self, cx: &mut Context<'_>, restoring: &mut Restoring) -> Result<(), Response> {
+    fn read_jobs(
+        &self,
+        cx: &mut LeaderContext<'_>,
+        restoring: &mut Restoring,
+    ) -> Result<(), Response> {
         let Restoring { request, restore, held, phase, pieces, .. } = restoring;
         let mut read = 0;
         while read < TURN_BYTES {

@@ -11,7 +11,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
 use bellwether_scheduler::store::{Member, Record, SCHEMA_MIN, Servers};
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_NODE;
 use crate::effect::Level;
 use crate::view::View;
@@ -29,7 +29,7 @@ impl Leader {
     }
 
     /// Registers the servers that keep the schema of the cluster below [`SCHEMA_MIN`].
-    pub(super) fn raise_schema(&self, cx: &mut Context<'_>) {
+    pub(super) fn raise_schema(&self, cx: &mut LeaderContext<'_>) {
         if !may_raise(cx.view()) {
             return;
         }
@@ -58,7 +58,7 @@ fn may_raise(view: View<'_>) -> bool {
 
 /// A server that really is older can't read this record, and halts before it stores it. Otherwise
 /// it would apply the following records by its own rules, and its state would differ for good.
-fn register(cx: &mut Context<'_>, member: Member) {
+fn register(cx: &mut LeaderContext<'_>, member: Member) {
     cx.replica.append_in_schema(Record::Node(member), SCHEMA_MIN, BY_NODE, cx.now.wall);
 }
 

@@ -13,7 +13,7 @@ use bellwether_scheduler::run::session::{Briefing, SESSIONS_MAX, SessionBody, Se
 use bellwether_scheduler::run::wire::MEMBER_MAX_BYTES;
 use bellwether_scheduler::store::{Member, MemberState, Reason, Record, SCHEMA_MIN, State};
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_NODE;
 use crate::effect::Level;
 use crate::view::View;
@@ -28,7 +28,7 @@ const TAKE_OVER_AFTER: Duration = Duration::from_secs(60);
 
 impl Leader {
     /// Announces this leader, ends the sessions of silent nodes, and continues with the runs.
-    pub(super) fn maintain_sessions(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn maintain_sessions(&mut self, cx: &mut LeaderContext<'_>) {
         self.announce(cx);
         if self.sessions.poll_timeout().is_some_and(|at| at <= cx.now.mono) {
             let (beats, silent) = self.sessions.tick(cx.now.mono);
@@ -48,7 +48,7 @@ impl Leader {
     }
 
     /// Sends each node its [`Briefing`], if that has changed.
-    pub(super) fn brief_nodes(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn brief_nodes(&mut self, cx: &mut LeaderContext<'_>) {
         let state = cx.replica.state();
         let remaining = state.remaining_runs();
         let mut briefing = briefing(state, &remaining, cx.local.me());
@@ -65,7 +65,7 @@ impl Leader {
 
     /// Ends the session of a node whose connection has closed. An order that is sent to a dead node
     /// stays open for hours, because the node may have received it.
-    pub(crate) fn disconnected(&mut self, cx: &mut Context<'_>, node: NodeId) {
+    pub(crate) fn disconnected(&mut self, cx: &mut LeaderContext<'_>, node: NodeId) {
         self.condition_reported(cx.view(), node, None);
         if self.sessions.is_open(node) {
             self.end_session(cx, node, None);
@@ -74,7 +74,7 @@ impl Leader {
 
     /// Acts on a change of the registry: opens the sessions of nodes that are registered now, and
     /// ends those of removed nodes.
-    pub(crate) fn members_changed(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn members_changed(&mut self, cx: &mut LeaderContext<'_>) {
         self.servers = servers(cx.view());
         self.forget_files_of_former_nodes(cx.view());
         self.dispatch.members_changed(cx.replica.state(), cx.now);
@@ -102,7 +102,7 @@ impl Leader {
     /// Handles a message of a session from the node `from`.
     pub(crate) fn receive(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         from: NodeId,
         mut message: SessionMessage,
     ) {
@@ -139,7 +139,7 @@ impl Leader {
 
     /// Records the start of `peer` that this node has refused, because a node that restarts has
     /// forgotten it.
-    pub(crate) fn record_refused_start(&self, cx: &mut Context<'_>, peer: &NodeIdentity) {
+    pub(crate) fn record_refused_start(&self, cx: &mut LeaderContext<'_>, peer: &NodeIdentity) {
         if cx.lifecycle.is_handing_over() {
             return;
         }
@@ -152,7 +152,7 @@ impl Leader {
         }
     }
 
-    fn receive_greeting(&mut self, cx: &mut Context<'_>, member: Member) {
+    fn receive_greeting(&mut self, cx: &mut LeaderContext<'_>, member: Member) {
         let node = member.id;
         // Messages for its last session must not reach it in the next one.
         self.carry_out_tasks(cx);
@@ -174,7 +174,7 @@ impl Leader {
 
     /// Ends the registration of another node whose name `member` takes over. The data directory of
     /// that node is gone, so the results of its runs are unknown.
-    fn take_over_name(&mut self, cx: &mut Context<'_>, member: &Member) {
+    fn take_over_name(&mut self, cx: &mut LeaderContext<'_>, member: &Member) {
         let Some(old) =
             holder_of_name(cx.view(), member).filter(|old| old.id != member.id).cloned()
         else {
@@ -237,7 +237,7 @@ impl Leader {
         ))
     }
 
-    fn welcome(&mut self, cx: &mut Context<'_>, node: NodeId) {
+    fn welcome(&mut self, cx: &mut LeaderContext<'_>, node: NodeId) {
         let Some(state) = cx.replica.state().member(node).map(|member| member.state) else {
             return;
         };
@@ -260,7 +260,7 @@ impl Leader {
         }
     }
 
-    fn end_session(&mut self, cx: &mut Context<'_>, node: NodeId, why: Option<String>) {
+    fn end_session(&mut self, cx: &mut LeaderContext<'_>, node: NodeId, why: Option<String>) {
         cx.effects.send_session(node, self.sessions.end(node, why));
         self.dispatch.session_ended(node, cx.now);
     }

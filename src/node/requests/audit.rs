@@ -5,7 +5,7 @@ use bellwether_base::ident::RequestId;
 use bellwether_http::Response;
 use bellwether_scheduler::audit::{Actor, AuditQuery, AuditTask, NodeEvent, RefusedRequest};
 
-use super::table::{Attempt, Origin};
+use super::table::{AuditedRequest, Origin};
 use super::{Requests, Responder};
 use crate::effect::Effect;
 
@@ -73,7 +73,7 @@ impl Responder<'_> {
     }
 
     /// Logs a request if its response refuses the caller.
-    pub(super) fn audit_response(&mut self, attempt: &Attempt, response: &Response) {
+    pub(super) fn audit_response(&mut self, attempt: &AuditedRequest, response: &Response) {
         if let Some(request) = attempt.line.refusal(response, &attempt.scope, self.view.state()) {
             self.audit_refusal(&attempt.actor, request);
         }

@@ -47,14 +47,14 @@ use reads::Reads;
 use run_waits::RunWaits;
 use scrapes::Scrape;
 use streams::Streams;
-use table::{Attempt, Origin, Table, Wait};
+use table::{AuditedRequest, Origin, RequestTable, Wait};
 
 /// Most open requests. It is far above the number of connections.
 const REQUESTS_MAX: usize = 100_000;
 
 /// The open requests and responses of a node.
 pub(crate) struct Requests {
-    table: Table,
+    table: RequestTable,
     streams: Streams,
     forwards: Forwards,
     failover: Failover,
@@ -111,7 +111,7 @@ impl Requests {
     /// message from before a restart does not match a new one.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            table: Table::default(),
+            table: RequestTable::default(),
             streams: Streams::default(),
             forwards: Forwards::new(seed >> 2),
             failover: Failover::default(),
@@ -234,7 +234,7 @@ impl<'a> Responder<'a> {
             self.reply(client.id, overloaded_by("too many requests are open"));
             return false;
         }
-        let attempt = Attempt::new(&client.caller, &client.request);
+        let attempt = AuditedRequest::new(&client.caller, &client.request);
         self.requests.table.open(client.id, Origin::Client(Some(attempt)));
         true
     }

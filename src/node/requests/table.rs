@@ -20,7 +20,7 @@ pub(crate) struct ClientRequest {
 
 /// Each request from its arrival until its response.
 #[derive(Debug, Default)]
-pub(super) struct Table {
+pub(super) struct RequestTable {
     open: BTreeMap<RequestId, OpenRequest>,
     /// How many of them other nodes have forwarded.
     of_nodes: usize,
@@ -43,13 +43,13 @@ pub(super) struct OpenRequest {
 #[derive(Debug)]
 pub(super) enum Origin {
     /// A client of this node; `None` if it is gone.
-    Client(Option<Attempt>),
+    Client(Option<AuditedRequest>),
     Node(Forwarder),
 }
 
 /// What the audit log says of a request if it is refused.
 #[derive(Debug)]
-pub(super) struct Attempt {
+pub(super) struct AuditedRequest {
     pub(super) actor: Actor,
     pub(super) scope: Scope,
     pub(super) line: RequestLine,
@@ -122,14 +122,14 @@ impl Default for Origin {
     }
 }
 
-impl Attempt {
+impl AuditedRequest {
     pub(super) fn new(caller: &Caller, request: &Request) -> Self {
         let line = RequestLine::of(request);
         Self { actor: caller.who.clone(), scope: caller.scope().clone(), line }
     }
 }
 
-impl Table {
+impl RequestTable {
     pub(super) fn len(&self) -> usize {
         self.open.len()
     }

@@ -4,7 +4,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::time::Now;
 use bellwether_consensus::cluster::Envelope;
 use bellwether_consensus::mesh::seal;
-use bellwether_scheduler::audit::{AuditTask, Reader};
+use bellwether_scheduler::audit::{AuditTask, ExcerptRequest};
 
 use crate::Node;
 use crate::effect::{Effect, PeerMessage, SnapshotPart};
@@ -95,7 +95,7 @@ impl Node {
                 self.responder().leftovers_received(from, number, found);
             }
             PeerMessage::AuditWanted(log, after) => {
-                let reader = Reader { node: from, log, after };
+                let reader = ExcerptRequest { node: from, log, after };
                 self.effects.push(Effect::Audit(AuditTask::Share(reader)));
             }
             PeerMessage::AuditExcerpt(log, after, excerpt) => {

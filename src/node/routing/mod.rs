@@ -19,14 +19,14 @@ use bellwether_base::ident::{Epoch, Index};
 use bellwether_base::time::{Mono, Now};
 use bellwether_consensus::cluster::Config;
 use bellwether_notification::NotificationSettings;
-use bellwether_scheduler::audit::{ArchiveEvent, Reader};
+use bellwether_scheduler::audit::{ArchiveEvent, ExcerptRequest};
 use bellwether_scheduler::problems::HostReport;
 use bellwether_scheduler::run::session::SessionBody;
 use bellwether_scheduler::store::Record;
 
 use crate::audit::Auditor;
 use crate::effect::{DiskSpace, Effects, Input, PeerMessage};
-use crate::leader::{Context, Leader};
+use crate::leader::{Leader, LeaderContext};
 use crate::lifecycle::JobEnds;
 use crate::requests::{ClientRequest, Requests, Responder};
 use crate::view::View;
@@ -324,7 +324,7 @@ impl Node {
             ArchiveEvent::Page(id, page) => {
                 self.responder().audit_searched(id, api::audit_page(page));
             }
-            ArchiveEvent::Excerpt(Reader { node, log, after }, Some(excerpt)) => {
+            ArchiveEvent::Excerpt(ExcerptRequest { node, log, after }, Some(excerpt)) => {
                 self.effects.send(node, PeerMessage::AuditExcerpt(log, after, excerpt));
             }
             ArchiveEvent::Excerpt(_, None) => {}
@@ -336,7 +336,7 @@ impl Node {
     }
 
     fn fill_audit_holes(&mut self) {
-        let Parts { view, auditor, effects, .. } = self.parts();
+        let NodeParts { view, auditor, effects, .. } = self.parts();
         if auditor.fill_holes(view, effects) {
             self.report_audit_problems();
         }
@@ -353,7 +353,7 @@ impl Node {
 }
 
 /// A [`View`], and the parts that it does not show. They can change while they read it.
-struct Parts<'a> {
+struct NodeParts<'a> {
     view: View<'a>,
     auditor: &'a mut Auditor,
     requests: &'a mut Requests,
@@ -379,20 +379,20 @@ impl Node {
     }
 
     pub(crate) fn responder(&mut self) -> Responder<'_> {
-        let Parts { view, requests, leader, effects, .. } = self.parts();
+        let NodeParts { view, requests, leader, effects, .. } = self.parts();
         Responder::new(requests, view, leader.map(Leader::data), effects)
     }
 
     /// The leader and what it works with; `None` if this node does not lead.
-    pub(crate) fn leading(&mut self) -> Option<(&mut Leader, Context<'_>)> {
+    pub(crate) fn leading(&mut self) -> Option<(&mut Leader, LeaderContext<'_>)> {
         let epoch = self.leader.as_ref()?.epoch();
         let (leader, cx) = self.leader_context(epoch);
         Some((leader.as_mut()?, cx))
     }
 
     /// Where the leader of `epoch` is kept, and what it works with.
-    fn leader_context(&mut self, epoch: Epoch) -> (&mut Option<Leader>, Context<'_>) {
-        let cx = Context {
+    fn leader_context(&mut self, epoch: Epoch) -> (&mut Option<Leader>, LeaderContext<'_>) {
+        let cx = LeaderContext {
             epoch,
             local: &self.local,
             now: self.now,
@@ -409,7 +409,7 @@ impl Node {
         (&mut self.leader, cx)
     }
 
-    fn parts(&mut self) -> Parts<'_> {
+    fn parts(&mut self) -> NodeParts<'_> {
         let view = View {
             local: &self.local,
             now: self.now,
@@ -422,7 +422,7 @@ impl Node {
             lifecycle: &self.lifecycle,
             own_epoch: self.leader.as_ref().map(Leader::epoch),
         };
-        Parts {
+        NodeParts {
             view,
             auditor: &mut self.auditor,
             requests: &mut self.requests,

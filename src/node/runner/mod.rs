@@ -15,7 +15,7 @@ use bellwether_scheduler::run::worker::Worker;
 use bellwether_scheduler::store::Member;
 
 use crate::effect::{Effect, Effects};
-use crate::health::Health;
+use crate::health::NodeHealth;
 use crate::local::Local;
 use crate::replication::Replica;
 
@@ -188,7 +188,7 @@ impl Runner {
         &mut self,
         task: WorkerTask,
         local: &Local,
-        health: &Health,
+        health: &NodeHealth,
         replica: &mut Replica,
         effects: &mut Effects,
     ) {
@@ -213,7 +213,7 @@ impl Runner {
     pub(crate) fn log_deferred_ends(
         &mut self,
         local: &Local,
-        health: &Health,
+        health: &NodeHealth,
         replica: &Replica,
         effects: &mut Effects,
     ) {

@@ -26,7 +26,7 @@ use bellwether_scheduler::run::table::WorkerTask;
 use bellwether_scheduler::store::{Ending, FinalState};
 
 use crate::effect::{Effect, Effects, Level, LogRecord};
-use crate::health::Health;
+use crate::health::NodeHealth;
 use crate::local::Local;
 use crate::replication::Replica;
 
@@ -91,7 +91,7 @@ impl RunLabels {
 #[derive(Clone, Copy)]
 pub(super) struct Background<'a> {
     pub(super) local: &'a Local,
-    pub(super) health: &'a Health,
+    pub(super) health: &'a NodeHealth,
     pub(super) replica: &'a Replica,
 }
 

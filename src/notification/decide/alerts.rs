@@ -32,7 +32,7 @@ const CALLBACK_CHECK_SECONDS: i64 = 60;
 
 /// Ends the alerts of a job that has not succeeded, for the programs that would keep them open.
 #[derive(Clone, Copy)]
-struct Resolver<'a> {
+struct AlertResolver<'a> {
     job: JobId,
     state: &'a State,
     /// Those of the job, and those in the settings.
@@ -40,7 +40,7 @@ struct Resolver<'a> {
     now: Second,
 }
 
-impl Resolver<'_> {
+impl AlertResolver<'_> {
     fn resolve(self, to: RecipientId, notified: NotifiedAlert) -> Option<Notification> {
         if !notified.kind.is_alert() || !is_subscribed(self.state, self.rules, self.job, to) {
             return None;
@@ -98,7 +98,7 @@ struct Examined<'a> {
     now: Second,
     /// The silence of the job that has ended last.
     ended_silence: Option<&'a Silence>,
-    resolver: Resolver<'a>,
+    resolver: AlertResolver<'a>,
     findings: Examination,
 }
 
@@ -120,7 +120,7 @@ pub(super) fn examine(
         .notified(id)
         .map(|(recipient, notified)| (recipient, *notified))
         .collect();
-    let resolver = Resolver { job: id, state, rules: [rules, defaults], now };
+    let resolver = AlertResolver { job: id, state, rules: [rules, defaults], now };
     let job = notifying_job(state, id);
     let mut findings = misses::examine(state, id, job, unexamined, rules, wall);
     // The alerts depend on these, but are sent first.
@@ -193,7 +193,7 @@ pub(super) fn is_orphan(state: &State, job: &Job) -> bool {
 
 /// The recovery of an ephemeral job, which its success has deleted.
 fn last_recovery(
-    resolver: Resolver<'_>,
+    resolver: AlertResolver<'_>,
     to: RecipientId,
     notified: NotifiedAlert,
 ) -> Option<Notification> {

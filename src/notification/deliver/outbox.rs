@@ -60,7 +60,7 @@ const SHOWN_MAX: usize = 1_000;
 /// The messages that are being sent.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    mailboxes: BTreeMap<RecipientId, Mailbox>,
+    mailboxes: BTreeMap<RecipientId, RecipientQueue>,
     /// How many of the notifications that the state has dropped for a recipient are counted.
     counted: BTreeMap<RecipientId, u32>,
     log: DropLog,
@@ -80,7 +80,7 @@ pub struct NotificationCounts {
 }
 
 #[derive(Debug, Default)]
-struct Mailbox {
+struct RecipientQueue {
     /// When the next message may go.
     open_at: Mono,
     /// Whether a recovery has gone early since the last message.
@@ -266,13 +266,13 @@ impl OpenMessage {
 }
 
 /// The notifications from which the next message is made.
-struct Candidates<'s> {
+struct MessageCandidates<'s> {
     packing: Packing,
     /// The oldest first.
     waiting: Vec<(NotificationId, &'s Notification)>,
 }
 
-impl Candidates<'_> {
+impl MessageCandidates<'_> {
     /// Who gets the message; `None` if the job or its recipients have changed.
     fn recipient(&self, context: &MessageContext<'_>, id: RecipientId) -> Option<Recipient> {
         let mut notifications = self.waiting.iter().map(|(_, notification)| *notification);
@@ -282,7 +282,7 @@ impl Candidates<'_> {
         }
     }
 
-    /// Those that are given up if there is no [`Candidates::recipient`].
+    /// Those that are given up if there is no [`MessageCandidates::recipient`].
     fn without_recipient(
         &self,
         context: &MessageContext<'_>,
@@ -324,7 +324,7 @@ impl Candidates<'_> {
     }
 }
 
-impl Mailbox {
+impl RecipientQueue {
     /// The candidates for the next message; `None` if all must wait.
     fn next<'s>(
         &mut self,
@@ -332,12 +332,12 @@ impl Mailbox {
         id: RecipientId,
         listed: &[RunId],
         now: Mono,
-    ) -> Option<Candidates<'s>> {
+    ) -> Option<MessageCandidates<'s>> {
         let state = context.state;
         let each_run = context.settings.rules.iter().filter(|rule| rule.each_run);
         if each_run.flat_map(recipients).any(|to| to.id() == id) {
             let waiting = state.notifications().waiting(id).take(SHOWN_MAX).collect();
-            return Some(Candidates { packing: Packing::EachRun, waiting });
+            return Some(MessageCandidates { packing: Packing::EachRun, waiting });
         }
         let (newest, _) = state.notifications().waiting(id).next_back()?;
         let first_report = waiting_reports(state, id).next();
@@ -349,7 +349,7 @@ impl Mailbox {
             }
             if first <= self.released {
                 let waiting = waiting_gathered(state, id).take(MESSAGE_MAX).collect();
-                return Some(Candidates { packing: Packing::Gathered, waiting });
+                return Some(MessageCandidates { packing: Packing::Gathered, waiting });
             }
         }
         if first_report.is_none() {
@@ -357,7 +357,7 @@ impl Mailbox {
             return None;
         }
         let waiting = waiting_reports(state, id).take(SHOWN_MAX).collect();
-        Some(Candidates { packing: Packing::Report, waiting })
+        Some(MessageCandidates { packing: Packing::Report, waiting })
     }
 
     /// Releases the notifications up to `newest` if the minute is over, or early for a recovery.
@@ -473,7 +473,7 @@ impl Outbox {
         let Some(format) = &context.settings.start_webhook else { return false };
         let to = Recipient::Webhook(format.url.clone()).id();
         if notification.kind == NotificationKind::Start
-            || self.mailboxes.get(&to).is_some_and(Mailbox::is_failing)
+            || self.mailboxes.get(&to).is_some_and(RecipientQueue::is_failing)
         {
             return false;
         }

@@ -12,7 +12,7 @@ use bellwether_job::fields::value::MASK;
 use bellwether_job::response_mask;
 use bellwether_job::shell_words::command_words;
 
-use super::redirect::Exchange;
+use super::redirect::CurlExchange;
 use super::smtp::SmtpLog;
 use crate::settings::NotificationSettings;
 
@@ -105,7 +105,8 @@ pub fn caveat(
     let rejected = match recipient {
         Recipient::Webhook(url) => {
             let output = String::from_utf8_lossy(&exit.tail);
-            return redirection(&Exchange::read(&output), url, settings).map(Caveat::Redirected);
+            return redirection(&CurlExchange::read(&output), url, settings)
+                .map(Caveat::Redirected);
         }
         Recipient::Mail(_) if settings.mail_server.is_some() => SmtpLog::new(&exit.tail).rejected(),
         Recipient::Mail(_) | Recipient::Command(_) => {
@@ -159,7 +160,7 @@ fn listed(clauses: &[String]) -> String {
 
 fn of_request(exit: &Exit, url: &str, settings: &NotificationSettings) -> Result<(), String> {
     let output = String::from_utf8_lossy(&exit.tail);
-    let exchange = Exchange::read(&output);
+    let exchange = CurlExchange::read(&output);
     let body = masked(exchange.body, url, settings);
     let result = match exchange.status {
         _ if exchange.was_handled() => Ok(()),
@@ -178,7 +179,7 @@ fn of_request(exit: &Exit, url: &str, settings: &NotificationSettings) -> Result
 
 /// Where the request to `url` has ended, as a clause; `None` if it was not redirected.
 fn redirection(
-    exchange: &Exchange<'_>,
+    exchange: &CurlExchange<'_>,
     url: &str,
     settings: &NotificationSettings,
 ) -> Option<String> {

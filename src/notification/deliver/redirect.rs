@@ -24,7 +24,7 @@ pub(super) fn options() -> impl Iterator<Item = CurlOption> {
 
 /// What curl has printed about a request.
 #[derive(Default)]
-pub(super) struct Exchange<'a> {
+pub(super) struct CurlExchange<'a> {
     /// The statuses of the redirects; empty if the start of the output is missing.
     redirects: Vec<u16>,
     /// The last URL without its query, if curl has followed a redirect.
@@ -35,7 +35,7 @@ pub(super) struct Exchange<'a> {
     pub(super) body: &'a str,
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> CurlExchange<'a> {
     pub(super) fn read(output: &'a str) -> Self {
         let result = CallResult::read(output.as_bytes());
         let status = result.status.unwrap_or(0);

@@ -9,7 +9,7 @@ use bellwether_base::time::Wall;
 use bellwether_consensus::journal::storage::{Storage, Stored};
 
 use super::entry::{AuditedChange, EXPIRED, LOST, LogEntry};
-use super::files::{Body, Log, Retention, lines, parse};
+use super::files::{Log, Retention, UnchainedEntry, lines, parse};
 use super::node::{NodeEvent, NodeEvents};
 use super::read::{AuditFilter, AuditPage, AuditQuery, Bound};
 use super::{LogName, Refusal};
@@ -38,14 +38,14 @@ pub enum AuditTask {
     /// Respond with [`ArchiveEvent::Page`].
     Search(RequestId, Box<AuditQuery>),
     /// Respond with [`ArchiveEvent::Excerpt`].
-    Share(Reader),
+    Share(ExcerptRequest),
     /// Add the missing entries after this number from what other servers have said.
     Fill(LogName, u64, Excerpt),
 }
 
 /// Another server that asks for the entries of a log after a number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Reader {
+pub struct ExcerptRequest {
     /// The server.
     pub node: NodeId,
     /// The log.
@@ -81,7 +81,7 @@ pub enum ArchiveEvent {
     /// The result of a search, or why the files cannot be read.
     Page(RequestId, Result<AuditPage, String>),
     /// What to send to another server; `None` if this one cannot tell yet.
-    Excerpt(Reader, Option<Excerpt>),
+    Excerpt(ExcerptRequest, Option<Excerpt>),
     /// The status has changed.
     Status(Box<ArchiveStatus>),
 }
@@ -144,7 +144,7 @@ impl Archive {
                 let log = self.log_mut(change.log());
                 let number = change.number;
                 if log.announce(number) {
-                    log.add(number, Body::of(&change.into_entry()));
+                    log.add(number, UnchainedEntry::of(&change.into_entry()));
                 }
             }
             AuditTask::Refuse(refusal) => {
@@ -246,7 +246,11 @@ impl Archive {
         self.events.save(storage)
     }
 
-    fn excerpt(&self, storage: &dyn Storage, Reader { log, after, .. }: Reader) -> Option<Excerpt> {
+    fn excerpt(
+        &self,
+        storage: &dyn Storage,
+        ExcerptRequest { log, after, .. }: ExcerptRequest,
+    ) -> Option<Excerpt> {
         let bound = Bound::After(after);
         let filter = AuditFilter::default();
         let query = AuditQuery { log, bound, count: usize::MAX, filter };
@@ -295,7 +299,7 @@ fn fill(log: &mut Log, after: u64, excerpt: &Excerpt) {
                 {
                     return;
                 }
-                let Some(body) = Body::copied(&entry, line) else { return };
+                let Some(body) = UnchainedEntry::copied(&entry, line) else { return };
                 log.add(number, body);
             }
         }
@@ -309,7 +313,7 @@ fn fill(log: &mut Log, after: u64, excerpt: &Excerpt) {
             }
             let reason = if gap.is_expired { EXPIRED } else { LOST };
             let entry = LogEntry::gap(log.name, first, last, reason);
-            log.add(first, Body::of(&LogEntry { time: log.tip.time, ..entry }));
+            log.add(first, UnchainedEntry::of(&LogEntry { time: log.tip.time, ..entry }));
         }
     }
 }

@@ -46,7 +46,7 @@ pub(super) struct Log {
     /// The number of the newest entry that exists anywhere.
     pub(super) expected: u64,
     /// The entries that are not written yet, by the first number that each covers.
-    waiting: BTreeMap<u64, Body>,
+    waiting: BTreeMap<u64, UnchainedEntry>,
     waiting_bytes: usize,
     /// Whether a segment was removed because of the limit on the size.
     pub(super) has_overflowed: bool,
@@ -76,7 +76,7 @@ pub(super) struct Tip {
 
 /// An entry that is not part of the chain yet.
 #[derive(Debug)]
-pub(super) struct Body {
+pub(super) struct UnchainedEntry {
     number: u64,
     time: Option<Wall>,
     /// A JSON object without its closing brace.
@@ -86,7 +86,7 @@ pub(super) struct Body {
     previous: Option<Digest>,
 }
 
-impl Body {
+impl UnchainedEntry {
     pub(super) fn of(entry: &LogEntry) -> Self {
         let mut json = entry.to_json();
         json.pop();
@@ -125,7 +125,7 @@ impl Log {
         if !self.is_loaded && newest == 0 {
             self.has_dropped = true;
         } else if self.announce(number) {
-            self.add(number, Body::of(&LogEntry { number, ..entry }));
+            self.add(number, UnchainedEntry::of(&LogEntry { number, ..entry }));
         }
     }
 
@@ -136,7 +136,7 @@ impl Log {
     }
 
     /// Adds an entry that covers the numbers from `first` on, unless it is there already.
-    pub(super) fn add(&mut self, first: u64, body: Body) {
+    pub(super) fn add(&mut self, first: u64, body: UnchainedEntry) {
         if first > self.tip.number && !self.waiting.contains_key(&first) {
             self.waiting_bytes += body.json.len();
             self.waiting.insert(first, body);
@@ -387,7 +387,7 @@ fn tip_of(bytes: &[u8], first: u64) -> Tip {
 
 /// Whether the entry `next` needs a new segment. The present one has `bytes` bytes, and its first
 /// entry is from the time `begun`.
-fn is_full(keep: Retention, bytes: u64, begun: Option<Wall>, next: &Body) -> bool {
+fn is_full(keep: Retention, bytes: u64, begun: Option<Wall>, next: &UnchainedEntry) -> bool {
     let limit = SEGMENT_BYTES.min(keep.bytes / u64::from(SEGMENTS_MIN));
     if bytes >= limit {
         return true;

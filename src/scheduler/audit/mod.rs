@@ -20,7 +20,7 @@ mod refusals;
 mod verify;
 
 pub use actor::{Actor, ActorFields, Principal};
-pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, Gap, Reader};
+pub use archive::{Archive, ArchiveEvent, ArchiveStatus, AuditTask, Excerpt, ExcerptRequest, Gap};
 pub use entry::{AuditedChange, GAP, KeyChange, LogEntry, REFUSE, changes, shown_changed_part};
 pub use files::Retention;
 pub use node::{AccessRule, AccessSource, NodeAction, NodeEvent};

@@ -95,7 +95,7 @@ pub struct AuditPage {
 }
 
 /// An entry or a gap.
-struct Item {
+struct LogItem {
     numbers: RangeInclusive<u64>,
     /// `None` if the filter excludes it.
     line: Option<Vec<u8>>,
@@ -176,7 +176,7 @@ impl Log {
             if !is_forward {
                 items.reverse();
             }
-            for Item { numbers, line } in items {
+            for LogItem { numbers, line } in items {
                 wanted = if is_forward {
                     numbers.end() + 1..=*wanted.end()
                 } else {
@@ -209,7 +209,7 @@ impl Log {
         at: u64,
         wanted: &RangeInclusive<u64>,
         filter: &AuditFilter,
-    ) -> Stored<(usize, Vec<Item>)> {
+    ) -> Stored<(usize, Vec<LogItem>)> {
         let following = self.segments.partition_point(|segment| segment.first <= at);
         let first = self.segments[following - 1].first;
         let last = self.segments.get(following).map_or(self.tip.number, |next| next.first - 1);
@@ -231,7 +231,7 @@ impl Log {
             }
             let is_wanted = entry.is_gap() || filter.admits(&entry);
             let line = if is_wanted { Some(filter.shown(&entry, line)) } else { None };
-            items.push(Item { numbers: entry.first()..=entry.number, line });
+            items.push(LogItem { numbers: entry.first()..=entry.number, line });
             next = next.max(entry.number + 1);
         }
         if next <= end {
@@ -240,9 +240,9 @@ impl Log {
         Ok((bytes.len(), items))
     }
 
-    fn gap(&self, numbers: RangeInclusive<u64>, reason: &'static str) -> Item {
+    fn gap(&self, numbers: RangeInclusive<u64>, reason: &'static str) -> LogItem {
         let entry = LogEntry::gap(self.name, *numbers.start(), *numbers.end(), reason);
-        Item { numbers, line: Some(entry.to_json()) }
+        LogItem { numbers, line: Some(entry.to_json()) }
     }
 }
 

@@ -31,7 +31,7 @@ const PERIODS: i64 = 32;
 pub struct Verifier {
     /// The entries of the head that have not been seen yet.
     head: BTreeMap<LogName, Position>,
-    chains: BTreeMap<LogName, Chain>,
+    chains: BTreeMap<LogName, LogChain>,
     findings: Vec<Finding>,
     /// The time in which no entry may have expired; `None` if the lines may begin anywhere.
     kept: Option<RangeInclusive<Wall>>,
@@ -42,7 +42,7 @@ pub struct Verifier {
 
 /// What was seen of one log.
 #[derive(Clone, Copy, Debug)]
-struct Chain {
+struct LogChain {
     first: u64,
     begun: Option<Wall>,
     /// It has no hash after lines that could not be read.
@@ -142,7 +142,7 @@ impl Verifier {
         if let Some(hash) = &last.hash {
             self.compare_with_head(log, number, hash);
         }
-        let chain = self.chains.entry(log).or_insert(Chain { first, begun: entry.time, last });
+        let chain = self.chains.entry(log).or_insert(LogChain { first, begun: entry.time, last });
         chain.last = last;
     }
 

@@ -7,7 +7,7 @@ use bellwether_base::time::Second;
 use bellwether_cron::JobTraits;
 
 use super::set_back::{SAME_WITHIN, WAIT_MAX};
-use super::{PastTimes, Timeline, earliest, undecided};
+use super::{JobTimeline, PastTimes, earliest, undecided};
 use crate::store::{DueRange, InterruptionCause, Job, JobPut, JobReturn, Record};
 
 impl PastTimes<'_> {
@@ -30,7 +30,7 @@ impl PastTimes<'_> {
         if !former.waits_for_start() && former.decided_until - now <= wait_max {
             put.mark = put.mark.max(Some(former.decided_until));
         }
-        let timeline = Timeline {
+        let timeline = JobTimeline {
             schedule: &schedule,
             traits: JobTraits { zone: &zone, name: &put.name, anchor },
             starts: put.timing.starts.max(former.timing.starts),
@@ -47,7 +47,12 @@ impl PastTimes<'_> {
 
     /// The due times that `former` would have run if it had not been deleted. `None` if it is not
     /// deleted yet, because it then still decides its due times itself.
-    fn missed_since(self, former: &Job, timeline: &Timeline<'_>, now: Second) -> Option<DueRange> {
+    fn missed_since(
+        self,
+        former: &Job,
+        timeline: &JobTimeline<'_>,
+        now: Second,
+    ) -> Option<DueRange> {
         former.deletion()?;
         // An autoscaler may give a new worker the name of an old one.
         let mut transient = self.state.members().filter(|it| self.state.is_transient(it.id));

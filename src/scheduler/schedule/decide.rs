@@ -7,7 +7,7 @@ use bellwether_job::{Spec, Spread};
 use super::fire::{FireCause, NodeWait, Reach};
 use super::rules::CatchupLimits;
 use super::targets::{first_nodes, without_node_since};
-use super::{Decision, Scheduler, Timeline, rules, undecided, whole_seconds};
+use super::{Decision, JobTimeline, Scheduler, rules, undecided, whole_seconds};
 use crate::store::selection::is_node_of;
 use crate::store::{DueRange, Job, Record, Skip, SkipReason, State};
 
@@ -17,7 +17,7 @@ impl Scheduler {
         &mut self,
         state: &State,
         job: &Job,
-        timeline: &Timeline<'_>,
+        timeline: &JobTimeline<'_>,
         reach: Reach<'_>,
         now: Now,
     ) -> Decision {

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second};
 
-use super::{Scheduler, Timeline, timeline};
+use super::{JobTimeline, Scheduler, timeline};
 use crate::store::{Job, State};
 
 impl Scheduler {
     /// The due times of `job` that will run: they are undecided, and no suspension covers them.
     /// Every forecast is based on this method. `None` if a suspension has no end, or the job has no
     /// readable schedule.
-    pub fn coming_runs<'a>(&'a self, state: &State, job: &'a Job) -> Option<Timeline<'a>> {
+    pub fn coming_runs<'a>(&'a self, state: &State, job: &'a Job) -> Option<JobTimeline<'a>> {
         let mut times = self.planned_runs(job)?;
         if let Some(paused) = state.paused() {
             times.starts = times.starts.max(Some(paused.until?));
@@ -22,7 +22,7 @@ impl Scheduler {
     }
 
     /// Like [`Scheduler::coming_runs`], with the due times that a pause covers.
-    pub fn planned_runs<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
+    pub fn planned_runs<'a>(&'a self, job: &'a Job) -> Option<JobTimeline<'a>> {
         let mut times = self.timeline_of(job)?;
         let mut first = job.decided_until.plus(1);
         if job.facts.disabled {
@@ -75,18 +75,18 @@ impl Scheduler {
         self.unreadable.len()
     }
 
-    fn timeline_of<'a>(&'a self, job: &'a Job) -> Option<Timeline<'a>> {
+    fn timeline_of<'a>(&'a self, job: &'a Job) -> Option<JobTimeline<'a>> {
         Some(timeline(self.jobs.get(&job.id)?.plan_of(job)?, job))
     }
 }
 
-impl Timeline<'_> {
-    /// What [`Timeline::next_after`] may cost, in units of [`super::Budget`].
+impl JobTimeline<'_> {
+    /// What [`JobTimeline::next_after`] may cost, in units of [`super::Budget`].
     pub fn search_cost(&self) -> usize {
         self.schedule.search_cost()
     }
 
-    /// Whether the cost of [`Timeline::count`] grows with the time that it covers.
+    /// Whether the cost of [`JobTimeline::count`] grows with the time that it covers.
     pub fn is_calendar(&self) -> bool {
         !self.schedule.is_every() && !self.schedule.is_once()
     }

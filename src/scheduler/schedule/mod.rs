@@ -144,7 +144,7 @@ pub struct Decision {
 struct ParsedTiming {
     schedule: Schedule,
     zone: Zone,
-    /// The last argument and result of [`Timeline::next_after`]. All jobs with this plan share this
+    /// The last argument and result of [`JobTimeline::next_after`]. All jobs with this plan share this
     /// cache.
     gap: Cell<Option<(Second, Second)>>,
     timing: Rc<JobTiming>,
@@ -353,8 +353,8 @@ impl Scheduler {
                 if let Some(end) = plan.schedule.grace_end() {
                     return Some((end - due).max(0));
                 }
-                let following =
-                    Timeline { starts: None, expires: None, ..timeline(plan, job) }.next_after(due);
+                let following = JobTimeline { starts: None, expires: None, ..timeline(plan, job) }
+                    .next_after(due);
                 let half = following.map_or(WINDOW_MAX, |following| (following - due) / 2);
                 Some(half.clamp(WINDOW_MIN, WINDOW_MAX))
             }
@@ -487,7 +487,7 @@ impl Scheduler {
 }
 
 /// The due times of one job, between its start and its expiry.
-pub struct Timeline<'a> {
+pub struct JobTimeline<'a> {
     schedule: &'a Schedule,
     traits: JobTraits<'a>,
     /// There are no due times before `starts` or after `expires`.
@@ -497,17 +497,17 @@ pub struct Timeline<'a> {
     gap: Option<&'a Cell<Option<(Second, Second)>>>,
 }
 
-fn timeline<'a>(plan: &'a ParsedTiming, job: &'a Job) -> Timeline<'a> {
+fn timeline<'a>(plan: &'a ParsedTiming, job: &'a Job) -> JobTimeline<'a> {
     let traits = JobTraits { zone: &plan.zone, name: &job.name, anchor: job.anchor };
     let JobTiming { starts, expires, .. } = *job.timing;
     let shared = !plan.schedule.is_spread()
         && !plan.schedule.is_every()
         && plan.schedule.grace_end().is_none();
     let gap = if shared { Some(&plan.gap) } else { None };
-    Timeline { schedule: &plan.schedule, traits, starts, expires, gap }
+    JobTimeline { schedule: &plan.schedule, traits, starts, expires, gap }
 }
 
-impl Timeline<'_> {
+impl JobTimeline<'_> {
     /// The first due time after `after`; `None` if there is none.
     pub fn next_after(&self, after: Second) -> Option<Second> {
         // After a correction of the clock, `after` may be earlier than the start of the job.

@@ -40,7 +40,7 @@ pub struct PastTimes<'a> {
 }
 
 /// A span of time in which a job had one schedule, and was either enabled or disabled throughout.
-struct Period<'a> {
+struct SchedulePeriod<'a> {
     /// The last second before the period.
     after: Second,
     /// The last second of the period.
@@ -119,7 +119,7 @@ impl<'a> PastTimes<'a> {
         self,
         job: &'a Job,
         skip: &Skip,
-        period: &Period<'_>,
+        period: &SchedulePeriod<'_>,
         from: Second,
         to: Second,
     ) -> Option<impl Iterator<Item = Second> + use<'a>> {
@@ -195,18 +195,18 @@ impl<'a> PastTimes<'a> {
 
 /// Divides the life of `job` into periods, oldest first. Each revision, which is a former schedule
 /// of the job, has one period, and the current schedule has the last.
-fn periods_of(job: &Job) -> impl Iterator<Item = Period<'_>> {
+fn periods_of(job: &Job) -> impl Iterator<Item = SchedulePeriod<'_>> {
     let revisions = job.revisions();
     (0..=revisions.len()).map(move |at| {
         let after = if at == 0 { Second(i64::MIN) } else { revisions[at - 1].until.second() };
         match revisions.get(at) {
-            Some(former) => Period {
+            Some(former) => SchedulePeriod {
                 after,
                 until: former.until.second(),
                 timing: &former.timing,
                 disabled: former.disabled,
             },
-            None => Period {
+            None => SchedulePeriod {
                 after,
                 until: Second(i64::MAX),
                 timing: &job.timing,

@@ -8,7 +8,7 @@ use bellwether_base::time::Second;
 use bellwether_job::{Catchup, Spec};
 
 use super::catchup::policy::CatchupPolicy;
-use super::{Scheduler, Timeline, whole_seconds};
+use super::{JobTimeline, Scheduler, whole_seconds};
 use crate::store::Job;
 
 /// The greatest age, in seconds, of a due time that counts as delayed and not as missed, if it
@@ -64,9 +64,9 @@ pub(crate) fn gives_way(catchup: Catchup, since: Second, now: Second) -> bool {
 
 /// A new leader decides all due times since the last decided one, even those that passed while
 /// there was no leader.
-pub(super) fn owed_timeline(timeline: Timeline<'_>, live_since: Second) -> Timeline<'_> {
+pub(super) fn owed_timeline(timeline: JobTimeline<'_>, live_since: Second) -> JobTimeline<'_> {
     if is_injected(InjectedFault::ResumeFromNow) {
-        return Timeline { starts: timeline.starts.max(Some(live_since)), ..timeline };
+        return JobTimeline { starts: timeline.starts.max(Some(live_since)), ..timeline };
     }
     timeline
 }

@@ -12,7 +12,7 @@
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
 
-use super::{Scheduler, Timeline, rules, timeline};
+use super::{JobTimeline, Scheduler, rules, timeline};
 use crate::store::{ClockReturn, Job, RELEASE, Record, State};
 
 /// How many seconds a job may be decided ahead of the clock before the clock counts as set back.
@@ -78,7 +78,7 @@ impl Scheduler {
         &self,
         state: &State,
         job: &Job,
-        timeline: &Timeline<'_>,
+        timeline: &JobTimeline<'_>,
         now: Second,
     ) -> Option<Record> {
         let first = timeline.next_after(job.decided_until)?;
@@ -118,7 +118,7 @@ pub fn clock_behind(state: &State, now: Wall) -> Option<Wall> {
     if latest.second() - now.second() > AHEAD_MAX { Some(latest) } else { None }
 }
 
-impl Timeline<'_> {
+impl JobTimeline<'_> {
     /// Whether `job` may go on at once although it was decided until after `now`.
     fn may_continue(&self, job: &Job, now: Second) -> bool {
         let mark = job.decided_until;

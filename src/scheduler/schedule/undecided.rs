@@ -3,7 +3,7 @@
 
 use bellwether_base::time::Second;
 
-use super::Timeline;
+use super::JobTimeline;
 use super::rules::CatchupLimits;
 use crate::store::{DueRange, Job};
 
@@ -19,13 +19,13 @@ pub(super) struct Undecided {
 }
 
 /// The undecided due times of `job` at `now`.
-pub(super) fn of(timeline: &Timeline<'_>, job: &Job, now: Second) -> Undecided {
+pub(super) fn of(timeline: &JobTimeline<'_>, job: &Job, now: Second) -> Undecided {
     let mark = job.decided_until;
     between(timeline, mark, if job.facts.disabled { mark } else { now })
 }
 
 /// The due times after `mark`, up to `now`.
-pub(super) fn between(timeline: &Timeline<'_>, mark: Second, now: Second) -> Undecided {
+pub(super) fn between(timeline: &JobTimeline<'_>, mark: Second, now: Second) -> Undecided {
     let nothing = Undecided { mark, first: None, newest: None };
     if mark >= now {
         return nothing;
@@ -50,7 +50,7 @@ impl Undecided {
         &self,
         limits: CatchupLimits<'_>,
         count: usize,
-        timeline: &Timeline<'_>,
+        timeline: &JobTimeline<'_>,
     ) -> Vec<Second> {
         let (Some(first), Some(newest)) = (self.first, self.newest) else { return Vec::new() };
         let recent = timeline.next_after(limits.all_from.plus(-1));
@@ -71,12 +71,17 @@ impl Undecided {
     }
 
     /// The first `count` due times.
-    pub(super) fn first(&self, count: usize, timeline: &Timeline<'_>) -> Vec<Second> {
+    pub(super) fn first(&self, count: usize, timeline: &JobTimeline<'_>) -> Vec<Second> {
         self.from(self.first, count, timeline)
     }
 
     /// The first `count` due times from the due time `oldest` on.
-    fn from(&self, oldest: Option<Second>, count: usize, timeline: &Timeline<'_>) -> Vec<Second> {
+    fn from(
+        &self,
+        oldest: Option<Second>,
+        count: usize,
+        timeline: &JobTimeline<'_>,
+    ) -> Vec<Second> {
         let next = |&at: &Second| {
             timeline.next_after(at).filter(|&due| self.newest.is_some_and(|newest| due <= newest))
         };
@@ -87,7 +92,7 @@ impl Undecided {
     pub(super) fn before(
         &self,
         claimed: Option<Second>,
-        timeline: &Timeline<'_>,
+        timeline: &JobTimeline<'_>,
     ) -> Option<DueRange> {
         let first = self.first?;
         let newest = self.newest?;
@@ -113,7 +118,7 @@ impl Undecided {
 ///
 /// This is a binary search, which works because `next_after` never decreases. An outage of decades
 /// needs about thirty steps.
-pub(super) fn newest_up_to(timeline: &Timeline<'_>, first: Second, limit: Second) -> Second {
+pub(super) fn newest_up_to(timeline: &JobTimeline<'_>, first: Second, limit: Second) -> Second {
     let mut newest = first;
     // Invariant: the due time after `low` is not before `newest`, and the due time after `high` is
     // after `limit`.

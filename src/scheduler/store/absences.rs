@@ -21,12 +21,12 @@ pub const ABSENCE_GRACE: Duration = Duration::from_secs(600);
 /// The last announced absences of one node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Absences {
-    stop: Option<Stop>,
+    stop: Option<AnnouncedStop>,
     drain: Option<TimedDrain>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Stop {
+struct AnnouncedStop {
     /// The start and the end of the grace period.
     since: Wall,
     until: Wall,
@@ -41,10 +41,10 @@ struct TimedDrain {
 }
 
 fields!(Absences { stop, drain });
-fields!(Stop { since, until, returned });
+fields!(AnnouncedStop { since, until, returned });
 fields!(TimedDrain { since, end });
 
-impl Stop {
+impl AnnouncedStop {
     fn new(at: Wall) -> Self {
         Self { since: at, until: at + ABSENCE_GRACE, returned: None }
     }
@@ -149,14 +149,15 @@ impl State {
         graces.iter().flatten().any(|grace| grace.contains(&at))
     }
 
-    fn last_stop(&self, node: NodeId) -> Option<Stop> {
+    fn last_stop(&self, node: NodeId) -> Option<AnnouncedStop> {
         self.absences.get(&node)?.stop
     }
 
     /// Applies [`Record::Stop`](super::Record::Stop).
     pub(super) fn note_stop(&mut self, node: NodeId, wall: Wall) -> StateChange {
         if self.members.contains_key(&node) {
-            let stop = self.last_stop(node).map_or(Stop::new(wall), |last| last.repeated(wall));
+            let stop =
+                self.last_stop(node).map_or(AnnouncedStop::new(wall), |last| last.repeated(wall));
             self.absences.entry(node).or_default().stop = Some(stop);
         }
         StateChange::Noted

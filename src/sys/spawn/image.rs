@@ -4,7 +4,7 @@ use std::ffi::{CStr, CString};
 
 use crate::limits::{self, Resource};
 use crate::signal;
-use crate::user::Identity;
+use crate::user::ProcessIdentity;
 
 /// A program to execute, and its environment.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -23,13 +23,13 @@ pub struct Image {
     /// Permission bits that new files do not get, umask(2).
     pub umask: u32,
     /// The limit on open descriptors.
-    pub descriptors: limits::Limit,
+    pub descriptors: limits::ResourceLimit,
     /// Lower limits of the program.
     pub limits: Vec<(Resource, u64)>,
     /// The niceness; that of this process if `None`.
     pub nice: Option<u8>,
     /// The user; that of this process if `None`.
-    pub user: Option<Identity>,
+    pub user: Option<ProcessIdentity>,
     /// The path and the mode of a file that the user creates. The program gets it as descriptor 4,
     /// which is closed if the file exists already or cannot be created.
     pub new_file: Option<(CString, u32)>,

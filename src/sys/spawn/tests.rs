@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use super::child::{STACK_BYTES, STEPS, StackLine, encode_report};
 use super::*;
 use crate::limits;
-use crate::user::Identity;
+use crate::user::ProcessIdentity;
 use bellwether_needs::{Need, has, skip};
 
 #[test]
@@ -99,7 +99,7 @@ fn a_directory_behind_a_broken_link_does_not_count_as_absent() {
 
 #[test]
 fn a_child_has_only_the_rights_of_its_user() {
-    let identity = Identity { uid: 65_533, gid: 65_532, groups: vec![65_530, 65_531] };
+    let identity = ProcessIdentity { uid: 65_533, gid: 65_532, groups: vec![65_530, 65_531] };
     let script = "id -u; id -g; id -G; grep -cE 'Cap(Prm|Eff|Amb):.0*$' /proc/self/status";
     let paths = ["/bin/sh"];
     let image = Image { user: Some(identity), ..image(&["sh", "-c", script], &paths) };
@@ -127,7 +127,7 @@ fn a_child_of_another_user_has_a_session_keyring_of_its_own() {
         // SAFETY: the kernel reads two texts that end with NUL, and one byte of the second.
         let key = unsafe { libc::syscall(libc::SYS_add_key, kind, name, name, 1_usize, session) };
         assert!(key > 0);
-        let user = Some(Identity { uid: 65_533, gid: 65_532, groups: Vec::new() });
+        let user = Some(ProcessIdentity { uid: 65_533, gid: 65_532, groups: Vec::new() });
         let keys = run(&Image { user, ..image(&["cat", "/proc/keys"], &["/bin/cat"]) }).unwrap();
         assert!(!keys.contains("of-the-service"), "{keys}");
         assert!(keys.contains(" _ses: 1") && keys.contains(" _uid.65533: "), "{keys}");

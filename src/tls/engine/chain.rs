@@ -22,7 +22,7 @@ const SENT_MAX: usize = 64;
 const IS_DISTRUSTED: &str = "is distrusted for this use by its trust settings";
 
 /// The certificate of a peer, and the CAs that may lie between it and a trusted one.
-struct Chain<'a> {
+struct CertificateChain<'a> {
     listed: &'a Listed,
     own: &'a Certificate,
     sent_cas: Vec<&'a Certificate>,
@@ -44,7 +44,7 @@ pub(super) fn check(
     let own = parse_valid(own, now)?;
     let sent: Vec<_> =
         between.iter().take(SENT_MAX).filter_map(|der| Certificate::parse(der)).collect();
-    let chain = Chain::new(listed, &own, &sent, now);
+    let chain = CertificateChain::new(listed, &own, &sent, now);
     if let Some(why) = chain.own_error() {
         return Err(explained(why));
     }
@@ -54,7 +54,7 @@ pub(super) fn check(
             Purpose::Servers => chain.check_issuers(|ca| chain.issuing_error(ca)),
         };
     }
-    let verify_with = |chain: &Chain<'_>| {
+    let verify_with = |chain: &CertificateChain<'_>| {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(chain.usable(&chain.listed_cas));
         if roots.is_empty() || listed.purpose == Purpose::Servers && own.seems_self_signed() {
@@ -87,7 +87,7 @@ pub(super) fn parse_valid(der: &[u8], now: Wall) -> Result<Certificate, Error> {
     }
 }
 
-impl<'a> Chain<'a> {
+impl<'a> CertificateChain<'a> {
     fn new(listed: &'a Listed, own: &'a Certificate, sent: &'a [Certificate], now: Wall) -> Self {
         let is_issuer =
             |ca: &&Certificate| sent.iter().chain([own]).any(|other| ca.may_have_issued(other));
@@ -214,7 +214,7 @@ impl<'a> Chain<'a> {
     }
 }
 
-/// See [`Chain::depths`]. A CA that has issued itself a new key counts once, as in RFC 5280.
+/// See [`CertificateChain::depths`]. A CA that has issued itself a new key counts once, as in RFC 5280.
 fn depths<'a>(own: &'a Certificate, cas: &[&'a Certificate]) -> BTreeMap<&'a [u8], usize> {
     let mut depths = BTreeMap::new();
     let mut names = BTreeSet::from([&*own.issuer]);

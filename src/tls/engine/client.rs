@@ -15,7 +15,7 @@ use super::algorithms::VERIFIED_KEYS;
 use super::identity::OwnCertificate;
 use super::trust::TrustedServers;
 use super::{PROVIDER, identity, limited, listed};
-use crate::{Client, Identity, Stream, Trusted};
+use crate::{Client, Stream, TlsIdentity, Trusted};
 
 /// Most names of a certificate in a message.
 const NAMES_MAX: usize = 5;
@@ -24,7 +24,10 @@ const NAMES_MAX: usize = 5;
 ///
 /// # Errors
 /// A message that names the unusable file.
-pub fn client(trusted: &Trusted, identity: Option<&Identity>) -> Result<Box<dyn Client>, String> {
+pub fn client(
+    trusted: &Trusted,
+    identity: Option<&TlsIdentity>,
+) -> Result<Box<dyn Client>, String> {
     let now = listed::wall(UnixTime::now());
     let mut warnings = Vec::new();
     let mut remarks = Vec::new();

@@ -11,7 +11,7 @@ use rustls::{CertificateError, ClientConnection, Error};
 use super::client::{RustlsStream, config, wrong_name};
 use super::trust::{OneServer, Roots};
 use super::{PROVIDER, identity, listed};
-use crate::{HandshakeError, Identity, Stream, Trusted};
+use crate::{HandshakeError, Stream, TlsIdentity, Trusted};
 
 /// Completes a handshake over the blocking `socket` with the server `host`, which is a name or an
 /// IP address. Without `trusted`, it accepts any certificate.
@@ -22,7 +22,7 @@ pub fn handshake(
     host: &str,
     socket: Box<dyn Stream>,
     trusted: Option<Trusted>,
-    identity: Option<&Identity>,
+    identity: Option<&TlsIdentity>,
 ) -> Result<Box<dyn Stream>, HandshakeError> {
     Ok(Box::new(connect(host, socket, trusted.map(Roots::new), identity)?))
 }
@@ -35,7 +35,7 @@ pub fn shared_handshake(
     host: &str,
     socket: Box<dyn Stream + Send>,
     trusted: Option<Arc<Roots>>,
-    identity: Option<&Identity>,
+    identity: Option<&TlsIdentity>,
 ) -> Result<Box<dyn Stream + Send>, HandshakeError> {
     Ok(Box::new(connect(host, socket, trusted, identity)?))
 }
@@ -44,7 +44,7 @@ fn connect<S: Stream>(
     host: &str,
     mut socket: S,
     trusted: Option<Arc<Roots>>,
-    identity: Option<&Identity>,
+    identity: Option<&TlsIdentity>,
 ) -> Result<RustlsStream<S>, HandshakeError> {
     let trusted_name = trusted.as_deref().map_or("", Roots::name).to_owned();
     let own = identity.map(|files| identity::load(files, listed::wall(UnixTime::now())));

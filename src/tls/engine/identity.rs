@@ -8,9 +8,9 @@ use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 
 use super::key;
-use super::pem::{CertificateBlock, Contents};
+use super::pem::{CertificateBlock, PemContents};
 use super::x509::{Certificate, PATH_MAX};
-use crate::{Identity, Lifetime};
+use crate::{Lifetime, TlsIdentity};
 
 /// A chain with the key that belongs to it.
 pub(super) struct OwnCertificate {
@@ -20,12 +20,12 @@ pub(super) struct OwnCertificate {
 }
 
 /// Reads both files. `now` decides only between several certificates of one CA, and the warnings.
-pub(super) fn load(files: &Identity, now: Wall) -> Result<OwnCertificate, String> {
-    let chain = Contents::read(&files.chain).intact()?;
+pub(super) fn load(files: &TlsIdentity, now: Wall) -> Result<OwnCertificate, String> {
+    let chain = PemContents::read(&files.chain).intact()?;
     let Some(own) = chain.certificates.first() else {
         return Err(chain.lacks("certificate", "CERTIFICATE"));
     };
-    let keys = Contents::read(&files.key).intact()?;
+    let keys = PemContents::read(&files.key).intact()?;
     let key = signing_key(&chain, own, &keys)?;
     let ders = chain.certificates.iter().map(|block| block.certificate.der.clone());
     let certified = CertifiedKey::new(ders.collect(), key);
@@ -40,9 +40,9 @@ pub(super) fn load(files: &Identity, now: Wall) -> Result<OwnCertificate, String
 }
 
 fn signing_key(
-    chain: &Contents<'_>,
+    chain: &PemContents<'_>,
     own: &CertificateBlock,
-    keys: &Contents<'_>,
+    keys: &PemContents<'_>,
 ) -> Result<Arc<dyn SigningKey>, String> {
     let name = keys.name;
     let first = keys.keys.first().ok_or_else(|| keys.lacks("private key", "PRIVATE KEY"))?;
@@ -65,7 +65,7 @@ fn signing_key(
 }
 
 /// A warning for each block that gives neither a certificate of the chain nor the key.
-fn unused_blocks(chain: &Contents<'_>, keys: &Contents<'_>) -> Vec<String> {
+fn unused_blocks(chain: &PemContents<'_>, keys: &PemContents<'_>) -> Vec<String> {
     let used = keys.keys.first().map(|key| &key.der);
     let files = if chain.name == keys.name { &[chain][..] } else { &[chain, keys] };
     let mut warnings = Vec::new();
@@ -88,7 +88,7 @@ fn unused_blocks(chain: &Contents<'_>, keys: &Contents<'_>) -> Vec<String> {
 /// The time in which `own` and the intermediate CA that has issued it are valid. A peer may trust
 /// any CA above these directly, so the dates of the others only cause warnings.
 fn lifetime(
-    chain: &Contents<'_>,
+    chain: &PemContents<'_>,
     own: &CertificateBlock,
     now: Wall,
     warnings: &mut Vec<String>,

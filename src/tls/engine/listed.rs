@@ -11,7 +11,7 @@ use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 
-use super::pem::Contents;
+use super::pem::PemContents;
 use super::x509::Certificate;
 
 /// For whom certificates are trusted.
@@ -31,7 +31,7 @@ pub(super) struct Listed {
 
 /// What is wrong with a certificate, as the predicate of a sentence. It travels through rustls.
 #[derive(Debug)]
-struct Explained(String);
+struct CertificateFault(String);
 
 impl Purpose {
     /// The extended key usage of RFC 5280.
@@ -56,7 +56,7 @@ impl Listed {
     }
 
     /// Adds the certificates of a file, and returns a warning for each block that is of no use.
-    pub(super) fn add(&mut self, file: &Contents<'_>, now: Wall) -> Vec<String> {
+    pub(super) fn add(&mut self, file: &PemContents<'_>, now: Wall) -> Vec<String> {
         let mut warnings = file.warnings();
         for key in &file.keys {
             warnings.push(file.ignored(key.line, "a private key does not belong in this file"));
@@ -92,7 +92,7 @@ impl Listed {
 pub(super) fn describe(error: &CertificateError, trusted: &str) -> String {
     let date = |time: &UnixTime| format_utc(wall(*time));
     if let CertificateError::Other(OtherError(inner)) = error
-        && let Some(Explained(why)) = inner.downcast_ref()
+        && let Some(CertificateFault(why)) = inner.downcast_ref()
     {
         return why.clone();
     }
@@ -124,13 +124,13 @@ pub(super) fn wall(time: UnixTime) -> Wall {
 }
 
 pub(super) fn explained(why: String) -> Error {
-    CertificateError::Other(OtherError(Arc::new(Explained(why)))).into()
+    CertificateError::Other(OtherError(Arc::new(CertificateFault(why)))).into()
 }
 
-impl fmt::Display for Explained {
+impl fmt::Display for CertificateFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Explained {}
+impl std::error::Error for CertificateFault {}

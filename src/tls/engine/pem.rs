@@ -24,7 +24,7 @@ const START_SYMBOLS: usize = 640;
 const ANY_PURPOSE: &[u8] = b"\x55\x1d\x25\x00";
 
 /// All that a file has.
-pub(super) struct Contents<'a> {
+pub(super) struct PemContents<'a> {
     pub(super) name: &'a str,
     pub(super) certificates: Vec<CertificateBlock>,
     pub(super) keys: Vec<KeyBlock>,
@@ -59,7 +59,7 @@ struct Fault {
     is_damage: bool,
 }
 
-impl<'a> Contents<'a> {
+impl<'a> PemContents<'a> {
     pub(super) fn read(file: &'a Pem) -> Self {
         Self::read_blocks(file, &|_| true)
     }
@@ -280,7 +280,7 @@ mod tests {
     fn found(text: &str) -> String {
         let key = "-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----";
         let file = Pem { name: "f".into(), bytes: text.replace("<K>", key).into() };
-        let contents = Contents::read(&file);
+        let contents = PemContents::read(&file);
         let mut found = Vec::new();
         for key in &contents.keys {
             assert!(key.der.as_ref().is_none_or(|der| der.secret_der() == b"secret"), "{text}");

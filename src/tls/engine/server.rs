@@ -10,7 +10,7 @@ use bellwether_base::time::Wall;
 
 use super::trust::TrustedClients;
 use super::{PROVIDER, identity, limited, listed};
-use crate::{Identity, Lifetime, ListedCertificate, Pem, Server, Session};
+use crate::{Lifetime, ListedCertificate, Pem, Server, Session, TlsIdentity};
 
 /// A server that proves itself with `identity`. With `client_cas`, it requires a certificate of
 /// its clients that is in this file, or is issued by a valid CA in it.
@@ -18,7 +18,7 @@ use crate::{Identity, Lifetime, ListedCertificate, Pem, Server, Session};
 /// # Errors
 /// A message that names the unusable file. A certificate that is not valid at `now` is no error.
 pub fn server(
-    identity: &Identity,
+    identity: &TlsIdentity,
     client_cas: Option<&Pem>,
     now: Wall,
 ) -> Result<Box<dyn Server>, String> {
@@ -76,7 +76,7 @@ impl Server for RustlsServer {
         self.clients.as_ref().map_or_else(Vec::new, |clients| clients.list())
     }
 
-    fn renewed(&self, identity: &Identity, now: Wall) -> Result<Box<dyn Server>, String> {
+    fn renewed(&self, identity: &TlsIdentity, now: Wall) -> Result<Box<dyn Server>, String> {
         assemble(identity::load(identity, now)?, self.clients.clone())
     }
 

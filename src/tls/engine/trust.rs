@@ -15,7 +15,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use bellwether_base::time::Wall;
 
 use super::listed::{Listed, Purpose, unix_time, wall};
-use super::pem::Contents;
+use super::pem::PemContents;
 use super::x509::Certificate;
 use super::{PROVIDER, chain};
 use crate::{ListedCertificate, Pem, Trusted};
@@ -32,11 +32,11 @@ pub(super) struct TrustedServers {
 pub struct Roots {
     trusted: Trusted,
     /// Searching the files is a quarter of a handshake, and a burst brings the same chain again.
-    last_search: Mutex<Option<Arc<Search>>>,
+    last_search: Mutex<Option<Arc<IssuerSearch>>>,
 }
 
 /// The certificates that may vouch for a chain. Whether they do is checked in each handshake.
-struct Search {
+struct IssuerSearch {
     chain: Vec<Certificate>,
     found: TrustedServers,
 }
@@ -66,7 +66,7 @@ impl TrustedServers {
         now: Wall,
         warnings: &mut Vec<String>,
     ) -> Result<Self, String> {
-        let files: Vec<_> = files_of(trusted).iter().map(Contents::read).collect();
+        let files: Vec<_> = files_of(trusted).iter().map(PemContents::read).collect();
         if files.iter().all(|file| file.certificates.is_empty()) {
             return Err(match &files[..] {
                 [file] => file.lacks("certificate", "CERTIFICATE"),
@@ -94,7 +94,7 @@ impl TrustedServers {
             |name: &[u8]| chain.iter().any(|link| link.issuer == name || link.subject == name);
         let mut listed = Listed::new(Purpose::Servers);
         for file in files_of(trusted) {
-            listed.add(&Contents::read_subjects(file, &is_named), now);
+            listed.add(&PemContents::read_subjects(file, &is_named), now);
         }
         Ok(Self { listed, is_pinned: false })
     }
@@ -110,7 +110,7 @@ impl Roots {
         self.trusted.name()
     }
 
-    fn search(&self, chain: Vec<Certificate>, now: Wall) -> Result<Arc<Search>, String> {
+    fn search(&self, chain: Vec<Certificate>, now: Wall) -> Result<Arc<IssuerSearch>, String> {
         let last = self.last_search.lock().ok().and_then(|last| last.clone());
         if let Some(last) = last
             && last.chain.iter().map(|link| &link.der).eq(chain.iter().map(|link| &link.der))
@@ -118,7 +118,7 @@ impl Roots {
             return Ok(last);
         }
         let found = TrustedServers::for_chain(&self.trusted, &chain, now)?;
-        let search = Arc::new(Search { chain, found });
+        let search = Arc::new(IssuerSearch { chain, found });
         if let Ok(mut last) = self.last_search.lock() {
             *last = Some(Arc::clone(&search));
         }
@@ -147,7 +147,7 @@ fn files_of(trusted: &Trusted) -> &[Pem] {
 
 impl TrustedClients {
     pub(super) fn new(file: &Pem, now: Wall, warnings: &mut Vec<String>) -> Result<Self, String> {
-        let file = Contents::read(file).intact()?;
+        let file = PemContents::read(file).intact()?;
         if file.certificates.is_empty() {
             return Err(file.lacks("certificate", "CERTIFICATE"));
         }

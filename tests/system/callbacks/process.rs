@@ -9,7 +9,7 @@ use bellwether::codec::Codec;
 use bellwether::ident::{Index, NodeId, RunId};
 use bellwether::job::Spec;
 use bellwether::job::fields::http;
-use bellwether::launcher::protocol::caller::{Call, CallEnd, CallerReply, CallerRequest};
+use bellwether::launcher::protocol::caller::{CallEnd, CallOrder, CallerReply, CallerRequest};
 use bellwether::sys::unix_socket::packet_pair;
 use regex_lite::Regex;
 
@@ -151,7 +151,7 @@ impl Caller {
     pub(crate) fn begin(&mut self, input: &str, connection: &str) {
         self.run.group.0 += 1;
         let variables = vec![format!("BELLWETHER_CALL={connection}").into()];
-        let call = Call { run: self.run, input: input.into(), variables, timeout_ms: 0 };
+        let call = CallOrder { run: self.run, input: input.into(), variables, timeout_ms: 0 };
         self.socket.send(&CallerRequest::Start(call).to_bytes()).expect("it reads");
     }
 

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use bellwether::tls::{self, Identity, Pem, Stream, Trusted};
+use bellwether::tls::{self, Pem, Stream, TlsIdentity, Trusted};
 
 use super::{Builder, DEADLINE};
 
@@ -56,7 +56,7 @@ impl Certificate {
     /// A client that trusts this certificate, and may have one of its own.
     pub(crate) fn client(&self, own: Option<&Self>) -> TlsClient {
         let pem = |path: &String| Pem { name: path.clone(), bytes: fs::read(path).expect("made") };
-        let own = own.map(|own| Identity { chain: pem(&own.file), key: pem(&own.key) });
+        let own = own.map(|own| TlsIdentity { chain: pem(&own.file), key: pem(&own.key) });
         let client = tls::client(&Trusted::Authorities(pem(&self.file)), own.as_ref());
         TlsClient(client.expect("the files are valid"))
     }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use bellwether::sys::clock;
-use bellwether::tls::{self, Identity, Pem};
+use bellwether::tls::{self, Pem, TlsIdentity};
 use bellwether_needs::skip;
 
 use super::{DAY_S, Site, reload};
@@ -90,7 +90,7 @@ fn listed_clients_have_the_subject_and_the_fingerprint_that_openssl_prints() {
     site.check("cat ann.crt tls.crt > clients.crt", 0, "");
     let pem =
         |name: &str| Pem { name: name.into(), bytes: fs::read(site.file(name)).expect("made") };
-    let identity = Identity { chain: pem("tls.crt"), key: pem("tls.key") };
+    let identity = TlsIdentity { chain: pem("tls.crt"), key: pem("tls.key") };
     let server = tls::server(&identity, Some(&pem("clients.crt")), clock::now().wall);
     let listed = server.expect("the files are valid").listed_clients();
     let found: Vec<_> = listed.iter().map(|it| (it.subject.as_str(), it.is_ca)).collect();

@@ -156,7 +156,7 @@ pub(crate) struct Files<S = FileStorage> {
 }
 
 /// The contents of a data directory, without its storage.
-pub(crate) struct Contents {
+pub(crate) struct DirectoryContents {
     pub(crate) files: Files<()>,
     pub(crate) found: RecoveredData,
     warnings: Vec<&'static str>,
@@ -226,7 +226,7 @@ fn open_locked(dir: Dir, lock: File, birth: Birth) -> Result<OpenDirectory, Boot
         read(storage, identity, budget)
     })?;
     budget::store(&dir, budget);
-    let Contents { files, found, warnings } = contents;
+    let DirectoryContents { files, found, warnings } = contents;
     Ok(OpenDirectory { dir, lock, files: files.on(storage), found, budget, warnings })
 }
 
@@ -253,8 +253,8 @@ fn draw() -> io::Result<init::Drawn> {
 /// once more.
 pub(super) fn read_or_release_ballast<S: Blocks>(
     storage: &mut S,
-    mut read: impl FnMut(&mut S) -> Result<Contents, BootError>,
-) -> Result<Contents, BootError> {
+    mut read: impl FnMut(&mut S) -> Result<DirectoryContents, BootError>,
+) -> Result<DirectoryContents, BootError> {
     let mut contents = read(storage);
     if contents.as_ref().is_err_and(BootError::is_full) && space::release(storage) {
         contents = read(storage);
@@ -272,7 +272,7 @@ pub(crate) fn read(
     storage: &mut dyn Storage,
     (mut hard, mut hard_file, hard_bad): (Hard, HardFile, bool),
     budget: DiskBudget,
-) -> Result<Contents, BootError> {
+) -> Result<DirectoryContents, BootError> {
     let settings =
         JournalSettings { tails_max_bytes: budget.tails_bytes(), ..journal_settings(hard.owner()) };
     // Check the runs log before repairing either log, so that a refused start changes neither.
@@ -334,7 +334,7 @@ pub(crate) fn read(
         journal.snapshot().map(|meta| meta.position.index).zip(journal.snapshot_digest());
     let found = RecoveredData { identity, state, records, runs, checkpoint };
     let files = Files { storage: (), hard, hard_file, journal, runs: runs_log };
-    Ok(Contents { files, found, warnings })
+    Ok(DirectoryContents { files, found, warnings })
 }
 
 /// The settings of the journal in each data directory.

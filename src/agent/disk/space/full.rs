@@ -14,7 +14,7 @@ use bellwether_scheduler::store::{Facts, JobPut};
 
 use super::*;
 use crate::disk::datadir;
-use crate::disk::datadir::{BootError, Contents, Files};
+use crate::disk::datadir::{BootError, DirectoryContents, Files};
 use crate::disk::group_commit::WriteGroup;
 
 /// The ballast, which is more than a start takes; what is left beside it at first, which is, too;
@@ -82,7 +82,7 @@ fn born() -> SimStorage {
     disk
 }
 
-fn start(disk: &mut SimStorage) -> Result<Contents, BootError> {
+fn start(disk: &mut SimStorage) -> Result<DirectoryContents, BootError> {
     datadir::read_or_release_ballast(disk, |disk| {
         let (file, copy) = HardFile::load(disk)?.ok_or(BootError::NoIdentity)?;
         datadir::read(disk, (copy.hard, file, copy.other_copy_bad), Default::default())

@@ -10,7 +10,7 @@ use bellwether_cron::duration;
 use bellwether_cron::moment::{Direction, Form};
 
 use crate::jobs::definition::invalid;
-use crate::router::params::{BEGINS_AT, ENDS_AFTER, ENDS_AT, Param};
+use crate::router::params::{BEGINS_AT, ENDS_AFTER, ENDS_AT, RouteParam};
 use crate::{ApiError, Call};
 
 /// How far ahead such an end may be.
@@ -93,7 +93,10 @@ pub(in crate::jobs) fn check_future(key: &str, end: Wall, now: Wall) -> Result<(
     Err(invalid(format!("must end in the future, not at {end}; it is {now}")).in_field(key))
 }
 
-fn take_text(keys: &mut Map<String, Value>, param: &Param) -> Result<Option<String>, ApiError> {
+fn take_text(
+    keys: &mut Map<String, Value>,
+    param: &RouteParam,
+) -> Result<Option<String>, ApiError> {
     match keys.remove(param.key) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),

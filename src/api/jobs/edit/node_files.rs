@@ -87,7 +87,7 @@ pub fn plan_files(view: &ApiView<'_>, node: &str, files: &NodeFiles) -> FilePlan
         let Some(source) = job.source() else { continue };
         stored.insert(&job.name, StoredJob { job, source, spec: Spec::from_bytes(&job.spec).ok() });
     }
-    let mut selection = Selection::new(view, node, files);
+    let mut selection = FileSelection::new(view, node, files);
     let wanted = selection.accept(&stored);
     let staying = selection.staying(&stored, &wanted);
     let mut removed = Vec::new();
@@ -126,7 +126,7 @@ fn check_placement(view: &ApiView<'_>, node: &str) -> Result<(), String> {
 }
 
 /// Decides which files are stored.
-struct Selection<'a> {
+struct FileSelection<'a> {
     files: &'a [NodeFile],
     /// The jobs of the files that are valid by themselves, by the position of the file.
     valid: BTreeMap<usize, Vec<ValidJob>>,
@@ -137,7 +137,7 @@ struct Selection<'a> {
     faults: Vec<FileFault>,
 }
 
-impl<'a> Selection<'a> {
+impl<'a> FileSelection<'a> {
     fn new(view: &ApiView<'_>, node: &str, files: &'a NodeFiles) -> Self {
         let mut selection = Self {
             files: &files.files,

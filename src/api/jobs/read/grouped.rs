@@ -9,14 +9,14 @@ use bellwether_scheduler::schedule::Budget;
 use super::placement::{Obstacles, Placement, stops_next_run};
 use crate::ApiView;
 use crate::index::Pending;
-use crate::index::order::{RankedJob, Snapshot};
+use crate::index::order::{OrderSnapshot, RankedJob};
 use crate::response::incremental::{next_within, once};
 use crate::response::paging::Page;
 use crate::runs::history::outcomes;
 use crate::status::blocked::BlockedJobs;
 use crate::status::callbacks::is_folded;
-use crate::status::groups::{GroupTally, Row, Rows};
-use crate::status::problems::Candidates;
+use crate::status::groups::{GroupRow, GroupRows, GroupTally};
+use crate::status::problems::ProblemCandidates;
 use crate::types::{JobGroup, Stop};
 
 /// The letters of [`outcomes`], worst last.
@@ -27,10 +27,10 @@ pub(super) struct GroupedPage {
     /// Whether the groups get the last results of their hosts.
     has_history: bool,
     blocked: BlockedJobs,
-    candidates: Candidates,
+    candidates: ProblemCandidates,
     /// The jobs that probably need attention.
     troubled: BTreeSet<JobId>,
-    rows: Rows,
+    rows: GroupRows,
     items: Items,
     /// The page, and the number of all items.
     page: Option<(Vec<RankedJob>, usize)>,
@@ -57,9 +57,9 @@ impl GroupedPage {
         Self {
             has_history,
             blocked: BlockedJobs::new(),
-            candidates: Candidates::default(),
+            candidates: ProblemCandidates::default(),
             troubled: BTreeSet::new(),
-            rows: Rows::default(),
+            rows: GroupRows::default(),
             items: Items::default(),
             page: None,
             tallies: VecDeque::new(),
@@ -72,11 +72,11 @@ impl GroupedPage {
     pub(super) fn step(
         &mut self,
         view: &ApiView<'_>,
-        unread: &mut Snapshot,
+        unread: &mut OrderSnapshot,
         keeps_order: bool,
         page: &Page,
         budget: &mut Budget,
-    ) -> Result<(Snapshot, usize), Pending> {
+    ) -> Result<(OrderSnapshot, usize), Pending> {
         if !keeps_order {
             self.find_troubled(view, budget)?;
         }
@@ -128,7 +128,7 @@ impl Items {
     fn add(
         &mut self,
         view: &ApiView<'_>,
-        row: &Row,
+        row: &GroupRow,
         troubled: &BTreeSet<JobId>,
         budget: &mut Budget,
     ) {
@@ -216,7 +216,7 @@ fn add_history(view: &ApiView<'_>, id: JobId, group: &mut JobGroup, budget: &mut
 }
 
 /// If a filter takes only a part of a group, whoever selects the item must not get the others.
-fn is_whole_group(view: &ApiView<'_>, row: &Row) -> bool {
+fn is_whole_group(view: &ApiView<'_>, row: &GroupRow) -> bool {
     if row.others.is_empty() {
         return false;
     }

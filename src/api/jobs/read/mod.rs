@@ -20,10 +20,10 @@ use std::rc::Rc;
 
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::{RankedJob, Snapshot};
+use crate::index::order::{OrderSnapshot, RankedJob};
 use crate::jobs::definition::{self, FILE};
 use crate::jobs::notify::recipients;
-use crate::response::etag::{Responder, job_hash, job_tag, tagged};
+use crate::response::etag::{TaggedReply, job_hash, job_tag, tagged};
 use crate::response::fields::Fields;
 use crate::response::fingerprint::Print;
 use crate::response::incremental::{next_within, once};
@@ -59,7 +59,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
         return Ok(ApiAction::Forward);
     }
     let style = call.job_style();
-    let responder = Responder::of(call);
+    let responder = TaggedReply::of(call);
     let mut by_name = PageByName::default();
     let mut by_state = PageByState::default();
     let mut ungrouped = None;
@@ -97,7 +97,7 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
 }
 
 /// All jobs of `query`, in the order of `page`.
-fn whole_list(view: &ApiView<'_>, query: &JobQuery, page: &Page) -> Result<Snapshot, Pending> {
+fn whole_list(view: &ApiView<'_>, query: &JobQuery, page: &Page) -> Result<OrderSnapshot, Pending> {
     let order = view.overview.list(view, ListQuery::Jobs(query.clone()))?;
     Ok(page.widened().of_order(order))
 }
@@ -134,7 +134,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
 #[derive(Default)]
 struct PageByState {
     /// The jobs that are still to be read, in the order of the page.
-    unread: Option<Snapshot>,
+    unread: Option<OrderSnapshot>,
     found: Vec<RankedJob>,
 }
 
@@ -147,7 +147,7 @@ impl PageByState {
         wanted: StateFilter,
         page: &Page,
         budget: &mut Budget,
-    ) -> Result<(Snapshot, usize), Pending> {
+    ) -> Result<(OrderSnapshot, usize), Pending> {
         let unread = once(&mut self.unread, || whole_list(view, query, page))?;
         while let Some(ranked) = next_within(budget, unread)? {
             let Some(job) = view.job(ranked.id) else { continue };
@@ -166,7 +166,7 @@ struct PageByName {
     /// How many names were read, and the last of them.
     read: usize,
     last: Option<Rc<str>>,
-    jobs: Snapshot,
+    jobs: OrderSnapshot,
 }
 
 impl PageByName {
@@ -176,7 +176,7 @@ impl PageByName {
         state: &State,
         page: &Page,
         budget: &mut Budget,
-    ) -> Result<Snapshot, Pending> {
+    ) -> Result<OrderSnapshot, Pending> {
         let positions = page.positions(usize::MAX);
         let last = self.last.take();
         let cursor = last.as_deref().map_or(Unbounded, Excluded);

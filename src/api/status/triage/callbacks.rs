@@ -14,12 +14,15 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::jobs::read::state::{problems_of, stage_text};
-use crate::status::callbacks::{Answer, Key, Parts, RETRYING, ROWS_MAX, others_row};
+use crate::status::callbacks::{Answer, CallbackParts, Key, RETRYING, ROWS_MAX, others_row};
 use crate::status::problems::Problems;
 use crate::types::{ATTENTION, JobGroup, JobStateName, JsonStr, RowKind, Stage, TriageRow};
 
 /// The rows of `parts`.
-pub(super) fn with_problem(view: &ApiView<'_>, parts: Parts<JobStateName>) -> Vec<TriageRow> {
+pub(super) fn with_problem(
+    view: &ApiView<'_>,
+    parts: CallbackParts<JobStateName>,
+) -> Vec<TriageRow> {
     let count = parts.count();
     // The first one may have changed since it was examined.
     let (mut rows, worst_other) = parts

@@ -16,13 +16,13 @@ use bellwether_scheduler::store::{Closure, FinalState, GroupName, Incident, Inci
 use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
-use crate::index::order::Snapshot;
+use crate::index::order::OrderSnapshot;
 use crate::jobs::read::state::{name_of, of_incident};
 use crate::response::incremental::{next_within, once};
 use crate::runs::history::id_of;
 use crate::runs::outcomes::node_of;
 use crate::runs::render::HistoryEntry;
-use crate::status::callbacks::{Parts, is_folded};
+use crate::status::callbacks::{CallbackParts, is_folded};
 use crate::status::fold::{CauseKey, Fold, FoldedJobs, OTHER_CAUSES};
 use crate::status::incidents::state_of;
 use crate::types::{IncidentState, JsonStr, RowKind, TriageRow};
@@ -36,13 +36,13 @@ const SHOWN_FOR_MS: i64 = 24 * 3_600_000;
 /// Collects the rows, in steps.
 #[derive(Default)]
 pub(super) struct EndedList {
-    unread: Option<Snapshot>,
+    unread: Option<OrderSnapshot>,
     /// The job or the group that is being read.
     tally: Option<Tally>,
     /// The jobs that have a row.
     shown: BTreeSet<JobId>,
     is_complete: bool,
-    callbacks: Parts<IncidentState>,
+    callbacks: CallbackParts<IncidentState>,
     /// The last end first.
     pub(super) rows: Vec<TriageRow>,
     /// The number of all jobs whose incidents have ended in the last day, with or without a row. A
@@ -101,7 +101,7 @@ impl EndedList {
     }
 
     /// Adds all rows of a job or a group, or none: nothing would tell that some are missing.
-    fn add(&mut self, parts: Vec<Part>) {
+    fn add(&mut self, parts: Vec<EndedPart>) {
         self.is_complete = self.rows.len() + parts.len() >= ROWS_MAX;
         if self.rows.len() + parts.len() > ROWS_MAX {
             return;
@@ -127,7 +127,7 @@ struct Tally {
 }
 
 /// What becomes one row. The part with the other causes has no key.
-type Part = FoldedJobs<Option<EndedKey>, EndedRow>;
+type EndedPart = FoldedJobs<Option<EndedKey>, EndedRow>;
 
 struct EndedRow {
     row: TriageRow,
@@ -135,7 +135,7 @@ struct EndedRow {
     counts: BTreeMap<(JobId, Option<NodeId>), u64>,
 }
 
-fn into_row(Part { first, mut names, since, .. }: Part) -> TriageRow {
+fn into_row(EndedPart { first, mut names, since, .. }: EndedPart) -> TriageRow {
     // Not the sum: a due time that has failed on three nodes counts once.
     let count = first.counts.into_values().max().unwrap_or(0);
     names.retain(|node| !node.is_empty());
@@ -171,7 +171,7 @@ impl Tally {
     }
 
     /// Reads the next jobs. The last step returns the parts.
-    fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<Vec<Part>, Pending> {
+    fn step(&mut self, view: &ApiView<'_>, budget: &mut Budget) -> Result<Vec<EndedPart>, Pending> {
         while let Some(id) = next_within(budget, &mut self.unread)? {
             budget.scan_entries(2);
             let Some(job) = view.job(id) else { continue };

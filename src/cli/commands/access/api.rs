@@ -4,14 +4,14 @@ use std::process::ExitCode;
 
 use bellwether_base::text::quoted;
 
-use crate::client::Request;
+use crate::client::ApiRequest;
 use crate::client::failure::Failure;
 use crate::client::http::RequestBody;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::copy;
 
 /// Sends the request and prints the body of the response, also that of an error.
-pub(crate) fn api(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn api(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let data = cx.line.option("data");
     let (method, target) = match cx.line.args.as_slice() {
         [method, target] => (method.to_uppercase(), target.as_str()),
@@ -20,7 +20,7 @@ pub(crate) fn api(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     };
     check(&method, target).map_err(Failure::usage)?;
     let sent = if cx.is_terminal { indented(target) } else { target.to_owned() };
-    let request = Request::change(&method, &sent).in_any_schema().without_timeout();
+    let request = ApiRequest::change(&method, &sent).in_any_schema().without_timeout();
     let request = match data.map(|data| (data, data.strip_prefix('@'))) {
         None => request,
         Some((data, None)) => request.text(data.to_owned()),

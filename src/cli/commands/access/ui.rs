@@ -24,7 +24,7 @@ use crate::client::http::{Client, ClientResponse, RequestBody};
 use crate::client::in_path;
 use crate::command::CommandLine;
 use crate::commands::host::keygen::new_token;
-use crate::context::Context;
+use crate::context::CliContext;
 use bellwether_config::World;
 
 /// Most connections at the same time, each of which has a thread. A browser opens six to a host,
@@ -58,7 +58,7 @@ struct DashboardProxy<'a> {
 }
 
 /// Prints the address of the dashboard, and serves it until the program is ended.
-pub(crate) fn ui(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn ui(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let refuse = |why: String| Failure::refused(why);
     // Without an agent, this verb ends as the others do.
     let client = Client::connect(cx.line, cx.world, TIMEOUT)?;

@@ -7,10 +7,10 @@ use bellwether_cron::civil::format_in;
 
 use crate::client::failure::Failure;
 use crate::client::read_json;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::{Format, copy};
 
-pub(crate) fn whoami(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn whoami(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let response = cx.client.open("/v1/whoami")?;
     if Format::of(cx) == Format::Json {
         return copy(cx, response).map(|()| ExitCode::SUCCESS);

@@ -7,12 +7,12 @@ use bellwether_scheduler::store::AuditAction;
 use super::feed;
 use crate::client::failure::Failure;
 use crate::client::in_path;
-use crate::context::Context;
+use crate::context::CliContext;
 
 const FORBIDDEN: &str = "you may not search it";
 
 /// What the search for the last deletion of a job has found.
-pub(crate) struct Deletion {
+pub(crate) struct LastDeletion {
     /// Its note says whether the job has succeeded.
     pub(crate) entry: Option<LogEntry>,
     /// Why a later deletion may be missing, as a clause about the log.
@@ -21,8 +21,8 @@ pub(crate) struct Deletion {
 
 /// Searches the log for the job `name`, newest first. The log has no index, so this may take a
 /// request for each two megabytes of it.
-pub(crate) fn last_deletion(cx: &Context<'_>, name: &str) -> Deletion {
-    let mut found = Deletion { entry: None, doubt: None };
+pub(crate) fn last_deletion(cx: &CliContext<'_>, name: &str) -> LastDeletion {
+    let mut found = LastDeletion { entry: None, doubt: None };
     // A refused search would itself be an entry.
     if feed::reading_roles(cx).is_some_and(|roles| roles.is_empty()) {
         found.doubt = Some(FORBIDDEN.into());
@@ -33,7 +33,7 @@ pub(crate) fn last_deletion(cx: &Context<'_>, name: &str) -> Deletion {
     found
 }
 
-fn search(cx: &Context<'_>, name: &str, found: &mut Deletion) -> Result<(), Failure> {
+fn search(cx: &CliContext<'_>, name: &str, found: &mut LastDeletion) -> Result<(), Failure> {
     let action = AuditAction::Delete.name();
     let target = format!("/v1/audit/changes?job={}&action={action}&count=1", in_path(name));
     let mut next = Some(Bound::Before(u64::MAX));

@@ -7,17 +7,17 @@ use bellwether_api::{AGE_FIELD, ErrorCode, LAST_FIELD, NEXT_FIELD, PENDING_FIELD
 use bellwether_api_types::types::{CallerRole, Identity};
 use bellwether_scheduler::audit::{Bound, LogEntry, LogName, PAGE_BYTES};
 
-use crate::client::Request;
+use crate::client::ApiRequest;
 use crate::client::failure::Failure;
 use crate::client::http::NO_RESPONSE;
 use crate::client::in_path;
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// Most bytes of a page: the agent ends it with the line that reaches [`PAGE_BYTES`].
 const RESPONSE_MAX_BYTES: u64 = 4 * PAGE_BYTES as u64;
 
 /// One response.
-pub(super) struct Page {
+pub(super) struct FeedPage {
     /// The lines, without their newlines.
     pub(super) lines: Vec<Vec<u8>>,
     /// Where the search continues; `None` if it is complete.
@@ -33,14 +33,14 @@ pub(super) struct Page {
 }
 
 /// The logs that the command line selects.
-pub(super) fn selected(cx: &Context<'_>) -> Vec<LogName> {
+pub(super) fn selected(cx: &CliContext<'_>) -> Vec<LogName> {
     let wanted = cx.line.option("log");
     LogName::ALL.into_iter().filter(|log| wanted.is_none_or(|name| name == log.name())).collect()
 }
 
 /// The selected logs that the agent has. A worker has no shared ones; that is an error only if the
 /// command line names such a log.
-pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
+pub(super) fn offered(cx: &CliContext<'_>) -> Vec<LogName> {
     let mut logs = selected(cx);
     if !cx.line.has("log") {
         // Trying the other logs would put refusals into one of them.
@@ -49,7 +49,7 @@ pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
         }
         logs.retain(|log| {
             let target = format!("/v1/audit/{}?count=1&before=0", log.name());
-            let Err(failure) = cx.client.send(Request::get(&target)) else { return true };
+            let Err(failure) = cx.client.send(ApiRequest::get(&target)) else { return true };
             !failure.is(ErrorCode::NotAServer)
         });
     }
@@ -57,13 +57,13 @@ pub(super) fn offered(cx: &Context<'_>) -> Vec<LogName> {
 }
 
 /// Whether each role with which the caller may read the log is for some names or URLs.
-fn has_only_scopes(cx: &Context<'_>) -> bool {
+fn has_only_scopes(cx: &CliContext<'_>) -> bool {
     let is_scoped = |role: &CallerRole<'_>| !role.jobs.is_empty() || !role.urls.is_empty();
     reading_roles(cx).is_some_and(|roles| roles.iter().all(is_scoped))
 }
 
 /// The roles with which the caller may read the log; `None` if the agent does not tell.
-pub(super) fn reading_roles(cx: &Context<'_>) -> Option<Vec<CallerRole<'static>>> {
+pub(super) fn reading_roles(cx: &CliContext<'_>) -> Option<Vec<CallerRole<'static>>> {
     let Identity { mut roles, .. } = cx.client.get("/v1/whoami").ok()?;
     roles.retain(|it| Role::from_name(it.role.raw()).is_some_and(|it| it.includes(Role::Audit)));
     Some(roles)
@@ -71,11 +71,11 @@ pub(super) fn reading_roles(cx: &Context<'_>) -> Option<Vec<CallerRole<'static>>
 
 /// Requests at most `count` entries, with the filters of the command line.
 pub(super) fn page(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     log: LogName,
     bound: Bound,
     count: u64,
-) -> Result<Page, Failure> {
+) -> Result<FeedPage, Failure> {
     let mut target = cx.with_options(&format!("/v1/audit/{}?count={count}", log.name()));
     if cx.line.options.iter().any(|(option, _)| ["since", "until"].contains(&option.name)) {
         target += &format!("&timezone={}", in_path(cx.zone().name()));
@@ -85,11 +85,11 @@ pub(super) fn page(
 
 /// Requests the entries of the search `target`, which has a query, from `bound` on.
 pub(super) fn page_of(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     log: LogName,
     mut target: String,
     bound: Bound,
-) -> Result<Page, Failure> {
+) -> Result<FeedPage, Failure> {
     match bound {
         Bound::Oldest => {}
         Bound::After(number) => target += &format!("&after={number}"),
@@ -116,7 +116,7 @@ pub(super) fn page_of(
         return Err(invalid("it is too long".into()));
     }
     let lines = body.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-    Ok(Page { lines: lines.map(<[u8]>::to_vec).collect(), next, last, pending, age, node })
+    Ok(FeedPage { lines: lines.map(<[u8]>::to_vec).collect(), next, last, pending, age, node })
 }
 
 /// The message about entries that the agent has not written yet.

@@ -5,7 +5,7 @@ mod deletion;
 mod feed;
 mod verify;
 
-pub(crate) use deletion::{Deletion, last_deletion};
+pub(crate) use deletion::{LastDeletion, last_deletion};
 pub(crate) use verify::verify;
 
 use std::collections::VecDeque;
@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use crate::client::failure::Failure;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::report::diff;
 use crate::format::table::Format;
 use crate::poll::pause;
@@ -26,7 +26,7 @@ use bellwether_scheduler::audit::{
     Bound, KeyChange, LogEntry, LogName, Position, Positions, PositionsKind,
 };
 use bellwether_sys::user;
-use feed::Page;
+use feed::FeedPage;
 
 /// How many entries are shown unless the command line says otherwise, and at most with `--count`.
 const COUNT: u64 = 50;
@@ -51,7 +51,7 @@ struct Feed {
     pending: u64,
 }
 
-pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn show(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let count = cx.line.number("count", COUNT_MAX).map_err(Failure::usage)?;
     let path = cx.line.option("cursor-file");
     let filter = cx.line.options.iter().find(|(option, _)| option.parameter.is_some());
@@ -125,7 +125,7 @@ impl Feed {
     }
 
     /// A feed that begins with the last `count` entries.
-    fn of_last(cx: &Context<'_>, log: LogName, count: u64) -> Result<Self, Failure> {
+    fn of_last(cx: &CliContext<'_>, log: LogName, count: u64) -> Result<Self, Failure> {
         let mut feed = Self { is_at_end: true, ..Self::at(log, Bound::Oldest) };
         let mut next = Some(Bound::Before(u64::MAX));
         while let Some(bound) = next
@@ -146,7 +146,7 @@ impl Feed {
     /// Requests pages until there is an entry, or the agent has no more.
     fn fill(
         &mut self,
-        cx: &Context<'_>,
+        cx: &CliContext<'_>,
         mut cursor: Option<&mut Positions>,
     ) -> Result<(), Failure> {
         while self.items.is_empty() && !self.is_at_end {
@@ -175,7 +175,7 @@ impl Feed {
         Ok(())
     }
 
-    fn items_of(&mut self, page: Page) -> Result<Vec<Item>, Failure> {
+    fn items_of(&mut self, page: FeedPage) -> Result<Vec<Item>, Failure> {
         if std::mem::replace(&mut self.pending, page.pending) == 0 && page.pending > 0 {
             log::warn!("{}", feed::pending(self.log, page.pending));
         }
@@ -185,7 +185,7 @@ impl Feed {
 
 /// Prints what the agent has by now, moves `cursor` behind it, and returns the number of entries.
 fn print_new(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     feeds: &mut [Feed],
     mut cursor: Option<&mut Positions>,
 ) -> Result<usize, Failure> {
@@ -228,7 +228,7 @@ fn bound_of(cursor: &Positions, log: LogName) -> Bound {
 }
 
 /// Each node numbers the entries of its own logs, so a cursor belongs to one node.
-fn check_node(cursor: &mut Positions, page: &Page) -> Result<(), Failure> {
+fn check_node(cursor: &mut Positions, page: &FeedPage) -> Result<(), Failure> {
     if cursor.node != page.node && cursor.logs.keys().any(|log| !log.is_shared()) {
         let ours = quoted(&cursor.node);
         let theirs = quoted(&page.node);
@@ -243,7 +243,7 @@ fn check_node(cursor: &mut Positions, page: &Page) -> Result<(), Failure> {
 
 /// The positions of this `kind` in the file `path`; `None` if it does not exist.
 fn read_positions(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     path: &str,
     kind: PositionsKind,
 ) -> Result<Option<Positions>, Failure> {
@@ -260,7 +260,7 @@ fn read_positions(
 }
 
 /// Reads the cursor, and makes sure that it can be written before anything is printed.
-fn read_cursor(cx: &Context<'_>, path: &str) -> Result<Positions, Failure> {
+fn read_cursor(cx: &CliContext<'_>, path: &str) -> Result<Positions, Failure> {
     let kind = PositionsKind::Cursor;
     let cursor = read_positions(cx, path, kind)?.unwrap_or(Positions::new(kind));
     write_cursor(path, &cursor).map(|()| cursor)
@@ -273,7 +273,7 @@ fn write_cursor(path: &str, cursor: &Positions) -> Result<(), Failure> {
 }
 
 /// An entry for people: one line, and the diff of each changed key.
-fn text(cx: &Context<'_>, entry: &LogEntry) -> String {
+fn text(cx: &CliContext<'_>, entry: &LogEntry) -> String {
     let time = entry.time.map_or("-".to_owned(), |time| civil::format_in(time.second(), cx.zone()));
     if entry.is_gap() {
         return format!("{time}  gap  {}", gap(entry));

@@ -17,9 +17,9 @@ use bellwether_scheduler::audit::{
 
 use super::{PAGE_ENTRIES, feed, read_positions};
 use crate::client::failure::Failure;
-use crate::context::Context;
+use crate::context::CliContext;
 
-pub(crate) fn verify(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn verify(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let has_files = !cx.line.args.is_empty();
     let mut logs = if has_files { feed::selected(cx) } else { feed::offered(cx) };
     if has_files && cx.line.has("log") {
@@ -113,7 +113,7 @@ fn report_seen(logs: &[LogName], verifier: &Verifier) -> Vec<LogName> {
 /// Handles a `head` with the own logs of another node than `node`. While that node exists, the head
 /// keeps them, and `logs` loses them. Otherwise the head loses them, and the result says so.
 fn match_node(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     head: &mut Positions,
     logs: &mut Vec<LogName>,
     node: String,
@@ -143,7 +143,7 @@ fn match_node(
 }
 
 /// The head that the command line names; an empty one if it names none.
-fn read_head(cx: &Context<'_>) -> Result<Positions, Failure> {
+fn read_head(cx: &CliContext<'_>) -> Result<Positions, Failure> {
     let kind = PositionsKind::Head;
     let Some(path) = cx.line.option("head") else { return Ok(Positions::new(kind)) };
     let missing = || Failure::refused(format!("{}: there is no such file", escape_control(path)));
@@ -152,7 +152,7 @@ fn read_head(cx: &Context<'_>) -> Result<Positions, Failure> {
 
 /// Checks all lines of `log` on the agent. Returns a message if these are not all entries.
 fn check_log(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     log: LogName,
     verifier: &mut Verifier,
 ) -> Result<Option<String>, Failure> {

@@ -12,11 +12,11 @@ use bellwether_scheduler::store::Impairment;
 
 use super::voters::status_of;
 use crate::client::failure::Failure;
-use crate::client::{Request, in_path};
-use crate::commands::common::changes::{Ending, change};
+use crate::client::{ApiRequest, in_path};
+use crate::commands::common::changes::{TimedRequest, change};
 use crate::commands::common::times::until;
-use crate::context::Context;
-use crate::format::table::{Format, Rows, copy, each, names};
+use crate::context::CliContext;
+use crate::format::table::{Format, TableRows, copy, each, names};
 use crate::poll;
 
 /// How many of the runs that it waits for `node drain --wait` names.
@@ -26,7 +26,7 @@ const WITHOUT_LEADER: [ErrorCode; 3] =
     [ErrorCode::NoLeader, ErrorCode::Starting, ErrorCode::OutcomeUnknown];
 
 /// Shows the nodes of the cluster.
-pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn list(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let format = Format::of(cx);
     let is_sorted = cx.is_terminal && format != Format::Json;
     let response =
@@ -38,7 +38,7 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             let is_wide = format == Format::Wide;
             let more = if is_wide { &["VERSION", "TRACKING", "TAGS"][..] } else { &[] };
             let head = [&["NAME", "ROLE", "STATUS", "ADDRESS"], more].concat();
-            let mut rows = Rows::new(cx, &head, "there is no node");
+            let mut rows = TableRows::new(cx, &head, "there is no node");
             each(response, &mut |node: Member<'_>| {
                 let address = if node.address.is_empty() {
                     String::new()
@@ -63,8 +63,8 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-pub(crate) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let ending = Ending::of(cx, Map::new(), false)?;
+pub(crate) fn drain(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    let ending = TimedRequest::of(cx, Map::new(), false)?;
     let request = || ending.request(&(node_path(cx) + "/drain")).with_effect();
     if cx.line.has("for") || cx.line.has("until") {
         // A dry run replaces these by all its consequences.
@@ -84,7 +84,7 @@ pub(crate) fn drain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Returns when the drained `node` has no run left.
-fn wait_until_idle(cx: &Context<'_>, node: &Member<'_>) -> Result<(), Failure> {
+fn wait_until_idle(cx: &CliContext<'_>, node: &Member<'_>) -> Result<(), Failure> {
     let name = &node.name;
     let mut reported = None;
     loop {
@@ -122,7 +122,7 @@ fn wait_until_idle(cx: &Context<'_>, node: &Member<'_>) -> Result<(), Failure> {
 }
 
 /// The first open runs of `node` after a colon; empty if they cannot be read.
-fn run_names(cx: &Context<'_>, node: &Member<'_>) -> String {
+fn run_names(cx: &CliContext<'_>, node: &Member<'_>) -> String {
     let target = format!(
         "/v1/executions?node={}&state=queued,claimed,starting,running&fields=id,job_name&_end={}",
         in_path(node.name.raw()),
@@ -133,22 +133,27 @@ fn run_names(cx: &Context<'_>, node: &Member<'_>) -> String {
     if names.is_empty() { String::new() } else { format!(": {}", names.join(", ")) }
 }
 
-pub(crate) fn undrain(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change_node(cx, Request::post(&(node_path(cx) + "/undrain")), "gets new runs again", "undrain")
+pub(crate) fn undrain(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    change_node(
+        cx,
+        ApiRequest::post(&(node_path(cx) + "/undrain")),
+        "gets new runs again",
+        "undrain",
+    )
 }
 
-pub(crate) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let request = Request::change("DELETE", &node_path(cx)).in_any_schema();
+pub(crate) fn remove(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    let request = ApiRequest::change("DELETE", &node_path(cx)).in_any_schema();
     change_node(cx, request, "was removed", "remove")
 }
 
-fn node_path(cx: &Context<'_>) -> String {
+fn node_path(cx: &CliContext<'_>) -> String {
     format!("/v1/members/{}", in_path(cx.line.arg(0)))
 }
 
 fn change_node(
-    cx: &Context<'_>,
-    request: Request,
+    cx: &CliContext<'_>,
+    request: ApiRequest,
     done: &str,
     planned: &str,
 ) -> Result<ExitCode, Failure> {

@@ -6,16 +6,16 @@ use bellwether_api_types::types::PauseState;
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::nearest;
 
-use crate::client::Request;
+use crate::client::ApiRequest;
 use crate::client::failure::Failure;
-use crate::commands::common::changes::{Ending, change};
+use crate::commands::common::changes::{TimedRequest, change};
 use crate::commands::common::times::until;
-use crate::context::{Context, confirm, is_interactive};
+use crate::context::{CliContext, confirm, is_interactive};
 
 /// Words that follow `pause` in the belief that they are subcommands.
 const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
 
-pub(crate) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn pause(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let words = cx.line.args.join(" ");
     let note = cx.line.option("note");
     if note.is_some() && !cx.line.args.is_empty() {
@@ -25,7 +25,7 @@ pub(crate) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     // Without a note, an earlier pause keeps its own.
     let note = if words.is_empty() { note } else { Some(words.as_str()) };
     let keys = note.map(|note| ("note".to_owned(), note.into())).into_iter().collect();
-    let request = Ending::of(cx, keys, false)?.request("/v1/pause").with_effect();
+    let request = TimedRequest::of(cx, keys, false)?.request("/v1/pause").with_effect();
     let (pause, is_changed) = change::<PauseState<'_>>(cx, request)?;
     for warning in &pause.warnings {
         log::warn!("{warning}");
@@ -41,7 +41,7 @@ pub(crate) fn pause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Refuses arguments of `pause` that were not meant as its note.
-fn check_note(cx: &Context<'_>, words: &str) -> Result<(), Failure> {
+fn check_note(cx: &CliContext<'_>, words: &str) -> Result<(), Failure> {
     // The first word is enough: `pause nightly until monday` is about one job, too.
     let first = cx.line.arg(0);
     if let Some(job) = job_meant(cx, first)? {
@@ -74,7 +74,7 @@ fn check_note(cx: &Context<'_>, words: &str) -> Result<(), Failure> {
 
 /// The job that `word` names. A person may have mistyped it; the note of a script must not be
 /// refused because somebody adds a job with a similar name.
-fn job_meant(cx: &Context<'_>, word: &str) -> Result<Option<String>, Failure> {
+fn job_meant(cx: &CliContext<'_>, word: &str) -> Result<Option<String>, Failure> {
     if check_job_name(word).is_ok() && cx.client.has_job(word)? {
         return Ok(Some(word.into()));
     }
@@ -85,8 +85,8 @@ fn job_meant(cx: &Context<'_>, word: &str) -> Result<Option<String>, Failure> {
     Ok(nearest(word, names.iter().map(String::as_str)).map(str::to_owned))
 }
 
-pub(crate) fn unpause(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    cx.client.send(Request::post("/v1/unpause"))?;
+pub(crate) fn unpause(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    cx.client.send(ApiRequest::post("/v1/unpause"))?;
     cx.report("Jobs are started by their schedules again.", "resume the schedules of all jobs")?;
     Ok(ExitCode::SUCCESS)
 }

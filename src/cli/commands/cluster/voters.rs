@@ -15,9 +15,9 @@ use bellwether_scheduler::store::Impairment;
 use bellwether_sys::clock;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, read_json};
-use crate::context::Context;
-use crate::format::table::{Format, Rows, copy};
+use crate::client::{ApiRequest, read_json};
+use crate::context::CliContext;
+use crate::format::table::{Format, TableRows, copy};
 use crate::poll::pause;
 
 /// How long a command waits until its change of the voters is complete.
@@ -25,23 +25,24 @@ const CHANGE_WAIT: Duration = Duration::from_secs(60);
 /// After this time, it says what it waits for.
 const PROGRESS_AFTER: Duration = Duration::from_secs(3);
 
-pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change(cx, Request::post("/v1/voters"), &json!({ "add": cx.line.args }))
+pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    change(cx, ApiRequest::post("/v1/voters"), &json!({ "add": cx.line.args }))
 }
 
-pub(crate) fn remove(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    change(cx, Request::post("/v1/voters").in_any_schema(), &json!({ "remove": cx.line.args }))
+pub(crate) fn remove(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    change(cx, ApiRequest::post("/v1/voters").in_any_schema(), &json!({ "remove": cx.line.args }))
 }
 
-pub(crate) fn replace(cx: &Context<'_>) -> Result<ExitCode, Failure> {
-    let request = Request::post("/v1/voters/replace").in_any_schema();
+pub(crate) fn replace(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    let request = ApiRequest::post("/v1/voters/replace").in_any_schema();
     change(cx, request, &json!({ "old": cx.line.arg(0), "new": cx.line.arg(1) }))
 }
 
-pub(crate) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn transfer(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let to = cx.line.args.first();
     let body = to.map_or(json!({}), |to| json!({ "to": to }));
-    let leader: Member<'_> = cx.client.fetch(Request::post("/v1/voters/transfer").json(&body))?;
+    let leader: Member<'_> =
+        cx.client.fetch(ApiRequest::post("/v1/voters/transfer").json(&body))?;
     let name = leader.name.to_string();
     let planned = match to {
         None => "let another voter lead".to_owned(),
@@ -53,7 +54,7 @@ pub(crate) fn transfer(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Requests a change of the voters, and waits until it is complete.
-fn change(cx: &Context<'_>, request: Request, body: &Value) -> Result<ExitCode, Failure> {
+fn change(cx: &CliContext<'_>, request: ApiRequest, body: &Value) -> Result<ExitCode, Failure> {
     let mut list: VoterList<'_> = cx.client.fetch(request.json(body))?;
     warn(&list.warnings);
     let wanted = sorted(&list.wanted).join(", ");
@@ -112,7 +113,7 @@ fn label(node: &Member<'_>, all: &[(Member<'_>, bool)]) -> String {
 }
 
 /// Lists the voters, and the servers that will vote.
-pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn list(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let response = cx.client.open("/v1/voters")?;
     let format = Format::of(cx);
     if format == Format::Json {
@@ -120,7 +121,7 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     let list: VoterList<'_> = read_json(response)?;
-    let mut rows = Rows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "no voters");
+    let mut rows = TableRows::new(cx, &["NAME", "VOTES", "ROLE", "STATUS"], "no voters");
     let voters = list.voters.iter().map(|node| (Member::from(node.clone()), true));
     let learners = list.learners.iter().map(|node| (Member::from(node.clone()), false));
     let mut nodes: Vec<_> = voters.chain(learners).collect();
@@ -153,7 +154,7 @@ pub(crate) fn list(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// The status of a node, with what is wrong with it if it responds.
-pub(crate) fn status_of(cx: &Context<'_>, node: &Member<'_>) -> String {
+pub(crate) fn status_of(cx: &CliContext<'_>, node: &Member<'_>) -> String {
     match &node.condition {
         _ if cx.is_terminal && node.status.is(MemberStatus::Failed) => "no response".into(),
         Some(NodeCondition { cause, .. }) if !cause.is(Impairment::NoResponse) => {

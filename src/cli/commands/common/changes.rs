@@ -7,13 +7,13 @@ use bellwether_api_types::types::{Job, JsonStr, PauseState};
 use bellwether_base::time::Wall;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, in_path, read_json};
-use crate::context::Context;
+use crate::client::{ApiRequest, in_path, read_json};
+use crate::context::CliContext;
 
 /// Sends `request`. Returns its response, and whether it changes anything.
 pub(crate) fn change<T: DeserializeOwned>(
-    cx: &Context<'_>,
-    request: Request,
+    cx: &CliContext<'_>,
+    request: ApiRequest,
 ) -> Result<(T, bool), Failure> {
     let response = cx.client.send(request)?;
     let is_changed = response.field("X-Unchanged").is_none();
@@ -22,9 +22,9 @@ pub(crate) fn change<T: DeserializeOwned>(
 
 /// The same for a request about the job `name`, whose warnings it prints.
 pub(crate) fn change_job(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     name: &str,
-    request: Request,
+    request: ApiRequest,
 ) -> Result<(Job, bool), Failure> {
     let (job, is_changed) = change::<Job>(cx, request).map_err(|failure| failure.about(name))?;
     for warning in &job.totals.warnings {
@@ -39,7 +39,7 @@ pub(crate) fn planned(is_changed: bool, action: &str, name: &JsonStr<'_>, rest: 
 }
 
 /// The clause about the next run of a stored job.
-pub(crate) fn next_run(cx: &Context<'_>, job: &Job) -> String {
+pub(crate) fn next_run(cx: &CliContext<'_>, job: &Job) -> String {
     let is_paused = |next: Wall| {
         let pause = cx.client.get::<PauseState<'_>>("/v1/pause");
         pause.is_ok_and(|pause| pause.paused && pause.until.is_none_or(|until| next < until))
@@ -55,19 +55,19 @@ pub(crate) fn next_run(cx: &Context<'_>, job: &Job) -> String {
 }
 
 /// The body and the query of a request for something that `--for` or `--until` may end.
-pub(crate) struct Ending {
+pub(crate) struct TimedRequest {
     body: Value,
     query: String,
 }
 
-impl Ending {
+impl TimedRequest {
     /// Adds the options to the other `keys` of the body. With `only_extends` or `--extend`, the
     /// request never shortens an earlier suspension.
     ///
     /// # Errors
     /// If one of them is given, and a server would ignore it.
     pub(crate) fn of(
-        cx: &Context<'_>,
+        cx: &CliContext<'_>,
         mut keys: Map<String, Value>,
         only_extends: bool,
     ) -> Result<Self, Failure> {
@@ -85,7 +85,7 @@ impl Ending {
         Ok(Self { body: keys.into(), query: query.join("&") })
     }
 
-    pub(crate) fn request(&self, path: &str) -> Request {
-        Request::post(format!("{path}?{}", self.query).trim_end_matches('?')).json(&self.body)
+    pub(crate) fn request(&self, path: &str) -> ApiRequest {
+        ApiRequest::post(format!("{path}?{}", self.query).trim_end_matches('?')).json(&self.body)
     }
 }

@@ -4,13 +4,13 @@ use bellwether_api_types::types::{
     IncidentItem, IncidentState, JobRemedy, RemedyKind, RowKind, Triage,
 };
 
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// The states of the incidents that are over, for a query.
 pub(crate) const ENDED_STATES: &str = "recovered,acknowledged,ended";
 
 /// What has happened, when, where, with which values, and why.
-pub(crate) fn clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
+pub(crate) fn clause(cx: &CliContext<'_>, incident: &IncidentItem) -> String {
     let IncidentItem { kind, count, node_name, params, execution_id, reason, .. } = incident;
     let first = cx.time(incident.first_scheduled_for);
     let last = cx.time(incident.scheduled_for);
@@ -34,7 +34,7 @@ pub(crate) fn clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
 }
 
 /// How and when an incident has ended.
-pub(crate) fn end_clause(cx: &Context<'_>, incident: &IncidentItem) -> String {
+pub(crate) fn end_clause(cx: &CliContext<'_>, incident: &IncidentItem) -> String {
     let IncidentItem { state, acknowledged_by, acknowledged_reason, .. } = incident;
     let mut text = format!("{state} at {}", cx.time(incident.ended_at));
     if state.is(IncidentState::Acknowledged) {

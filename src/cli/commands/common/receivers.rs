@@ -6,16 +6,16 @@ use bellwether_job::callback::short_receiver;
 use super::selection::{has_filter, narrowed, with_parameter};
 use crate::client::failure::Failure;
 use crate::client::in_path;
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// The receivers of the selected callbacks, if these are to be counted.
 #[derive(Default)]
-pub(crate) struct Receivers(pub(crate) Vec<Receiver>);
+pub(crate) struct ReceiverCounts(pub(crate) Vec<Receiver>);
 
-impl Receivers {
+impl ReceiverCounts {
     /// There are none if the command line has a filter for callbacks: whoever gives one wants to
     /// see them. `until` ends the period of `upcoming`.
-    pub(crate) fn read(cx: &Context<'_>, until: &str) -> Result<Self, Failure> {
+    pub(crate) fn read(cx: &CliContext<'_>, until: &str) -> Result<Self, Failure> {
         if has_filter(cx) {
             return Ok(Self::default());
         }

@@ -9,8 +9,8 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::shell_words::shell_word;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, in_path};
-use crate::context::Context;
+use crate::client::{ApiRequest, in_path};
+use crate::context::CliContext;
 use crate::format::table::each;
 
 /// The options that select jobs as a [`Selector`] does, each with its parameter of the API.
@@ -72,7 +72,7 @@ impl<'a> Selector<'a> {
 /// # Errors
 /// When a job does not exist, or when the command line has both names and such an option, or
 /// neither.
-pub(crate) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
+pub(crate) fn to_change(cx: &CliContext<'_>) -> Result<Vec<Selected>, Failure> {
     if cx.line.has("all") {
         if !cx.line.args.is_empty() {
             return Err(Failure::usage("JOB cannot be used with --all"));
@@ -95,7 +95,7 @@ pub(crate) fn to_change(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
 
 /// The jobs that match `--set`, `--user`, the [`FILTERS`] and each [`Selector`]; `None` without any
 /// of these. Beside a selector, a name is that of a group.
-pub(crate) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failure> {
+pub(crate) fn selected(cx: &CliContext<'_>) -> Result<Option<Vec<Selected>>, Failure> {
     let names: Vec<&String> = cx.line.args.iter().filter(|it| Selector::of(it).is_none()).collect();
     if names.is_empty() || selectors(cx).next().is_some() {
         if !is_selecting(cx) {
@@ -128,7 +128,7 @@ pub(crate) fn selected(cx: &Context<'_>) -> Result<Option<Vec<Selected>>, Failur
 }
 
 /// The jobs of the group `name`, unless a job or the group of another file has that name too.
-pub(crate) fn only_group(cx: &Context<'_>, name: &str) -> Result<Option<Vec<String>>, Failure> {
+pub(crate) fn only_group(cx: &CliContext<'_>, name: &str) -> Result<Option<Vec<String>>, Failure> {
     if cx.client.has_job(name)? {
         return Ok(None);
     }
@@ -142,7 +142,7 @@ pub(crate) fn only_group(cx: &Context<'_>, name: &str) -> Result<Option<Vec<Stri
 }
 
 /// The arguments, each once, with the jobs of an [`only_group`] in the place of its name.
-pub(crate) fn with_groups(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
+pub(crate) fn with_groups(cx: &CliContext<'_>) -> Result<Vec<String>, Failure> {
     let mut words = Vec::new();
     for word in &cx.line.args {
         words.extend(only_group(cx, word)?.unwrap_or_else(|| vec![word.clone()]));
@@ -152,22 +152,24 @@ pub(crate) fn with_groups(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
     Ok(words)
 }
 
-fn selectors<'c>(cx: &'c Context<'_>) -> impl Iterator<Item = Selector<'c>> {
+fn selectors<'c>(cx: &'c CliContext<'_>) -> impl Iterator<Item = Selector<'c>> {
     cx.line.args.iter().filter_map(|word| Selector::of(word))
 }
 
 /// The option, the parameter and the value of each of the [`FILTERS`] that is given.
-fn filters<'c>(cx: &'c Context<'_>) -> impl Iterator<Item = (&'static str, &'static str, &'c str)> {
+fn filters<'c>(
+    cx: &'c CliContext<'_>,
+) -> impl Iterator<Item = (&'static str, &'static str, &'c str)> {
     FILTERS.into_iter().filter_map(|(option, key)| Some((option, key, cx.line.option(option)?)))
 }
 
 /// Whether one of the [`FILTERS`] is given.
-pub(crate) fn has_filter(cx: &Context<'_>) -> bool {
+pub(crate) fn has_filter(cx: &CliContext<'_>) -> bool {
     filters(cx).next().is_some()
 }
 
 /// Refuses a selection that a server would ignore, and so select all jobs.
-pub(crate) fn check_filters(cx: &Context<'_>) -> Result<(), Failure> {
+pub(crate) fn check_filters(cx: &CliContext<'_>) -> Result<(), Failure> {
     for (option, _, value) in filters(cx) {
         if value.trim().is_empty() {
             return Err(Failure::usage(format!("--{option} needs a value")));
@@ -180,7 +182,7 @@ pub(crate) fn check_filters(cx: &Context<'_>) -> Result<(), Failure> {
 }
 
 /// `target` with a parameter for each [`Selector`] and each of the [`FILTERS`].
-pub(crate) fn narrowed(cx: &Context<'_>, target: &str) -> String {
+pub(crate) fn narrowed(cx: &CliContext<'_>, target: &str) -> String {
     let mut parameters = Vec::from_iter(selectors(cx).map(|selector| selector.parameter()));
     parameters.extend(filters(cx).map(|(_, key, value)| format!("{key}={}", in_path(value))));
     let mut target = target.to_owned();
@@ -214,18 +216,18 @@ fn option_words(option: &str, value: &str) -> String {
 }
 
 /// Whether `failure` only says that a selected job is gone, as a callback is after its success.
-pub(crate) fn is_gone(cx: &Context<'_>, failure: &Failure) -> bool {
+pub(crate) fn is_gone(cx: &CliContext<'_>, failure: &Failure) -> bool {
     failure.is(ErrorCode::NotFound) && is_selecting(cx)
 }
 
 /// The selectors and the filters for a suggested command, each after a space.
-pub(crate) fn selector_words(cx: &Context<'_>) -> String {
+pub(crate) fn selector_words(cx: &CliContext<'_>) -> String {
     let options = filters(cx).map(|(option, _, value)| option_words(option, value));
     label_words(cx) + &options.collect::<String>()
 }
 
 /// The same without the filters.
-pub(crate) fn label_words(cx: &Context<'_>) -> String {
+pub(crate) fn label_words(cx: &CliContext<'_>) -> String {
     let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
     words.map(|word| format!(" {}", escape_control(&shell_word(word)))).collect()
 }
@@ -235,7 +237,7 @@ pub(crate) fn label_words(cx: &Context<'_>) -> String {
 ///
 /// # Errors
 /// When no job matches, because an empty view would look like good news.
-pub(crate) fn check_selectors(cx: &Context<'_>) -> Result<Option<u64>, Failure> {
+pub(crate) fn check_selectors(cx: &CliContext<'_>) -> Result<Option<u64>, Failure> {
     check_filters(cx)?;
     if selectors(cx).next().is_none() && !has_filter(cx) {
         return Ok(None);
@@ -248,7 +250,7 @@ pub(crate) fn check_selectors(cx: &Context<'_>) -> Result<Option<u64>, Failure> 
 }
 
 /// A clause for each selector.
-fn conditions(cx: &Context<'_>) -> Vec<String> {
+fn conditions(cx: &CliContext<'_>) -> Vec<String> {
     let words = cx.line.args.iter().filter(|word| Selector::of(word).is_some());
     let mut clauses = Vec::from_iter(words.map(|word| format!("has {}", quoted(word))));
     for (_, key, value) in filters(cx) {
@@ -257,13 +259,13 @@ fn conditions(cx: &Context<'_>) -> Vec<String> {
     clauses
 }
 
-pub(crate) fn is_selecting(cx: &Context<'_>) -> bool {
+pub(crate) fn is_selecting(cx: &CliContext<'_>) -> bool {
     cx.line.has("set") || cx.line.has("user") || selectors(cx).next().is_some() || has_filter(cx)
 }
 
 /// If `--user` alone selects the jobs: those of that user, which may be none, and the names of its
 /// deleted jobs.
-pub(crate) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failure> {
+pub(crate) fn all_of_user(cx: &CliContext<'_>) -> Result<Option<JobsOfUser>, Failure> {
     let is_only_selector = cx.line.args.is_empty() && !cx.line.has("set") && !has_filter(cx);
     let Some(user) = user(cx)?.filter(|_| is_only_selector) else { return Ok(None) };
     check_filters(cx)?;
@@ -275,13 +277,13 @@ pub(crate) fn all_of_user(cx: &Context<'_>) -> Result<Option<JobsOfUser>, Failur
 }
 
 /// Whether the command is for many jobs, even if it finds only one.
-pub(crate) fn is_for_many(cx: &Context<'_>) -> bool {
+pub(crate) fn is_for_many(cx: &CliContext<'_>) -> bool {
     cx.line.args.len() > 1 || cx.line.has("all") || is_selecting(cx)
 }
 
 /// The whole names of the jobs to show: those that the arguments name, and those of `--set` and
 /// `--user`.
-pub(crate) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
+pub(crate) fn to_read(cx: &CliContext<'_>) -> Result<Vec<String>, Failure> {
     if selectors(cx).next().is_some() {
         return Ok(names(&selected(cx)?.unwrap_or_default()));
     }
@@ -298,7 +300,7 @@ pub(crate) fn to_read(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
 }
 
 /// The error of a command line that selects no job.
-pub(crate) fn missing(cx: &Context<'_>) -> Failure {
+pub(crate) fn missing(cx: &CliContext<'_>) -> Failure {
     Failure::usage(format!("{} needs JOB... or --set NAME or --user USER", cx.line.command.name))
 }
 
@@ -311,9 +313,9 @@ pub(crate) fn names(jobs: &[Selected]) -> Vec<String> {
 /// # Errors
 /// The first refusal, except one because of child jobs, which are deleted before their parent.
 pub(crate) fn check_all(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     names: &[String],
-    request: impl Fn(&str) -> Request,
+    request: impl Fn(&str) -> ApiRequest,
 ) -> Result<(), Failure> {
     if names.len() < 2 {
         return Ok(());
@@ -329,7 +331,7 @@ pub(crate) fn check_all(
     Ok(())
 }
 
-fn user<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
+fn user<'c>(cx: &'c CliContext<'_>) -> Result<Option<&'c str>, Failure> {
     match cx.line.option("user") {
         Some("") => Err(Failure::usage("--user needs the name of a user")),
         user => Ok(user),
@@ -340,7 +342,7 @@ fn user<'c>(cx: &'c Context<'_>) -> Result<Option<&'c str>, Failure> {
 ///
 /// # Errors
 /// When one of these is given, and there is no such job.
-fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
+fn listed(cx: &CliContext<'_>) -> Result<Vec<Selected>, Failure> {
     let jobs = matching(cx)?;
     let set = cx.line.option("set").map(|set| format!("belongs to the set {}", quoted(set)));
     let user = user(cx)?.map(|user| format!("runs as {}", quoted(user)));
@@ -351,7 +353,7 @@ fn listed(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
     Ok(jobs)
 }
 
-fn matching(cx: &Context<'_>) -> Result<Vec<Selected>, Failure> {
+fn matching(cx: &CliContext<'_>) -> Result<Vec<Selected>, Failure> {
     check_filters(cx)?;
     let user = user(cx)?;
     let mut target = narrowed(cx, "/v1/jobs?fields=name,dependent_jobs");

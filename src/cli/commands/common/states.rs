@@ -9,7 +9,7 @@ use bellwether_scheduler::run::last_line::{quotable, with_last_line};
 
 use super::times::until;
 use crate::client::{in_path, job_path};
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// For how many failing jobs of a list the output is read, which takes a request each.
 pub(crate) const CAUSES_MAX: usize = 50;
@@ -27,7 +27,7 @@ pub(crate) enum Detail {
 
 /// A [`clause`] for each of the `states` of the job `name`. A cause is given only once.
 pub(crate) fn clauses(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     name: &str,
     states: &[JobState],
     detail: Detail,
@@ -48,7 +48,7 @@ pub(crate) fn clauses(
 }
 
 /// A clause that begins with the state of the job `name`, and ends with its cause.
-pub(crate) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
+pub(crate) fn clause(cx: &CliContext<'_>, name: &str, state: &JobState, detail: Detail) -> String {
     let JobState { reason, node_name, .. } = state;
     let since = state.since.map_or(String::new(), |since| format!(" {}", cx.since(since)));
     let on = if node_name.is_empty() { String::new() } else { format!(" on {node_name}") };
@@ -103,7 +103,7 @@ pub(crate) fn clause(cx: &Context<'_>, name: &str, state: &JobState, detail: Det
 }
 
 /// `reason` for people, with the time at which a run is to start as a short one.
-pub(crate) fn with_short_time(cx: &Context<'_>, reason: String) -> String {
+pub(crate) fn with_short_time(cx: &CliContext<'_>, reason: String) -> String {
     for words in ["it is retried at ", "spread starts it at "] {
         if cx.is_for_people()
             && let Some((_, rest)) = reason.split_once(words)
@@ -127,7 +127,7 @@ pub(crate) fn advice(state: &JobState) -> String {
 }
 
 /// Where a job has failed, if it has several nodes, and for which due time, unless it is the last.
-fn place(cx: &Context<'_>, state: &JobState) -> String {
+fn place(cx: &CliContext<'_>, state: &JobState) -> String {
     let JobState { node_name, failed_nodes, nodes, .. } = state;
     let mut place = match (nodes, failed_nodes) {
         (..=1, _) if state.nodes_in_all > 1 && cx.is_for_people() => {
@@ -145,7 +145,7 @@ fn place(cx: &Context<'_>, state: &JobState) -> String {
 
 /// Why `state` applies, with what the output of its run says. A list is still useful if the request
 /// for that fails.
-pub(crate) fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Detail) -> String {
+pub(crate) fn cause(cx: &CliContext<'_>, name: &str, state: &JobState, detail: Detail) -> String {
     let run = if detail == Detail::Known { None } else { failed_run(cx, name, state) };
     match run {
         Some(run) if cx.is_for_people() => reason_with_line(&run),
@@ -156,7 +156,7 @@ pub(crate) fn cause(cx: &Context<'_>, name: &str, state: &JobState, detail: Deta
 
 /// The run that has made the job `name` failing, with the end of its output.
 pub(crate) fn failed_run(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     name: &str,
     state: &JobState,
 ) -> Option<Execution<'static>> {
@@ -185,7 +185,7 @@ pub(crate) fn reason_with_line(run: &Execution<'_>) -> String {
 }
 
 /// The word for `state`: that of the command which has suspended the job, or else its name.
-pub(crate) fn word(cx: &Context<'_>, state: &JobState) -> String {
+pub(crate) fn word(cx: &CliContext<'_>, state: &JobState) -> String {
     if cx.is_for_people() && !state.kind.is_empty() {
         state.kind.to_string()
     } else {
@@ -194,7 +194,7 @@ pub(crate) fn word(cx: &Context<'_>, state: &JobState) -> String {
 }
 
 /// The word for the state of `run`.
-pub(crate) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
+pub(crate) fn word_of_run(cx: &CliContext<'_>, run: &Execution<'_>) -> String {
     match &run.activity {
         _ if run.unknown_since.is_some() => "unknown".into(),
         Some(activity) if cx.is_for_people() => activity.to_string(),
@@ -203,7 +203,7 @@ pub(crate) fn word_of_run(cx: &Context<'_>, run: &Execution<'_>) -> String {
 }
 
 /// Who runs the job `name`; `None` if the agent does not tell.
-pub(crate) fn user_of(cx: &Context<'_>, name: &str) -> Option<String> {
+pub(crate) fn user_of(cx: &CliContext<'_>, name: &str) -> Option<String> {
     let why: Explanation<'_> = cx.client.get(&format!("{}/why", job_path(name))).ok()?;
     if why.users.is_empty() { None } else { Some(users(&why)) }
 }
@@ -213,12 +213,12 @@ pub(crate) fn users(why: &Explanation<'_>) -> String {
 }
 
 /// What `stop` means for a due time, and its cause.
-pub(crate) fn stop_clause(cx: &Context<'_>, stop: &Stop) -> String {
+pub(crate) fn stop_clause(cx: &CliContext<'_>, stop: &Stop) -> String {
     let word = if stop.partial { "on fewer hosts" } else { "stopped" };
     format!("{word}: {}{}", stop.reason, until(cx, stop.until))
 }
 
 /// The same for the next run of a job.
-pub(crate) fn next_run_clause(cx: &Context<'_>, stop: &Stop) -> String {
+pub(crate) fn next_run_clause(cx: &CliContext<'_>, stop: &Stop) -> String {
     format!("next run {}", stop_clause(cx, stop))
 }

@@ -8,10 +8,10 @@ use bellwether_cron::{self as cron, Zones, civil};
 use bellwether_job::JobSilence;
 
 use crate::client::in_path;
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// `target` with the options, and with the zone in which the agent is to read their times.
-pub(crate) fn with_times(cx: &Context<'_>, target: &str) -> String {
+pub(crate) fn with_times(cx: &CliContext<'_>, target: &str) -> String {
     let has_time = ["since", "until", "for", "at"].into_iter().any(|option| cx.line.has(option));
     let mut target = cx.with_options(target);
     if has_time && !cx.line.has("timezone") {
@@ -26,13 +26,13 @@ pub(crate) fn zone_name(job: &Job) -> &str {
 }
 
 /// The zone of `job`, if its clocks show another time than those of this host.
-pub(crate) fn foreign_zone(cx: &Context<'_>, job: &Job) -> Option<String> {
+pub(crate) fn foreign_zone(cx: &CliContext<'_>, job: &Job) -> Option<String> {
     let own = cron::parse(job.schedule.raw()).ok().and_then(|expression| expression.zone);
     let name = own.as_deref().unwrap_or(zone_name(job));
     is_foreign(cx, name).then(|| escape_control(name))
 }
 
-pub(crate) fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
+pub(crate) fn is_foreign(cx: &CliContext<'_>, zone: &str) -> bool {
     if zone.is_empty() || zone == cx.zone().name() {
         return false;
     }
@@ -41,12 +41,12 @@ pub(crate) fn is_foreign(cx: &Context<'_>, zone: &str) -> bool {
 }
 
 /// ` from` and ` until` with the local times of `silence`.
-pub(crate) fn period(cx: &Context<'_>, silence: &JobSilence) -> String {
+pub(crate) fn period(cx: &CliContext<'_>, silence: &JobSilence) -> String {
     let since = civil::format_in(silence.since.second(), cx.zone());
     format!(" from {since}{}", until(cx, Some(silence.until)))
 }
 
 /// ` until` and the local time of `end`; empty if there is none.
-pub(crate) fn until(cx: &Context<'_>, end: Option<Wall>) -> String {
+pub(crate) fn until(cx: &CliContext<'_>, end: Option<Wall>) -> String {
     end.map_or(String::new(), |end| format!(" until {}", civil::format_in(end.second(), cx.zone())))
 }

@@ -10,17 +10,17 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file;
 use bellwether_job::shell_words::shell_word;
 
-use crate::client::Request;
+use crate::client::ApiRequest;
 use crate::client::failure::Failure;
 use crate::command::{CommandLine, Kind};
 use crate::commands::common::changes::next_run;
 use crate::commands::common::states::user_of;
-use crate::context::Context;
+use crate::context::CliContext;
 
-pub(crate) fn add(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let job = definition(cx.line).map_err(Failure::usage)?;
     let name = escape_control(cx.line.arg(0));
-    let request = Request::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
+    let request = ApiRequest::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
     match cx.client.fetch(request) {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => {
             return Err(Failure::refused(format!(
@@ -123,7 +123,7 @@ fn command(words: &[String]) -> String {
 }
 
 /// Reports a stored job, with the warnings of the agent and the next run.
-fn report(cx: &Context<'_>, job: &Job, done: &str, planned: &str) -> Result<(), Failure> {
+fn report(cx: &CliContext<'_>, job: &Job, done: &str, planned: &str) -> Result<(), Failure> {
     let name = &job.name;
     for warning in &job.totals.warnings {
         log::warn!("{name}: {warning}");

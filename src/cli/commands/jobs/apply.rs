@@ -14,10 +14,10 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::format::file::{FILE_MAX_BYTES, FileError, FileJob, parse};
 use bellwether_sys::file::read_limited;
 
-use crate::client::Request;
+use crate::client::ApiRequest;
 use crate::client::failure::Failure;
-use crate::context::Context;
-use crate::format::report::{Report, confirm_removals};
+use crate::context::CliContext;
+use crate::format::report::{RestoreSummary, confirm_removals};
 use crate::format::table::each;
 use bellwether_job_files::FileKind;
 use bellwether_job_files::directories::list;
@@ -29,7 +29,7 @@ pub(super) const STDIN: &str = "-";
 type Jobs = BTreeMap<String, (String, FileJob)>;
 
 /// Stores the jobs of the files that `--file` names.
-pub(crate) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn apply(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.option("file").ok_or_else(|| Failure::usage("job apply needs -f PATH"))?;
     // An empty file is more often a mistake than the wish to delete all jobs of the set.
     let jobs = load(path, cx.line.has("delete-up-to")).map_err(Failure::usage)?;
@@ -42,7 +42,7 @@ pub(crate) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let body = body(cx, &jobs);
     if cx.line.has("prune") && cx.must_confirm() {
         let confirmed =
-            confirm_removals(cx, Request::post(&target).json(&body)).map_err(located)?;
+            confirm_removals(cx, ApiRequest::post(&target).json(&body)).map_err(located)?;
         // The set may have grown while the question was open.
         if let Some(count) = confirmed
             && !cx.line.has("delete-up-to")
@@ -50,9 +50,9 @@ pub(crate) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             target += &format!("&delete-up-to={count}");
         }
     }
-    let request = Request::post(&target).json(&body);
+    let request = ApiRequest::post(&target).json(&body);
     let response = cx.client.send(request).map_err(located)?;
-    let mut report = Report::new(cx);
+    let mut report = RestoreSummary::new(cx);
     each(response, &mut |result: RestoredJob<'_>| {
         let place = result.name.as_ref().and_then(|name| jobs.get(name.raw()));
         let place = place.map(|(file, job)| format!("{file}:{}", job.line));
@@ -63,7 +63,7 @@ pub(crate) fn apply(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// The definitions to store.
-fn body(cx: &Context<'_>, jobs: &Jobs) -> Value {
+fn body(cx: &CliContext<'_>, jobs: &Jobs) -> Value {
     let mut all = Vec::new();
     for (_, job) in jobs.values() {
         let mut keys = job.keys.clone();

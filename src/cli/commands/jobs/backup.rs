@@ -10,18 +10,18 @@ use tempfile::NamedTempFile;
 use bellwether_api::ApiError;
 use bellwether_base::text::quoted;
 
-use crate::client::Request;
+use crate::client::ApiRequest;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, RequestBody};
-use crate::context::{Context, count_of_jobs};
-use crate::format::report::{Report, confirm_removals};
+use crate::context::{CliContext, count_of_jobs};
+use crate::format::report::{RestoreSummary, confirm_removals};
 use crate::format::table::{copy, each};
 
 /// The name of a file for standard input or output.
 const STANDARD: &str = "-";
 
 /// Writes all jobs into a file, or to standard output.
-pub(crate) fn backup(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn backup(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.arg(0);
     let is_file = !path.is_empty() && path != STANDARD;
     let shown = if is_file { quoted(path) } else { "standard output".into() };
@@ -94,7 +94,7 @@ fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result
 }
 
 /// Stores the jobs of a backup.
-pub(crate) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn restore(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.arg(0);
     let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
     let located = |failure: Failure| failure.located(cx.line, &|error| location(path, error));
@@ -106,15 +106,15 @@ pub(crate) fn restore(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         confirm_removals(cx, restore_request(cx, preview)).map_err(located)?;
         body = from_start(&copy).map_err(unreadable)?;
     }
-    let mut report = Report::new(cx);
+    let mut report = RestoreSummary::new(cx);
     let response = cx.client.send(restore_request(cx, body)).map_err(located)?;
     each(response, &mut |job| report.add(&job, None))?;
     report.finish()?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn restore_request(cx: &Context<'_>, body: RequestBody) -> Request {
-    Request::post(&cx.with_options("/v1/restore")).body(body).without_timeout()
+fn restore_request(cx: &CliContext<'_>, body: RequestBody) -> ApiRequest {
+    ApiRequest::post(&cx.with_options("/v1/restore")).body(body).without_timeout()
 }
 
 /// Where in the backup at `path` the cause of `error` is; `None` if it is not about the backup.

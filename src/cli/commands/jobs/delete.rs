@@ -8,12 +8,12 @@ use bellwether_api_types::types::Job;
 use bellwether_base::sort::StableSort;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path};
+use crate::client::{ApiRequest, job_path};
 use crate::commands::common::selection::{self, JobsOfUser, Selected};
-use crate::context::{Context, named_jobs};
+use crate::context::{CliContext, named_jobs};
 use crate::format::table::each;
 
-pub(crate) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn delete(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let Some(JobsOfUser { existing, deleted, query }) = selection::all_of_user(cx)? else {
         delete_jobs(cx, &selection::to_change(cx)?, None)?;
         return Ok(ExitCode::SUCCESS);
@@ -25,7 +25,7 @@ pub(crate) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let what = format!("{}, with all former versions", named_jobs(&names));
     delete_jobs(cx, &existing, Some(&what))?;
     for name in &names {
-        let request = Request::change("DELETE", &format!("{}/versions{query}", job_path(name)));
+        let request = ApiRequest::change("DELETE", &format!("{}/versions{query}", job_path(name)));
         match cx.client.send(request) {
             // Only the newest deletions are kept.
             Err(failure) if !failure.is(ErrorCode::NotFound) => return Err(failure.about(name)),
@@ -38,8 +38,8 @@ pub(crate) fn delete(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// `what` is for the question at a terminal, if it is more than the jobs.
-fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Result<(), Failure> {
-    let request = |name: &str| Request::change("DELETE", &cx.with_options(&job_path(name)));
+fn delete_jobs(cx: &CliContext<'_>, jobs: &[Selected], what: Option<&str>) -> Result<(), Failure> {
+    let request = |name: &str| ApiRequest::change("DELETE", &cx.with_options(&job_path(name)));
     let mut names = deletion_order(jobs, &BTreeSet::new()).map_err(|(parent, why)| {
         // Deleting its child jobs would not help if a file defines the job.
         match cx.client.preview(request(parent)) {
@@ -72,7 +72,7 @@ fn delete_jobs(cx: &Context<'_>, jobs: &[Selected], what: Option<&str>) -> Resul
     Ok(())
 }
 
-fn running_jobs(cx: &Context<'_>) -> Result<BTreeSet<String>, Failure> {
+fn running_jobs(cx: &CliContext<'_>) -> Result<BTreeSet<String>, Failure> {
     let mut names = BTreeSet::new();
     each(cx.client.open("/v1/jobs?state=running&fields=name")?, &mut |job: Job| {
         names.insert(job.name.to_string());

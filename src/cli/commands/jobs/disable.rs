@@ -9,13 +9,13 @@ use bellwether_cron::civil;
 use bellwether_sys::clock;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path};
-use crate::commands::common::changes::{Ending, change, change_job, next_run, planned};
+use crate::client::{ApiRequest, job_path};
+use crate::commands::common::changes::{TimedRequest, change, change_job, next_run, planned};
 use crate::commands::common::selection;
 use crate::commands::common::times::until;
-use crate::context::Context;
+use crate::context::CliContext;
 
-pub(crate) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn enable(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let mut names = selection::names(&selection::to_change(cx)?);
     if let Some(reason) = cx.line.option("if-reason") {
         for name in std::mem::take(&mut names) {
@@ -25,7 +25,8 @@ pub(crate) fn enable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             } else if !is_disabled_for(&job, reason) {
                 cx.report(&format!("{name} stays disabled"), &format!("not change {name}"))?;
             } else if let Some(earlier) = earlier_suspension(cx, &name, reason)? {
-                let request = Request::post(&format!("{}/disable", job_path(&name))).json(&earlier);
+                let request =
+                    ApiRequest::post(&format!("{}/disable", job_path(&name))).json(&earlier);
                 let (job, _) = change::<Job>(cx, request).map_err(|it| it.about(&name))?;
                 let rest = format!("{}, as before", until(cx, job.disabled_until));
                 cx.report(&format!("{name} is disabled{rest}"), &format!("disable {name}{rest}"))?;
@@ -44,7 +45,7 @@ fn is_disabled_for(job: &Value, reason: &str) -> bool {
 /// The end and the reason of the suspension that the one with `reason` has taken over, unless that
 /// end has passed.
 fn earlier_suspension(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     name: &str,
     reason: &str,
 ) -> Result<Option<Value>, Failure> {
@@ -61,20 +62,20 @@ fn earlier_suspension(
     Ok(Some(json!({ "until": earlier["disabled_until"], "reason": reason })))
 }
 
-pub(crate) fn disable(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn disable(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let names = selection::names(&selection::to_change(cx)?);
     switch(cx, &names, ("disable", "reason"), selection::is_for_many(cx))
 }
 
 /// Enables or disables jobs. `option` is sent as the key of the same name in the body.
 fn switch(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     names: &[String],
     (action, option): (&str, &str),
     only_extends: bool,
 ) -> Result<ExitCode, Failure> {
     let keys = cx.line.option(option).map(|value| (option.to_owned(), value.into()));
-    let ending = Ending::of(cx, keys.into_iter().collect(), only_extends)?;
+    let ending = TimedRequest::of(cx, keys.into_iter().collect(), only_extends)?;
     let request = |name: &str| ending.request(&format!("{}/{action}", job_path(name)));
     selection::check_all(cx, names, request)?;
     for name in names {

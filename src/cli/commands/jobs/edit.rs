@@ -19,10 +19,10 @@ use bellwether_job::{ALL_FIELDS, RunOn};
 
 use super::apply::{parse_file, place};
 use crate::client::failure::Failure;
-use crate::client::{Request, incomplete, job_path, with_definition};
+use crate::client::{ApiRequest, incomplete, job_path, with_definition};
 use crate::commands::common::selection;
-use crate::context::Context;
-use crate::format::report::Report;
+use crate::context::CliContext;
+use crate::format::report::RestoreSummary;
 use bellwether_agent::FileZones;
 use bellwether_config::World;
 
@@ -32,7 +32,7 @@ const EDITOR: &str = "vi";
 /// Lets a shell split the words of the variable, such as `code --wait`. `$1` is the file.
 const SCRIPT: &str = "\"$1\"";
 
-pub(crate) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn edit(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     for job in selection::to_change(cx)? {
         edit_job(cx, &job.name)?;
     }
@@ -40,7 +40,7 @@ pub(crate) fn edit(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Opens the job `name` in an editor, and stores what the user has made of it.
-fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
+fn edit_job(cx: &CliContext<'_>, name: &str) -> Result<(), Failure> {
     let (job, definition) = cx.client.job_with_definition(name)?;
     let keys = SourceKeys::deserialize(&definition).map_err(incomplete)?;
     if let Some(Source { node, path }) = keys.source() {
@@ -75,7 +75,7 @@ fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
         changes: Some(changes),
         ..RestoredJob::new(name, RestoreResult::Replaced)
     };
-    Report::new(cx).add(&shown, None)?;
+    RestoreSummary::new(cx).add(&shown, None)?;
     if cx.line.is_dry_run() {
         log::info!("would change {name}; {}", keep(file, &path));
     }
@@ -84,13 +84,13 @@ fn edit_job(cx: &Context<'_>, name: &str) -> Result<(), Failure> {
 
 /// Replaces the job `old` by the one from the file at `path`, unless it has changed since.
 fn store(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     old: &Job,
     new: &file::FileJob,
     path: &str,
 ) -> Result<(Job, Value), Failure> {
     let name = &old.name;
-    let request = Request::change("PUT", &job_path(name.raw())).json(&new.keys.clone().into());
+    let request = ApiRequest::change("PUT", &job_path(name.raw())).json(&new.keys.clone().into());
     let locate = |error: &ApiError| error.field.as_ref().map(|_| place(path, new, error));
     match cx.client.fetch(request.header("If-Match", format!("\"{}\"", old.totals.version))) {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => Err(Failure::refused(format!(
@@ -101,7 +101,7 @@ fn store(
 }
 
 /// The job as a part of a file of jobs.
-pub(super) fn as_file(cx: &Context<'_>, job: &Value) -> String {
+pub(super) fn as_file(cx: &CliContext<'_>, job: &Value) -> String {
     let zones = FileZones::system();
     let context = job::Context {
         zones: &zones,

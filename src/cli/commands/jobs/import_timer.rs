@@ -8,7 +8,7 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_cron::{Zone, Zones};
 
 use crate::client::failure::Failure;
-use crate::context::Context;
+use crate::context::CliContext;
 use bellwether_agent::{FileZones, system_zone};
 use bellwether_job_files::local_context;
 use bellwether_timers::lookup::UnitPath;
@@ -18,7 +18,7 @@ use bellwether_timers::{Host, Import, Timer, Unit, UnitName};
 const TIMERS_MAX: usize = 1_000;
 
 /// Prints the jobs for the timers on the command line, and says what a person should know.
-pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn run(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let node = cx.line.option("node");
     if let Some(Err(why)) = node.map(check_name) {
         return Err(Failure::usage(format!("--node: {why}")));

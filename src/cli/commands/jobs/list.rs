@@ -21,8 +21,8 @@ use crate::commands::common::groups;
 use crate::commands::common::selection::{self, Selector};
 use crate::commands::common::states::{CAUSES_MAX, Detail, clauses, next_run_clause, word};
 use crate::commands::common::times::{foreign_zone, zone_name};
-use crate::context::Context;
-use crate::format::table::{Format, Rows, copy, each, length, names};
+use crate::context::CliContext;
+use crate::format::table::{Format, TableRows, copy, each, length, names};
 
 /// The keys of a job that the list needs.
 const JOB_FIELDS: &str = "name,schedule,next,disabled,parent_job,status,last_success,last_error,\
@@ -34,7 +34,7 @@ const WORDS_MAX_CHARS: usize = 32;
 const FINE: &str = "fine";
 
 /// Shows the jobs.
-pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn jobs(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("deleted") {
         return deleted_jobs(cx);
     }
@@ -88,12 +88,12 @@ pub(crate) fn jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn wants_fine(cx: &Context<'_>) -> bool {
+fn wants_fine(cx: &CliContext<'_>) -> bool {
     cx.line.option("state") == Some(FINE)
 }
 
 /// Prints the idle jobs in `response` as JSON or by name, without those whose work is not done.
-fn fine_jobs(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+fn fine_jobs(cx: &CliContext<'_>, response: ClientResponse) -> Result<(), Failure> {
     let mut lines = Vec::new();
     each(response, &mut |object: Value| {
         if object["stage"].as_str().and_then(Stage::from_word).is_none_or(Stage::is_fine) {
@@ -138,7 +138,7 @@ fn state_filter(word: &str) -> Result<String, Failure> {
 }
 
 /// Shows the deleted jobs that can be restored.
-fn deleted_jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+fn deleted_jobs(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let word = cx.line.arg(0);
     if has_filter(cx) || cx.line.has("sort") || cx.line.args.len() > 1 || word.contains('=') {
         return Err(Failure::usage("--deleted can only be used with one WORD of a name"));
@@ -153,7 +153,7 @@ fn deleted_jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
             if jobs.iter().any(|job| job.stage.is_some()) {
                 head.push("STAGE");
             }
-            let mut rows = Rows::new(cx, &head, "no such deleted job is kept");
+            let mut rows = TableRows::new(cx, &head, "no such deleted job is kept");
             for job in &jobs {
                 let stage = job.stage.as_ref().map(ToString::to_string).unwrap_or_default();
                 let row =
@@ -171,14 +171,14 @@ fn deleted_jobs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn has_filter(cx: &Context<'_>) -> bool {
+fn has_filter(cx: &CliContext<'_>) -> bool {
     ["failing", "never-ran", "state", "user"].into_iter().any(|option| cx.line.has(option))
         || selection::has_filter(cx)
 }
 
 /// Refuses `jobs delete backup`, which would succeed as a search for "delete". On its own, such a
 /// word remains a filter if a job matches it.
-fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
+fn check_words(cx: &CliContext<'_>) -> Result<(), Failure> {
     let words: Vec<&String> = cx.line.args.iter().filter(|word| !word.contains('=')).collect();
     let Some((first, others)) = words.split_first() else { return Ok(()) };
     let as_action = format!("job {first}");
@@ -201,7 +201,7 @@ fn check_words(cx: &Context<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+fn job_table(cx: &CliContext<'_>, response: ClientResponse) -> Result<(), Failure> {
     type Column = (&'static str, fn(&Job) -> String);
     let zone: Column = ("TIMEZONE", |job| zone_name(job).to_owned());
     let user: Column = ("USER", |job| job.run_as_user.to_string());
@@ -228,7 +228,7 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
     } else {
         "there is no such job"
     };
-    let mut rows = Rows::new(cx, &head, empty).optional(&["LAST", "SCHEDULE", "TOOK"]);
+    let mut rows = TableRows::new(cx, &head, empty).optional(&["LAST", "SCHEDULE", "TOOK"]);
     let mut counts = StateCounts::default();
     let mut has_group = false;
     each(response, &mut |job: Job| {
@@ -266,8 +266,8 @@ fn job_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
 
 /// Adds the row of `group`. `first` is the [`job_row`] of one of its jobs.
 fn push_group(
-    cx: &Context<'_>,
-    rows: &mut Rows<'_, '_>,
+    cx: &CliContext<'_>,
+    rows: &mut TableRows<'_, '_>,
     first: Vec<String>,
     group: &JobGroup,
     detail: Detail,
@@ -360,7 +360,7 @@ impl StateCounts {
 
 /// A schedule in words for people, if they are short, and with a foreign zone. Programs get it as
 /// it is.
-fn readable(cx: &Context<'_>, job: &Job) -> String {
+fn readable(cx: &CliContext<'_>, job: &Job) -> String {
     let schedule = job.schedule.to_string();
     if !cx.is_terminal {
         return schedule;
@@ -378,7 +378,7 @@ fn readable(cx: &Context<'_>, job: &Job) -> String {
 }
 
 /// The name of a job, its schedule, the next run, and the end of the last one.
-pub(super) fn job_row(cx: &Context<'_>, job: &Job) -> [String; 4] {
+pub(super) fn job_row(cx: &CliContext<'_>, job: &Job) -> [String; 4] {
     let parent = &job.parent_job;
     let schedule = if parent.is_empty() { readable(cx, job) } else { format!("after {parent}") };
     let counts = job.totals.counts;
@@ -411,7 +411,7 @@ pub(super) fn stage_clause(job: &Job) -> Option<String> {
     Some(format!("{}: {}", job.stage.as_ref()?, job.stage_text))
 }
 
-fn worst_state(cx: &Context<'_>, job: &Job) -> String {
+fn worst_state(cx: &CliContext<'_>, job: &Job) -> String {
     if let Some(stage) = undone_stage(job) {
         return stage.as_str().into();
     }
@@ -424,7 +424,7 @@ fn worst_state(cx: &Context<'_>, job: &Job) -> String {
 
 /// The states of a job with their causes. The last outcome comes first if no state is about a run,
 /// unless a column says all about it.
-fn job_remark(cx: &Context<'_>, job: &Job, detail: Detail) -> String {
+fn job_remark(cx: &CliContext<'_>, job: &Job, detail: Detail) -> String {
     let states = job.states.as_deref().unwrap_or_default();
     let mut clauses = clauses(cx, job.name.raw(), states, detail);
     let is_at_rest = states.iter().all(|it| {

@@ -6,16 +6,16 @@ use bellwether_api_types::types::NotifyResult;
 
 use crate::client::failure::Failure;
 use crate::client::http::REFUSED;
-use crate::client::{Request, job_path};
+use crate::client::{ApiRequest, job_path};
 use crate::commands::common::selection::{self, Selected};
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// Sends a test to each recipient. The exit code is 1 if there is none, or one is not reached.
-pub(crate) fn notify_test(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn notify_test(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let mut code = 0;
     for Selected { name, .. } in selection::to_change(cx)? {
         let results: Vec<NotifyResult<'_>> =
-            cx.client.fetch(Request::post(&(job_path(&name) + "/notify-test")))?;
+            cx.client.fetch(ApiRequest::post(&(job_path(&name) + "/notify-test")))?;
         if results.is_empty() {
             let rest = format!("about {name}; set notify.mail: bellwether job edit {name}");
             cx.report(

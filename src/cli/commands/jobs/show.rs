@@ -13,11 +13,11 @@ use crate::client::job_path;
 use crate::commands::common::selection;
 use crate::commands::common::states::{Detail, clause};
 use crate::commands::common::times::{period, until};
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::{Format, copy, each};
 
 /// Shows jobs as a file would have them, and their state in comments.
-pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn show(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let names = selection::to_read(cx)?;
     if names.is_empty() {
         return Err(selection::missing(cx));
@@ -71,7 +71,7 @@ pub(crate) fn show(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Prints the selected jobs, or all, as a file of jobs.
-pub(crate) fn export(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn export(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let mut print = |job: Value| cx.print((as_file(cx, &job) + "\n").as_bytes());
     match selection::to_read(cx)?.as_slice() {
         [] => each(cx.client.open("/v1/jobs")?, &mut print)?,

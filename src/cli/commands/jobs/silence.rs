@@ -7,13 +7,13 @@ use serde_json::Map;
 use bellwether_api_types::types::Job;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path};
-use crate::commands::common::changes::{Ending, change_job, planned};
+use crate::client::{ApiRequest, job_path};
+use crate::commands::common::changes::{TimedRequest, change_job, planned};
 use crate::commands::common::selection;
 use crate::commands::common::times::{period, until};
-use crate::context::Context;
+use crate::context::CliContext;
 
-pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn silence(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     if !cx.line.has("for") && !cx.line.has("until") {
         return Err(Failure::usage("silence needs --for DURATION or --until TIME"));
     }
@@ -25,7 +25,7 @@ pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     if let Some(start) = cx.line.option("from") {
         keys.insert("from".into(), start.into());
     }
-    let ending = Ending::of(cx, keys, names.len() > 1 || selection::is_for_many(cx))?;
+    let ending = TimedRequest::of(cx, keys, names.len() > 1 || selection::is_for_many(cx))?;
     let request = |name: &str| ending.request(&format!("{}/silence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {
@@ -44,9 +44,9 @@ pub(crate) fn silence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-pub(crate) fn unsilence(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn unsilence(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let names = selection::names(&selection::to_change(cx)?);
-    let request = |name: &str| Request::post(&format!("{}/unsilence", job_path(name)));
+    let request = |name: &str| ApiRequest::post(&format!("{}/unsilence", job_path(name)));
     selection::check_all(cx, &names, request)?;
     for name in &names {
         let (Job { name, .. }, was_silenced) = change_job(cx, name, request(name))?;

@@ -10,12 +10,12 @@ use bellwether_cron::civil::parse_rfc3339;
 
 use crate::client::failure::Failure;
 use crate::client::read_json;
-use crate::commands::common::receivers::{Receivers, name_of};
+use crate::commands::common::receivers::{ReceiverCounts, name_of};
 use crate::commands::common::selection::{check_selectors, narrowed, with_parameter};
 use crate::commands::common::states::stop_clause;
 use crate::commands::common::times::{until, with_times};
-use crate::context::Context;
-use crate::format::table::{Format, Rows, copy, names};
+use crate::context::CliContext;
+use crate::format::table::{Format, TableRows, copy, names};
 
 /// Jobs that are due more often come last in the list of jobs. Otherwise, nobody would see the
 /// others.
@@ -29,7 +29,7 @@ const DEPTH_MAX: usize = 4;
 const NOTHING: &str = "no job is due until then";
 
 /// Shows when the jobs are due next.
-pub(crate) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn upcoming(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     check_selectors(cx)?;
     let target = narrowed(cx, &with_times(cx, "/v1/upcoming"));
     match Format::of(cx) {
@@ -49,11 +49,11 @@ pub(crate) fn upcoming(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// A row for each job.
-fn list_jobs(cx: &Context<'_>, mut jobs: Vec<UpcomingJob<'_>>) -> Result<(), Failure> {
+fn list_jobs(cx: &CliContext<'_>, mut jobs: Vec<UpcomingJob<'_>>) -> Result<(), Failure> {
     jobs.stable_sort_by_key(|job| job.count > OFTEN);
     let has_offsets = jobs.iter().any(|job| job.offsets.is_some());
     let headers = &["NEXT", "JOB", "TIMES", "OFFSETS"][..if has_offsets { 4 } else { 3 }];
-    let mut rows = Rows::new(cx, headers, NOTHING);
+    let mut rows = TableRows::new(cx, headers, NOTHING);
     for job in jobs {
         let mut row = vec![cx.time(job.next), job.job_name.to_string(), job.count.to_string()];
         if has_offsets {
@@ -72,8 +72,8 @@ enum Entry<'a> {
 
 /// A row for each due time of a job or a group and for each receiver, and then some for the
 /// frequent jobs. The jobs that follow another one stand below it.
-fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
-    let receivers = Receivers::read(cx, cx.line.option("for").unwrap_or("24h"))?;
+fn list_due_times(cx: &CliContext<'_>, target: &str) -> Result<(), Failure> {
+    let receivers = ReceiverCounts::read(cx, cx.line.option("for").unwrap_or("24h"))?;
     let target = receivers.left_out_of(target);
     let fields = "fields=job_name,next,count,offsets,later,jobs,last,frequent,plan&grouped&plan";
     let response = cx.client.open(&with_parameter(&target, fields))?;
@@ -99,7 +99,7 @@ fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
     entries.retain(|(at, _)| end.is_none_or(|end| *at <= end));
     entries.stable_sort_by_key(|(at, _)| *at);
     frequent.stable_sort_by_key(|job| job.count);
-    let mut rows = Rows::new(cx, &["DUE", "JOB"], NOTHING);
+    let mut rows = TableRows::new(cx, &["DUE", "JOB"], NOTHING);
     for (at, entry) in entries {
         match entry {
             Entry::Job(job) => push_job(cx, &mut rows, at, job, hosts_of(cx, at, job))?,
@@ -127,8 +127,8 @@ fn list_due_times(cx: &Context<'_>, target: &str) -> Result<(), Failure> {
 
 /// Adds the row of `job` with `remark`, and those of the jobs that follow it.
 fn push_job(
-    cx: &Context<'_>,
-    rows: &mut Rows<'_, '_>,
+    cx: &CliContext<'_>,
+    rows: &mut TableRows<'_, '_>,
     at: Wall,
     job: &UpcomingJob<'_>,
     remark: String,
@@ -148,7 +148,7 @@ fn push_job(
 }
 
 /// `remark`, after what stops `step` at the due time `at`.
-fn with_stop(cx: &Context<'_>, remark: String, step: Option<&PlanStep>, at: Wall) -> String {
+fn with_stop(cx: &CliContext<'_>, remark: String, step: Option<&PlanStep>, at: Wall) -> String {
     let mut stops = step.into_iter().flat_map(|step| &step.stops);
     let Some(stop) = stops.find(|stop| stop.until.is_none_or(|until| at < until)) else {
         return remark;
@@ -157,7 +157,7 @@ fn with_stop(cx: &Context<'_>, remark: String, step: Option<&PlanStep>, at: Wall
 }
 
 /// On which nodes `job` is due at `at`.
-fn hosts_of(cx: &Context<'_>, at: Wall, job: &UpcomingJob<'_>) -> String {
+fn hosts_of(cx: &CliContext<'_>, at: Wall, job: &UpcomingJob<'_>) -> String {
     if job.jobs == 0 {
         return job.offsets.as_ref().map_or_else(|| first_hosts(job), Offsets::in_words);
     }

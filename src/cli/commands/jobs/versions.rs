@@ -11,13 +11,13 @@ use bellwether_cron::civil;
 
 use super::edit::{as_file, changes};
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path, read_json, with_definition};
-use crate::context::Context;
-use crate::format::report::{Report, difference};
+use crate::client::{ApiRequest, job_path, read_json, with_definition};
+use crate::context::CliContext;
+use crate::format::report::{RestoreSummary, difference};
 use crate::format::table::{Format, copy};
 
 /// Lists the versions of a job with their differences, or shows one as a job file.
-pub(crate) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn history(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let wanted = version(cx)?;
     let count = cx.line.number("count", u64::MAX).map_err(Failure::usage)?;
@@ -53,7 +53,7 @@ pub(crate) fn history(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// One line for a version, and the diff of each key that it has changed.
-fn entry(cx: &Context<'_>, version: &JobVersion) -> String {
+fn entry(cx: &CliContext<'_>, version: &JobVersion) -> String {
     let JobVersion { version: number, time, author, current, deleted, changes, .. } = version;
     let remark = match () {
         () if *deleted => "  deleted",
@@ -67,14 +67,14 @@ fn entry(cx: &Context<'_>, version: &JobVersion) -> String {
 }
 
 /// Stores an earlier version as a new one, and shows what that changes.
-pub(crate) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn rollback(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let wanted = version(cx)?;
     let before = match cx.client.get::<Value>(&job_path(name)) {
         Err(failure) if failure.is(ErrorCode::NotFound) => None,
         json => Some(with_definition(json?)?),
     };
-    let request = Request::post(&format!("{}/rollback", job_path(name)));
+    let request = ApiRequest::post(&format!("{}/rollback", job_path(name)));
     // A repeated request must not undo the rollback, nor a change that was not shown.
     let request = match &before {
         Some((job, _)) => request.header("If-Match", format!("\"{}\"", job.totals.version)),
@@ -104,25 +104,25 @@ pub(crate) fn rollback(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     let warnings = job.totals.warnings;
     let next = Some(job.totals.next);
     let shown = RestoredJob { warnings, next, changes, ..RestoredJob::new(name, result) };
-    Report::new(cx).add(&shown, None)?;
+    RestoreSummary::new(cx).add(&shown, None)?;
     let done =
         format!("{} was rolled back to {to}; it is now version {}", job.name, job.totals.version);
     cx.report(&done, &format!("roll {} back to {to}", job.name))?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn is_of_group(cx: &Context<'_>, name: &str) -> bool {
+fn is_of_group(cx: &CliContext<'_>, name: &str) -> bool {
     cx.client.group(name).is_ok_and(|jobs| !jobs.is_empty())
 }
 
 /// Forgets the former versions of a job.
-pub(crate) fn clear(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn clear(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let name = cx.line.arg(0);
     let what = format!("the former versions of {}", escape_control(name));
     if cx.must_confirm() {
         cx.confirm_deletion(&what)?;
     }
-    let request = Request::change("DELETE", &format!("{}/versions", job_path(name)));
+    let request = ApiRequest::change("DELETE", &format!("{}/versions", job_path(name)));
     cx.client.send(request).map_err(|failure| cx.client.or_unknown(name, failure))?;
     let done = format!("{} has no former versions now", escape_control(name));
     cx.report(&done, &format!("delete {what}"))?;
@@ -130,7 +130,7 @@ pub(crate) fn clear(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// The argument VERSION; `None` if it is not given.
-fn version(cx: &Context<'_>) -> Result<Option<u64>, Failure> {
+fn version(cx: &CliContext<'_>) -> Result<Option<u64>, Failure> {
     let parse = |text: &String| {
         text.parse().map_err(|_| {
             let text = quoted(text);

@@ -9,13 +9,13 @@ use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path};
+use crate::client::{ApiRequest, job_path};
 use crate::commands::common::changes::change;
 use crate::commands::common::incidents::clause;
 use crate::commands::common::{groups, selection};
-use crate::context::Context;
+use crate::context::CliContext;
 
-pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn ack(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let Some(reason) = cx.line.option("reason").filter(|it| !it.trim().is_empty()) else {
         return Err(Failure::usage("ack needs --reason TEXT"));
     };
@@ -26,7 +26,7 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         body["node"] = node.into();
         on_node = format!(" on {}", escape_control(node));
     }
-    let request = |name: &str| Request::post(&format!("{}/ack", job_path(name))).json(&body);
+    let request = |name: &str| ApiRequest::post(&format!("{}/ack", job_path(name))).json(&body);
     selection::check_all(cx, &names, request)?;
     let mut changed = Vec::new();
     let mut unchanged = Vec::new();
@@ -59,7 +59,7 @@ pub(crate) fn ack(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn report(cx: &Context<'_>, done: &Acknowledgement, on_node: &str) -> Result<(), Failure> {
+fn report(cx: &CliContext<'_>, done: &Acknowledgement, on_node: &str) -> Result<(), Failure> {
     let name = &done.job_name;
     let what = match done.incident_count {
         0 if !done.late => format!("the killed run of {name}"),
@@ -82,7 +82,7 @@ fn report(cx: &Context<'_>, done: &Acknowledgement, on_node: &str) -> Result<(),
 }
 
 /// Says that an acknowledgement is no silence, if one of the jobs is enabled and not silenced.
-fn suggest_silence(cx: &Context<'_>, names: &[&str]) {
+fn suggest_silence(cx: &CliContext<'_>, names: &[&str]) {
     let alerts_again = |name: &&&str| {
         let job = cx.client.get::<Job>(&job_path(name));
         job.is_ok_and(|job| !job.disabled && job.totals.silence.is_none())

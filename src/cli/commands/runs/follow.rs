@@ -17,9 +17,9 @@ use bellwether_sys::signal::{Signal, SignalPipe};
 use super::lookup::{Execution, is_open, last_attempts, runs_of, waits};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE};
-use crate::client::{Request, in_path};
+use crate::client::{ApiRequest, in_path};
 use crate::commands::common::states::user_of;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::{copy_as, is_unstarted, took};
 use crate::poll::pause;
 use crate::terminal::Content;
@@ -44,7 +44,7 @@ pub(super) enum ExitWith {
 /// Shows the output of all runs that one start has caused, one after the other, and their retries.
 /// Returns the exit code of the first node on which the job did not succeed.
 pub(super) fn follow_group(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     path: &str,
     job: &Job,
     group: u64,
@@ -100,7 +100,7 @@ fn may_be_retried(run: &Execution, job: &Job) -> bool {
 
 /// Says how the job ended on each node if there are several. Returns the first exit code that is
 /// not 0. That of a run with nothing to do counts only if no node had more.
-fn conclude(cx: &Context<'_>, runs: &[&Execution]) -> u8 {
+fn conclude(cx: &CliContext<'_>, runs: &[&Execution]) -> u8 {
     let busy: Vec<_> = runs.iter().filter(|run| !run.nothing_to_do).collect();
     let failed: Vec<u8> = busy.iter().map(|run| exit_code(run)).filter(|code| *code != 0).collect();
     if runs.len() > 1 {
@@ -169,7 +169,7 @@ impl Detach {
 
 /// Shows the output of a run from the byte `offset` until it ends, and returns the run.
 pub(super) fn follow_run(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     path: &str,
     id: &str,
     mut offset: u64,
@@ -177,7 +177,7 @@ pub(super) fn follow_run(
 ) -> Result<Execution, Failure> {
     let run = format!("{path}/executions/{}", in_path(id));
     let mut show = || {
-        let request = Request::get(&format!("{run}/output?follow")).without_timeout();
+        let request = ApiRequest::get(&format!("{run}/output?follow")).without_timeout();
         copy_from(cx, cx.client.send(request)?, &mut offset)
     };
     let mut is_read = true;
@@ -213,7 +213,7 @@ pub(super) fn follow_run(
 }
 
 /// What became of a run, as a message.
-fn outcome(cx: &Context<'_>, run: &Execution, user: Option<&str>) -> String {
+fn outcome(cx: &CliContext<'_>, run: &Execution, user: Option<&str>) -> String {
     let state = &run.state;
     let reason = &run.reason;
     let took = if is_unstarted(run) { String::new() } else { took(cx, run) };
@@ -252,7 +252,7 @@ pub(super) fn exit_code(run: &Execution) -> u8 {
 
 /// Prints an output from the byte `offset` on, and moves `offset` behind what it has printed.
 pub(super) fn copy_from(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     mut response: ClientResponse,
     offset: &mut u64,
 ) -> Result<(), Failure> {

@@ -9,11 +9,11 @@ use bellwether_cron::one_off_time;
 use super::leftovers;
 use super::lookup::{Execution, is_open, is_run, run_with_id};
 use crate::client::failure::Failure;
-use crate::client::{Request, in_path, job_path};
-use crate::context::Context;
+use crate::client::{ApiRequest, in_path, job_path};
+use crate::context::CliContext;
 
 /// Ends runs, or all open runs of jobs. Where none is open, it ends what ended runs have left.
-pub(crate) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn kill(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let (action, of_process) = if cx.line.has("forget") {
         ("forget", "; its process goes on until you kill the run")
     } else {
@@ -49,7 +49,7 @@ pub(crate) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         let job = run.job_name.to_string();
         let id = run.id.to_string();
         let request =
-            Request::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
+            ApiRequest::post(&format!("{}/executions/{}/{action}", job_path(&job), in_path(&id)));
         let after: Execution =
             cx.client.fetch(request.with_effect()).map_err(|failure| failure.about(&id))?;
         let planned = match action {
@@ -73,7 +73,7 @@ pub(crate) fn kill(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Says what is left to do after the kill of `run`, if its job's schedule has wanted that run.
-fn advise(cx: &Context<'_>, run: &Execution) {
+fn advise(cx: &CliContext<'_>, run: &Execution) {
     if !matches!(run.trigger.raw(), "schedule" | "catchup" | "parent") {
         return;
     }

@@ -6,11 +6,11 @@ use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{LeftoverList, LeftoverRun};
 
 use crate::client::failure::Failure;
-use crate::client::{Request, in_path, job_path};
-use crate::context::Context;
-use crate::format::table::{Format, Rows, copy};
+use crate::client::{ApiRequest, in_path, job_path};
+use crate::context::CliContext;
+use crate::format::table::{Format, TableRows, copy};
 
-pub(crate) fn leftovers(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn leftovers(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let job = cx.line.args.first().map(String::as_str);
     if Format::of(cx) == Format::Json {
         return copy(cx, cx.client.open(&path(job))?).map(|()| ExitCode::SUCCESS);
@@ -23,7 +23,7 @@ pub(crate) fn leftovers(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.client.job(job)?;
     }
     let head = ["RUN", "JOB", "NODE", "STATE", "PROCESSES", "PIDS"];
-    let mut rows = Rows::new(cx, &head, "no process of an ended run was found");
+    let mut rows = TableRows::new(cx, &head, "no process of an ended run was found");
     for run in &list.runs {
         let pids: Vec<String> = run.pids.iter().map(u32::to_string).collect();
         let more = if pids.len() < run.processes as usize { ",..." } else { "" };
@@ -43,7 +43,7 @@ pub(crate) fn leftovers(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// The runs with processes that `word` names, by their job or, if it `may_be_id`, by their id.
 pub(super) fn find(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     word: &str,
     may_be_id: bool,
 ) -> Result<Vec<LeftoverRun>, Failure> {
@@ -61,10 +61,10 @@ pub(super) fn find(
 }
 
 /// Ends the processes of `run`.
-pub(super) fn kill(cx: &Context<'_>, run: &LeftoverRun) -> Result<(), Failure> {
+pub(super) fn kill(cx: &CliContext<'_>, run: &LeftoverRun) -> Result<(), Failure> {
     let LeftoverRun { id, job_name: job, processes, .. } = run;
     let path = format!("{}/leftovers/{}/kill", job_path(job.raw()), in_path(id.raw()));
-    cx.client.send(Request::post(&path)).map_err(|failure| failure.about(&id.to_string()))?;
+    cx.client.send(ApiRequest::post(&path)).map_err(|failure| failure.about(&id.to_string()))?;
     let plural = if *processes == 1 { "" } else { "es" };
     let what = format!("{processes} leftover process{plural}");
     cx.report(

@@ -18,9 +18,9 @@ use crate::commands::common::incidents::ENDED_STATES;
 use crate::commands::common::selection::{check_selectors, narrowed, selector_words};
 use crate::commands::common::states::{reason_with_line, with_short_time, word_of_run};
 use crate::commands::common::times::with_times;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::color::CALM;
-use crate::format::table::{Format, Rows, copy, each, names, took};
+use crate::format::table::{Format, TableRows, copy, each, names, took};
 
 /// How many runs are listed by default.
 const RUNS: &str = "50";
@@ -28,7 +28,7 @@ const RUNS: &str = "50";
 const FAILED: [&str; 4] = ["failed", "timed_out", "killed", "lost"];
 
 /// Shows the runs of a job, or of all jobs.
-pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn runs(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     check_selectors(cx)?;
     let is_for_person = cx.is_terminal && matches!(Format::of(cx), Format::Columns | Format::Wide);
     let output_max = if is_for_person { SEARCHED_BYTES } else { 0 };
@@ -68,7 +68,7 @@ pub(crate) fn runs(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Says so if the incidents of `jobs`, or else of all, have failures that the list lacks.
-fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
+fn warn_of_dropped_failures(cx: &CliContext<'_>, jobs: &[String]) {
     let since = cx.line.option("since").and_then(|text| {
         moment::parse(text, cx.now, cx.zone(), Direction::Past).ok().map(|since| since.at)
     });
@@ -94,7 +94,7 @@ fn warn_of_dropped_failures(cx: &Context<'_>, jobs: &[String]) {
     }
 }
 
-fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> {
+fn run_table(cx: &CliContext<'_>, response: ClientResponse) -> Result<(), Failure> {
     let is_wide = Format::of(cx) == Format::Wide;
     let mut head = vec!["ID", "JOB", "DUE", "STARTED", "TOOK", "NODE"];
     if cx.is_fitted() {
@@ -114,7 +114,8 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
         Some("failed") => "there is no such run; --failed also lists timed-out and lost ones",
         Some(_) | None => "there is no such run",
     };
-    let mut rows = Rows::new(cx, &head, empty).optional(&["TOOK", "TRIGGER", "STARTED", "NODE"]);
+    let mut rows =
+        TableRows::new(cx, &head, empty).optional(&["TOOK", "TRIGGER", "STARTED", "NODE"]);
     each(response, &mut |run: Execution<'_>| {
         let mut row = vec![
             run.id.to_string(),
@@ -148,13 +149,13 @@ fn run_table(cx: &Context<'_>, response: ClientResponse) -> Result<(), Failure> 
 }
 
 /// Whether a person asks for the runs of a job that has never had one.
-fn is_new(cx: &Context<'_>) -> bool {
+fn is_new(cx: &CliContext<'_>) -> bool {
     let Some(name) = cx.line.option("job") else { return false };
     cx.is_terminal && cx.client.job(name).is_ok_and(|job| job.status.to_string().is_empty())
 }
 
 /// What follows the state of a run: since when or how often, its values, and the reason.
-fn after_state(cx: &Context<'_>, run: &Execution<'_>) -> String {
+fn after_state(cx: &CliContext<'_>, run: &Execution<'_>) -> String {
     let mut result = run.unknown_since.map_or(String::new(), |at| format!(" {}", cx.since(at)));
     match &run.skipped_count {
         Some(SkippedCount::Exact(count @ 2..)) => result += &format!(" {count} times"),

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use bellwether_api_types::types::{HeldLock, LockHolder};
 
 use crate::client::failure::Failure;
-use crate::context::Context;
-use crate::format::table::{Format, Rows, copy, each};
+use crate::context::CliContext;
+use crate::format::table::{Format, TableRows, copy, each};
 
-pub(crate) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn locks(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let response = cx.client.open("/v1/locks")?;
     if Format::of(cx) == Format::Json {
         return copy(cx, response).map(|()| ExitCode::SUCCESS);
@@ -18,7 +18,7 @@ pub(crate) fn locks(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         head.extend(["HOLDERS", "WAITERS"]);
     }
     head.push("SINCE");
-    let mut rows = Rows::new(cx, &head, "no lock is held");
+    let mut rows = TableRows::new(cx, &head, "no lock is held");
     let mut left = response.total.unwrap_or(0);
     each(response, &mut |lock: HeldLock<'_>| {
         left = left.saturating_sub(1);

@@ -10,7 +10,7 @@ use bellwether_scheduler::store::FinalState::Succeeded;
 use crate::client::failure::Failure;
 use crate::client::{in_path, job_path};
 use crate::commands::common::incidents::ENDED_STATES;
-use crate::context::Context;
+use crate::context::CliContext;
 
 pub(super) type Execution = types::Execution<'static>;
 /// Most runs that one start can have: one on each node.
@@ -18,7 +18,7 @@ const RUNS_MAX: usize = 1_100;
 
 /// The run that `id` means, whichever job it belongs to; `None` if `id` stands for a job instead.
 /// A run that has moved has another id by now.
-pub(crate) fn run_with_id(cx: &Context<'_>, id: &str) -> Result<Option<Execution>, Failure> {
+pub(crate) fn run_with_id(cx: &CliContext<'_>, id: &str) -> Result<Option<Execution>, Failure> {
     if !is_run(id) {
         return Ok(None);
     }
@@ -58,7 +58,11 @@ pub(super) fn is_run(word: &str) -> bool {
 }
 
 /// The runs that the start with the number `group` has caused.
-pub(super) fn runs_of(cx: &Context<'_>, path: &str, group: u64) -> Result<Vec<Execution>, Failure> {
+pub(super) fn runs_of(
+    cx: &CliContext<'_>,
+    path: &str,
+    group: u64,
+) -> Result<Vec<Execution>, Failure> {
     let query = format!("state=all&output_size_limit=0&_end={RUNS_MAX}");
     let mut runs: Vec<Execution> = match cx.client.get(&format!("{path}/executions?{query}")) {
         // The job was deleted, as an ephemeral one is when it succeeds.

@@ -17,7 +17,7 @@ use crate::client::failure::Failure;
 use crate::client::{in_path, job_path};
 use crate::commands::common::groups;
 use crate::commands::common::states::word_of_run;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::is_unstarted;
 use crate::terminal::Content;
 
@@ -25,7 +25,7 @@ use crate::terminal::Content;
 const TAIL_MAX: u64 = 1_000_000;
 
 /// Shows what a run has printed.
-pub(crate) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn output(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let tail = cx.line.number("tail", TAIL_MAX).map_err(Failure::usage)?;
     let named = run_named(cx, cx.line.arg(0))?;
     let path = job_path(named.job_name.raw());
@@ -49,7 +49,7 @@ pub(crate) fn output(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 fn print_output(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     path: &str,
     id: &str,
     tail: Option<u64>,
@@ -93,7 +93,7 @@ fn tail_offset(output: impl Read, lines: u64) -> io::Result<u64> {
 
 /// The run that a word means: the one with this id, or the newest of a job. Of several nodes or
 /// hosts, one on which it has failed says most.
-fn run_named(cx: &Context<'_>, word: &str) -> Result<Execution, Failure> {
+fn run_named(cx: &CliContext<'_>, word: &str) -> Result<Execution, Failure> {
     if let Some(run) = run_with_id(cx, word)? {
         return Ok(run);
     }
@@ -116,7 +116,7 @@ fn run_named(cx: &Context<'_>, word: &str) -> Result<Execution, Failure> {
 }
 
 /// The job that `word` names. Of a group, that is one that fails or hangs, if there is one.
-fn job_to_show(cx: &Context<'_>, word: &str) -> Result<String, Failure> {
+fn job_to_show(cx: &CliContext<'_>, word: &str) -> Result<String, Failure> {
     let jobs = cx.client.jobs_named(word)?;
     let mut job = jobs.first().cloned().unwrap_or_default();
     if jobs.len() > 1 {

@@ -19,10 +19,10 @@ use super::lookup::run_with_id;
 use super::start::{conclude_start, confirm_repetition, start};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
-use crate::client::{Request, in_path, job_path};
+use crate::client::{ApiRequest, in_path, job_path};
 use crate::commands::common::selection;
 use crate::commands::common::times::{foreign_zone, with_times};
-use crate::context::{Context, confirm};
+use crate::context::{CliContext, confirm};
 
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
 const MISSED: ExecutionState = ExecutionState::Ended(FinalState::Missed);
@@ -56,7 +56,7 @@ impl Planned {
     }
 }
 
-pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn rerun(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let has_time = cx.line.has("since") || cx.line.has("at");
     if cx.line.args.is_empty() && !selection::is_selecting(cx) {
         return Err(Failure::usage("rerun needs JOB|RUN... or --set NAME or --user USER"));
@@ -103,7 +103,7 @@ pub(crate) fn rerun(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 ///
 /// # Errors
 /// If one is neither a run nor a job.
-fn checked_words(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
+fn checked_words(cx: &CliContext<'_>) -> Result<Vec<String>, Failure> {
     let words = selection::with_groups(cx)?;
     for word in &words {
         if run_with_id(cx, word)?.is_none() {
@@ -114,7 +114,7 @@ fn checked_words(cx: &Context<'_>) -> Result<Vec<String>, Failure> {
 }
 
 /// Reruns what a run or a job has to repeat. Returns the exit code; `None` if there is nothing.
-fn rerun_one(cx: &Context<'_>, word: &str) -> Result<Option<u8>, Failure> {
+fn rerun_one(cx: &CliContext<'_>, word: &str) -> Result<Option<u8>, Failure> {
     let has_time = cx.line.has("since") || cx.line.has("at");
     let code = match (run_with_id(cx, word)?, has_time) {
         (Some(_), true) => return Err(Failure::usage("--since and --at need a JOB, not a RUN")),
@@ -135,7 +135,7 @@ fn nothing_to_rerun(job: &str) -> Failure {
 
 /// Reruns what the agent lists for the open incidents of a job. Returns the exit code; `None` if
 /// there is nothing.
-fn repeat_undone(cx: &Context<'_>, name: &str) -> Result<Option<u8>, Failure> {
+fn repeat_undone(cx: &CliContext<'_>, name: &str) -> Result<Option<u8>, Failure> {
     let preview = cx.client.get(&format!("{}/rerun?consistent", job_path(name)));
     let preview: RerunPreview = preview.map_err(|failure| cx.client.or_unknown(name, failure))?;
     let undone = preview.undone.unwrap_or_default();
@@ -187,7 +187,7 @@ fn only_by_id(FailedDueTime { execution_id: id, state, .. }: &FailedDueTime) -> 
     format!("the run {id} was {state}, so it is repeated only by its ID: bellwether rerun {id}")
 }
 
-fn warn_of_earlier(cx: &Context<'_>, name: &str, undone: &UndoneWork) {
+fn warn_of_earlier(cx: &CliContext<'_>, name: &str, undone: &UndoneWork) {
     if undone.failures < 2 {
         return;
     }
@@ -215,7 +215,7 @@ fn warn_of_left_out(count: u64, which: &str) {
 }
 
 /// Reruns the due time of `run`. Returns the exit code.
-fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
+fn repeat(cx: &CliContext<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
     let name = run.job_name.raw();
     warn_of(cx, name);
     // The rerun itself says what is wrong.
@@ -229,7 +229,7 @@ fn repeat(cx: &Context<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
 }
 
 /// Warns of what may surprise about a rerun of the job `name`.
-fn warn_of(cx: &Context<'_>, name: &str) {
+fn warn_of(cx: &CliContext<'_>, name: &str) {
     // The rerun itself says why there is no such job.
     let Ok(job) = cx.client.job(name) else { return };
     let is_local = |text: &str| {
@@ -262,7 +262,7 @@ fn warn_of(cx: &Context<'_>, name: &str) {
 
 /// Reruns the due time of `--at`, or those that the agent selects in the range. Returns the exit
 /// code.
-fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
+fn by_time(cx: &CliContext<'_>, name: &str) -> Result<u8, Failure> {
     warn_of(cx, name);
     let path = format!("{}/rerun", job_path(name));
     let preview = cx.client.get(&with_times(cx, &path));
@@ -308,7 +308,7 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
         && cx.line.has("since")
         && let Some(first) = due_times.first()
     {
-        confirm_repetition(cx, name, Request::post(&due_path(name, first.at)))?;
+        confirm_repetition(cx, name, ApiRequest::post(&due_path(name, first.at)))?;
     }
     let code = rerun_each(cx, name, &due_times, backfill.as_ref())?;
     if plan.more {
@@ -325,7 +325,7 @@ fn by_time(cx: &Context<'_>, name: &str) -> Result<u8, Failure> {
 
 /// Reruns `due_times`. Returns the exit code.
 fn rerun_each(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     name: &str,
     due_times: &[Planned],
     backfill: Option<&Backfill>,
@@ -358,14 +358,14 @@ fn rerun_each(
 
 /// How to go on with a backfill from `next` on. The same command would repeat what is done, and one
 /// without an end also what has run since.
-fn continuation(cx: &Context<'_>, name: &str, next: Wall, backfill: &Backfill) -> String {
+fn continuation(cx: &CliContext<'_>, name: &str, next: Wall, backfill: &Backfill) -> String {
     let name = escape_control(name);
     let since = shown(cx, next);
     let until = shown(cx, backfill.until);
     format!("continue with: bellwether rerun {name} --all --since {since} --until {until}")
 }
 
-fn warn_of_gaps(cx: &Context<'_>, backfill: &Backfill) {
+fn warn_of_gaps(cx: &CliContext<'_>, backfill: &Backfill) {
     if let Some(first) = backfill.undecided {
         log::warn!(
             "left out the due times from {} on, which are not decided yet; a disabled job must \
@@ -391,7 +391,7 @@ fn warn_of_nodes(nodes: &[JsonStr<'_>]) {
 }
 
 fn confirm_if_mended(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     run: &Execution<'_>,
     plan: &RerunPlan,
 ) -> Result<(), Failure> {
@@ -405,7 +405,7 @@ fn confirm_if_mended(
     Ok(())
 }
 
-fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {
+fn warn_of_omissions(cx: &CliContext<'_>, plan: &RerunPlan) {
     if let Some(complete) = plan.complete_since {
         let complete = shown(cx, complete);
         log::warn!("failed or missed runs before {complete} are no longer kept for a rerun");
@@ -419,9 +419,9 @@ fn warn_of_omissions(cx: &Context<'_>, plan: &RerunPlan) {
 }
 
 /// Requests one rerun. `target` ends where another parameter may follow.
-fn request(cx: &Context<'_>, name: &str, target: &str) -> Result<ClientResponse, Failure> {
+fn request(cx: &CliContext<'_>, name: &str, target: &str) -> Result<ClientResponse, Failure> {
     let target = format!("{target}{}", if cx.line.has("force") { "force" } else { "" });
-    let started = start(cx, || Request::post(target.trim_end_matches(['?', '&'])));
+    let started = start(cx, || ApiRequest::post(target.trim_end_matches(['?', '&'])));
     started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))
 }
 
@@ -433,6 +433,6 @@ fn due_path(name: &str, due: Wall) -> String {
     format!("{}/rerun?at={}", job_path(name), in_path(&civil::format_utc(due)))
 }
 
-fn shown(cx: &Context<'_>, due: Wall) -> String {
+fn shown(cx: &CliContext<'_>, due: Wall) -> String {
     civil::format_in(due.second(), cx.zone())
 }

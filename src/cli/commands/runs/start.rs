@@ -15,10 +15,10 @@ use super::follow::follow_group;
 use super::lookup::{Execution, runs_of, waits};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE, UNKNOWN};
-use crate::client::{Request, job_path, read_json};
+use crate::client::{ApiRequest, job_path, read_json};
 use crate::command::CommandLine;
 use crate::commands::common::selection;
-use crate::context::{Context, confirm, is_interactive};
+use crate::context::{CliContext, confirm, is_interactive};
 use crate::format::table::is_unstarted;
 use crate::poll::pause;
 
@@ -26,10 +26,10 @@ use crate::poll::pause;
 const REPEAT_FOR: Duration = Duration::from_secs(15);
 
 /// Starts a job, and perhaps follows it to its end.
-pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn run(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let params = params(cx.line).map_err(Failure::usage)?;
     let request = |name: &str| {
-        let request = Request::post(&cx.with_options(&(job_path(name) + "/run")));
+        let request = ApiRequest::post(&cx.with_options(&(job_path(name) + "/run")));
         if params.is_empty() { request } else { request.json(&json!({ "params": params })) }
     };
     let mut names = cx.line.args.clone();
@@ -52,15 +52,15 @@ pub(crate) fn run(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Why the run that `request` starts may do work a second time, as the agent says it.
-fn why_twice(cx: &Context<'_>, request: Request) -> Option<String> {
+fn why_twice(cx: &CliContext<'_>, request: ApiRequest) -> Option<String> {
     Some(cx.client.foresee(request, ConsequenceKind::Repeat).first()?.text.to_string())
 }
 
 /// Lets a person at a terminal decide whether `request` may do work of the job `name` again.
 pub(super) fn confirm_repetition(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     name: &str,
-    request: Request,
+    request: ApiRequest,
 ) -> Result<(), Failure> {
     if !is_interactive() || cx.line.is_dry_run() {
         return Ok(());
@@ -89,7 +89,7 @@ fn params(line: &CommandLine) -> Result<Texts, String> {
 /// Says that the job `name` runs or what it waits for, or with `--follow` follows it to its end.
 /// `due` is the end of a message about a rerun, and empty for other runs. Returns the exit code.
 pub(super) fn conclude_start(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     (name, due): (&str, &str),
     response: ClientResponse,
 ) -> Result<u8, Failure> {
@@ -140,8 +140,8 @@ fn start_message((name, due): (&str, &str), runs: &[Execution]) -> String {
 /// Requests a run. If nobody knows whether it was started, the same request is sent again, so that
 /// the job runs once.
 pub(super) fn start(
-    cx: &Context<'_>,
-    request: impl Fn() -> Request,
+    cx: &CliContext<'_>,
+    request: impl Fn() -> ApiRequest,
 ) -> Result<ClientResponse, Failure> {
     let key = random::u64().map_err(|error| Failure::refused(error.to_string()))?;
     let key = format!("{key:016x}");

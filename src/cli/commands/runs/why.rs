@@ -19,12 +19,12 @@ use bellwether_scheduler::store::ProblemCause;
 
 use super::lookup::{run_with_id, runs_of};
 use crate::client::failure::Failure;
-use crate::client::{FileJob, in_path, job_path};
-use crate::commands::audit::{Deletion, last_deletion};
+use crate::client::{JobWithSource, in_path, job_path};
+use crate::commands::audit::{LastDeletion, last_deletion};
 use crate::commands::common::states::{next_run_clause, users, word_of_run};
 use crate::commands::common::times::is_foreign;
 use crate::commands::common::{groups, incidents};
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::report::difference;
 use crate::format::table::{Format, copy, is_unstarted};
 use bellwether_agent::FileZones;
@@ -43,7 +43,7 @@ enum Meant {
 
 /// Hosts of a group to which the same has happened.
 struct SharedCause {
-    key: CauseKey,
+    key: ExplanationKey,
     state: JsonStr<'static>,
     hosts: Vec<JsonStr<'static>>,
     /// The explanation for the first of them.
@@ -51,7 +51,7 @@ struct SharedCause {
 }
 
 #[derive(PartialEq, Eq)]
-struct CauseKey {
+struct ExplanationKey {
     state: String,
     slug: String,
     outcome: String,
@@ -59,7 +59,7 @@ struct CauseKey {
     last_line: String,
 }
 
-pub(crate) fn why(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn why(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let subject = cx.line.arg(0);
     let time = cx.line.args[1..].join(" ");
     let (name, at) = match run_with_id(cx, subject)? {
@@ -104,7 +104,7 @@ fn path(job: &str, query: &str) -> String {
 
 /// A deleted job is known only under its whole name, and only if no group has that. It comes before
 /// the jobs that begin with `name`: `remind-10` is not meant by a question about `remind-1`.
-fn meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Meant, Failure> {
+fn meant(cx: &CliContext<'_>, name: &str, query: &str) -> Result<Meant, Failure> {
     if cx.client.has_job(name)? || !cx.client.group(name)?.is_empty() {
         return cx.client.jobs_named(name).map(Meant::Jobs);
     }
@@ -112,7 +112,7 @@ fn meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Meant, Failure> {
         Err(failure) if failure.is(ErrorCode::NotFound) => {}
         deleted => return deleted.map(|_| Meant::Jobs(vec![name.to_owned()])),
     }
-    let Deletion { entry, doubt } = last_deletion(cx, name);
+    let LastDeletion { entry, doubt } = last_deletion(cx, name);
     if let Some(entry) = entry {
         return Ok(Meant::Forgotten(Box::new(of_entry(cx, name, &entry, doubt))));
     }
@@ -127,7 +127,7 @@ fn meant(cx: &Context<'_>, name: &str, query: &str) -> Result<Meant, Failure> {
 
 /// Quotes the `entry` of the deletion of the job `name`.
 fn of_entry(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     name: &str,
     entry: &LogEntry,
     doubt: Option<String>,
@@ -154,7 +154,7 @@ fn of_entry(
     }
 }
 
-fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
+fn of_job(cx: &CliContext<'_>, why: &Explanation<'_>) -> String {
     let mut lines = cx.wrap(format!("{}: {}", why.job_name, why.text));
     lines += &definition_lines(cx, why, "  ");
     let mut next = cx.time(why.next_run);
@@ -186,12 +186,12 @@ fn of_job(cx: &Context<'_>, why: &Explanation<'_>) -> String {
     lines + &incident_lines(cx, why)
 }
 
-fn stop_line(cx: &Context<'_>, stop: &Stop) -> String {
+fn stop_line(cx: &CliContext<'_>, stop: &Stop) -> String {
     cx.wrap(format!("  Warning: {}", next_run_clause(cx, stop)))
 }
 
 /// Where the output has gone, if the run has failed without any.
-fn redirections_of_failed(cx: &Context<'_>, why: &Explanation<'_>) -> Option<String> {
+fn redirections_of_failed(cx: &CliContext<'_>, why: &Explanation<'_>) -> Option<String> {
     if why.outcome.as_ref()?.outcome != "failed" || !why.last_line.is_empty() {
         return None;
     }
@@ -204,7 +204,7 @@ fn redirections_of_failed(cx: &Context<'_>, why: &Explanation<'_>) -> Option<Str
 }
 
 /// What to know about the definition of the job.
-fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> String {
+fn definition_lines(cx: &CliContext<'_>, why: &Explanation<'_>, indent: &str) -> String {
     let mut lines = String::new();
     for problem in &why.standing_problems {
         lines += &cx.wrap(format!("{indent}Standing problem: {}", problem.message));
@@ -221,7 +221,10 @@ fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> St
         lines += &cx.wrap(format!("{indent}Changed at {time}{by}, after its last success:"));
         lines.extend(changes.iter().map(|it| difference(it.key.raw(), &it.old, &it.new)));
         let name = &why.job_name;
-        if cx.client.get(&job_path(name.raw())).is_ok_and(|it: FileJob| it.keys.source().is_none())
+        if cx
+            .client
+            .get(&job_path(name.raw()))
+            .is_ok_and(|it: JobWithSource| it.keys.source().is_none())
         {
             lines += &format!("{indent}To undo that: bellwether job rollback {name} {version}\n");
         }
@@ -236,7 +239,7 @@ fn definition_lines(cx: &Context<'_>, why: &Explanation<'_>, indent: &str) -> St
 }
 
 /// The open incidents, and the commands that end them.
-fn incident_lines(cx: &Context<'_>, why: &Explanation<'_>) -> String {
+fn incident_lines(cx: &CliContext<'_>, why: &Explanation<'_>) -> String {
     let name = &why.job_name;
     let mut lines = String::new();
     for incident in &why.incidents {
@@ -270,7 +273,7 @@ fn job_on(group: &JobGroup, host: &JsonStr<'_>) -> String {
 }
 
 /// The state of `group`, and one explanation for the hosts with the same cause.
-fn of_group(cx: &Context<'_>, group: &JobGroup, query: &str) -> Result<String, Failure> {
+fn of_group(cx: &CliContext<'_>, group: &JobGroup, query: &str) -> Result<String, Failure> {
     let is_about_present = cx.line.args.len() == 1;
     let causes = shared_causes(cx, group, query, is_about_present)?;
     let mut lines = cx.wrap(format!("{} ({}): {}", group.name, group.file, group.text));
@@ -295,7 +298,7 @@ fn of_group(cx: &Context<'_>, group: &JobGroup, query: &str) -> Result<String, F
 }
 
 fn shared_causes(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     group: &JobGroup,
     query: &str,
     is_about_present: bool,
@@ -305,7 +308,7 @@ fn shared_causes(
         for host in &part.nodes {
             let why: Explanation<'static> = cx.client.get(&path(&job_on(group, host), query))?;
             let outcome = why.outcome.clone().unwrap_or_default();
-            let key = CauseKey {
+            let key = ExplanationKey {
                 state: if is_about_present { part.state.to_string() } else { String::new() },
                 slug: why.slug.to_string(),
                 outcome: outcome.outcome.to_string(),
@@ -325,7 +328,7 @@ fn shared_causes(
 }
 
 /// The time that `why` is about, in the zone in which the agent has read it.
-fn understood(cx: &Context<'_>, why: &Explanation<'_>) -> String {
+fn understood(cx: &CliContext<'_>, why: &Explanation<'_>) -> String {
     let own = FileZones::system().zone(why.timezone.raw());
     let zone = own.as_ref().unwrap_or(cx.zone());
     format!("{} ({})", cron::civil::format_in(why.at.second(), zone), zone.name())
@@ -333,7 +336,7 @@ fn understood(cx: &Context<'_>, why: &Explanation<'_>) -> String {
 
 /// The ids of the runs in `why`, without those that are known not to have started. Each of several
 /// has its result in a comment.
-fn started(cx: &Context<'_>, why: &Explanation<'_>) -> Vec<String> {
+fn started(cx: &CliContext<'_>, why: &Explanation<'_>) -> Vec<String> {
     let ids = &why.executions;
     let groups: BTreeSet<u64> =
         ids.iter().filter_map(|id| id.raw().split('-').next()?.parse().ok()).collect();

@@ -10,10 +10,10 @@ use bellwether_base::text::escape_control;
 
 use crate::client::failure::Failure;
 use crate::commands::cluster::voters;
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// The servers and workers, which of them are out of service, and what loss the voters survive.
-pub(super) fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
+pub(super) fn cluster(cx: &CliContext<'_>) -> Result<String, Failure> {
     let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
     let voters: VoterList<'_> = cx.client.get("/v1/voters")?;
     let quorum = voters::quorum(&voters, &members);
@@ -65,7 +65,7 @@ pub(super) fn cluster(cx: &Context<'_>) -> Result<String, Failure> {
 }
 
 /// The nodes that get no runs because somebody wants that.
-fn out_of_service(cx: &Context<'_>, members: &[Member<'_>]) -> Vec<String> {
+fn out_of_service(cx: &CliContext<'_>, members: &[Member<'_>]) -> Vec<String> {
     let has_left = |node: &Member<'_>| node.status.is(MemberStatus::Left);
     let mut away = Vec::new();
     let mut drained = Vec::new();
@@ -113,7 +113,7 @@ fn drain_line(who: &str, remaining_runs: Option<u32>) -> String {
 }
 
 /// The state of a worker, which knows neither the jobs nor the other workers.
-pub(super) fn worker(cx: &Context<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
+pub(super) fn worker(cx: &CliContext<'_>, ready: &Readiness<'_>) -> Result<String, Failure> {
     let AgentStatus { name, drained, leader, processes, remaining_runs, servers, .. } =
         cx.client.get::<NodeStatus<'_>>("/v1")?.agent;
     let mut text =

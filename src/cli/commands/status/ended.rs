@@ -13,7 +13,7 @@ use crate::client::read_json;
 use crate::commands::common::incidents::{ENDED_STATES, clause, end_clause};
 use crate::commands::common::selection::narrowed;
 use crate::commands::common::times::with_times;
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// How many jobs are shown without `--all`, and how many incidents of each.
 const JOBS_SHOWN: usize = 20;
@@ -22,12 +22,12 @@ const INCIDENTS_SHOWN: usize = 3;
 const READ_MAX: usize = 10_000;
 
 /// Requests a list of incidents for the time of `--since`.
-pub(super) fn open(cx: &Context<'_>, target: &str) -> Result<ClientResponse, Failure> {
+pub(super) fn open(cx: &CliContext<'_>, target: &str) -> Result<ClientResponse, Failure> {
     cx.client.open(&narrowed(cx, &with_times(cx, target)))
 }
 
 /// The incidents by job, with the last end first.
-pub(super) fn ended(cx: &Context<'_>) -> Result<String, Failure> {
+pub(super) fn ended(cx: &CliContext<'_>) -> Result<String, Failure> {
     let (incidents, total) = read(cx)?;
     if incidents.is_empty() {
         return Ok("No incident has ended in that time.\n".into());
@@ -51,7 +51,7 @@ pub(super) fn ended(cx: &Context<'_>) -> Result<String, Failure> {
 }
 
 /// The incidents, and the number of all.
-fn read(cx: &Context<'_>) -> Result<(Vec<IncidentItem>, usize), Failure> {
+fn read(cx: &CliContext<'_>) -> Result<(Vec<IncidentItem>, usize), Failure> {
     let mut incidents = Vec::new();
     loop {
         let start = incidents.len();

@@ -21,9 +21,9 @@ use bellwether_scheduler::store::ProblemCause;
 
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
-use crate::client::{Request, read_json};
+use crate::client::{ApiRequest, read_json};
 use crate::commands::common::selection::{check_selectors, narrowed, selector_words};
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::{Format, copy};
 use crate::terminal::Content;
 use cluster::{cluster, worker};
@@ -49,9 +49,9 @@ const REASONS: [(&str, &str); 11] = [
 
 /// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
 /// could not load one of its files.
-pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn status(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     cx.client.timeout.set(TIMEOUT);
-    let ready: Readiness<'_> = read_json(cx.client.exchange(Request::get("/ready"))?)?;
+    let ready: Readiness<'_> = read_json(cx.client.exchange(ApiRequest::get("/ready"))?)?;
     let is_ready = ready.ready;
     let faults = [ProblemKind::AuditLog, ProblemKind::JobFilesPending].map(ProblemKind::code);
     let is_fault = |code: &str| code.ends_with("_invalid") || faults.contains(&code);
@@ -100,7 +100,7 @@ pub(crate) fn status(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 
 /// Prints the cluster and the jobs, below the `used` lines about this node.
 fn print_report(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     ready: &Readiness<'_>,
     summary: Result<Summary<'_>, Failure>,
     selected: &str,
@@ -121,13 +121,13 @@ fn print_report(
 }
 
 /// Says that the selectors leave jobs out; empty if there is no selector.
-fn selected(cx: &Context<'_>) -> Result<String, Failure> {
+fn selected(cx: &CliContext<'_>) -> Result<String, Failure> {
     let Some(count) = check_selectors(cx)? else { return Ok(String::new()) };
     let jobs = counted(count, "job");
     Ok(cx.wrap(format!("Showing only the {jobs} with{}.", selector_words(cx))))
 }
 
-fn open_json(cx: &Context<'_>) -> Result<ClientResponse, Failure> {
+fn open_json(cx: &CliContext<'_>) -> Result<ClientResponse, Failure> {
     if cx.line.has("since") {
         return ended::open(cx, "/v1/incidents");
     }
@@ -138,7 +138,7 @@ fn open_json(cx: &Context<'_>) -> Result<ClientResponse, Failure> {
 }
 
 /// The warnings of this node, except those of the kinds in `hidden`.
-fn warnings(cx: &Context<'_>, ready: &Readiness<'_>, hidden: &[ProblemKind]) -> String {
+fn warnings(cx: &CliContext<'_>, ready: &Readiness<'_>, hidden: &[ProblemKind]) -> String {
     let mut codes = ready.warnings.clone();
     codes.retain(|code| hidden.iter().all(|kind| *code != kind.code()));
     messages(ready, &codes).iter().map(|warning| cx.wrap(format!("Warning: {warning}"))).collect()
@@ -149,7 +149,7 @@ fn is_denied(failure: &Failure) -> bool {
 }
 
 /// Tells a caller without a role what the exit code does not cover, and how to get a role.
-fn report_denial(cx: &Context<'_>, is_ready: bool, failure: &Failure) -> Result<(), Failure> {
+fn report_denial(cx: &CliContext<'_>, is_ready: bool, failure: &Failure) -> Result<(), Failure> {
     let ready = if is_ready { "This node is ready. " } else { "" };
     cx.print(format!("{ready}No job was checked, because you may not see them.\n").as_bytes())?;
     log::warn!("{}", failure.message);

@@ -6,11 +6,11 @@ use bellwether_api_types::types::{Job, JobProblems, JobState, Summary, Triage, T
 
 use crate::client::failure::Failure;
 use crate::commands::common::selection::narrowed;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::each;
 
 /// Adds the omitted rows to the triage of `summary`.
-pub(super) fn complete(cx: &Context<'_>, summary: &mut Summary<'_>) -> Result<(), Failure> {
+pub(super) fn complete(cx: &CliContext<'_>, summary: &mut Summary<'_>) -> Result<(), Failure> {
     let triage = &mut summary.triage;
     if triage.omitted + triage.omitted_silenced > 0 {
         add_jobs(cx, triage)?;
@@ -28,7 +28,7 @@ pub(super) fn complete(cx: &Context<'_>, summary: &mut Summary<'_>) -> Result<()
     Ok(())
 }
 
-fn add_jobs(cx: &Context<'_>, triage: &mut Triage) -> Result<(), Failure> {
+fn add_jobs(cx: &CliContext<'_>, triage: &mut Triage) -> Result<(), Failure> {
     let shown = BTreeSet::from_iter(rows(triage).flat_map(TriageRow::jobs));
     let target = narrowed(cx, "/v1/jobs?fields=name,states,silence,group&grouped");
     each(cx.client.open(&target)?, &mut |job: Job| {

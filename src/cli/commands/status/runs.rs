@@ -8,10 +8,10 @@ use bellwether_base::english::counted;
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::client::read_json;
-use crate::commands::common::receivers::{Receivers, name_of};
+use crate::commands::common::receivers::{ReceiverCounts, name_of};
 use crate::commands::common::selection::narrowed;
 use crate::commands::common::states::with_short_time;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::length;
 
 /// How many lines each activity has without `--all`.
@@ -24,7 +24,7 @@ pub(super) const NEXT_REACH: &str = "24h";
 const RUNS_READ: usize = 200;
 
 /// The open runs: those with a process, and the time that each usually takes; then the others.
-pub(super) fn running(cx: &Context<'_>, receivers: &Receivers) -> Result<String, Failure> {
+pub(super) fn running(cx: &CliContext<'_>, receivers: &ReceiverCounts) -> Result<String, Failure> {
     let end = if cx.line.has("all") { String::new() } else { format!("&_end={RUNS_READ}") };
     let target = narrowed(cx, &format!("/v1/busy?output_size_limit=0{end}"));
     let response = cx.client.open(&receivers.left_out_of(&target))?;
@@ -72,7 +72,7 @@ pub(super) fn running(cx: &Context<'_>, receivers: &Receivers) -> Result<String,
 }
 
 /// A line for each receiver that has calls which are open or queued.
-fn open_calls(cx: &Context<'_>, receivers: &Receivers) -> String {
+fn open_calls(cx: &CliContext<'_>, receivers: &ReceiverCounts) -> String {
     let busy = Vec::from_iter(receivers.0.iter().filter(|it| it.stages.running + it.queued > 0));
     let shown = shown_max(cx, RECEIVERS_SHOWN);
     let mut lines = String::new();
@@ -88,7 +88,7 @@ fn open_calls(cx: &Context<'_>, receivers: &Receivers) -> String {
 }
 
 /// The callbacks that wait for a retry, and need no attention yet.
-pub(super) fn retrying(cx: &Context<'_>, rows: &[TriageRow]) -> String {
+pub(super) fn retrying(cx: &CliContext<'_>, rows: &[TriageRow]) -> String {
     let shown = shown_max(cx, RECEIVERS_SHOWN);
     let mut lines = String::new();
     for TriageRow { name, cause, .. } in rows.iter().take(shown) {
@@ -102,7 +102,7 @@ fn activity(run: &Execution<'_>) -> ActivityName {
 }
 
 /// One open run, or those of a group that do the same, the oldest first.
-fn open_runs(cx: &Context<'_>, runs: &[&Execution<'_>]) -> String {
+fn open_runs(cx: &CliContext<'_>, runs: &[&Execution<'_>]) -> String {
     let run = runs[0];
     let head = match runs.len() {
         1 => format!("{} on {}", run.job_name, run.node_name),
@@ -134,7 +134,7 @@ fn usual(run: &Execution<'_>) -> String {
 }
 
 /// The next due time, or why there is none.
-pub(super) fn next(cx: &Context<'_>, receivers: &Receivers) -> Result<String, Failure> {
+pub(super) fn next(cx: &CliContext<'_>, receivers: &ReceiverCounts) -> Result<String, Failure> {
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if pause.paused {
         let first = match cx.client.get::<Summary<'_>>(&narrowed(cx, "/v1/summary"))?.next {

@@ -12,13 +12,13 @@ use bellwether_scheduler::store::ProblemCause;
 use super::lines::{is_unlimited, rest_line, shown_max};
 use super::runs::{NEXT_REACH, next, retrying, running};
 use super::suspensions::suspended;
-use super::table::Table;
+use super::table::StatusTable;
 use crate::client::failure::Failure;
 use crate::commands::common::incidents::first_remedy_line;
-use crate::commands::common::receivers::Receivers;
+use crate::commands::common::receivers::ReceiverCounts;
 use crate::commands::common::selection::{self, label_words, options_for, selector_words};
 use crate::commands::common::states::EXPECTED;
-use crate::context::{Context, count_of_jobs};
+use crate::context::{CliContext, count_of_jobs};
 
 /// The lines of a standard terminal, without that of the prompt.
 const LINES: usize = 23;
@@ -32,7 +32,7 @@ const NO_RECIPIENT: &str =
 
 /// All that follows the `used` lines about this node and the cluster.
 pub(super) fn screen(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     summary: &Summary<'_>,
     used: usize,
 ) -> Result<String, Failure> {
@@ -61,7 +61,7 @@ pub(super) fn screen(
         problems = table(cx, triage, room);
         room = room.saturating_sub(problems.lines().count());
     }
-    let receivers = Receivers::read(cx, NEXT_REACH)?;
+    let receivers = ReceiverCounts::read(cx, NEXT_REACH)?;
     let mut due = String::new();
     let mut over = String::new();
     for (part, whole) in [
@@ -80,27 +80,28 @@ pub(super) fn screen(
 }
 
 /// What is shown without a leader. The jobs would push the one thing that matters off the screen.
-pub(super) fn stalled(cx: &Context<'_>, triage: &Triage) -> String {
+pub(super) fn stalled(cx: &CliContext<'_>, triage: &Triage) -> String {
     let nodes = Vec::from_iter(triage.open.iter().filter(|row| row.kind.is(RowKind::Node)));
-    let table = if nodes.is_empty() { String::new() } else { Table::of(cx, &nodes).whole(cx) };
+    let table =
+        if nodes.is_empty() { String::new() } else { StatusTable::of(cx, &nodes).whole(cx) };
     let all = format!("bellwether status{} --all", selector_words(cx));
     table + &cx.wrap(format!("Without a leader, nothing is started. For the jobs: {all}"))
 }
 
 /// How many lines `text` takes on the screen, which continues a long line in the next one.
-fn height(cx: &Context<'_>, text: &str) -> usize {
+fn height(cx: &CliContext<'_>, text: &str) -> usize {
     text.lines().map(|line| line.chars().count().div_ceil(cx.columns().max(1)).max(1)).sum()
 }
 
 /// The open problems, if possible in `room` lines.
-fn table(cx: &Context<'_>, triage: &Triage, room: usize) -> String {
+fn table(cx: &CliContext<'_>, triage: &Triage, room: usize) -> String {
     let mut count = triage.open.len();
     if count >= room && count > ROWS_MIN + 1 {
         // The head and the line about the rest need room too.
         count = count.min(room.saturating_sub(2).max(ROWS_MIN));
     }
     let (shown, rest) = split(&triage.open, count);
-    let mut table = Table::of(cx, &shown);
+    let mut table = StatusTable::of(cx, &shown);
     if !cx.line.has("all") {
         table.drop_first_advice();
     }
@@ -141,7 +142,7 @@ fn split(rows: &[TriageRow], count: usize) -> (Vec<&TriageRow>, Vec<&TriageRow>)
 
 /// The next steps: that for the first row, and then each for the first row to which it applies.
 /// Commands are not wrapped, so that they can be copied.
-fn hints(cx: &Context<'_>, triage: &Triage) -> String {
+fn hints(cx: &CliContext<'_>, triage: &Triage) -> String {
     let Some(first) = triage.open.first() else { return String::new() };
     let mut lines = String::new();
     if !cx.line.has("all") {
@@ -170,7 +171,7 @@ fn hints(cx: &Context<'_>, triage: &Triage) -> String {
 }
 
 /// The commands that say more about `row`, and about all rows.
-fn details(cx: &Context<'_>, row: &TriageRow) -> String {
+fn details(cx: &CliContext<'_>, row: &TriageRow) -> String {
     let all = format!("bellwether status{} --all", selector_words(cx));
     match (row.kind.known(), &row.callbacks) {
         (_, Some(set)) => {
@@ -187,14 +188,14 @@ fn details(cx: &Context<'_>, row: &TriageRow) -> String {
 }
 
 /// A command after its purpose, or below it if there is no room.
-fn hint(cx: &Context<'_>, purpose: &str, words: &str) -> String {
+fn hint(cx: &CliContext<'_>, purpose: &str, words: &str) -> String {
     let line = format!("  {purpose}: bellwether {words}\n");
     if height(cx, &line) == 1 { line } else { format!("  {purpose}:\n    bellwether {words}\n") }
 }
 
 /// The words that select the jobs of `row`, and none of another row. If these are too many, the
 /// words select the first ones, and the second text says so.
-fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> (String, String) {
+fn arguments(cx: &CliContext<'_>, triage: &Triage, row: &TriageRow) -> (String, String) {
     if let Some(set) = &row.callbacks {
         let words = label_words(cx) + &options_for(set);
         return (words.trim_start().to_owned(), String::new());
@@ -215,7 +216,7 @@ fn arguments(cx: &Context<'_>, triage: &Triage, row: &TriageRow) -> (String, Str
 }
 
 /// The words that select the group of `row`.
-fn group_words(cx: &Context<'_>, row: &TriageRow) -> String {
+fn group_words(cx: &CliContext<'_>, row: &TriageRow) -> String {
     match selection::only_group(cx, row.name.raw()) {
         Ok(Some(_)) => row.name.to_string(),
         Ok(None) | Err(_) => format!("{} file={}", row.name, shell_word(&row.file.to_string())),
@@ -223,10 +224,10 @@ fn group_words(cx: &Context<'_>, row: &TriageRow) -> String {
 }
 
 /// The worst of the silenced problems, with the end, the reason and the author of its silence.
-fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
+fn silenced(cx: &CliContext<'_>, triage: &Triage) -> String {
     let mut rows = triage.silenced.iter().filter(|row| row.until.is_some());
     if is_unlimited(cx) && rows.clone().next().is_some() {
-        return format!("Silenced:\n{}", Table::of(cx, &Vec::from_iter(rows)).whole(cx));
+        return format!("Silenced:\n{}", StatusTable::of(cx, &Vec::from_iter(rows)).whole(cx));
     }
     let Some(TriageRow { name, state, until, author, note, .. }) = rows.next() else {
         return String::new();
@@ -244,12 +245,12 @@ fn silenced(cx: &Context<'_>, triage: &Triage) -> String {
 }
 
 /// The worst of the problems that an expected absence causes.
-fn expected(cx: &Context<'_>, triage: &Triage) -> String {
+fn expected(cx: &CliContext<'_>, triage: &Triage) -> String {
     let mut rows = Vec::from_iter(&triage.silenced);
     rows.retain(|row| row.until.is_none() && !row.kind.is(RowKind::Node));
     let [TriageRow { name, state, .. }, others @ ..] = &rows[..] else { return String::new() };
     if is_unlimited(cx) {
-        return format!("Held back, {EXPECTED}:\n{}", Table::of(cx, &rows).whole(cx));
+        return format!("Held back, {EXPECTED}:\n{}", StatusTable::of(cx, &rows).whole(cx));
     }
     let more = match (others.len(), triage.omitted_silenced) {
         (0, _) => String::new(),
@@ -259,7 +260,7 @@ fn expected(cx: &Context<'_>, triage: &Triage) -> String {
     cx.cut(format!("Held:    {name} ({state}){more}, {EXPECTED}")) + "\n"
 }
 
-fn ended(cx: &Context<'_>, triage: &Triage) -> String {
+fn ended(cx: &CliContext<'_>, triage: &Triage) -> String {
     if triage.ended.is_empty() || cx.line.has("since") {
         return String::new();
     }
@@ -276,7 +277,7 @@ fn ended(cx: &Context<'_>, triage: &Triage) -> String {
 }
 
 /// What stands for the list of suspensions.
-fn counts(cx: &Context<'_>, summary: &Summary<'_>) -> String {
+fn counts(cx: &CliContext<'_>, summary: &Summary<'_>) -> String {
     match summary.disabled_jobs {
         0 => String::new(),
         count => {
@@ -290,7 +291,7 @@ fn counts(cx: &Context<'_>, summary: &Summary<'_>) -> String {
 }
 
 /// Who gets no notification, unless a row says so.
-fn alerts(cx: &Context<'_>, summary: &Summary<'_>) -> String {
+fn alerts(cx: &CliContext<'_>, summary: &Summary<'_>) -> String {
     if summary.no_recipient {
         return cx.wrap(NO_RECIPIENT.into());
     }

@@ -9,7 +9,7 @@ use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::client::read_json;
 use crate::commands::common::selection::narrowed;
-use crate::context::Context;
+use crate::context::CliContext;
 
 /// How many lines are shown without `--all`.
 const SUSPENSIONS_SHOWN: usize = 5;
@@ -18,7 +18,7 @@ const NAMED_MAX: usize = 3;
 /// Most suspensions in one response.
 const SUSPENSIONS_PAGE: usize = 200;
 
-pub(super) fn paused(cx: &Context<'_>) -> Result<String, Failure> {
+pub(super) fn paused(cx: &CliContext<'_>) -> Result<String, Failure> {
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if !pause.paused {
         return Ok(String::new());
@@ -34,7 +34,7 @@ pub(super) fn paused(cx: &Context<'_>) -> Result<String, Failure> {
 
 /// The jobs that are silenced or disabled: since when, by whom, until when and why. Those without
 /// an end come first, because they are easily forgotten.
-pub(super) fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
+pub(super) fn suspended(cx: &CliContext<'_>) -> Result<String, Failure> {
     let (mut list, count) = read_suspensions(cx)?;
     list.stable_sort_by_key(|one| one.until.is_some());
     let mut alike: Vec<Vec<&Suspension<'_>>> = Vec::new();
@@ -66,7 +66,7 @@ pub(super) fn suspended(cx: &Context<'_>) -> Result<String, Failure> {
 
 /// The suspensions, and their number. Without `--all`, these are the first ones and the last ones,
 /// which are those of the disabled jobs.
-fn read_suspensions(cx: &Context<'_>) -> Result<(Vec<Suspension<'static>>, usize), Failure> {
+fn read_suspensions(cx: &CliContext<'_>) -> Result<(Vec<Suspension<'static>>, usize), Failure> {
     let first = narrowed(cx, &format!("/v1/suspensions?_end={SUSPENSIONS_PAGE}"));
     let response = cx.client.open(&first)?;
     let count = response.total.unwrap_or(0) as usize;
@@ -127,7 +127,7 @@ fn job_names(suspensions: &[&Suspension<'_>]) -> String {
 
 /// Who has suspended something, when that ends, and why.
 fn details(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     end: Option<Wall>,
     author: &JsonStr<'_>,
     note: &JsonStr<'_>,

@@ -11,7 +11,7 @@ use crate::commands::common::selection::{label_words, options_for};
 use crate::commands::common::states::{
     Detail, clause, failed_run, output_of, reason_with_line, with_short_time,
 };
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::format::table::{length, shortened};
 use crate::format::wrap::wrap;
 
@@ -19,14 +19,14 @@ const HEAD: [&str; 5] = ["STATE", "NAME", "HOSTS", "FOR", "N"];
 /// For how many rows the output of the failed run is read, which takes a request each.
 const OUTPUTS_MAX: usize = 100;
 
-pub(super) struct Table {
+pub(super) struct StatusTable {
     /// The first one is the head.
-    lines: Vec<Line>,
+    lines: Vec<StatusLine>,
     /// The longest cell of each column, without the head.
     lengths: [usize; HEAD.len()],
 }
 
-struct Line {
+struct StatusLine {
     cells: [String; HEAD.len()],
     /// What tells most about the cause.
     gist: String,
@@ -36,10 +36,10 @@ struct Line {
     list_command: Option<String>,
 }
 
-impl Table {
-    pub(super) fn of(cx: &Context<'_>, rows: &[&TriageRow]) -> Self {
+impl StatusTable {
+    pub(super) fn of(cx: &CliContext<'_>, rows: &[&TriageRow]) -> Self {
         let cells = HEAD.map(str::to_owned);
-        let mut lines = vec![Line {
+        let mut lines = vec![StatusLine {
             cells,
             gist: "CAUSE".into(),
             whole_cause: "CAUSE".into(),
@@ -48,7 +48,7 @@ impl Table {
         }];
         let mut lengths = [0; HEAD.len()];
         for (at, row) in rows.iter().enumerate() {
-            let line = Line::of(cx, row, at < OUTPUTS_MAX);
+            let line = StatusLine::of(cx, row, at < OUTPUTS_MAX);
             for (longest, cell) in lengths.iter_mut().zip(&line.cells) {
                 *longest = cell.chars().count().max(*longest);
             }
@@ -65,7 +65,7 @@ impl Table {
     }
 
     /// One line for each problem.
-    pub(super) fn short(&self, cx: &Context<'_>) -> String {
+    pub(super) fn short(&self, cx: &CliContext<'_>) -> String {
         let mut text = String::new();
         for line in &self.lines {
             text += &cx.painted(cx.cut(self.cells(cx, line, true) + &line.gist), 0);
@@ -75,7 +75,7 @@ impl Table {
     }
 
     /// Nothing is cut. A cause with a word that is too long for its column stands below.
-    pub(super) fn whole(&self, cx: &Context<'_>) -> String {
+    pub(super) fn whole(&self, cx: &CliContext<'_>) -> String {
         let mut text = String::new();
         for line in &self.lines {
             let cells = self.cells(cx, line, false);
@@ -100,7 +100,7 @@ impl Table {
     }
 
     /// The cells of `line`, without the columns that are empty in all rows.
-    fn cells(&self, cx: &Context<'_>, line: &Line, cuts: bool) -> String {
+    fn cells(&self, cx: &CliContext<'_>, line: &StatusLine, cuts: bool) -> String {
         let limits = [usize::MAX, cx.columns() / 4, cx.columns() / 8, usize::MAX, usize::MAX];
         let mut text = String::new();
         for (column, cell) in line.cells.iter().enumerate() {
@@ -114,8 +114,8 @@ impl Table {
     }
 }
 
-impl Line {
-    fn of(cx: &Context<'_>, row: &TriageRow, reads_output: bool) -> Self {
+impl StatusLine {
+    fn of(cx: &CliContext<'_>, row: &TriageRow, reads_output: bool) -> Self {
         let mut gist = with_short_time(cx, row.cause.to_string());
         let mut whole_cause = gist.clone();
         // Those of folded callbacks are only an example.

@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 use bellwether_base::time::{Second, Wall};
 
 use super::marker;
-use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
+use super::plan::{Direction, JobState, MigrationPlan, MovedJob, PlannedJob};
 use crate::client::failure::Failure;
 
 /// The seconds of a minute in which a handover begins. A busy cron wakes a few seconds late.
@@ -33,7 +33,7 @@ pub(super) trait Site {
     fn write(&mut self, old: &[u8], new: &[u8]) -> Result<(), Failure>;
     fn jobs(&mut self) -> Result<Vec<MovedJob>, Failure>;
     /// Stores all of `jobs` as staged, or none.
-    fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure>;
+    fn create(&mut self, jobs: &BTreeMap<String, PlannedJob>) -> Result<(), Failure>;
     fn stage(&mut self, job: &str) -> Result<(), Failure>;
     /// Enables a job. It gets its due times after `since`, unless they are decided.
     fn enable(&mut self, job: &str, since: Wall) -> Result<(), Failure>;
@@ -61,7 +61,7 @@ fn resume(site: &mut dyn Site) -> Result<(), Failure> {
 
 /// Carries out `plan`, when no job is [`stranded`]. After a failure, each line is run by cron or by
 /// its job, unless the message says otherwise.
-pub(super) fn hand_over(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
+pub(super) fn hand_over(site: &mut dyn Site, plan: &MigrationPlan) -> Result<(), Failure> {
     let committed = commit(site, plan);
     if let Err(mut failure) = resume(site) {
         failure = committed.err().unwrap_or(failure);
@@ -77,7 +77,7 @@ pub(super) fn hand_over(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure>
 }
 
 /// Stages the jobs, and replaces the crontab.
-fn commit(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
+fn commit(site: &mut dyn Site, plan: &MigrationPlan) -> Result<(), Failure> {
     if !plan.new_jobs.is_empty() {
         site.create(&plan.new_jobs)?;
     }
@@ -117,7 +117,7 @@ fn commit(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
 
 /// Handles a write that has lasted into another minute. Nobody knows which crontab cron has used
 /// then, so the jobs must not catch up.
-fn ended_late(site: &mut dyn Site, plan: &Plan) -> Result<(), Failure> {
+fn ended_late(site: &mut dyn Site, plan: &MigrationPlan) -> Result<(), Failure> {
     if plan.direction == Direction::FromCron {
         let now = site.now();
         for job in plan.new_jobs.keys() {

@@ -11,8 +11,8 @@ use bellwether_scheduler::schedule::NODE_TAG;
 use bellwether_sys::user;
 
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path};
-use crate::context::Context;
+use crate::client::{ApiRequest, job_path};
+use crate::context::CliContext;
 use crate::datadir::shown;
 use bellwether_agent::{FileZones, zone_of_files};
 
@@ -50,7 +50,7 @@ pub(super) fn expiry_warning(root: &Path, user: &str) -> Option<String> {
 }
 
 /// What all crontabs of this host have in common.
-pub(super) struct Host {
+pub(super) struct MigrationHost {
     /// The name of its node.
     pub(super) node: String,
     /// The time zone in which cron reads schedules.
@@ -64,8 +64,8 @@ struct Warned {
     warnings: Vec<String>,
 }
 
-impl Host {
-    pub(super) fn find(cx: &Context<'_>, caller: &user::User) -> Result<Self, Failure> {
+impl MigrationHost {
+    pub(super) fn find(cx: &CliContext<'_>, caller: &user::User) -> Result<Self, Failure> {
         let node = match cx.line.option("node") {
             Some(node) => node.to_owned(),
             None => cx.client.get::<NodeStatus<'static>>("/v1/")?.agent.name.to_string(),
@@ -106,11 +106,11 @@ impl Host {
         })
     }
 
-    /// Makes those checks of [`Host::try_user`] that need no run. The command must be a dry run.
+    /// Makes those checks of [`MigrationHost::try_user`] that need no run. The command must be a dry run.
     ///
     /// # Errors
     /// If the run would fail.
-    pub(super) fn check_user(&self, cx: &Context<'_>, user: &str) -> Result<(), Failure> {
+    pub(super) fn check_user(&self, cx: &CliContext<'_>, user: &str) -> Result<(), Failure> {
         let members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
         let named = members.iter().filter(|node| node.name == self.node.as_str());
         let best = named.max_by_key(|node| node.status.is(MemberStatus::Alive));
@@ -129,7 +129,7 @@ impl Host {
         }
         // This job causes no warning, unless it cannot run.
         let job: Warned =
-            cx.client.fetch(Request::post("/v1/jobs").json(&self.trial_job(user).1))?;
+            cx.client.fetch(ApiRequest::post("/v1/jobs").json(&self.trial_job(user).1))?;
         job.warnings.first().map_or(Ok(()), |why| Err(Failure::refused(escape_control(why))))
     }
 
@@ -148,12 +148,12 @@ impl Host {
     ///
     /// # Errors
     /// If the run fails, or if it takes place on another host.
-    pub(super) fn try_user(&self, cx: &Context<'_>, user: &str) -> Result<(), Failure> {
+    pub(super) fn try_user(&self, cx: &CliContext<'_>, user: &str) -> Result<(), Failure> {
         let (name, job) = self.trial_job(user);
-        cx.client.send(Request::post("/v1/jobs").json(&job))?;
-        let run = Request::post(&format!("{}/run?wait={TRIAL_TIMEOUT}", job_path(&name)));
+        cx.client.send(ApiRequest::post("/v1/jobs").json(&job))?;
+        let run = ApiRequest::post(&format!("{}/run?wait={TRIAL_TIMEOUT}", job_path(&name)));
         let runs = cx.client.fetch::<Vec<Execution<'static>>>(run);
-        cx.client.send(Request::change("DELETE", &(job_path(&name) + "?kill")))?;
+        cx.client.send(ApiRequest::change("DELETE", &(job_path(&name) + "?kill")))?;
         let run = runs?.pop().unwrap_or_default();
         let reason = run.reason.to_string();
         let output = run.output.raw().trim();

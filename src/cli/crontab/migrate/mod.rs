@@ -21,8 +21,8 @@ use std::process::ExitCode;
 
 use super::host::check_on_host;
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path};
-use crate::context::{Context, confirm, named_jobs};
+use crate::client::{ApiRequest, job_path};
+use crate::context::{CliContext, confirm, named_jobs};
 use crate::datadir::shown;
 use crate::format::table::each;
 use bellwether_agent::FileZones;
@@ -42,8 +42,8 @@ use bellwether_job::shell_words::shell_word;
 use bellwether_sys::user::{self, User};
 use compare::{HostJob, Mismatch, MismatchKind, compare, without_cron};
 use handover::Site;
-use host::Host;
-use plan::{Direction, JobState, MovedJob, Plan};
+use host::MigrationHost;
+use plan::{Direction, JobState, MigrationPlan, MovedJob};
 use site::{ListedJob, RealSite};
 use source::{LocalCrontab, is_cron_gone};
 
@@ -55,11 +55,11 @@ const READABLE: &str = "the role read sees these commands, and the audit log kee
                         move any password into a variable";
 
 /// Moves the crontabs that the command line selects.
-pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn cron(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let caller = user::look_up(user::uid()).ok().flatten();
     let caller = caller.ok_or_else(|| Failure::refused("cannot look up the current user"))?;
     let dialect = installed_dialect(Path::new("/"));
-    let Selection { sources, of_packages } = select(cx, &caller, dialect)?;
+    let CrontabSelection { sources, of_packages } = select(cx, &caller, dialect)?;
     let advise = |mut failure: Failure| {
         if failure.is(ErrorCode::Forbidden) && caller.uid != 0 {
             let name = escape_control(&caller.name.to_string_lossy());
@@ -67,7 +67,7 @@ pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         }
         failure
     };
-    let host = Host::find(cx, &caller).map_err(advise)?;
+    let host = MigrationHost::find(cx, &caller).map_err(advise)?;
     let place = match &sources[..] {
         [only] => only.label(),
         _ => "these crontabs".into(),
@@ -133,7 +133,7 @@ pub(crate) fn cron(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Tries a run as `user`. A dry run makes the checks that need no run.
-fn try_user(cx: &Context<'_>, host: &Host, user: &str) -> Result<(), Failure> {
+fn try_user(cx: &CliContext<'_>, host: &MigrationHost, user: &str) -> Result<(), Failure> {
     let name = escape_control(user);
     let node = escape_control(&host.node);
     let (result, fails) = if cx.line.is_dry_run() {
@@ -153,13 +153,17 @@ fn try_user(cx: &Context<'_>, host: &Host, user: &str) -> Result<(), Failure> {
 }
 
 /// The crontabs that the command line selects.
-struct Selection {
+struct CrontabSelection {
     sources: Vec<LocalCrontab>,
     /// Those that `--all` passes over.
     of_packages: Vec<LocalCrontab>,
 }
 
-fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Selection, Failure> {
+fn select(
+    cx: &CliContext<'_>,
+    caller: &User,
+    dialect: Dialect,
+) -> Result<CrontabSelection, Failure> {
     let own = caller.name.to_string_lossy();
     let mut sources = BTreeSet::new();
     for path in &cx.line.args {
@@ -185,13 +189,13 @@ fn select(cx: &Context<'_>, caller: &User, dialect: Dialect) -> Result<Selection
             }
         }
     }
-    Ok(Selection { sources: sources.into_iter().collect(), of_packages })
+    Ok(CrontabSelection { sources: sources.into_iter().collect(), of_packages })
 }
 
 /// Makes, shows and checks the plans.
 struct Planner<'a, 'b> {
-    cx: &'a Context<'b>,
-    host: &'a Host,
+    cx: &'a CliContext<'b>,
+    host: &'a MigrationHost,
     /// The names of all stored and planned jobs.
     stored: BTreeSet<String>,
     /// The jobs that are from crontabs of this host, by their origins.
@@ -211,7 +215,11 @@ struct Planner<'a, 'b> {
 }
 
 impl<'a, 'b> Planner<'a, 'b> {
-    fn new(cx: &'a Context<'b>, host: &'a Host, dialect: Dialect) -> Result<Self, Failure> {
+    fn new(
+        cx: &'a CliContext<'b>,
+        host: &'a MigrationHost,
+        dialect: Dialect,
+    ) -> Result<Self, Failure> {
         let mut stored = BTreeSet::new();
         let mut moved = BTreeMap::<_, Vec<_>>::new();
         let mut on_host = Vec::new();
@@ -407,7 +415,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn prepare_all(
         &mut self,
         sources: Vec<LocalCrontab>,
-    ) -> Result<Vec<(RealSite<'a, 'b>, Plan)>, Failure> {
+    ) -> Result<Vec<(RealSite<'a, 'b>, MigrationPlan)>, Failure> {
         let mut work = Vec::new();
         let mut selected = BTreeSet::new();
         for source in sources {
@@ -445,7 +453,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     /// The plan for `site`; `None` if there is nothing to do.
-    fn prepare(&mut self, site: &mut RealSite<'_, '_>) -> Result<Option<Plan>, Failure> {
+    fn prepare(&mut self, site: &mut RealSite<'_, '_>) -> Result<Option<MigrationPlan>, Failure> {
         let cx = self.cx;
         let label = site.source.label();
         if let Some(why) = site.source.why_ignored(self.rules.dialect) {
@@ -455,7 +463,7 @@ impl<'a, 'b> Planner<'a, 'b> {
         let Some(crontab) = self.read(site)? else { return Ok(None) };
         let moved = self.resume(site, &crontab)?;
         let mut plan = if cx.line.has("undo") {
-            Plan::to_cron(crontab, &moved, &|name| self.stored.contains(name))
+            MigrationPlan::to_cron(crontab, &moved, &|name| self.stored.contains(name))
         } else {
             self.import(site, crontab, &moved)
         };
@@ -483,7 +491,7 @@ impl<'a, 'b> Planner<'a, 'b> {
             site.validate(&plan.new_jobs, &mut self.warnings)?;
         }
         for job in &plan.old_jobs {
-            let deletion = Request::change("DELETE", &job_path(job));
+            let deletion = ApiRequest::change("DELETE", &job_path(job));
             cx.client.preview(deletion).map_err(|failure| failure.about(job))?;
         }
         Ok(Some(plan).filter(|plan| !plan.is_empty()))
@@ -520,7 +528,7 @@ impl<'a, 'b> Planner<'a, 'b> {
 
     /// Until when the crontab of `plan` can be replaced, so that no line with random times runs
     /// twice or not at all. The error names the line that prevents it at `now`.
-    fn deadline(&self, plan: &Plan, now: Second) -> Result<Option<Second>, String> {
+    fn deadline(&self, plan: &MigrationPlan, now: Second) -> Result<Option<Second>, String> {
         let in_cron = marker::restore(&plan.crontab, |number| plan.lines.contains_key(&number));
         let all = read_crontab(&marker::blanked(&in_cron), &self.rules).random_times;
         let zones = FileZones::system();
@@ -549,7 +557,12 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(deadline)
     }
 
-    fn import(&mut self, site: &RealSite<'_, '_>, crontab: Vec<u8>, moved: &[MovedJob]) -> Plan {
+    fn import(
+        &mut self,
+        site: &RealSite<'_, '_>,
+        crontab: Vec<u8>,
+        moved: &[MovedJob],
+    ) -> MigrationPlan {
         let mut found = self.active_lines(site, &crontab);
         let mut mismatches = self.mismatches(&crontab, &found.jobs, moved);
         check_on_host(&mut found, Path::new("/"), &self.rules, true);
@@ -586,7 +599,8 @@ impl<'a, 'b> Planner<'a, 'b> {
         if is_cron_gone(self.cx.world) {
             without_cron(&mut mismatches, BTreeSet::new());
         }
-        let mut plan = Plan::from_cron(crontab, found.jobs, moved, &mut |job| self.new_name(job));
+        let mut plan =
+            MigrationPlan::from_cron(crontab, found.jobs, moved, &mut |job| self.new_name(job));
         for mismatch in mismatches {
             // The plan gives such a line back to its job.
             let is_mended = mismatch.kind == MismatchKind::Twice
@@ -621,7 +635,7 @@ fn described(label: &str, mismatch: &Mismatch) -> String {
 }
 
 /// Prints the lines of `plan` with their jobs, and its remarks.
-fn show(cx: &Context<'_>, label: &str, plan: &Plan) -> Result<(), Failure> {
+fn show(cx: &CliContext<'_>, label: &str, plan: &MigrationPlan) -> Result<(), Failure> {
     let width = plan.lines.values().map(|name| name.chars().count()).max();
     let mut text = width.map_or_else(String::new, |_| format!("{label}:\n"));
     for (number, line) in marker::lines(&plan.crontab) {
@@ -638,7 +652,11 @@ fn show(cx: &Context<'_>, label: &str, plan: &Plan) -> Result<(), Failure> {
 }
 
 /// Prints what has happened to one crontab.
-fn report(cx: &Context<'_>, site: &RealSite<'_, '_>, plan: &Plan) -> Result<(), Failure> {
+fn report(
+    cx: &CliContext<'_>,
+    site: &RealSite<'_, '_>,
+    plan: &MigrationPlan,
+) -> Result<(), Failure> {
     if !plan.lines.is_empty() {
         let lines = counted(plan.lines.len(), "line");
         let label = site.source.label();

@@ -42,14 +42,14 @@ pub(super) enum Direction {
 
 /// The changes for one crontab.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Plan {
+pub(super) struct MigrationPlan {
     pub(super) direction: Direction,
     /// The content of the crontab on which the plan depends.
     pub(super) crontab: Vec<u8>,
     /// The lines that change hands, by number, with the names of their jobs.
     pub(super) lines: BTreeMap<usize, String>,
     /// The jobs to store, by name.
-    pub(super) new_jobs: BTreeMap<String, NewJob>,
+    pub(super) new_jobs: BTreeMap<String, PlannedJob>,
     /// The jobs to delete when cron has their lines.
     pub(super) old_jobs: BTreeSet<String>,
     /// From this time on, cron may run a line at a random time, so the crontab must not change.
@@ -62,12 +62,12 @@ pub(super) struct Plan {
 
 /// A job that is not stored yet.
 #[derive(Clone, Debug)]
-pub(super) struct NewJob {
+pub(super) struct PlannedJob {
     pub(super) definition: ImportedJob,
     pub(super) fingerprint: String,
 }
 
-impl Plan {
+impl MigrationPlan {
     /// Moves the lines of `crontab` that were imported as `found`. `moved` are the jobs that exist
     /// for this crontab. `new_name` reserves a name that no job has.
     pub(super) fn from_cron(
@@ -95,7 +95,7 @@ impl Plan {
             if existing.is_some_and(|job| job.state == JobState::Enabled) {
                 plan.remarks.push((number, format!("both cron and the job {name} run this line")));
             } else {
-                plan.new_jobs.insert(name.clone(), NewJob { definition, fingerprint });
+                plan.new_jobs.insert(name.clone(), PlannedJob { definition, fingerprint });
             }
             plan.lines.insert(number, name);
         }
@@ -184,7 +184,7 @@ mod tests {
         }))
     }
 
-    fn shown(plan: &Plan) -> String {
+    fn shown(plan: &MigrationPlan) -> String {
         let lines = plan.lines.iter().map(|(number, name)| format!("{number}={name}"));
         let new = plan.new_jobs.keys().map(|name| format!("+{name}"));
         let old = plan.old_jobs.iter().map(|name| format!("-{name}"));
@@ -208,7 +208,7 @@ mod tests {
         ] {
             let found = imported(crontab.as_bytes());
             let name = &mut |job: &ImportedJob| format!("n{}", job.line);
-            let plan = Plan::from_cron(crontab.into(), found, &stored(job), name);
+            let plan = MigrationPlan::from_cron(crontab.into(), found, &stored(job), name);
             assert_eq!(shown(&plan), wanted, "{crontab} {job:?}");
         }
     }
@@ -224,7 +224,8 @@ mod tests {
             let rules = ImportRules::new(dialect);
             let crontab = block.repeat(6).into_bytes();
             let found = read_crontab(&crontab, &rules).jobs;
-            let plan = Plan::from_cron(crontab, found, &[], &mut |job| format!("n{}", job.line));
+            let plan =
+                MigrationPlan::from_cron(crontab, found, &[], &mut |job| format!("n{}", job.line));
             assert_eq!(plan.why_refused(&rules).is_some(), is_refused, "{dialect:?}");
         }
     }
@@ -247,7 +248,7 @@ mod tests {
             ("@daily a\n", Some(("@daily a", Disabled)), true, ""),
             ("", Some(("@daily a", Enabled)), true, ""),
         ] {
-            let plan = Plan::to_cron(crontab.into(), &stored(job), &|_| exists);
+            let plan = MigrationPlan::to_cron(crontab.into(), &stored(job), &|_| exists);
             assert_eq!(shown(&plan), wanted, "{crontab} {job:?}");
         }
     }

@@ -21,14 +21,14 @@ use bellwether_sys::{clock, user};
 
 use super::compare::HostJob;
 use super::handover::Site;
-use super::host::Host;
-use super::plan::{JobState, MovedJob, NewJob};
+use super::host::MigrationHost;
+use super::plan::{JobState, MovedJob, PlannedJob};
 use super::source::LocalCrontab;
 use crate::client::failure::Failure;
 use crate::client::http::{NO_RESPONSE, UNKNOWN};
-use crate::client::{Request, in_path, job_path};
+use crate::client::{ApiRequest, in_path, job_path};
 use crate::commands::jobs::apply::parse_file;
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::datadir::shown;
 use crate::format::table::each;
 use crate::poll::pause;
@@ -42,8 +42,8 @@ const TRIES: u32 = 100;
 
 /// A crontab of this host.
 pub(super) struct RealSite<'a, 'b> {
-    cx: &'a Context<'b>,
-    host: &'a Host,
+    cx: &'a CliContext<'b>,
+    host: &'a MigrationHost,
     pub(super) source: LocalCrontab,
     /// The set of its jobs.
     pub(super) set: String,
@@ -119,7 +119,11 @@ impl ListedJob {
 }
 
 impl<'a, 'b> RealSite<'a, 'b> {
-    pub(super) fn new(cx: &'a Context<'b>, host: &'a Host, source: LocalCrontab) -> Self {
+    pub(super) fn new(
+        cx: &'a CliContext<'b>,
+        host: &'a MigrationHost,
+        source: LocalCrontab,
+    ) -> Self {
         let (kind, name) = source.set_name();
         let set = host.qualified(kind, &name);
         Self { cx, host, source, set, saved: None, blocked: None }
@@ -128,7 +132,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
     /// Has the agent validate `jobs`, and adds their names to each of its `warnings`.
     pub(super) fn validate(
         &self,
-        jobs: &BTreeMap<String, NewJob>,
+        jobs: &BTreeMap<String, PlannedJob>,
         warnings: &mut BTreeMap<String, Vec<String>>,
     ) -> Result<(), Failure> {
         let response = self.cx.client.preview(self.creation(jobs)?)?;
@@ -146,9 +150,9 @@ impl<'a, 'b> RealSite<'a, 'b> {
         self.host.origin_prefix() + &self.source.key()
     }
 
-    fn creation(&self, jobs: &BTreeMap<String, NewJob>) -> Result<Request, Failure> {
+    fn creation(&self, jobs: &BTreeMap<String, PlannedJob>) -> Result<ApiRequest, Failure> {
         let mut file = String::new();
-        for (name, NewJob { definition, fingerprint }) in jobs {
+        for (name, PlannedJob { definition, fingerprint }) in jobs {
             let mut job = definition.clone();
             job.follow_cron();
             if job.get("timezone").is_none() {
@@ -171,7 +175,7 @@ impl<'a, 'b> RealSite<'a, 'b> {
         }
         let parsed = parse_file(&self.set, file.as_bytes()).map_err(Failure::refused)?;
         let body: Value = parsed.into_iter().map(|job| job.keys).collect();
-        Ok(Request::post(&format!("/v1/restore?apply&set={}", in_path(&self.set))).json(&body))
+        Ok(ApiRequest::post(&format!("/v1/restore?apply&set={}", in_path(&self.set))).json(&body))
     }
 
     /// Repeats an idempotent `step` during a failover.
@@ -227,22 +231,22 @@ impl Site for RealSite<'_, '_> {
         Ok(listed.into_iter().filter_map(ListedJob::moved).map(|(_, job)| job).collect())
     }
 
-    fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure> {
+    fn create(&mut self, jobs: &BTreeMap<String, PlannedJob>) -> Result<(), Failure> {
         each(self.cx.client.send(self.creation(jobs)?)?, &mut |_: RestoredJob<'_>| Ok(()))
     }
 
     fn stage(&mut self, job: &str) -> Result<(), Failure> {
-        let request = Request::post(&(job_path(job) + "/disable"));
+        let request = ApiRequest::post(&(job_path(job) + "/disable"));
         self.cx.client.send(request.json(&json!({ "reason": STAGED }))).map(drop)
     }
 
     fn enable(&mut self, job: &str, since: Wall) -> Result<(), Failure> {
         let target = format!("{}/enable?since={}", job_path(job), format_utc(since));
-        Self::persist(|| self.cx.client.send(Request::post(&target))).map(drop)
+        Self::persist(|| self.cx.client.send(ApiRequest::post(&target))).map(drop)
     }
 
     fn delete(&mut self, job: &str) -> Result<(), Failure> {
-        match Self::persist(|| self.cx.client.send(Request::change("DELETE", &job_path(job)))) {
+        match Self::persist(|| self.cx.client.send(ApiRequest::change("DELETE", &job_path(job)))) {
             Err(failure) if !failure.is(ErrorCode::NotFound) => Err(failure.about(job)),
             _ => Ok(()),
         }

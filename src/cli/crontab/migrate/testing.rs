@@ -6,7 +6,7 @@ use bellwether_base::time::{Second, Wall};
 
 use super::handover::{Site, hand_over, stranded};
 use super::marker;
-use super::plan::{Direction, JobState, MovedJob, NewJob, Plan};
+use super::plan::{Direction, JobState, MigrationPlan, MovedJob, PlannedJob};
 use crate::client::failure::Failure;
 use bellwether_crontab::ImportedJob;
 
@@ -113,9 +113,9 @@ impl World {
         let plan = match direction {
             Direction::FromCron => {
                 let found = imported(&crontab);
-                Plan::from_cron(crontab, found, &moved, &mut |job| job.line.to_string())
+                MigrationPlan::from_cron(crontab, found, &moved, &mut |job| job.line.to_string())
             }
-            Direction::ToCron => Plan::to_cron(crontab, &moved, &|_| false),
+            Direction::ToCron => MigrationPlan::to_cron(crontab, &moved, &|_| false),
         };
         hand_over(self, &plan)
     }
@@ -142,9 +142,9 @@ impl Site for World {
         self.step(|world| world.jobs.values().map(|(job, _)| job.clone()).collect())
     }
 
-    fn create(&mut self, jobs: &BTreeMap<String, NewJob>) -> Result<(), Failure> {
+    fn create(&mut self, jobs: &BTreeMap<String, PlannedJob>) -> Result<(), Failure> {
         self.step(|world| {
-            for (name, NewJob { definition, fingerprint }) in jobs.clone() {
+            for (name, PlannedJob { definition, fingerprint }) in jobs.clone() {
                 let job = MovedJob { name, fingerprint, state: JobState::Staged };
                 world.jobs.entry(definition.line).or_insert((job, world.second));
             }
@@ -226,8 +226,9 @@ fn no_line_changes_hands_after_the_deadline_of_its_plan() {
         let crontab = CRONTAB.to_vec();
         let mut world = World { second: 50, crontab, jobs, runs, steps: 0, fault: None };
         let name = &mut |job: &ImportedJob| job.line.to_string();
-        let plan = Plan::from_cron(CRONTAB.into(), imported(CRONTAB), &[], name);
-        let result = hand_over(&mut world, &Plan { deadline: Some(Second(deadline)), ..plan });
+        let plan = MigrationPlan::from_cron(CRONTAB.into(), imported(CRONTAB), &[], name);
+        let result =
+            hand_over(&mut world, &MigrationPlan { deadline: Some(Second(deadline)), ..plan });
         assert_eq!((result.is_ok(), world.crontab != CRONTAB), (is_moved, is_moved));
     }
 }

@@ -56,14 +56,14 @@ impl KnownMember {
 pub(super) struct MembersFull;
 
 #[derive(Debug, Default)]
-pub(super) struct Members {
+pub(super) struct MemberList {
     by_node: BTreeMap<NodeId, KnownMember>,
     deadlines: BTreeSet<(Mono, NodeId)>,
     /// Live members without a description.
     undescribed: BTreeSet<NodeId>,
 }
 
-impl Members {
+impl MemberList {
     pub(super) fn get(&self, node: NodeId) -> Option<&KnownMember> {
         self.by_node.get(&node)
     }
@@ -103,7 +103,7 @@ impl Members {
         None
     }
 
-    /// Adds a new member. The caller must first call [`Members::make_room`].
+    /// Adds a new member. The caller must first call [`MemberList::make_room`].
     pub(super) fn insert(&mut self, update: Update, source: SocketAddr) {
         assert!(self.by_node.len() < MEMBERS_MAX, "room is made first");
         let member = KnownMember {

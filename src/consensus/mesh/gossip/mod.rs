@@ -42,13 +42,14 @@ use bellwether_base::ident::{Boot, ClusterId, NodeId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Mono;
 use core::net::SocketAddr;
-use members::{KnownMember, Members};
+use members::{KnownMember, MemberList};
 use probe::Probe;
-use round::Round;
+use round::ProbeRound;
 use std::collections::VecDeque;
 use std::time::Duration;
 use timing::{
-    LEAVE_EVERY, LIST_EVERY, PROBE_EVERY, RECONNECT_EVERY, SPREAD_EVERY, Timer, Timers, part_of,
+    GossipTimers, LEAVE_EVERY, LIST_EVERY, PROBE_EVERY, RECONNECT_EVERY, SPREAD_EVERY, Timer,
+    part_of,
 };
 use update::PendingUpdates;
 
@@ -134,10 +135,10 @@ pub struct Gossip {
     me: Update,
     description: Description,
     rng: Rng,
-    members: Members,
-    round: Round,
+    members: MemberList,
+    round: ProbeRound,
     updates: PendingUpdates,
-    timers: Timers,
+    timers: GossipTimers,
     /// The members that were pinged in this period and have not responded. The following fields are
     /// the sequence number and the count of these pings.
     probes: Vec<Probe>,
@@ -182,10 +183,10 @@ impl Gossip {
         Ok(Self {
             me: Update { node, boot, incarnation: 0, state: MemberStatus::Alive, version: 1 },
             description,
-            members: Members::default(),
-            round: Round::default(),
+            members: MemberList::default(),
+            round: ProbeRound::default(),
             updates: PendingUpdates::default(),
-            timers: Timers::default(),
+            timers: GossipTimers::default(),
             probes: Vec::new(),
             seq: rng.next_u64() as u32,
             pings: 0,
@@ -225,7 +226,7 @@ impl Gossip {
         if self.leave_rounds.is_none() {
             self.leave_rounds = Some(LEAVE_ROUNDS);
             self.me.state = MemberStatus::Left;
-            self.timers = Timers::default();
+            self.timers = GossipTimers::default();
             self.timers.arm(Timer::Leave, now);
         }
     }

@@ -10,12 +10,12 @@ const TRIES_PER_PLACE: usize = 8;
 
 /// The members that are probed.
 #[derive(Debug, Default)]
-pub(super) struct Round {
+pub(super) struct ProbeRound {
     nodes: Vec<NodeId>,
     next: usize,
 }
 
-impl Round {
+impl ProbeRound {
     /// Adds `node` at a random place, so that a new member is not always the last one of a round.
     pub(super) fn insert(&mut self, node: NodeId, rng: &mut Rng) {
         let position = rng.below(self.nodes.len() as u64 + 1) as usize;

@@ -62,9 +62,9 @@ pub(super) enum Timer {
 
 /// At most one deadline for each [`Timer`].
 #[derive(Debug, Default)]
-pub(super) struct Timers(BTreeMap<Timer, Mono>);
+pub(super) struct GossipTimers(BTreeMap<Timer, Mono>);
 
-impl Timers {
+impl GossipTimers {
     pub(super) fn arm(&mut self, timer: Timer, at: Mono) {
         self.0.insert(timer, at);
     }

@@ -18,9 +18,9 @@ const NONCE_BYTES: usize = 12;
 
 /// A secret from which other secrets are derived.
 #[derive(Clone, Debug)]
-pub(super) struct Root(hkdf::Prk);
+pub(super) struct RootSecret(hkdf::Prk);
 
-impl Root {
+impl RootSecret {
     /// The root secret that is derived from `secret`. The same secret gives an unrelated root for
     /// each `salt`.
     pub(super) fn extract(salt: &[u8], secret: &[u8]) -> Self {
@@ -108,9 +108,9 @@ fn nonce(counter: u64) -> Nonce {
 
 /// Creates message authentication codes.
 #[derive(Debug)]
-pub(super) struct Marker(hmac::Key);
+pub(super) struct MacKey(hmac::Key);
 
-impl Marker {
+impl MacKey {
     pub(super) fn new(secret: &[u8; KEY_BYTES]) -> Self {
         Self(hmac::Key::new(hmac::HMAC_SHA256, secret))
     }
@@ -142,20 +142,20 @@ mod tests {
     #[test]
     fn secrets_are_derived_as_in_rfc_5869() {
         let up = |from: u8, to: u8| (from..=to).collect::<Vec<u8>>();
-        let first = Root::extract(&up(0, 12), &[0x0b; 22]);
+        let first = RootSecret::extract(&up(0, 12), &[0x0b; 22]);
         assert_eq!(
             first.expand::<42>(&up(0xf0, 0xf9)).to_vec(),
             hex("3cb25f25faacd57a90434f64d0362f2a2d2d0a90cf1a5a4c5db02d56ecc4c5bf\
                  34007208d5b887185865")
         );
-        let second = Root::extract(&up(0x60, 0xaf), &up(0, 0x4f));
+        let second = RootSecret::extract(&up(0x60, 0xaf), &up(0, 0x4f));
         assert_eq!(
             second.expand::<82>(&up(0xb0, 0xff)).to_vec(),
             hex("b11e398dc80327a1c8e7f78c596a49344f012eda2d4efad8a050cc4c19afa97c\
                  59045a99cac7827271cb41c65e590e09da3275600c2f09b8367793a9aca3db71\
                  cc30c58179ec3e87c14c01d5c1f3434f1d87")
         );
-        let third = Root::extract(&[], &[0x0b; 22]);
+        let third = RootSecret::extract(&[], &[0x0b; 22]);
         assert_eq!(
             third.expand::<42>(&[]).to_vec(),
             hex("8da4e775a563c18f715f802a063c5a31b8a11f5c5ee1879ec3454e5f3c738d2d\
@@ -193,14 +193,14 @@ mod tests {
 
     #[test]
     fn derived_secrets_depend_on_the_label_and_on_each_part() {
-        let root = Root::extract(b"salt", b"secret");
+        let root = RootSecret::extract(b"salt", b"secret");
         let derived = |label, parts: &[&[u8]]| root.derive::<16>(label, parts);
         let all = [
             derived("a", &[b"bc", b"d"]),
             derived("a", &[b"b", b"cd"]),
             derived("a", &[b"bcd"]),
             derived("ab", &[b"c", b"d"]),
-            Root::extract(b"other", b"secret").derive("a", &[b"bc", b"d"]),
+            RootSecret::extract(b"other", b"secret").derive("a", &[b"bc", b"d"]),
         ];
         for (at, one) in all.iter().enumerate() {
             assert!(!all[..at].contains(one), "{at}");
@@ -209,20 +209,20 @@ mod tests {
 
     #[test]
     fn only_equal_codes_are_the_same() {
-        let marker = Marker::new(&[7; KEY_BYTES]);
+        let marker = MacKey::new(&[7; KEY_BYTES]);
         let mark = marker.mark::<8>(b"text");
         assert!(marker.same(&mark, &marker.mark::<8>(b"text")));
         assert!(!marker.same(&mark, &marker.mark::<8>(b"Text")));
         assert!(!marker.same(&mark, &mark[..7]));
-        assert!(!marker.same(&mark, &Marker::new(&[8; KEY_BYTES]).mark::<8>(b"text")));
+        assert!(!marker.same(&mark, &MacKey::new(&[8; KEY_BYTES]).mark::<8>(b"text")));
     }
 
     #[test]
     fn no_secret_is_printed() {
         let shown = |secret: [u8; KEY_BYTES]| {
             let cipher = Cipher::new(&secret);
-            let marker = Marker::new(&secret);
-            format!("{:?} {cipher:?} {marker:?}", Root::extract(b"salt", &secret))
+            let marker = MacKey::new(&secret);
+            format!("{:?} {cipher:?} {marker:?}", RootSecret::extract(b"salt", &secret))
         };
         assert_eq!(
             shown([7; KEY_BYTES]),

@@ -11,7 +11,7 @@ use std::fmt;
 use bellwether_base::codec::newtype;
 use bellwether_base::text::{from_base64, to_base64};
 
-use super::crypto::{KEY_BYTES, Root};
+use super::crypto::{KEY_BYTES, RootSecret};
 
 /// Maximum number of keys in a file. This is enough to replace keys, and limits how many keys a
 /// node must try.
@@ -60,12 +60,12 @@ impl fmt::Display for KeyId {
 #[derive(Clone)]
 pub(super) struct SealKey {
     pub(super) id: KeyId,
-    pub(super) root: Root,
+    pub(super) root: RootSecret,
 }
 
 impl SealKey {
     fn new(secret: &[u8], purpose: KeyPurpose) -> Self {
-        let root = Root::extract(purpose.salt(), secret);
+        let root = RootSecret::extract(purpose.salt(), secret);
         Self { id: KeyId(root.derive("key id", &[])), root }
     }
 

@@ -41,7 +41,7 @@ impl NoiseFrames {
 
     fn open(
         &mut self,
-        partial: &mut Partial,
+        partial: &mut PartialFrame,
         input: &mut &[u8],
     ) -> Result<Option<Vec<u8>>, SealError> {
         while let Some(message) = partial.take(input, MESSAGE_MAX_BYTES)? {
@@ -78,7 +78,7 @@ pub struct SealedSession {
     /// The id of that key; `None` without keys.
     pub key: Option<KeyId>,
     transport: Transport,
-    partial: Partial,
+    partial: PartialFrame,
     is_broken: bool,
 }
 
@@ -89,7 +89,7 @@ impl SealedSession {
         key: Option<KeyId>,
         transport: Transport,
     ) -> Self {
-        Self { peer, proof, key, transport, partial: Partial::default(), is_broken: false }
+        Self { peer, proof, key, transport, partial: PartialFrame::default(), is_broken: false }
     }
 
     /// Appends the sealed `frame` to `out`.
@@ -146,12 +146,12 @@ pub(super) fn append_message(body: &[u8], out: &mut Vec<u8>) {
 /// A message that has not arrived completely. It uses memory only for the received bytes, not for
 /// the announced length.
 #[derive(Default)]
-pub(super) struct Partial {
+pub(super) struct PartialFrame {
     length: Vec<u8>,
     body: Vec<u8>,
 }
 
-impl Partial {
+impl PartialFrame {
     /// Takes the bytes of the message from `input`, and returns its body when it is complete. A
     /// length above `max` is refused at once.
     pub(super) fn take(

@@ -12,7 +12,7 @@ use bellwether_base::time::Mono;
 use bellwether_notification::{MAILED_OUTPUT_MAX_BYTES, OpenMessage, mailed_run};
 use bellwether_scheduler::run::dispatch::Dispatch;
 
-use crate::leader::{Context, Leader};
+use crate::leader::{Leader, LeaderContext};
 use crate::output_reader::OutputsFor;
 
 /// How long a mail waits for each part.
@@ -33,7 +33,7 @@ pub(super) struct LongOutput {
 impl LongOutput {
     /// Asks for the first part, if `message` needs more than the `outputs` from the journal.
     pub(super) fn begin(
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         message: &OpenMessage,
         outputs: &[(Index, Option<Vec<u8>>)],
         dispatch: &Dispatch,
@@ -61,7 +61,7 @@ impl LongOutput {
         StreamId::from(OutputsFor::Notification(self.record.0)).0
     }
 
-    fn ask(&mut self, cx: &mut Context<'_>) {
+    fn ask(&mut self, cx: &mut LeaderContext<'_>) {
         self.late_at = cx.now.mono + PART_TIMEOUT;
         let question = OutputQuestion {
             number: self.number(),
@@ -93,7 +93,7 @@ impl Leader {
     /// Handles the response of the node `from` to the question with this `number`.
     pub(crate) fn mailed_part_received(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         from: NodeId,
         number: u64,
         part: &OutputPart,
@@ -116,7 +116,7 @@ impl Leader {
     }
 
     /// Sends the mails whose node has not responded.
-    pub(super) fn give_up_long_outputs(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn give_up_long_outputs(&mut self, cx: &mut LeaderContext<'_>) {
         let mut late = Vec::new();
         for (read, output) in &self.notifier.long_outputs {
             if output.late_at <= cx.now.mono {
@@ -126,7 +126,7 @@ impl Leader {
         self.deliver_long_outputs(cx, &late);
     }
 
-    fn deliver_long_outputs(&mut self, cx: &mut Context<'_>, reads: &[u64]) {
+    fn deliver_long_outputs(&mut self, cx: &mut LeaderContext<'_>, reads: &[u64]) {
         for read in reads {
             if let Some(output) = self.notifier.long_outputs.remove(read) {
                 self.deliver_with(cx, *read, &[(output.record, Some(output.into_bytes()))]);

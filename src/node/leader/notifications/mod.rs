@@ -23,7 +23,7 @@ use bellwether_scheduler::store::{
     StateChange, Subject,
 };
 
-use super::{Context, Leader};
+use super::{Leader, LeaderContext};
 use crate::BY_NODE;
 use crate::effect::{Effect, Level};
 use crate::output_reader::OutputsFor;
@@ -92,7 +92,7 @@ impl Notifier {
 
 impl Leader {
     /// Notes what the last applied record has changed.
-    pub(super) fn watch_applied(&mut self, cx: &mut Context<'_>, change: &StateChange) {
+    pub(super) fn watch_applied(&mut self, cx: &mut LeaderContext<'_>, change: &StateChange) {
         let Notifier { watch, outbox, pending, .. } = &mut self.notifier;
         let applied = cx.replica.state().applied();
         let settled = pending.take_if(|(index, _)| *index == applied);
@@ -119,7 +119,7 @@ impl Leader {
     }
 
     /// Decides notifications, and begins and ends the delivery of messages.
-    pub(crate) fn send_notifications(&mut self, cx: &mut Context<'_>, is_tick: bool) {
+    pub(crate) fn send_notifications(&mut self, cx: &mut LeaderContext<'_>, is_tick: bool) {
         if self.has_no_notifications(cx.view()) {
             return;
         }
@@ -216,7 +216,7 @@ impl Leader {
         notification::examine_problems(view.state(), rules, now.wall, changes);
     }
 
-    pub(super) fn health(&self, cx: &Context<'_>) -> ClusterHealth {
+    pub(super) fn health(&self, cx: &LeaderContext<'_>) -> ClusterHealth {
         let view = self.api_view(cx);
         let mut runs_left = BTreeMap::new();
         for member in view.state.members() {
@@ -233,7 +233,7 @@ impl Leader {
         self.notifier.watch.next_deadline()
     }
 
-    fn decide_notifications(&mut self, cx: &mut Context<'_>) {
+    fn decide_notifications(&mut self, cx: &mut LeaderContext<'_>) {
         let mut changes = NotificationChanges::default();
         self.examine_nodes(cx.view(), &mut changes);
         if self.notifier.pending.is_some() {
@@ -274,7 +274,7 @@ impl Leader {
     }
 
     /// Begins new messages, and adds those that have ended to `changes`.
-    fn settle_messages(&mut self, cx: &Context<'_>, changes: &mut NotificationChanges) {
+    fn settle_messages(&mut self, cx: &LeaderContext<'_>, changes: &mut NotificationChanges) {
         let now = cx.now;
         let mut ended = self.notifier.outbox.settled();
         let ready = self.notifier.outbox.ready(cx.replica.state(), now.mono);
@@ -312,7 +312,7 @@ impl Leader {
     }
 
     /// Handles the processes that have ended.
-    fn take_results(&mut self, cx: &mut Context<'_>) {
+    fn take_results(&mut self, cx: &mut LeaderContext<'_>) {
         let node = cx.local.me();
         let now = cx.now.mono;
         for (to, message) in self.notifier.outbox.messages() {
@@ -372,7 +372,7 @@ impl Leader {
     }
 
     /// Begins the attempts that are due.
-    fn begin_deliveries(&mut self, cx: &mut Context<'_>) {
+    fn begin_deliveries(&mut self, cx: &mut LeaderContext<'_>) {
         let node = cx.local.me();
         let now = cx.now.mono;
         let Some(launcher) = cx.runner.worker().launcher_instance() else { return };
@@ -406,7 +406,7 @@ impl Leader {
     /// Handles the outputs that the journal has for a message.
     pub(crate) fn notification_outputs(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         read: u64,
         outputs: &[(Index, Option<Vec<u8>>)],
     ) {
@@ -424,7 +424,7 @@ impl Leader {
     /// Starts the process for the message that has waited for these outputs, if there still is one.
     fn deliver_with(
         &mut self,
-        cx: &mut Context<'_>,
+        cx: &mut LeaderContext<'_>,
         read: u64,
         outputs: &[(Index, Option<Vec<u8>>)],
     ) {
@@ -439,7 +439,7 @@ impl Leader {
     }
 
     /// Lets the launcher forget the ended processes that no message needs.
-    fn forget_old_deliveries(&mut self, cx: &mut Context<'_>) {
+    fn forget_old_deliveries(&mut self, cx: &mut LeaderContext<'_>) {
         if cx.runner.deliveries().processes().is_empty() {
             return;
         }
@@ -449,7 +449,7 @@ impl Leader {
     }
 
     /// Logs when heartbeats begin to fail, and when they are delivered again.
-    fn log_heartbeat(&mut self, cx: &mut Context<'_>) {
+    fn log_heartbeat(&mut self, cx: &mut LeaderContext<'_>) {
         let settings = &cx.local.settings.notifications;
         let run = notification::heartbeat_run(cx.local.me(), self.notifier.beats);
         let (Some(heartbeat), Some(process)) =
@@ -473,7 +473,7 @@ impl Leader {
     }
 
     /// Tells another service that the cluster works, while that is so.
-    fn send_heartbeat(&mut self, cx: &mut Context<'_>) {
+    fn send_heartbeat(&mut self, cx: &mut LeaderContext<'_>) {
         let now = cx.now.mono;
         if self.notifier.next_beat > now || cx.local.settings.notifications.heartbeat.is_none() {
             return;
@@ -492,7 +492,7 @@ impl Leader {
 }
 
 /// Logs the alerts that nobody can end any more, and returns their number.
-fn log_abandoned(cx: &mut Context<'_>, changes: &NotificationChanges) -> u64 {
+fn log_abandoned(cx: &mut LeaderContext<'_>, changes: &NotificationChanges) -> u64 {
     let rules = &cx.local.settings.notifications.rules;
     let mut all = 0;
     for (to, names) in notification::abandoned_alerts(cx.replica.state(), rules, &changes.forgotten)
@@ -506,7 +506,7 @@ fn log_abandoned(cx: &mut Context<'_>, changes: &NotificationChanges) -> u64 {
     all
 }
 
-fn log_dropped(cx: &mut Context<'_>, cause: DropCause, count: u64) {
+fn log_dropped(cx: &mut LeaderContext<'_>, cause: DropCause, count: u64) {
     let mut fields = Vec::new();
     let reason = match cause {
         DropCause::QueueFull(to) => {
@@ -531,7 +531,7 @@ pub(super) fn caveat(view: View<'_>, run: RunId, recipient: &Recipient) -> Optio
 }
 
 /// Logs the caveat about the process `run`. Returns the addresses that are to be tried again.
-fn take_caveat(cx: &mut Context<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
+fn take_caveat(cx: &mut LeaderContext<'_>, run: RunId, recipient: &Recipient) -> Option<String> {
     // The other mails that are being sent may be deferred, too.
     let may_defer =
         cx.replica.state().notifications().may_defer(cx.runner.deliveries().processes().len());
@@ -575,7 +575,7 @@ pub(super) fn notification_context<'a>(
 
 /// Starts the process that delivers a message.
 fn deliver(
-    cx: &mut Context<'_>,
+    cx: &mut LeaderContext<'_>,
     leads: LeaderView<'_>,
     message: &mut OpenMessage,
     outputs: &[(Index, Option<Vec<u8>>)],
@@ -605,7 +605,7 @@ fn deliver(
     start_delivery(cx, message.run(cx.local.me()), delivery);
 }
 
-pub(super) fn start_delivery(cx: &mut Context<'_>, run: RunId, delivery: Delivery) {
+pub(super) fn start_delivery(cx: &mut LeaderContext<'_>, run: RunId, delivery: Delivery) {
     let Some(instance) = cx.runner.worker().launcher_instance() else { return };
     cx.effects.push(Effect::Launcher(LauncherCommand::Spawn(delivery.order(run, instance))));
 }

@@ -91,7 +91,7 @@ impl Server {
             let node = NodeId::new(1).unwrap();
             let after = missing.start() - 1;
             let ArchiveEvent::Excerpt(_, Some(excerpt)) =
-                other.ask(AuditTask::Share(Reader { node, log, after }))
+                other.ask(AuditTask::Share(ExcerptRequest { node, log, after }))
             else {
                 panic!("the other server has applied these changes")
             };

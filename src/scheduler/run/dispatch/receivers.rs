@@ -27,8 +27,8 @@ const FAST: Duration = Duration::from_millis(100);
 pub(super) struct Receivers {
     /// The slots of each receiver. With 0, there is no limit, and no call is added.
     pub(super) limit: usize,
-    calls: BTreeMap<RunId, Call>,
-    by_name: BTreeMap<Arc<str>, Receiver>,
+    calls: BTreeMap<RunId, QueuedCall>,
+    by_name: BTreeMap<Arc<str>, ReceiverQueue>,
     /// The receivers that may have both a free slot and a call that waits.
     changed: BTreeSet<Arc<str>>,
     /// The slots that failed calls still keep, in the order of their ends.
@@ -40,7 +40,7 @@ pub(super) struct Receivers {
 struct Path(u64);
 
 #[derive(Debug)]
-struct Call {
+struct QueuedCall {
     receiver: Arc<str>,
     path: Path,
     /// Its earliest start, by which it is queued. So a retry goes to the end of the queue.
@@ -70,7 +70,7 @@ pub(super) enum Slot {
 }
 
 #[derive(Debug, Default)]
-struct Receiver {
+struct ReceiverQueue {
     calls: usize,
     queue: CallQueue,
     /// The calls that get the next slots. They count as slots of their paths.
@@ -86,7 +86,7 @@ struct Receiver {
     has_dropped_call: bool,
 }
 
-impl Receiver {
+impl ReceiverQueue {
     fn note_time(&mut self, time: Duration) {
         self.usual_time = Some(self.usual_time.map_or(time, |usual| (usual * 7 + time) / 8));
     }
@@ -111,13 +111,13 @@ impl CallQueue {
         self.turns.first().map(|&(_, _, run)| run)
     }
 
-    fn push(&mut self, run: RunId, call: &Call) {
+    fn push(&mut self, run: RunId, call: &QueuedCall) {
         self.remove_turn(call.path);
         self.by_path.insert((call.path, call.since, run));
         self.add_turn(call.path);
     }
 
-    fn remove(&mut self, run: RunId, call: &Call) {
+    fn remove(&mut self, run: RunId, call: &QueuedCall) {
         self.remove_turn(call.path);
         self.by_path.remove(&(call.path, call.since, run));
         self.add_turn(call.path);
@@ -163,7 +163,7 @@ impl Receivers {
     ) {
         self.remove(run);
         let entry = self.by_name.entry(endpoint.receiver.as_str().into());
-        let call = Call {
+        let call = QueuedCall {
             receiver: Arc::clone(entry.key()),
             path: Path(stable_hash(endpoint.path.as_bytes())),
             since,

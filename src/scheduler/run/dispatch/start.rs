@@ -14,7 +14,7 @@ use crate::schedule::{Scheduler, gives_way};
 use crate::store::{FinalState, Fire, FireTrigger, Overlap, Queue, Reason, State};
 
 /// Runs of one fire that are to be ordered.
-struct Batch<'a> {
+struct FireRuns<'a> {
     job: JobId,
     fire: &'a Fire,
     runs: Vec<RunId>,
@@ -30,7 +30,7 @@ impl Dispatch {
             self.note_if_unchecked(state, job, run);
         }
         let runs = fire.admitted_runs().take(rules::targets_ordered()).collect();
-        self.start(state, scheduler, Batch { job, fire, runs, was_queued: false }, now);
+        self.start(state, scheduler, FireRuns { job, fire, runs, was_queued: false }, now);
         for run in fire.runs_in(Queue::Offset) {
             self.limit_wait(state, job, run, now);
         }
@@ -53,7 +53,7 @@ impl Dispatch {
         if let Some(fire) = state.fire(job, run.group)
             && is_admitted(fire, run)
         {
-            let batch = Batch { job, fire, runs: vec![run], was_queued: false };
+            let batch = FireRuns { job, fire, runs: vec![run], was_queued: false };
             self.start(state, scheduler, batch, now);
         }
         self.replace(state, job, [run], now);
@@ -101,8 +101,8 @@ impl Dispatch {
     }
 
     /// Orders these runs of a fire, which are new or were queued until now.
-    fn start(&mut self, state: &State, scheduler: &Scheduler, batch: Batch<'_>, now: Now) {
-        let Batch { job, fire, mut runs, was_queued } = batch;
+    fn start(&mut self, state: &State, scheduler: &Scheduler, batch: FireRuns<'_>, now: Now) {
+        let FireRuns { job, fire, mut runs, was_queued } = batch;
         // A record can both create a run and take it from a queue, or release a tracked one.
         runs.retain(|&run| !self.runs.contains_key(&(run.node, run)));
         if runs.is_empty() {
@@ -187,7 +187,7 @@ impl Dispatch {
             // The same record may have ended some of them.
             let runs =
                 of_fire.iter().map(|&(_, run)| run).filter(|&run| is_admitted(fire, run)).collect();
-            self.start(state, scheduler, Batch { job, fire, runs, was_queued: true }, now);
+            self.start(state, scheduler, FireRuns { job, fire, runs, was_queued: true }, now);
         }
     }
 }

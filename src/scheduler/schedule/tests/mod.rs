@@ -601,7 +601,7 @@ fn the_search_finds_the_same_newest_due_time_as_a_linear_scan() {
         let zone = Zone::utc();
         let traits = JobTraits { zone: &zone, name: "job", anchor: Second(BEGIN) };
         let timeline =
-            Timeline { schedule: &schedule, traits, starts: None, expires: None, gap: None };
+            JobTimeline { schedule: &schedule, traits, starts: None, expires: None, gap: None };
         let mark = Second(BEGIN + rng.below(1_000) as i64);
         let limit = mark.plus(rng.below(4_000) as i64);
         let Some(first) = timeline.next_after(mark).filter(|&first| first <= limit) else {
@@ -722,7 +722,7 @@ fn the_cache_gives_the_same_due_times_as_the_schedule() {
         for _ in 0..500 {
             let traits = JobTraits { zone: &zone, name: "job", anchor: Second(0) };
             let wanted = schedule.next_after(after, &traits);
-            let timeline = Timeline {
+            let timeline = JobTimeline {
                 schedule: &schedule,
                 traits,
                 starts: None,

@@ -101,12 +101,12 @@ impl Summary {
 
     /// Index of the claim record.
     pub(in crate::store) fn group(&self) -> Index {
-        Index(Reader { bytes: &self.0, at: 0 }.take(8))
+        Index(SummaryReader { bytes: &self.0, at: 0 }.take(8))
     }
 
     /// The id of the run, by which summaries are sorted. Decodes nothing else.
     pub(in crate::store) fn id(&self) -> RunId {
-        let mut input = Reader { bytes: &self.0, at: NODE_AT };
+        let mut input = SummaryReader { bytes: &self.0, at: NODE_AT };
         let node = input.take(4) as u32;
         let attempt = input.take(3) as u32;
         let Some(node) = NodeId::new(node) else { unreachable!("a summary has a node id") };
@@ -118,7 +118,7 @@ impl Summary {
         if self.0[STATE_AT] & END_MASK != FinalState::Succeeded.kind() {
             return None;
         }
-        Some(Reader { bytes: &self.0, at: DURATION_AT }.take(5))
+        Some(SummaryReader { bytes: &self.0, at: DURATION_AT }.take(5))
     }
 
     /// Sets whether another attempt has followed the run.
@@ -138,7 +138,7 @@ impl Summary {
     }
 
     fn unpack(&self) -> Result<Execution, DecodeError> {
-        let mut input = Reader { bytes: &self.0, at: 0 };
+        let mut input = SummaryReader { bytes: &self.0, at: 0 };
         let group = Index(input.take(8));
         let scheduled_for = Wall(input.take_signed(6));
         let started = Wall(input.take_signed(6));
@@ -311,12 +311,12 @@ impl Writer<'_> {
 }
 
 /// Reads what a [`Writer`] has written.
-struct Reader<'a> {
+struct SummaryReader<'a> {
     bytes: &'a [u8; SUMMARY_BYTES],
     at: usize,
 }
 
-impl Reader<'_> {
+impl SummaryReader<'_> {
     fn take(&mut self, width: usize) -> u64 {
         let mut bytes = [0; 8];
         bytes[..width].copy_from_slice(&self.bytes[self.at..self.at + width]);

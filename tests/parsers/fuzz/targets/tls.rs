@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use super::checks::check_message;
 use bellwether::text::to_base64;
 use bellwether::time::Wall;
-use bellwether::tls::{self, Identity, Pem, Server, Session, Trusted};
+use bellwether::tls::{self, Pem, Server, Session, TlsIdentity, Trusted};
 
 /// In 2030, when the stored certificates are valid.
 const NOW: Wall = Wall(1_900_000_000_000);
@@ -26,7 +26,7 @@ pub(crate) fn pem_read(bytes: &[u8]) {
         }
     };
     for (chain, key) in [(bytes, bytes), (bytes, OWN), (OWN, bytes)] {
-        let server = tls::server(&Identity { chain: pem(chain), key: pem(key) }, None, NOW);
+        let server = tls::server(&TlsIdentity { chain: pem(chain), key: pem(key) }, None, NOW);
         check(server.as_ref().map(|server| server.warnings()));
     }
     let client = tls::client(&Trusted::Authorities(pem(bytes)), None);
@@ -70,7 +70,7 @@ pub(crate) fn x509_read(bytes: &[u8]) {
         Err(why) => check_message(&why),
     }
     for label in ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"] {
-        let identity = Identity { chain: pem(OWN), key: pem(&block(label, bytes)) };
+        let identity = TlsIdentity { chain: pem(OWN), key: pem(&block(label, bytes)) };
         if let Err(why) = tls::server(&identity, None, NOW) {
             check_message(&why);
         }
@@ -78,7 +78,7 @@ pub(crate) fn x509_read(bytes: &[u8]) {
 }
 
 fn server_for(clients: &[u8]) -> Result<Box<dyn Server>, String> {
-    tls::server(&Identity { chain: pem(OWN), key: pem(OWN) }, Some(&pem(clients)), NOW)
+    tls::server(&TlsIdentity { chain: pem(OWN), key: pem(OWN) }, Some(&pem(clients)), NOW)
 }
 
 fn pem(bytes: &[u8]) -> Pem {

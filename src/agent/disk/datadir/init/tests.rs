@@ -5,7 +5,7 @@ use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
 
 use super::*;
 use crate::disk::datadir;
-use crate::disk::datadir::Contents;
+use crate::disk::datadir::DirectoryContents;
 
 /// What is left of what was not yet durable; `None` when the process alone has ended.
 const SURVIVALS: [Option<Survival>; 7] = [
@@ -35,7 +35,7 @@ fn genesis() -> Genesis {
 }
 
 /// A start that would draw the numbers of node `number`.
-fn start(disk: &mut SimStorage, birth: Birth, number: u32) -> Result<Contents, BootError> {
+fn start(disk: &mut SimStorage, birth: Birth, number: u32) -> Result<DirectoryContents, BootError> {
     let identity = identity(disk, birth, &drawn(number))?;
     datadir::read(disk, identity, Default::default())
 }
@@ -51,7 +51,7 @@ fn newcomer() -> SimStorage {
 }
 
 /// The cluster, the node and its first voters.
-fn membership(contents: &Contents) -> (u64, u32, Vec<u32>) {
+fn membership(contents: &DirectoryContents) -> (u64, u32, Vec<u32>) {
     let hard = &contents.files.hard;
     assert_eq!(hard.store.0, u64::from(hard.node.get()) * 10, "one node's identity in one piece");
     let voters = contents.found.records.first().map(|entry| match &entry.record {

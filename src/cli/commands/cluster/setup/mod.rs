@@ -15,8 +15,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::client::failure::Failure;
-use crate::client::{Request, read_json};
-use crate::context::{Context, count_of_jobs};
+use crate::client::{ApiRequest, read_json};
+use crate::context::{CliContext, count_of_jobs};
 use bellwether_api_types::types::{Member, MemberRole, MemberStatus, NodeStatus};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_settings::PEERS_PORT;
@@ -29,9 +29,9 @@ const ELSEWHERE: &str = "198.51.100.1:9";
 const RESET: &str = "add --reset to move its data aside";
 
 /// Prepares this node for others.
-pub(crate) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn init(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let mut installation = Installation::read(cx)?;
-    let node = LocalNode::fetch(cx)?;
+    let node = LocalAgent::fetch(cx)?;
     let key = installation.key_to_store(cx, node.has_no_peer())?;
     let key = match key {
         None if !installation.has_key() && node.has_no_peer() => Some(service::new_key()?),
@@ -65,13 +65,13 @@ pub(crate) fn init(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 }
 
 /// Makes this node a member of the cluster at the addresses in the arguments.
-pub(crate) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(crate) fn join(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let mut installation = Installation::read(cx)?;
     let is_worker = cx.line.has("worker");
     let resets = cx.line.has("reset");
     let servers = resolve(&cx.line.args)?;
     // An agent with a damaged directory does not run, and a worker does not list the members.
-    let node = match LocalNode::fetch(cx) {
+    let node = match LocalAgent::fetch(cx) {
         Ok(node) if !resets => Some(node),
         _ => None,
     };
@@ -110,7 +110,7 @@ pub(crate) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
         cx.report("", &format!("join the cluster as a {role}"))?;
         return Ok(ExitCode::SUCCESS);
     }
-    let has_cluster = |node: &LocalNode| is_worker || node.members.len() > 1;
+    let has_cluster = |node: &LocalAgent| is_worker || node.members.len() > 1;
     let mut node = progress::wait_until_ready(cx, &has_cluster)?;
     if is_worker {
         cx.report(&format!("{} is a worker of the cluster.", node.name), "")?;
@@ -127,9 +127,9 @@ pub(crate) fn join(cx: &Context<'_>) -> Result<ExitCode, Failure> {
 /// Copies what a new server must know from its cluster into its settings: the other servers, for
 /// the time when the first one is down, and where new jobs run.
 fn follow_cluster(
-    cx: &Context<'_>,
+    cx: &CliContext<'_>,
     installation: &mut Installation,
-    node: &LocalNode,
+    node: &LocalAgent,
 ) -> Result<(), Failure> {
     let is_other_server = |member: &&Member<'_>| {
         member.name.raw() != node.name && member.role.known() != Some(MemberRole::Worker)
@@ -143,16 +143,16 @@ fn follow_cluster(
 }
 
 /// The setting `default-run-on` of the leader.
-fn default_run_on(cx: &Context<'_>) -> Result<String, Failure> {
+fn default_run_on(cx: &CliContext<'_>) -> Result<String, Failure> {
     // An existing job would keep its own value.
     let name = format!("default-run-on-{}", cx.now.0);
     let job = json!({"name": name, "schedule": "@manually", "command": "true"});
-    let response = cx.client.preview(Request::post("/v1/jobs").json(&job))?;
+    let response = cx.client.preview(ApiRequest::post("/v1/jobs").json(&job))?;
     Ok(read_json::<Value>(response)?["run_on"].as_str().unwrap_or_default().to_owned())
 }
 
 /// The agent on this host, as it describes itself.
-struct LocalNode {
+struct LocalAgent {
     name: String,
     jobs: usize,
     is_worker: bool,
@@ -160,8 +160,8 @@ struct LocalNode {
     members: Vec<Member<'static>>,
 }
 
-impl LocalNode {
-    fn fetch(cx: &Context<'_>) -> Result<Self, Failure> {
+impl LocalAgent {
+    fn fetch(cx: &CliContext<'_>) -> Result<Self, Failure> {
         let NodeStatus { agent, tags, .. }: NodeStatus<'static> = cx.client.get("/v1/")?;
         let members = cx.client.get("/v1/members").unwrap_or_default();
         let is_worker = !tags.keys().any(|key| key.raw() == "dkron_server");

@@ -9,8 +9,8 @@ use bellwether_job::spec::split_tag;
 use bellwether_scheduler::schedule::{NODE_TAG, is_common_tag};
 
 use crate::client::failure::Failure;
-use crate::client::{Request, job_path};
-use crate::context::{Context, ask, is_interactive, named_jobs};
+use crate::client::{ApiRequest, job_path};
+use crate::context::{CliContext, ask, is_interactive, named_jobs};
 use crate::format::table::each;
 
 /// Where a job would run after other nodes have joined.
@@ -26,7 +26,7 @@ enum Spread {
 
 /// The keys of a job that choose its nodes.
 #[derive(Deserialize)]
-struct Placement {
+struct PlacementKeys {
     name: String,
     tags: BTreeMap<String, String>,
     run_on: Value,
@@ -37,10 +37,10 @@ struct Placement {
 ///
 /// # Errors
 /// If a job would run on every node, and there is neither an option nor a person to decide.
-pub(super) fn offer(cx: &Context<'_>, node: &str) -> Result<(), Failure> {
+pub(super) fn offer(cx: &CliContext<'_>, node: &str) -> Result<(), Failure> {
     let mut everywhere = Vec::new();
     let mut anywhere = Vec::new();
-    each(cx.client.open("/v1/jobs?fields=name,tags,run_on")?, &mut |job: Placement| {
+    each(cx.client.open("/v1/jobs?fields=name,tags,run_on")?, &mut |job: PlacementKeys| {
         match job.spread() {
             Spread::Chosen => {}
             Spread::Anywhere => anywhere.push(job.name),
@@ -72,13 +72,13 @@ pub(super) fn offer(cx: &Context<'_>, node: &str) -> Result<(), Failure> {
     }
     let tags = json!({ "tags": { NODE_TAG: node } });
     for name in &names {
-        cx.client.send(Request::change("PATCH", &job_path(name)).json(&tags))?;
+        cx.client.send(ApiRequest::change("PATCH", &job_path(name)).json(&tags))?;
     }
     let jobs = named_jobs(&names);
     cx.report(&format!("Pinned {jobs} to {node}."), &format!("pin {jobs} to {node}"))
 }
 
-impl Placement {
+impl PlacementKeys {
     fn spread(&self) -> Spread {
         if !self.tags.iter().all(|(key, value)| is_common_tag(key, split_tag(value).0)) {
             return Spread::Chosen;
@@ -107,7 +107,7 @@ mod tests {
             (json!({"node": "n1", "dc": "dc1"}), json!("any"), Spread::Chosen),
         ] {
             let job = json!({"name": "a", "tags": tags, "run_on": run_on});
-            assert_eq!(Placement::deserialize(&job).unwrap().spread(), wanted, "{job}");
+            assert_eq!(PlacementKeys::deserialize(&job).unwrap().spread(), wanted, "{job}");
         }
     }
 }

@@ -11,10 +11,10 @@ use bellwether_base::english::counted;
 use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_sys::clock;
 
-use super::LocalNode;
+use super::LocalAgent;
 use crate::client::failure::Failure;
-use crate::client::{Request, read_json};
-use crate::context::Context;
+use crate::client::{ApiRequest, read_json};
+use crate::context::CliContext;
 use crate::poll::pause;
 
 /// How long one state may last. The name of a lost node is free after 60 seconds.
@@ -33,27 +33,27 @@ enum Step<T> {
 }
 
 /// Whether the agent says that it is ready.
-pub(super) fn is_ready(cx: &Context<'_>) -> bool {
+pub(super) fn is_ready(cx: &CliContext<'_>) -> bool {
     readiness(cx).is_ok_and(|readiness| readiness.ready)
 }
 
 /// Waits until the agent is ready and `is_wanted`.
 pub(super) fn wait_until_ready(
-    cx: &Context<'_>,
-    is_wanted: &dyn Fn(&LocalNode) -> bool,
-) -> Result<LocalNode, Failure> {
+    cx: &CliContext<'_>,
+    is_wanted: &dyn Fn(&LocalAgent) -> bool,
+) -> Result<LocalAgent, Failure> {
     wait(&mut || {
         let Ok(Readiness { ready, reasons, problems, .. }) = readiness(cx) else {
             return Ok(Step::Waits("the agent to respond".into()));
         };
         if let Some(problem) =
             problems.iter().find(|it| it.code.raw() == ProblemKind::NotJoined.code())
-            && !LocalNode::fetch(cx).is_ok_and(|node| is_wanted(&node))
+            && !LocalAgent::fetch(cx).is_ok_and(|node| is_wanted(&node))
         {
             return Err(Failure::refused(problem.message.to_string()));
         }
         if ready
-            && let Ok(node) = LocalNode::fetch(cx)
+            && let Ok(node) = LocalAgent::fetch(cx)
             && is_wanted(&node)
         {
             return Ok(Step::Done(node));
@@ -70,23 +70,23 @@ pub(super) fn wait_until_ready(
 }
 
 /// Whether `node` is a voter.
-pub(super) fn votes(cx: &Context<'_>, node: &LocalNode) -> Result<bool, Failure> {
+pub(super) fn votes(cx: &CliContext<'_>, node: &LocalAgent) -> Result<bool, Failure> {
     Ok(is_among(node, &voters(cx)?.0))
 }
 
-fn is_among(node: &LocalNode, voters: &[Member<'_>]) -> bool {
+fn is_among(node: &LocalAgent, voters: &[Member<'_>]) -> bool {
     node.member().is_some_and(|own| voters.iter().any(|voter| voter.id == own.id))
 }
 
 /// Makes `node` a voter, in place of a lost one of the same name if there is one.
-pub(super) fn become_voter(cx: &Context<'_>, node: &LocalNode) -> Result<(), Failure> {
+pub(super) fn become_voter(cx: &CliContext<'_>, node: &LocalAgent) -> Result<(), Failure> {
     let Some(own) = node.member() else {
         return Err(Failure::refused("this node is not registered"));
     };
     let (voters, _) = voters(cx)?;
     let request = match voters.iter().find(|voter| voter.name == own.name) {
         Some(old) => {
-            Request::post("/v1/voters/replace").json(&json!({"old": old.id, "new": own.id}))
+            ApiRequest::post("/v1/voters/replace").json(&json!({"old": old.id, "new": own.id}))
         }
         None if voters.len() >= VOTERS_MAX => {
             let done = format!(
@@ -95,7 +95,7 @@ pub(super) fn become_voter(cx: &Context<'_>, node: &LocalNode) -> Result<(), Fai
             );
             return cx.report(&done, "");
         }
-        None => Request::post("/v1/voters").json(&json!({ "add": [own.id] })),
+        None => ApiRequest::post("/v1/voters").json(&json!({ "add": [own.id] })),
     };
     cx.client.send(request)?;
     wait(&mut || {
@@ -111,7 +111,7 @@ pub(super) fn become_voter(cx: &Context<'_>, node: &LocalNode) -> Result<(), Fai
 }
 
 /// Prints who votes, and the loss of how many servers the cluster survives.
-pub(super) fn report_voters(cx: &Context<'_>) -> Result<ExitCode, Failure> {
+pub(super) fn report_voters(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let (voters, list) = voters(cx)?;
     let mut names: Vec<String> = voters.iter().map(|voter| voter.name.to_string()).collect();
     names.sort_unstable();
@@ -124,13 +124,13 @@ pub(super) fn report_voters(cx: &Context<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn voters(cx: &Context<'_>) -> Result<(Vec<Member<'static>>, VoterList<'static>), Failure> {
+fn voters(cx: &CliContext<'_>) -> Result<(Vec<Member<'static>>, VoterList<'static>), Failure> {
     let mut list: VoterList<'static> = cx.client.get("/v1/voters")?;
     Ok((list.voters.drain(..).map(Member::from).collect(), list))
 }
 
-fn readiness(cx: &Context<'_>) -> Result<Readiness<'static>, Failure> {
-    cx.client.exchange(Request::get("/ready")).and_then(read_json)
+fn readiness(cx: &CliContext<'_>) -> Result<Readiness<'static>, Failure> {
+    cx.client.exchange(ApiRequest::get("/ready")).and_then(read_json)
 }
 
 /// Repeats `step` until it is done, or has waited for one thing for too long. The whole wait is

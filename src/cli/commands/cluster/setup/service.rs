@@ -18,10 +18,10 @@ use super::settings_file::SettingsFile;
 use crate::client::failure::Failure;
 use crate::commands::host::reload::SERVICE_DATA_DIR;
 use crate::commands::host::{check_config, keygen};
-use crate::context::Context;
+use crate::context::CliContext;
 use crate::datadir::shown;
 use crate::replace::replace;
-use bellwether_agent::Peers;
+use bellwether_agent::PeerSettings;
 use bellwether_agent::secrets::{self, Reader};
 use bellwether_config::credentials::AGENT_UNIT;
 use bellwether_config::load;
@@ -39,7 +39,7 @@ pub(super) struct Installation {
 
 impl Installation {
     /// Reads the configuration file, which this process must be able to replace.
-    pub(super) fn read(cx: &Context<'_>) -> Result<Self, Failure> {
+    pub(super) fn read(cx: &CliContext<'_>) -> Result<Self, Failure> {
         let path = std::path::absolute(cx.line.option("config").unwrap_or(CONFIG_FILE));
         let path = path.map_err(|error| Failure::usage(format!("--config: {error}")))?;
         let owner = fs::metadata(&path).map_err(|error| failure(&path, &error))?.uid();
@@ -71,7 +71,7 @@ impl Installation {
     /// If that is no key, or if it would replace a key although the node `may_change` none.
     pub(super) fn key_to_store(
         &self,
-        cx: &Context<'_>,
+        cx: &CliContext<'_>,
         may_change: bool,
     ) -> Result<Option<String>, Failure> {
         let Some(path) = cx.line.option("key-file") else { return Ok(None) };
@@ -94,7 +94,7 @@ impl Installation {
     /// Sets `bind-addr` to the option. Without that, keeps the setting or uses `route`.
     pub(super) fn choose_address(
         &mut self,
-        cx: &Context<'_>,
+        cx: &CliContext<'_>,
         route: Option<IpAddr>,
     ) -> Result<(), Failure> {
         let is_set =
@@ -131,7 +131,11 @@ impl Installation {
     ///
     /// # Errors
     /// What the agent would refuse.
-    pub(super) fn check(&mut self, cx: &Context<'_>, has_new_key: bool) -> Result<Peers, Failure> {
+    pub(super) fn check(
+        &mut self,
+        cx: &CliContext<'_>,
+        has_new_key: bool,
+    ) -> Result<PeerSettings, Failure> {
         if has_new_key || self.settings.values("encrypt").is_empty() && self.has_key() {
             let path = self.key_path().to_string_lossy().into_owned();
             self.settings.set("encrypt", []);
@@ -149,7 +153,7 @@ impl Installation {
     }
 
     /// Stops the service, and moves its data aside.
-    pub(super) fn reset(&self, cx: &Context<'_>) -> Result<(), Failure> {
+    pub(super) fn reset(&self, cx: &CliContext<'_>) -> Result<(), Failure> {
         let dir = self.settings.values("data-dir").pop().unwrap_or(SERVICE_DATA_DIR.into());
         if cx.line.is_dry_run() {
             return cx.report("", &format!("move the data in {} aside", escape_control(&dir)));
@@ -162,7 +166,7 @@ impl Installation {
     /// `is_stale`.
     pub(super) fn apply(
         &mut self,
-        cx: &Context<'_>,
+        cx: &CliContext<'_>,
         key: Option<String>,
         is_stale: bool,
     ) -> Result<(), Failure> {

@@ -27,7 +27,7 @@ use bellwether_agent::{Account, AgentSettings, check};
 use bellwether_config::credentials::AGENT_UNIT;
 use bellwether_config::given::GivenSetting;
 use bellwether_config::{World, load};
-use unit::{Trial, Unchecked, Unit};
+use unit::{ServiceSection, Trial, Unchecked};
 
 /// The policy file of the packaged launcher.
 pub(crate) const POLICY_FILE: &str = "/etc/bellwether/launcher.conf";
@@ -42,7 +42,7 @@ enum FileKind {
 
 /// What the checks have found so far.
 #[derive(Default)]
-struct Report {
+struct CheckReport {
     /// A line for each valid file or service.
     valid: String,
     errors: Vec<String>,
@@ -58,7 +58,7 @@ pub(crate) fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> ExitCode {
-    let mut report = Report::default();
+    let mut report = CheckReport::default();
     match file {
         Some(path) => report.file(path, world),
         None => report.installation(world),
@@ -73,7 +73,7 @@ pub(crate) fn run_for_agent(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> ExitCode {
-    let mut report = Report::default();
+    let mut report = CheckReport::default();
     match load::load_with_path(given, world) {
         Ok((settings, path)) => {
             let name = if path.exists() { shown(&path) } else { "the settings".into() };
@@ -87,7 +87,7 @@ pub(crate) fn run_for_agent(
     report.print(out, err)
 }
 
-impl Report {
+impl CheckReport {
     /// Checks a file of any kind, and its service if it is the installed one.
     fn file(&mut self, path: &Path, world: &World) {
         match kind_of(path, &peek(path, world)) {
@@ -105,7 +105,7 @@ impl Report {
                 self.configuration(path, why, world);
             }
             FileKind::Policy if is_same_file(path, POLICY_FILE) => {
-                self.policy(path, Unit::read(LAUNCHER_UNIT, world), world);
+                self.policy(path, ServiceSection::read(LAUNCHER_UNIT, world), world);
             }
             FileKind::Policy => self.add(&shown(path), check_policy(path, world), "launcher"),
             FileKind::Tokens => {
@@ -117,7 +117,7 @@ impl Report {
 
     /// Checks both services. If there is nothing to check, the configuration counts as missing.
     fn installation(&mut self, world: &World) {
-        let launcher = Unit::read(LAUNCHER_UNIT, world);
+        let launcher = ServiceSection::read(LAUNCHER_UNIT, world);
         let policy = match &launcher {
             Ok(unit) => unit.policy().unwrap_or(POLICY_FILE.into()),
             Err(_) => POLICY_FILE.into(),
@@ -135,7 +135,7 @@ impl Report {
     }
 
     fn agent_service(&mut self, world: &World) -> Result<(), Unchecked> {
-        let unit = Unit::read(AGENT_UNIT, world)?;
+        let unit = ServiceSection::read(AGENT_UNIT, world)?;
         let Some(command) = unit.agent_check() else {
             let why = format!("the ExecStart of {AGENT_UNIT} is not bellwether agent");
             return Err(Unchecked::Impossible(why));
@@ -146,7 +146,7 @@ impl Report {
         Ok(())
     }
 
-    fn launcher_service(&mut self, unit: &Unit) -> Result<(), Unchecked> {
+    fn launcher_service(&mut self, unit: &ServiceSection) -> Result<(), Unchecked> {
         let trial = unit.try_out(&unit.launcher_check())?;
         self.add_trial(LAUNCHER_UNIT, trial, "launcher");
         Ok(())
@@ -174,7 +174,7 @@ impl Report {
     }
 
     /// Checks the policy of the service `launcher`, and whether systemd can start its process.
-    fn policy(&mut self, path: &Path, launcher: Result<Unit, Unchecked>, world: &World) {
+    fn policy(&mut self, path: &Path, launcher: Result<ServiceSection, Unchecked>, world: &World) {
         let name = shown(path);
         let mut errors = check_policy(path, world);
         if let Ok(unit) = &launcher
@@ -345,7 +345,7 @@ fn warn_of_mail_ca(settings: &AgentSettings, configuration: &Path) {
 fn other_agent_user(path: &Path, world: &World) -> Option<String> {
     let file = PolicyFile { path: path.into() };
     let wanted = file.agent(&file.read()).ok()?.uid;
-    let uid = Unit::read(AGENT_UNIT, world).ok()?.uid(world)?;
+    let uid = ServiceSection::read(AGENT_UNIT, world).ok()?.uid(world)?;
     if uid == wanted {
         return None;
     }

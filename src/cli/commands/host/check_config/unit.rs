@@ -60,7 +60,7 @@ RuntimeDirectoryPreserve=yes
 
 /// The section `[Service]` of a unit with its drop-ins.
 #[derive(Debug)]
-pub(super) struct Unit {
+pub(super) struct ServiceSection {
     name: &'static str,
     entries: Vec<(String, String)>,
 }
@@ -83,7 +83,7 @@ pub(super) struct Trial {
     pub(super) errors: Vec<String>,
 }
 
-impl Unit {
+impl ServiceSection {
     /// The unit `name`, as the next start would use it.
     pub(super) fn read(name: &'static str, world: &World) -> Result<Self, Unchecked> {
         let impossible = |why: &str| Err(Unchecked::Impossible(why.into()));
@@ -297,7 +297,7 @@ mod tests {
         let drop_in = "# /a\n[Unit]\nUser=no\n[Service]\nReadWritePaths = /a \\\n# b\n /c\n\
                        LogsDirectory=%N %%n\nExecStartPost=/bin/x\nRestartSec=5\n";
         let copy = |text: &str| {
-            let unit = Unit::parse("bellwether.service", &format!("{text}{drop_in}"));
+            let unit = ServiceSection::parse("bellwether.service", &format!("{text}{drop_in}"));
             unit.copy("true", Path::new("/o"), Path::new("/e"))
         };
         for (text, start, wanted) in [
@@ -329,10 +329,18 @@ mod tests {
             ("/bin/sh -c '/bin/bellwether agent'", None),
             ("", None),
         ] {
-            let unit = Unit::parse("a", &format!("{AGENT}[Service]\nExecStart=\nExecStart={line}"));
+            let unit = ServiceSection::parse(
+                "a",
+                &format!("{AGENT}[Service]\nExecStart=\nExecStart={line}"),
+            );
             assert_eq!(unit.agent_check().as_deref(), wanted, "{line}");
         }
-        assert!(Unit::parse("a", AGENT).agent_check().unwrap().contains("--check --data-dir"));
-        assert_eq!(Unit::parse("a", LAUNCHER).policy(), Some(super::super::POLICY_FILE.into()));
+        assert!(
+            ServiceSection::parse("a", AGENT).agent_check().unwrap().contains("--check --data-dir")
+        );
+        assert_eq!(
+            ServiceSection::parse("a", LAUNCHER).policy(),
+            Some(super::super::POLICY_FILE.into())
+        );
     }
 }

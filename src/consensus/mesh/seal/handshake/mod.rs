@@ -21,7 +21,7 @@ use bellwether_base::ident::NodeId;
 use super::error::SealError;
 use super::keys::{KeyId, SealKey};
 use super::noise::{Ephemeral, NoiseHandshake, Side};
-use super::session::{LENGTH_BYTES, Partial, SealedSession, Transport, append_message};
+use super::session::{LENGTH_BYTES, PartialFrame, SealedSession, Transport, append_message};
 use super::stream::{Head, Keyring, Proof, head, kind_of};
 use crate::mesh::NodeIdentity;
 use crate::mesh::rules::may_talk;
@@ -77,7 +77,7 @@ pub struct Handshake {
     me: NodeIdentity,
     expected: Option<NodeId>,
     state: HandshakeState,
-    message: Partial,
+    message: PartialFrame,
     /// Bytes of the messages that have arrived.
     received: usize,
 }
@@ -120,7 +120,7 @@ impl Handshake {
     }
 
     fn new(me: NodeIdentity, expected: Option<NodeId>, state: HandshakeState) -> Self {
-        Self { me, expected, state, message: Partial::default(), received: 0 }
+        Self { me, expected, state, message: PartialFrame::default(), received: 0 }
     }
 
     /// Takes bytes from the front of `input`, and appends the response to `out`. Returns the

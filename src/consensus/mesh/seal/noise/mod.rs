@@ -57,7 +57,7 @@ impl NoiseHandshake {
         prologue: &[u8],
         ephemeral: Ephemeral,
     ) -> Result<Self, SealError> {
-        let resolver = Resolver { private: Arc::new(Mutex::new(Some(ephemeral.0))) };
+        let resolver = RingPrimitives { private: Arc::new(Mutex::new(Some(ephemeral.0))) };
         let builder = Builder::with_resolver(PROTOCOL.parse().map_err(broken)?, Box::new(resolver));
         let builder = builder.psk(0, psk).map_err(broken)?.prologue(prologue).map_err(broken)?;
         let state = match side {
@@ -125,11 +125,11 @@ fn forged(_: snow::Error) -> SealError {
 type PrivateKey = Arc<Mutex<Option<EphemeralPrivateKey>>>;
 
 /// The primitives of `ring`, with X25519, which `snow` does not take from there itself.
-struct Resolver {
+struct RingPrimitives {
     private: PrivateKey,
 }
 
-impl CryptoResolver for Resolver {
+impl CryptoResolver for RingPrimitives {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
         Some(Box::new(NoRandom))
     }

@@ -12,7 +12,7 @@ use bellwether_base::codec::{Codec, Decoder};
 use bellwether_base::ident::{Boot, ClusterId, NodeId};
 use bellwether_base::time::Mono;
 
-use super::crypto::{KEY_BYTES, Marker};
+use super::crypto::{KEY_BYTES, MacKey};
 use super::datagram::{
     CLEAR, COOKIE_LIFE, Cookie, Cookies, DATAGRAM_MAX_BYTES, DatagramHeader, HEADER_BYTES, MAGIC,
     SEALED, SealedHeader, SenderBoot,
@@ -51,7 +51,7 @@ pub struct Opener {
     me: NodeId,
     cluster: ClusterId,
     keys: Option<Keys>,
-    cookies: Marker,
+    cookies: MacKey,
     peers: BTreeMap<NodeId, KnownSender>,
 }
 
@@ -72,7 +72,7 @@ impl Opener {
         keys: Option<Keys>,
         secret: [u8; KEY_BYTES],
     ) -> Self {
-        Self { me, cluster, keys, cookies: Marker::new(&secret), peers: BTreeMap::new() }
+        Self { me, cluster, keys, cookies: MacKey::new(&secret), peers: BTreeMap::new() }
     }
 
     /// Replaces the keys. Accepts only datagrams that are sealed with one of `keys`; without keys,
