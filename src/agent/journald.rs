@@ -21,7 +21,7 @@ use bellwether_sys::service;
 /// Largest entry, in bytes. A datagram must fit into the default buffer of a socket.
 pub const ENTRY_MAX_BYTES: usize = 128 * 1024;
 /// How long [`Journald::send`] waits until journald takes an entry.
-pub const SEND_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const SEND_WAIT: Duration = Duration::from_secs(1);
 
 /// Where journald receives entries.
 pub(super) const SOCKET: &str = "/run/systemd/journal/socket";
@@ -57,7 +57,7 @@ impl Journald {
     ///
     /// # Errors
     /// If nothing receives there.
-    pub fn connect_to(path: &Path) -> io::Result<Self> {
+    pub(crate) fn connect_to(path: &Path) -> io::Result<Self> {
         UnixDatagram::unbound()?.connect(path)?;
         let socket = UnixDatagram::unbound()?;
         socket.set_write_timeout(Some(SEND_WAIT))?;

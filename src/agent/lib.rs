@@ -33,8 +33,9 @@ pub use net::accounts::Account;
 pub use net::dns::NodeAddress;
 pub use secrets::{KeyFiles, KeySource, Secret};
 pub use startup::API_SOCKET;
+pub use timezone::FileZones;
+pub(crate) use timezone::ZONE_DIR;
 pub use timezone::system::{system_zone, zone_of_files};
-pub use timezone::{FileZones, ZONE_DIR};
 
 use std::fmt::Display;
 use std::io;

@@ -180,7 +180,7 @@ impl ApiError {
     }
 
     /// Names the job among several, and begins the message with `job "NAME": `.
-    pub fn in_job(self, name: &str) -> Self {
+    pub(crate) fn in_job(self, name: &str) -> Self {
         Self { message: format!("job \"{name}\": {}", self.message), ..self.of_job(name) }
     }
 

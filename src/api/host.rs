@@ -103,7 +103,7 @@ impl HostStatus {
     }
 
     /// Why the cluster does not send this node the journal, if that is known.
-    pub fn exclusion(&self) -> Option<&str> {
+    pub(crate) fn exclusion(&self) -> Option<&str> {
         let kinds = [ProblemKind::Rejected, ProblemKind::TurnedAway, ProblemKind::NoJournal];
         kinds.into_iter().find_map(|kind| self.problem(kind))
     }

@@ -26,7 +26,7 @@ pub fn remark(transcript: &mut Transcript, remark: &str) {
 
 /// Whether a transcript is the same as its file. With `TRANSCRIPTS_REWRITE=1`, writes the file
 /// instead; read the changes before you commit them.
-pub fn matches_file(name: &str, transcript: Transcript) -> bool {
+pub(crate) fn matches_file(name: &str, transcript: Transcript) -> bool {
     let text = transcript.unwrap_or_default().join("\n") + "\n";
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/testdata/transcripts");
     let path = dir.join(format!("{name}.txt"));

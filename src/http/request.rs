@@ -41,11 +41,6 @@ impl Request {
     pub fn segments(&self) -> Result<Vec<String>, TargetError> {
         target::segments(&self.path)
     }
-
-    /// The first value of `key` in the query.
-    pub fn query_value(&self, key: &str) -> Option<&str> {
-        self.query.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
-    }
 }
 
 /// The method of a request. Names are case-sensitive.

@@ -69,7 +69,7 @@ pub const RELOAD_SOCKET: &str = "launcher.reload";
 /// The file that a running launcher keeps locked.
 pub const LOCK: &str = "launcher.lock";
 /// The file with the launcher's process id, for people and scripts.
-pub const PID: &str = "launcher.pid";
+pub(crate) const PID: &str = "launcher.pid";
 /// The log of a launcher that an agent has started.
 pub const LOG: &str = "launcher.log";
 /// How long a launcher continues to run when it has no agent and no runs.

@@ -12,7 +12,7 @@ use bellwether_sys::path::PathHandle;
 use bellwether_sys::process;
 
 /// The program with the agent and all commands.
-pub const MAIN_PROGRAM: &str = "bellwether";
+pub(crate) const MAIN_PROGRAM: &str = "bellwether";
 /// The program that is only a launcher.
 pub const LAUNCHER_PROGRAM: &str = "bellwether-launcher";
 

@@ -21,9 +21,9 @@ use super::path::PathHandle;
 use super::{check, invalid};
 
 /// Permissions of the files made here.
-pub const FILE_MODE: u32 = 0o600;
+pub(crate) const FILE_MODE: u32 = 0o600;
 /// Permissions of the directories made here.
-pub const DIRECTORY_MODE: u32 = 0o700;
+pub(crate) const DIRECTORY_MODE: u32 = 0o700;
 /// The type of a tmpfs in statfs(2).
 pub const TMPFS_MAGIC: u64 = 0x0102_1994;
 

@@ -9,7 +9,7 @@ use super::{check, direct};
 
 /// The new soft limit, unless the hard limit is lower. A higher one would slow down loops over all
 /// descriptors.
-pub const DESCRIPTORS_MAX: u64 = 65_536;
+pub(crate) const DESCRIPTORS_MAX: u64 = 65_536;
 
 /// A resource limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,7 +38,7 @@ pub enum Resource {
 }
 
 /// How long a process may go on after its processor time is used up.
-pub const CPU_GRACE_SECONDS: u64 = 5;
+pub(crate) const CPU_GRACE_SECONDS: u64 = 5;
 
 impl Resource {
     fn number(self) -> usize {
@@ -111,7 +111,7 @@ pub fn descriptors() -> io::Result<ResourceLimit> {
 ///
 /// # Errors
 /// Those of setrlimit(2).
-pub fn set_descriptors(limit: ResourceLimit) -> io::Result<()> {
+pub(crate) fn set_descriptors(limit: ResourceLimit) -> io::Result<()> {
     set_directly(Resource::Descriptors, limit).map_err(io::Error::from_raw_os_error)
 }
 

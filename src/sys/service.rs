@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// `EX_CONFIG` of sysexits(3), which systemd shows as `CONFIG`.
-pub const LASTING: u8 = 78;
+pub(crate) const LASTING: u8 = 78;
 
 /// Sends `state`, such as `READY=1`, to the service manager that started this process. Returns
 /// whether there is one.

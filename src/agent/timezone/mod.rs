@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use bellwether_cron::{TZIF_MAX_BYTES, Zone, Zones, check_zone_name};
 
 /// The directory of the time zone files, tzfile(5), unless the environment variable `TZDIR` is set.
-pub const ZONE_DIR: &str = "/usr/share/zoneinfo";
+pub(crate) const ZONE_DIR: &str = "/usr/share/zoneinfo";
 /// Maximum number of zones in memory. The system has about 600 names.
 const CACHED_MAX: usize = 1_024;
 

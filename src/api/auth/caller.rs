@@ -134,7 +134,7 @@ impl Caller {
 
     /// Replaces the scope of the active grant, if there is one. This can widen the grant, so no
     /// handler may call it. It serves to forward a request to a leader that knows no `run_as_uid`.
-    pub fn set_scope(&mut self, scope: Scope) {
+    pub(crate) fn set_scope(&mut self, scope: Scope) {
         if let Some(grant) = self.grants.first_mut() {
             grant.scope = scope;
         }

@@ -53,7 +53,7 @@ struct ScopeLimits {
 
 impl Scope {
     /// The scope without a limit.
-    pub const ALL_JOBS: Self = Self(None);
+    pub(crate) const ALL_JOBS: Self = Self(None);
 
     /// The scope of a caller without rights.
     pub(crate) fn no_jobs() -> &'static Self {

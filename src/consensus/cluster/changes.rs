@@ -14,7 +14,7 @@ use super::voters::{Config, VOTERS_MAX, Voters};
 /// Most learners at a time.
 pub const LEARNERS_MAX: usize = 2;
 /// A learner can become a voter if it lacks at most this many records.
-pub const LAG_MAX: u64 = 1_000;
+pub(crate) const LAG_MAX: u64 = 1_000;
 
 impl Config {
     /// The next step towards a configuration where the nodes `wanted` vote, and other `servers`

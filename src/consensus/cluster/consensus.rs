@@ -261,7 +261,7 @@ impl Consensus {
     }
 
     /// The newest durable promise.
-    pub fn durable_promise(&self) -> Promise {
+    pub(crate) fn durable_promise(&self) -> Promise {
         self.election.durable_promise()
     }
 

@@ -34,7 +34,7 @@ mod shape;
 mod voters;
 pub mod wire;
 
-pub use changes::{LAG_MAX, LEARNERS_MAX};
+pub use changes::LEARNERS_MAX;
 pub use consensus::{Consensus, Start};
 pub use election::{Election, VoterRole};
 pub use follower::APPEND_MAX_BYTES;

@@ -102,7 +102,7 @@ impl Replication {
 
     /// Whether this node leads, and has committed the first record of its epoch. Before that, the
     /// node must not respond to requests, start runs or give orders.
-    pub fn is_established(&self) -> bool {
+    pub(crate) fn is_established(&self) -> bool {
         self.leadership.as_ref().is_some_and(|leadership| self.committed >= leadership.first)
     }
 

@@ -48,19 +48,19 @@ impl LogShape {
     }
 
     /// The record at `index`, which must be between the base and the last record.
-    pub fn id_at(&self, index: Index) -> EntryId {
+    pub(crate) fn id_at(&self, index: Index) -> EntryId {
         let Some(epoch) = self.epoch_at(index) else { return self.base };
         EntryId { epoch, index }
     }
 
     /// The first record of the same epoch as the record at `index`, as far as it is known.
-    pub fn first_of_epoch_at(&self, index: Index) -> Index {
+    pub(crate) fn first_of_epoch_at(&self, index: Index) -> Index {
         let behind = self.epochs.partition_point(|first| first.index <= index);
         behind.checked_sub(1).map_or(self.base.index, |at| self.epochs[at].index)
     }
 
     /// The last record with this epoch or a lower one.
-    pub fn last_up_to(&self, epoch: Epoch) -> EntryId {
+    pub(crate) fn last_up_to(&self, epoch: Epoch) -> EntryId {
         let later = self.epochs.iter().find(|first| first.epoch > epoch);
         let index = later.map_or(self.last, |first| Index(first.index.0 - 1));
         self.id_at(index)
@@ -92,7 +92,7 @@ impl LogShape {
     }
 
     /// Makes the record at `index` the base, as a snapshot contains the records up to it.
-    pub fn rebase(&mut self, index: Index) {
+    pub(crate) fn rebase(&mut self, index: Index) {
         if index <= self.base.index || index > self.last {
             return;
         }

@@ -43,12 +43,13 @@ impl Voters {
     }
 
     /// How many of these voters are not among the `others`.
+    #[cfg(test)]
     fn count_not_in(&self, others: &Self) -> usize {
         self.0.iter().filter(|&&node| !others.contains(node)).count()
     }
 
     /// The last record that a majority has on its disks. `durable` returns that of one voter.
-    pub fn durable_on_majority(&self, durable: impl FnMut(NodeId) -> Index) -> Index {
+    pub(crate) fn durable_on_majority(&self, durable: impl FnMut(NodeId) -> Index) -> Index {
         let mut reached: Vec<Index> = self.0.iter().copied().map(durable).collect();
         reached.sort_unstable_by(|a, b| b.cmp(a));
         reached[self.majority() - 1]
@@ -82,7 +83,8 @@ impl Config {
 
     /// Whether every majority of this configuration has a voter in common with every majority of
     /// `next`. This is so if at most one voter is added or removed.
-    pub fn may_become(&self, next: &Self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn may_become(&self, next: &Self) -> bool {
         let removed = self.voters.count_not_in(&next.voters);
         let added = next.voters.count_not_in(&self.voters);
         removed + added <= 1
@@ -114,7 +116,7 @@ impl Configs {
     }
 
     /// Its index.
-    pub fn newest_at(&self) -> Index {
+    pub(crate) fn newest_at(&self) -> Index {
         match self.0.last() {
             Some((index, _)) => *index,
             None => Index::default(),

@@ -31,11 +31,11 @@ use crc32fast::Hasher;
 /// metadata. Real records are far smaller.
 pub const PAYLOAD_MAX_BYTES: usize = 1024 * 1024 - 4096;
 /// Maximum length of a group including the headers, in bytes. It also limits every buffer here.
-pub const GROUP_MAX_BYTES: usize = 2 * 1024 * 1024;
+pub(crate) const GROUP_MAX_BYTES: usize = 2 * 1024 * 1024;
 /// Highest valid index. Real indexes are far lower, and the limit keeps sums in range.
 pub const INDEX_MAX: u64 = 1 << 62;
 /// Length of the header of a record, in bytes.
-pub const RECORD_HEADER_BYTES: usize = 44;
+pub(crate) const RECORD_HEADER_BYTES: usize = 44;
 
 /// An encoded record. Its payload is borrowed, or a `Vec<u8>`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

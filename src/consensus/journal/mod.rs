@@ -28,7 +28,7 @@ pub mod sim;
 mod tests;
 
 pub use error::{Damage, OpenError, WriteError};
-pub use frame::{GROUP_MAX_BYTES, INDEX_MAX, LogPosition, PAYLOAD_MAX_BYTES, RawRecord, in_groups};
+pub use frame::{INDEX_MAX, LogPosition, PAYLOAD_MAX_BYTES, RawRecord, in_groups};
 pub use hard::{HARD_FILE, Hard, HardCopy, HardFile};
 pub use header::DirectoryOwner;
 pub use inspect::{Inspection, Visit, owner_in};

@@ -13,7 +13,7 @@ use bellwether_base::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Size of a disk sector, in bytes. A sector is written completely or not at all.
-pub const SECTOR_BYTES: u64 = 512;
+pub(crate) const SECTOR_BYTES: u64 = 512;
 
 /// A fault of the simulated disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

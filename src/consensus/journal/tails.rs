@@ -23,7 +23,7 @@ pub const TAILS_MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Maximum number of tail files. Beyond it, the oldest are thinned out, too. The records of some
 /// eight million runs fill so many segments.
-pub const TAIL_FILES_MAX: usize = 256;
+pub(crate) const TAIL_FILES_MAX: usize = 256;
 
 /// The temporary name of a new tail file.
 pub(crate) const TAILS_BESIDE: &str = "journal/tails.tmp";

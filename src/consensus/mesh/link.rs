@@ -11,7 +11,7 @@ use crate::mesh::seal::{Handshake, Keyring, SealError, SealedSession};
 
 /// Maximum number of bytes that wait to be sent over a stream. A frame that exceeds this limit is
 /// dropped, as can happen on any network.
-pub const UNSENT_MAX_BYTES: usize = 4 << 20;
+pub(crate) const UNSENT_MAX_BYTES: usize = 4 << 20;
 
 /// Why a stream was opened.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -29,8 +29,7 @@ pub mod seal;
 mod streams;
 mod succession;
 
-pub use link::UNSENT_MAX_BYTES;
-pub use rules::{KnownStarts, MET_MAX, Starts};
+pub use rules::{KnownStarts, Starts};
 pub use succession::successor;
 
 use core::net::{IpAddr, SocketAddr};

@@ -19,7 +19,7 @@ use super::NodeIdentity;
 
 /// Maximum number of nodes whose starts this node remembers. The starts of all other nodes are
 /// known only from the registry.
-pub const MET_MAX: usize = 2_048;
+pub(crate) const MET_MAX: usize = 2_048;
 
 const PUT_BACK: &str = "its data directory was restored from an older copy; stop its agent, and \
                         give it an empty one: bellwether reset --rejoin DIR";

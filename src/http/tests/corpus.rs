@@ -32,9 +32,10 @@ fn a_request_is_read_in_full() {
     assert_eq!(request.method, Method::Patch);
     assert_eq!(request.path, "/v1/jobs/a%20b/");
     assert_eq!(request.segments().unwrap(), ["v1", "jobs", "a b"]);
-    assert_eq!(request.query_value("q"), Some("x y"));
-    assert_eq!(request.query_value("pretty"), Some(""));
-    assert_eq!(request.query_value("Pretty"), None);
+    let value = |name| request.query.iter().find(|(key, _)| key == name).map(|(_, value)| &**value);
+    assert_eq!(value("q"), Some("x y"));
+    assert_eq!(value("pretty"), Some(""));
+    assert_eq!(value("Pretty"), None);
     assert_eq!(request.headers.all("ACCEPT").collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!(request.headers.get("x-empty"), Some(""));
     assert_eq!(request.headers.get("x-none"), None);

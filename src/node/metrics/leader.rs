@@ -42,7 +42,7 @@ impl LeaderMetrics {
 
     /// The jobs that get metrics of their own: all of them, or if there are more than `max`, those
     /// that need someone.
-    pub fn shown_jobs(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
+    pub(crate) fn shown_jobs(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
         if state.jobs().len() <= max {
             state.jobs_by_name().map(|job| job.id).collect()
         } else {

@@ -27,7 +27,7 @@ pub struct Metric {
 
 impl Metric {
     /// A gauge.
-    pub const fn gauge(name: &'static str, help: &'static str) -> Self {
+    pub(crate) const fn gauge(name: &'static str, help: &'static str) -> Self {
         Self { name, kind: MetricKind::Gauge, help }
     }
 
@@ -37,7 +37,7 @@ impl Metric {
     }
 
     /// A histogram of durations.
-    pub const fn histogram(name: &'static str, help: &'static str) -> Self {
+    pub(crate) const fn histogram(name: &'static str, help: &'static str) -> Self {
         Self { name, kind: MetricKind::Histogram, help }
     }
 

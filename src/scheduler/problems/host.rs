@@ -293,7 +293,7 @@ pub fn original_command(command: &str) -> Cow<'_, str> {
 }
 
 /// `command` without the umask of cron, and without an end that ignores the exit code.
-pub fn essence(command: &str) -> &str {
+pub(crate) fn essence(command: &str) -> &str {
     let mut command = command.trim_end();
     while let Some(rest) = after_umask(command) {
         command = rest;

@@ -18,7 +18,7 @@ mod words;
 
 pub use host::{
     CATCHUP_VARIABLE, CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES,
-    UnitFiles, cron_line, cron_line_of, essence, missing_shell, original_command, subjects_of,
+    UnitFiles, cron_line, cron_line_of, missing_shell, original_command, subjects_of,
 };
 pub use rebuilt::old_entry;
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};

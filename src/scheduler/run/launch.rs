@@ -49,7 +49,7 @@ pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
 /// How long after `now` a run of `fire` may start, if the leader that claimed it still leads. At
 /// most the start deadline of the job, even if the clock was set back since the claim. The time of
 /// a retry, and of a run that was queued, begins when it may start.
-pub fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration {
+pub(crate) fn run_time_left(fire: &Fire, run: &Run, spec: &Spec, now: Wall) -> Duration {
     let since = run.not_before.unwrap_or(fire.claimed);
     backoff_left(fire, run, now) + remaining(since, start_within(fire, run, spec), now)
 }
@@ -73,7 +73,7 @@ fn start_within(fire: &Fire, run: &Run, spec: &Spec) -> Duration {
 
 /// How long after `now` a run of `fire` waits for its offset, or may wait for its lock or for the
 /// end of the run that it replaces; `None` if it waits for none of these.
-pub fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
+pub(crate) fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
     let since = run.not_before.unwrap_or(fire.claimed);
     match run.state {
         RunState::Queued(Queue::Offset) => {
@@ -103,7 +103,7 @@ pub(super) fn lock_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Durati
 }
 
 /// How long after `now` a retry may start, if the leader that decided it still leads.
-pub fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Duration {
+pub(crate) fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Duration {
     let Some(fire) = state.fire(job, run.group) else { return Duration::ZERO };
     let Some(spec) = claimed_spec(fire) else { return Duration::ZERO };
     let Some(run) = fire.run(run) else { return Duration::ZERO };
@@ -112,7 +112,7 @@ pub fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Dura
 
 /// How long after `now` a retry must wait: at most its longest backoff, even if the clock was set
 /// back. Other runs do not wait.
-pub fn backoff_left(fire: &Fire, run: &Run, now: Wall) -> Duration {
+pub(crate) fn backoff_left(fire: &Fire, run: &Run, now: Wall) -> Duration {
     if !run.is_retry() {
         return Duration::ZERO;
     }
@@ -122,7 +122,7 @@ pub fn backoff_left(fire: &Fire, run: &Run, now: Wall) -> Duration {
 
 /// How long after `now` a run may start if an earlier leader has claimed it. This is the time
 /// within which the job wants due times caught up, if that is longer than the usual time.
-pub fn late_time_left(
+pub(crate) fn late_time_left(
     state: &State,
     scheduler: &Scheduler,
     job: JobId,
@@ -146,7 +146,12 @@ pub fn late_time_left(
 
 /// The order to start the process of `run`. `spec` is the definition of its job. The worker fills
 /// in the instance. `None` if the state has no such run, or the command names no program.
-pub fn spawn_order(state: &State, job: JobId, run: RunId, spec: &Spec) -> Option<SpawnOrder> {
+pub(crate) fn spawn_order(
+    state: &State,
+    job: JobId,
+    run: RunId,
+    spec: &Spec,
+) -> Option<SpawnOrder> {
     let fire = state.fire(job, run.group)?;
     let job = state.job_or_deleted(job)?;
     let id = if spec.executor == Executor::Http { call_id(job, fire, run) } else { 0 };

@@ -65,7 +65,7 @@ impl Scheduler {
     }
 
     /// The jobs that [`Scheduler::waiting_for_zone`] counts.
-    pub fn jobs_without_zone(&self) -> impl Iterator<Item = JobId> {
+    pub(crate) fn jobs_without_zone(&self) -> impl Iterator<Item = JobId> {
         self.unplanned.difference(&self.unreadable).copied()
     }
 

@@ -54,16 +54,17 @@ pub use past::PastTimes;
 pub use rerun::{RERUNS_MAX, Rerun, rerun_inputs};
 pub(crate) use rules::gives_way;
 pub use set_back::{SetBackJobs, clock_behind};
+pub(crate) use targets::choose_other;
 pub use targets::{
-    NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, choose_other, departed_nodes,
+    NODE_TAG, NodeReach, TargetChoice, choose as choose_targets, departed_nodes,
     nodes_after_parent, wanted_nodes, why_no_node,
 };
 
 /// Most jobs that one call of [`Scheduler::poll`] checks. The next call checks the others, so that
 /// many jobs with the same due time do not delay heartbeats and API responses.
-pub const JOBS_PER_POLL: usize = 256;
+pub(crate) const JOBS_PER_POLL: usize = 256;
 /// Most claims of one job in one decision.
-pub const CLAIMS_PER_DECISION: usize = 100;
+pub(crate) const CLAIMS_PER_DECISION: usize = 100;
 /// How many jobs the leader passes to one call of [`Scheduler::step`]. Parsing their schedules
 /// takes a few milliseconds.
 pub const READ_AT_ONCE: usize = 2_048;

@@ -75,7 +75,7 @@ pub fn wanted_nodes(spec: &Spec) -> usize {
 /// Chooses another node for a fire of `job` from those for which `is_free` returns true. If runs of
 /// the job must not overlap, nodes with an open run of the job are excluded. `None` if no node
 /// remains.
-pub fn choose_other(
+pub(crate) fn choose_other(
     state: &State,
     spec: &Spec,
     job: JobId,

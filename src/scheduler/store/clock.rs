@@ -17,7 +17,7 @@ pub const RELEASE: Wall = Wall(1_767_225_600_000);
 
 impl State {
     /// The latest time in the records, unless that is known to have been wrong.
-    pub fn latest_known_wall(&self) -> Wall {
+    pub(crate) fn latest_known_wall(&self) -> Wall {
         self.newest_wall.max(self.former_wall)
     }
 

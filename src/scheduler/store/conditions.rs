@@ -34,7 +34,7 @@ impl State {
     }
 
     /// Whether `node` is recorded as lacking disk space.
-    pub fn lacks_space(&self, node: NodeId) -> bool {
+    pub(crate) fn lacks_space(&self, node: NodeId) -> bool {
         self.condition(node).is_some_and(|condition| condition.cause.is_about_disk())
     }
 

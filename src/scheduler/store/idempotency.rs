@@ -13,7 +13,7 @@ use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
 
 /// Maximum number of stored responses.
-pub const RESPONSES_MAX: usize = 100_000;
+pub(crate) const RESPONSES_MAX: usize = 100_000;
 /// How long a response is kept, in milliseconds.
 pub(super) const RESPONSE_KEPT_MS: i64 = 3_600_000;
 /// Maximum length of a key, in bytes.

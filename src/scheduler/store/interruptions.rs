@@ -16,7 +16,7 @@ use super::State;
 /// Maximum length of the note of a pause or a silence, in bytes.
 pub const PAUSE_NOTE_MAX_BYTES: usize = 4_096;
 /// Maximum number of interruptions. Beyond it, the oldest is forgotten.
-pub const INTERRUPTIONS_MAX: usize = 1_000;
+pub(crate) const INTERRUPTIONS_MAX: usize = 1_000;
 /// Shortest interruption that is kept, in milliseconds. A leader may hand over in less.
 const SHORTEST_MS: i64 = 1_000;
 

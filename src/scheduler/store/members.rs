@@ -14,7 +14,7 @@ use super::record::{Member, MemberState, Reason};
 use super::{SCHEMA_MIN, State, StateChange};
 
 /// Maximum number of former names of all nodes. Beyond it, the oldest is forgotten.
-pub const FORMER_NAMES_MAX: usize = 1_000;
+pub(crate) const FORMER_NAMES_MAX: usize = 1_000;
 
 /// Each former name, by its node and the record that ended it.
 pub(super) type FormerNames = BTreeMap<(NodeId, Index), String>;

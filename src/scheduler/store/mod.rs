@@ -33,20 +33,17 @@ mod transient;
 mod unapplied;
 
 pub use absences::ABSENCE_GRACE;
+pub(crate) use audit::AUDIT_MAX;
+pub use audit::AuditCounts;
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
-pub use audit::{AUDIT_MAX, AuditCounts};
 pub use clock::RELEASE;
-pub use idempotency::{KEY_MAX_BYTES, RESPONSES_MAX, RequestKey, StoredResponse};
+pub use idempotency::{KEY_MAX_BYTES, RequestKey, StoredResponse};
 pub use incidents::list::Incidents;
 pub use incidents::{
     Closure, ENDED_INCIDENTS_MAX, FailureStreak, Incident, IncidentEnd, IncidentKind,
-    JOB_ENDED_INCIDENTS_MAX, JOB_OPEN_INCIDENTS_MAX, OPEN_INCIDENTS_MAX, Occurrence, Removed,
-    WorkValues,
+    JOB_ENDED_INCIDENTS_MAX, Occurrence, Removed, WorkValues,
 };
-pub use interruptions::{
-    INTERRUPTIONS_MAX, Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused,
-};
-pub use jobs::controls::RERUN_TIMES_MAX;
+pub use interruptions::{Interruption, InterruptionCause, PAUSE_NOTE_MAX_BYTES, Paused};
 pub use jobs::cursor::JobCursor;
 pub(crate) use jobs::dependencies::ANCESTORS_MAX;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
@@ -58,11 +55,10 @@ pub use jobs::returns::FormerJob;
 pub use jobs::revisions::{DELETED_KEEP, DELETED_MAX};
 pub use jobs::sets::{GroupName, set_of};
 pub use jobs::silences::{PLANNED_SILENCES_MAX, Silence, Silences};
-pub use jobs::versions::{VERSIONS_MAX, VERSIONS_MAX_BYTES, Version};
+pub use jobs::versions::{VERSIONS_MAX, Version};
 pub use jobs::{Job, REVISIONS_MAX, RecordedSkip, Revision, SKIPS_MAX};
-pub use members::FORMER_NAMES_MAX;
 pub use notifications::{
-    AddressChange, NOTIFIED_MAX, Notification, NotificationChanges, Notifications, NotifiedAlert,
+    AddressChange, Notification, NotificationChanges, Notifications, NotifiedAlert,
     RUNS_WAITING_MAX, RunPosition, SUBSCRIPTIONS_MAX, SettledNotifications, Subject, Subscriber,
     Subscription, WAITING_MAX,
 };
@@ -85,8 +81,8 @@ pub use replay::Replay;
 pub use runs::admission::{OWED_WAITING_MAX, ReplacedRuns};
 pub use runs::due_times::{DueRun, DueTime, Role};
 pub use runs::fires::{Execution, Fire, FireKind, Killed, Queue, Run, RunState};
-pub use runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX, LockRequest, LockUse};
-pub use runs::lost::LOST_MAX;
+pub use runs::locks::{LockRequest, LockUse};
+pub(crate) use runs::lost::LOST_MAX;
 pub use runs::verdicts::JudgedDueTime;
 pub use snapshot::Piece;
 pub use snapshot::load::{SnapshotError, SnapshotLoader};
@@ -511,7 +507,7 @@ impl State {
 
     /// The runs that the newest record has made wait for their lock, with their jobs. The same
     /// record may have ended that wait.
-    pub fn enqueued(&self) -> &[(JobId, RunId)] {
+    pub(crate) fn enqueued(&self) -> &[(JobId, RunId)] {
         &self.events.enqueued
     }
 

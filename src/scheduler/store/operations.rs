@@ -47,7 +47,7 @@ impl State {
 
     /// Whether the drain of `node` began at or after the due time `due`, or has an end. In both
     /// cases the node is still expected to run that due time.
-    pub fn is_drained_after(&self, node: NodeId, due: Second) -> bool {
+    pub(crate) fn is_drained_after(&self, node: NodeId, due: Second) -> bool {
         self.drain_times.get(&node).is_some_and(|&drained| drained >= due)
             || self.drain_end(node).is_some()
     }

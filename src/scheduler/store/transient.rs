@@ -36,7 +36,7 @@ impl Member {
 
 impl State {
     /// Whether `node` is a transient worker.
-    pub fn is_transient(&self, node: NodeId) -> bool {
+    pub(crate) fn is_transient(&self, node: NodeId) -> bool {
         self.member(node).is_some_and(|member| member.remove_after().is_some())
             && self.supports(Feature::Absences)
     }

@@ -82,4 +82,4 @@ pub struct StartError {
 pub const SHELL: &CStr = c"/bin/sh";
 
 /// Exit code of a child that could not execute its program, the same as in a shell.
-pub const FAILED_CODE: i32 = 127;
+pub(crate) const FAILED_CODE: i32 = 127;

@@ -36,7 +36,7 @@ pub const HEADER_BYTES: usize = 24;
 /// Longest body.
 pub const BODY_MAX_BYTES: usize = FRAME_MAX_BYTES - HEADER_BYTES;
 /// Highest epoch that is accepted from another node, so that sums never overflow.
-pub const EPOCH_MAX: Epoch = Epoch(1 << 62);
+pub(crate) const EPOCH_MAX: Epoch = Epoch(1 << 62);
 /// Highest index that is accepted from another node.
 pub const INDEX_MAX: Index = Index(crate::journal::INDEX_MAX);
 /// The length of an encoded record without its payload: epoch, kind, schema, length.

@@ -15,13 +15,13 @@ pub const VERSION: u8 = 1;
 pub const HEADER_BYTES: usize = 1 + 1 + 8 + UPDATE_BYTES + 8 + 4;
 
 /// Maximum number of members whose descriptions are requested in one datagram.
-pub const QUERY_MAX: usize = 32;
+pub(crate) const QUERY_MAX: usize = 32;
 
 /// Maximum size of a list, in bytes. The longest possible list fits, so lists are never split.
 pub const LIST_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of entries of a list: all members, and the sender.
-pub const LIST_MAX: usize = MEMBERS_MAX + 1;
+pub(crate) const LIST_MAX: usize = MEMBERS_MAX + 1;
 
 const LIST_ENTRY_BYTES_MAX: usize = UPDATE_BYTES + 1 + DESCRIPTION_MAX_BYTES;
 const _: () = assert!(HEADER_BYTES + 4 + LIST_MAX * LIST_ENTRY_BYTES_MAX <= LIST_BYTES_MAX);
@@ -224,7 +224,7 @@ impl Datagram {
 }
 
 /// How many updates fit in a datagram with this body.
-pub fn updates_that_fit(body: &GossipBody) -> usize {
+pub(crate) fn updates_that_fit(body: &GossipBody) -> usize {
     let mut out = Encoder::new();
     body.encode_fields(&mut out);
     (PAYLOAD_BYTES_MAX - HEADER_BYTES - out.len()) / UPDATE_BYTES
@@ -232,7 +232,7 @@ pub fn updates_that_fit(body: &GossipBody) -> usize {
 
 impl List {
     /// The address on which the sender listens. The stream itself comes from another port.
-    pub fn sender_address(&self) -> Option<SocketAddr> {
+    pub(crate) fn sender_address(&self) -> Option<SocketAddr> {
         for (_, description) in &self.entries {
             if let Some(description) = description
                 && description.node == self.header.sender.node

@@ -7,7 +7,7 @@ use bellwether_base::ident::{Boot, ClusterId, NodeId, StoreId, check_name};
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// Maximum number of bytes of a [`Description`] on the wire.
-pub const DESCRIPTION_MAX_BYTES: usize = 512;
+pub(crate) const DESCRIPTION_MAX_BYTES: usize = 512;
 
 /// The description that a node gives of itself. The data is only a hint: the tags that decide where
 /// jobs run come from the registry.

@@ -30,12 +30,13 @@ mod update;
 mod tests;
 
 pub use members::{MEMBERS_MAX, MemberView};
+pub(crate) use message::updates_that_fit;
 pub use message::{
-    Datagram, GossipBody, GossipHeader, HEADER_BYTES, LIST_BYTES_MAX, LIST_MAX, List, QUERY_MAX,
-    VERSION, updates_that_fit,
+    Datagram, GossipBody, GossipHeader, HEADER_BYTES, LIST_BYTES_MAX, List, VERSION,
 };
-pub use meta::{DESCRIPTION_MAX_BYTES, Description, Meta};
-pub use update::{BOOT_MAX, INCARNATION_MAX, MemberStatus, UPDATE_BYTES, Update};
+pub use meta::{Description, Meta};
+pub(crate) use update::{BOOT_MAX, INCARNATION_MAX};
+pub use update::{MemberStatus, Update};
 
 use bellwether_base::codec::DecodeError;
 use bellwether_base::ident::{Boot, ClusterId, NodeId};
@@ -57,7 +58,7 @@ use update::PendingUpdates;
 pub const PAYLOAD_BYTES_MAX: usize = super::seal::PAYLOAD_MAX_BYTES;
 
 /// Maximum number of join addresses; the others are ignored.
-pub const JOIN_MAX: usize = 32;
+pub(crate) const JOIN_MAX: usize = 32;
 
 /// How many members get a datagram in each round that sends only updates.
 const SPREAD_FANOUT: usize = 3;
@@ -271,7 +272,7 @@ impl Gossip {
     }
 
     /// The other members that are not known to be dead or to have left.
-    pub fn live_members(&self) -> impl Iterator<Item = MemberView<'_>> {
+    pub(crate) fn live_members(&self) -> impl Iterator<Item = MemberView<'_>> {
         self.members().filter(|member| member.update.state.is_live())
     }
 

@@ -6,14 +6,14 @@ use bellwether_base::sort::StableSort;
 use std::cmp::{Ordering, Reverse};
 
 /// Length of an [`Update`] on the wire.
-pub const UPDATE_BYTES: usize = 16;
+pub(crate) const UPDATE_BYTES: usize = 16;
 
 /// Highest number of a start that fits in an update, which has 48 bits for this number. Starts are
 /// numbered by the Unix time in seconds.
-pub const BOOT_MAX: u64 = (1 << 48) - 1;
+pub(crate) const BOOT_MAX: u64 = (1 << 48) - 1;
 
 /// Highest incarnation, of 30 bits.
-pub const INCARNATION_MAX: u32 = (1 << 30) - 1;
+pub(crate) const INCARNATION_MAX: u32 = (1 << 30) - 1;
 
 /// The state of a member. Of two claims with the same incarnation, the later one in this list wins
 /// (SWIM, section 4.2; the paper has no `Left`).
@@ -65,7 +65,7 @@ impl Update {
     }
 
     /// Whether this update replaces `other`.
-    pub fn is_newer_than(&self, other: &Self) -> bool {
+    pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
         self.order(other) == Ordering::Greater
     }
 }

@@ -24,11 +24,11 @@ pub const PAYLOAD_MAX_BYTES: usize =
     DATAGRAM_MAX_BYTES - HEADER_BYTES - INNER_BYTES - 2 * COOKIE_BYTES - TAG_BYTES;
 
 /// A cookie is accepted for at least half of this time, and never longer than this.
-pub const COOKIE_LIFE: Duration = Duration::from_secs(20);
+pub(crate) const COOKIE_LIFE: Duration = Duration::from_secs(20);
 
 /// Length of a [`Cookie`]. It can be short: only the holder of a key can try to guess a cookie, and
 /// needs a new datagram for each attempt.
-pub const COOKIE_BYTES: usize = 8;
+pub(crate) const COOKIE_BYTES: usize = 8;
 
 pub(super) const MAGIC: [u8; 2] = *b"bw";
 pub(super) const CLEAR: u8 = 0;
@@ -138,7 +138,7 @@ impl Sealer {
 
     /// Replaces the keys. The first of `keys` seals all further datagrams. The counter is not
     /// reset, in case an old key is used again.
-    pub fn set_keys(&mut self, keys: Option<&Keys>) {
+    pub(crate) fn set_keys(&mut self, keys: Option<&Keys>) {
         let key = keys.map(Keys::first);
         self.key = key.map(|key| key.id).unwrap_or_default();
         self.cipher = self.origin.cipher(key);

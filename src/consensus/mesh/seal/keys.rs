@@ -21,7 +21,7 @@ pub const KEYS_MAX: usize = 8;
 pub const KEY_LENGTHS: [usize; 3] = [16, 24, 32];
 
 /// Length of a [`KeyId`].
-pub const KEY_ID_BYTES: usize = 4;
+pub(crate) const KEY_ID_BYTES: usize = 4;
 
 /// The purpose of keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -22,16 +22,14 @@ mod session;
 mod stream;
 
 pub use super::NodeIdentity;
-pub use datagram::{
-    COOKIE_BYTES, COOKIE_LIFE, Cookie, Cookies, DATAGRAM_MAX_BYTES, PAYLOAD_MAX_BYTES, Sealer,
-};
+pub use datagram::{Cookie, Cookies, DATAGRAM_MAX_BYTES, PAYLOAD_MAX_BYTES, Sealer};
 pub use error::SealError;
-pub use handshake::{Handshake, RANDOM_BYTES, UNPROVED_MAX_BYTES};
-pub use keys::{KEY_ID_BYTES, KEY_LENGTHS, KEYS_MAX, KeyId, KeyPurpose, Keys, KeysError, generate};
+pub use handshake::{Handshake, RANDOM_BYTES};
+pub use keys::{KEY_LENGTHS, KEYS_MAX, KeyId, KeyPurpose, Keys, KeysError, generate};
 pub use noise::Ephemeral;
 #[cfg(test)]
 pub(crate) use noise::tests::ephemeral;
-pub use opener::{OpenedDatagram, Opener, PEERS_MAX, WINDOW_COUNTERS};
+pub use opener::{OpenedDatagram, Opener};
 pub use session::SealedSession;
 pub use stream::{Keyring, Proof};
 

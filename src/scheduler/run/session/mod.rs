@@ -24,7 +24,7 @@ pub use leader_session::LeaderSession;
 pub use sessions::{SESSIONS_MAX, Sessions};
 
 /// The shortest time between two beats.
-pub const BEAT_MIN: Duration = Duration::from_secs(2);
+pub(crate) const BEAT_MIN: Duration = Duration::from_secs(2);
 /// A beat may be early or late by this part of its interval. The leader then sends many beats at
 /// once, and each node responds with its own, so that an idle leader rarely wakes up.
 const BEAT_SLACK_DIVISOR: u32 = 4;

@@ -29,7 +29,7 @@ use waiting::WaitingOrders;
 
 /// Most runs that a worker keeps: those that have not ended, and those whose end the leader has not
 /// settled. Further orders wait.
-pub const HELD_MAX: usize = 10_000;
+pub(crate) const HELD_MAX: usize = 10_000;
 
 /// The worker of one node.
 #[derive(Debug)]

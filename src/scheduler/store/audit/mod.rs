@@ -21,7 +21,7 @@ use entry::{AuditAction, AuditEntry, AuditEvent, Audited};
 
 /// Maximum number of entries about runs, and of other entries. Beyond it, the oldest is forgotten.
 /// Before [`Feature::AuditLog`], the limit applies to both kinds together.
-pub const AUDIT_MAX: usize = 10_000;
+pub(crate) const AUDIT_MAX: usize = 10_000;
 
 /// How many entries were numbered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -93,7 +93,7 @@ impl State {
     }
 
     /// Whether the entries are numbered. Numbering never stops once it has begun.
-    pub fn has_audit_log(&self) -> bool {
+    pub(crate) fn has_audit_log(&self) -> bool {
         self.audit.counts != AuditCounts::default() || self.supports(Feature::AuditLog)
     }
 

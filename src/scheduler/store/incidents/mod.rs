@@ -24,9 +24,9 @@ use super::runs::summary::Summary;
 
 /// Most open incidents of one job. Beyond it, further nodes share one incident, and so do further
 /// values of the parameters.
-pub const JOB_OPEN_INCIDENTS_MAX: usize = 2_000;
+pub(crate) const JOB_OPEN_INCIDENTS_MAX: usize = 2_000;
 /// Most open incidents of all jobs together, with the same effect.
-pub const OPEN_INCIDENTS_MAX: usize = 200_000;
+pub(crate) const OPEN_INCIDENTS_MAX: usize = 200_000;
 /// Most ended incidents of one job. Beyond it, the oldest is forgotten.
 pub const JOB_ENDED_INCIDENTS_MAX: usize = 100;
 /// Most ended incidents of all jobs together. Beyond it, the oldest is forgotten.

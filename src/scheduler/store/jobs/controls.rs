@@ -16,7 +16,7 @@ use crate::store::record::added::Added;
 use crate::store::{State, StateChange};
 
 /// How many rerun due times a job remembers. Beyond it, all earlier ones count as rerun.
-pub const RERUN_TIMES_MAX: usize = 10_000;
+pub(crate) const RERUN_TIMES_MAX: usize = 10_000;
 
 /// The silences and the rerun skips of a job. Few jobs have any.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -107,7 +107,7 @@ impl Job {
     }
 
     /// Whether a rerun was claimed for the due time `due` of the skips in `entry`.
-    pub fn was_rerun_in(&self, entry: &RecordedSkip, due: Second) -> bool {
+    pub(crate) fn was_rerun_in(&self, entry: &RecordedSkip, due: Second) -> bool {
         self.was_rerun(due)
             || self.controls().is_some_and(|it| it.rerun_entries.contains(&entry.index))
     }

@@ -43,7 +43,7 @@ impl Job {
     }
 
     /// Whether `due` has had a run before the clock was set back.
-    pub fn has_run_before_step(&self, due: Second) -> bool {
+    pub(crate) fn has_run_before_step(&self, due: Second) -> bool {
         self.former_marks.is_some() && self.claimed_due_times().any(|at| at == due)
     }
 

@@ -169,7 +169,7 @@ impl Job {
 
     /// How long the runs of ended fires took, newest first, in milliseconds; `None` for those that
     /// did not succeed. This is much faster than [`Job::newest_executions`].
-    pub fn success_durations(&self) -> impl Iterator<Item = Option<u64>> + '_ {
+    pub(crate) fn success_durations(&self) -> impl Iterator<Item = Option<u64>> + '_ {
         let newest = self.past.iter().flat_map(|past| past.history.summaries().rev());
         newest.map(Summary::success_ms)
     }
@@ -185,7 +185,7 @@ impl Job {
     }
 
     /// What the fire that was claimed at `group` repeats, if it is a rerun that says so.
-    pub fn repeat_of(&self, group: Index) -> Option<Repeat> {
+    pub(crate) fn repeat_of(&self, group: Index) -> Option<Repeat> {
         self.inputs(group)?.repeats()
     }
 
@@ -232,7 +232,7 @@ impl Job {
     }
 
     /// Whether the job is enabled, has reached its `starts_at`, and has not expired.
-    pub fn is_enabled_at(&self, now: Second) -> bool {
+    pub(crate) fn is_enabled_at(&self, now: Second) -> bool {
         let has_started = self.timing.starts.is_none_or(|starts| starts <= now);
         let has_expired = self.timing.expires.is_some_and(|expires| expires < now);
         !self.facts.disabled && has_started && !has_expired

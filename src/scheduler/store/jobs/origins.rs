@@ -456,7 +456,7 @@ impl Job {
 
     /// Returns the time for which the original of the rerun `run` was scheduled, as in
     /// [`DueTime::scheduled_for`]. Returns `None` if the history has no such original fire.
-    pub fn original_time(&self, run: RunId) -> Option<Wall> {
+    pub(crate) fn original_time(&self, run: RunId) -> Option<Wall> {
         match self.repeat_of(run.group).map(|repeat| repeat.original) {
             Some(Original::Fire(group)) => self.past.as_ref()?.history.scheduled_for(group),
             Some(Original::Skip(_) | Original::Absent) => None,

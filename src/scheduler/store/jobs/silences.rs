@@ -96,7 +96,7 @@ impl Silences {
     }
 
     /// Ends the silences that are in force at `now`, and removes those that begin later.
-    pub fn end_all(&mut self, now: Wall) {
+    pub(crate) fn end_all(&mut self, now: Wall) {
         self.planned.retain(|silence| silence.since <= now);
         for silence in self.immediate.iter_mut().chain(&mut self.planned) {
             silence.until = silence.until.min(now);

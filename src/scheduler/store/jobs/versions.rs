@@ -18,7 +18,7 @@ use crate::store::{State, StateChange};
 pub const VERSIONS_MAX: usize = 100;
 /// Maximum size of the former versions of all jobs, in bytes. Beyond it, the one that was replaced
 /// first is forgotten.
-pub const VERSIONS_MAX_BYTES: usize = 16 << 20;
+pub(crate) const VERSIONS_MAX_BYTES: usize = 16 << 20;
 /// The memory that a version takes beside its texts, in bytes.
 const OVERHEAD_BYTES: usize = 320;
 

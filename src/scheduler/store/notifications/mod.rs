@@ -34,7 +34,7 @@ pub const RUNS_WAITING_MAX: usize = 10_000;
 const OLD_WAITING_MAX: usize = 1_000;
 /// Maximum number of open alerts, counted once for each recipient. Beyond it, further alerts are
 /// not sent. The alerts about missed due times have a separate limit of the same size.
-pub const NOTIFIED_MAX: usize = 100_000;
+pub(crate) const NOTIFIED_MAX: usize = 100_000;
 /// The limit for notifications that end an alert: a full queue has room for the end of each one.
 const ENDS_WAITING_MAX: usize = WAITING_MAX + NOTIFIED_MAX;
 
@@ -134,7 +134,7 @@ impl Notification {
 
 impl NotificationChanges {
     /// Whether only servers with [`Feature::Reports`] can read the record.
-    pub fn needs_reports(&self) -> bool {
+    pub(crate) fn needs_reports(&self) -> bool {
         let is_new = |one: &Notification| {
             one.report.is_some() || one.kind.traits().schema >= Feature::Reports.schema()
         };

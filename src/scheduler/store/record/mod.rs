@@ -607,7 +607,7 @@ impl Reason {
 
     /// Whether a run with this reason also has an exit status and output, which the reason
     /// explains.
-    pub fn explains_status(self) -> bool {
+    pub(crate) fn explains_status(self) -> bool {
         self.is_memory() || matches!(self, Self::Unit(_) | Self::FinalStatus)
     }
 
@@ -741,7 +741,7 @@ impl Ending {
     }
 
     /// Whether the launcher has ended the run because it was stopped, as at a shutdown.
-    pub fn is_interrupted(&self) -> bool {
+    pub(crate) fn is_interrupted(&self) -> bool {
         let stopped = Reason::abnormal_end(AbnormalEnd::LauncherStopped);
         self.reason == Some(stopped) || self.is_shutdown()
     }

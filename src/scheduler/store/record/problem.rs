@@ -143,7 +143,7 @@ impl Finding {
     }
 
     /// Notes the jobs of `other`, which has the same id.
-    pub fn add_jobs_of(&mut self, other: &Self) {
+    pub(crate) fn add_jobs_of(&mut self, other: &Self) {
         self.has_other_jobs |= other.has_other_jobs || other.job != self.job;
     }
 

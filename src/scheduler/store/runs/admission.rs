@@ -320,7 +320,7 @@ impl State {
     }
 
     /// Why the runs that `run` replaces have not ended in time.
-    pub fn why_unreplaced(&self, run: RunId) -> Hindrance {
+    pub(crate) fn why_unreplaced(&self, run: RunId) -> Hindrance {
         let Some(job) = self.job_of_open_run(run) else { return Hindrance::Unreplaced };
         let taken = TakenPlaces::of(self, job, Some(run.group));
         match taken.places.get(&job.facts.place(run.node)) {

@@ -142,7 +142,7 @@ impl<'a> DueTime<'a> {
 
     /// The most severe result among the runs that may have begun their work. That leaves out the
     /// runs with nothing to do, which [`Ending::was_tried`] includes.
-    pub fn worst_started(&self) -> Option<(RunId, Ending)> {
+    pub(crate) fn worst_started(&self) -> Option<(RunId, Ending)> {
         let started = self.results().filter(|(_, ending)| ending.end.may_have_started());
         let (execution, ending) = started.max_by_key(|(_, ending)| severity(ending))?;
         Some((execution.id(), ending))
@@ -210,7 +210,7 @@ impl<'a> DueTime<'a> {
     }
 
     /// When it first failed on a node, after all attempts there.
-    pub fn first_failure(&self) -> Option<Wall> {
+    pub(crate) fn first_failure(&self) -> Option<Wall> {
         let not_retried = self.executions().filter(|execution| !execution.run.retried);
         let ends = not_retried.filter_map(|execution| execution.run.outcome());
         ends.filter(Ending::is_error).map(|ending| ending.finished).min()
@@ -494,7 +494,7 @@ impl Job {
 
     /// Whether the history may have dropped a fire of `due`. Nobody then knows on which other nodes
     /// it has succeeded.
-    pub fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {
+    pub(crate) fn may_lack_runs_of(&self, due: &DueTime<'_>) -> bool {
         match due.skip {
             Some(entry) => {
                 // Reruns are claimed after their skip, and the oldest fires are dropped first. So

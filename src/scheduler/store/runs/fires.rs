@@ -61,7 +61,7 @@ pub enum FireKind {
 
 impl FireKind {
     /// Whether such fires run one after another, whatever `concurrency` says.
-    pub fn is_serial(self) -> bool {
+    pub(crate) fn is_serial(self) -> bool {
         matches!(self, Self::Rerun | Self::NodeCatchup)
     }
 
@@ -281,7 +281,8 @@ impl Fire {
     }
 
     /// The open runs that may start or may have started.
-    pub fn started_runs(&self) -> impl Iterator<Item = RunId> + '_ {
+    #[cfg(test)]
+    pub(crate) fn started_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.runs.iter().filter(|run| run.state == RunState::Open).map(|run| self.run_id(run))
     }
 
@@ -355,7 +356,7 @@ impl Fire {
     }
 
     /// Whether any run was on `node`.
-    pub fn has_run_on(&self, node: NodeId) -> bool {
+    pub(crate) fn has_run_on(&self, node: NodeId) -> bool {
         self.runs.binary_search_by_key(&node, |run| run.node).is_ok()
     }
 
@@ -366,7 +367,7 @@ impl Fire {
 
     /// Whether `run` may be retried on `node`. The node must not have the last attempt of another
     /// target, nor an attempt with the same number.
-    pub fn may_retry_on(&self, run: RunId, node: NodeId) -> bool {
+    pub(crate) fn may_retry_on(&self, run: RunId, node: NodeId) -> bool {
         let is_owed = self.run(run).is_some_and(|run| self.owes_retry(run));
         let has_other_target =
             self.last_attempts().any(|other| other.node == node && self.run_id(other) != run);

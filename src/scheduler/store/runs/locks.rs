@@ -19,9 +19,9 @@ use crate::store::jobs::Job;
 use crate::store::{State, rules};
 
 /// A claim is missed if this many runs wait for its lock.
-pub const LOCK_WAITERS_MAX: usize = 16_384;
+pub(crate) const LOCK_WAITERS_MAX: usize = 16_384;
 /// A claim whose lock is held is missed if this many runs wait for all locks together.
-pub const ALL_LOCK_WAITERS_MAX: usize = 8 * LOCK_WAITERS_MAX;
+pub(crate) const ALL_LOCK_WAITERS_MAX: usize = 8 * LOCK_WAITERS_MAX;
 
 /// A run that holds a lock or waits for it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -15,7 +15,7 @@ use crate::store::record::{Ending, FinalState, Finished, Reason};
 use crate::store::{State, StateChange};
 
 /// Maximum number of remembered runs. Beyond it, the oldest is forgotten.
-pub const LOST_MAX: usize = 1_000;
+pub(crate) const LOST_MAX: usize = 1_000;
 
 /// A run that was given up but may still be alive.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -36,7 +36,7 @@ impl State {
     }
 
     /// Whether `node` may take `run`. No node gets the runs of two targets of a fire.
-    pub fn may_move_to(&self, run: RunId, node: NodeId) -> bool {
+    pub(crate) fn may_move_to(&self, run: RunId, node: NodeId) -> bool {
         let Some(id) = self.open_run(run) else { return false };
         let Some(fire) = self.fire(id, run.group) else { return false };
         let has_other_target = fire.has_run_on(node) && fire.targets() != 1;

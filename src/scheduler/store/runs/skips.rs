@@ -158,7 +158,12 @@ impl State {
 
     /// The node to name in a skip of `job` that was meant for `nodes`: the only one, if the due
     /// time is missed and no other node could have taken its place.
-    pub fn missing_node(&self, job: &Job, nodes: &[NodeId], reason: SkipReason) -> Option<NodeId> {
+    pub(crate) fn missing_node(
+        &self,
+        job: &Job,
+        nodes: &[NodeId],
+        reason: SkipReason,
+    ) -> Option<NodeId> {
         let &[node] = nodes else { return None };
         if reason.outcome() != FinalState::Missed || !self.supports(Feature::OwedWork) {
             return None;

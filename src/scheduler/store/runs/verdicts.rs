@@ -22,7 +22,7 @@ pub struct JudgedDueTime<'a> {
 impl Job {
     /// The due times since the last success that counts, and that success; newest first. Stops
     /// early if the newest verdict is that of a rerun of an older due time.
-    pub fn verdicts(&self) -> impl Iterator<Item = JudgedDueTime<'_>> {
+    pub(crate) fn verdicts(&self) -> impl Iterator<Item = JudgedDueTime<'_>> {
         let mut due_times = self.due_times();
         let mut has_result = false;
         let mut has_success = false;

@@ -55,7 +55,7 @@ impl State {
 
     /// Why the open `run` must not start any more; `None` if it is still wanted. The first attempt
     /// of a command outlasts the deletion of its job.
-    pub fn why_unwanted(&self, run: RunId) -> Option<Reason> {
+    pub(crate) fn why_unwanted(&self, run: RunId) -> Option<Reason> {
         let id = self.open_run(run)?;
         let fire = self.fire(id, run.group)?;
         if fire.run(run)?.killed != Killed::No {

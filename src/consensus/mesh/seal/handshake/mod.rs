@@ -27,7 +27,7 @@ use crate::mesh::NodeIdentity;
 use crate::mesh::rules::may_talk;
 
 /// Maximum number of bytes that are read from a peer before it has proved anything.
-pub const UNPROVED_MAX_BYTES: usize = 256;
+pub(crate) const UNPROVED_MAX_BYTES: usize = 256;
 /// The same for an acceptor that has answered with Noise, whose last message has a public key.
 const NOISE_UNPROVED_MAX_BYTES: usize = UNPROVED_MAX_BYTES + 32;
 

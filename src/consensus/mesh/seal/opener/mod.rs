@@ -23,11 +23,11 @@ use super::stream::kind_of;
 use crate::mesh::rules::{may_open, may_talk};
 
 /// Maximum number of known senders: twice the maximum number of nodes in a cluster.
-pub const PEERS_MAX: usize = 2_048;
+pub(crate) const PEERS_MAX: usize = 2_048;
 
 /// The size of the replay window: how many of a sender's newest counters are tracked individually.
 /// Older counters count as seen.
-pub const WINDOW_COUNTERS: u64 = 1_024;
+pub(crate) const WINDOW_COUNTERS: u64 = 1_024;
 
 /// An opened datagram.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl Opener {
 
     /// Replaces the keys. Accepts only datagrams that are sealed with one of `keys`; without keys,
     /// only datagrams that are not sealed.
-    pub fn set_keys(&mut self, keys: Option<Keys>) {
+    pub(crate) fn set_keys(&mut self, keys: Option<Keys>) {
         self.keys = keys;
     }
 

@@ -470,9 +470,8 @@ fn a_scope_reaches_the_leader() {
     assert_eq!(answer.status, 404);
     let auditor = Caller::new(Some(Role::Audit), "x", api::CallerOrigin::WithToken);
     let message = forwarded_for(auditor, metrics);
-    assert!(
-        matches!(message, Ok(PeerMessage::Forward(_, sent)) if sent.caller.role() == Some(Role::Audit))
-    );
+    let Ok(PeerMessage::Forward(_, sent)) = message else { panic!("{message:?}") };
+    assert_eq!(sent.caller.role(), Some(Role::Audit));
 }
 
 #[test]
