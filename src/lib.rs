@@ -1,8 +1,8 @@
 //! bellwether: a distributed cron daemon that reports failed and missed runs.
 //!
 //! # Use as a library
-//! The crates are internal to the program, and change with any release. Only four parsers keep their
-//! paths and entry points: [`cron`] for schedules, [`job`] for definitions, [`crontab`] and
+//! The crates are internal to the program, and change with any release. Only four parsers keep
+//! their paths and entry points: [`cron`] for schedules, [`job`] for definitions, [`crontab`] and
 //! [`timers`].
 //!
 //! # Design

@@ -83,8 +83,8 @@ impl Field {
         }
     }
 
-    /// The position of the field, from 0. It must never change, because [`SpreadItem::resolve`] depends
-    /// on it.
+    /// The position of the field, from 0. It must never change, because [`SpreadItem::resolve`]
+    /// depends on it.
     pub(super) fn index(self) -> usize {
         match self {
             Self::Second => 0,

@@ -45,14 +45,14 @@ pub struct NodeSettings {
     pub waiting_per_node: usize,
     /// Whether its jobs end when it stops, and how long the stop may then take.
     pub stops_jobs: Option<Duration>,
-    /// The newest record schema that it can read: [`bellwether_scheduler::store::SCHEMA`], except in
-    /// tests of clusters with several versions.
+    /// The newest record schema that it can read: [`bellwether_scheduler::store::SCHEMA`], except
+    /// in tests of clusters with several versions.
     pub schema: u16,
     /// How many schedules are read in one turn after a restore:
     /// [`bellwether_scheduler::schedule::READ_AT_ONCE`], except in tests with few jobs.
     pub read_at_once: usize,
-    /// How many jobs a restore changes in one turn: [`bellwether_scheduler::store::RESTORED_AT_ONCE`],
-    /// except in tests with few jobs.
+    /// How many jobs a restore changes in one turn:
+    /// [`bellwether_scheduler::store::RESTORED_AT_ONCE`], except in tests with few jobs.
     pub restored_at_once: usize,
     /// How many records from before the start are applied in one turn: [`crate::REPLAYED_AT_ONCE`],
     /// except in tests with short journals.

@@ -167,8 +167,8 @@ pub(crate) fn status_of(then: &OnApplied) -> u16 {
     }
 }
 
-/// A hash of the request without its route, from which the whole hash is derived. Each part is hashed
-/// with its length, so that different requests can't give the same bytes.
+/// A hash of the request without its route, from which the whole hash is derived. Each part is
+/// hashed with its length, so that different requests can't give the same bytes.
 fn partial_print(request: &Request, path: RoutedPath<'_>) -> u64 {
     let mut object: Vec<&str> = path.segments.iter().map(String::as_str).collect();
     let last = path.pattern.rsplit('/').next().unwrap_or_default();

@@ -24,7 +24,8 @@ pub(crate) const HEADERS: &str = "headers";
 pub(crate) const FINAL_CODE: &str = "finalCode";
 /// The key in `executor_config` that says whether redirects are followed.
 pub(crate) const REDIRECTS: &str = "redirects";
-/// The keys of a request that servers before [`Feature::Callbacks`](crate::Feature) mask as unknown ones.
+/// The keys of a request that servers before [`Feature::Callbacks`](crate::Feature) mask as unknown
+/// ones.
 pub(crate) const CALLBACK_KEYS: [&str; 2] = [FINAL_CODE, REDIRECTS];
 
 /// What the description of the API says about these keys.

@@ -56,7 +56,8 @@ pub use stop::STOP_GRACE_MAX;
 /// Something that the loop must do.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LauncherEffect {
-    /// Start this process. Call [`RunTable::fork_failed`] or [`RunTable::expired`] if it is not created.
+    /// Start this process. Call [`RunTable::fork_failed`] or [`RunTable::expired`] if it is not
+    /// created.
     Spawn(Box<SpawnOrder>),
     /// Send the signal to all processes of this run.
     Signal(RunId, FatalSignal),
@@ -294,7 +295,8 @@ impl RunTable {
         exit.output_bytes == exit.tail.len() as u64
     }
 
-    /// Whether [`RunTable::handle_timeout`] ends the run at `now` although its output is still open.
+    /// Whether [`RunTable::handle_timeout`] ends the run at `now` although its output is still
+    /// open.
     pub(super) fn stops_reading(&self, run: RunId, now: Mono) -> bool {
         let Some(slot) = self.slots.get(&run) else { return false };
         matches!(slot.state, SlotState::Draining(..))

@@ -2,8 +2,8 @@
 //!
 //! [`bellwether_consensus::cluster::wire`] defines the frames, and the messages of the consensus,
 //! which have the kinds 1–9. The messages of sessions have the kinds 14–31, see
-//! [`bellwether_scheduler::run::wire`]. The other messages are defined here. A message that another node
-//! would refuse is never sent.
+//! [`bellwether_scheduler::run::wire`]. The other messages are defined here. A message that another
+//! node would refuse is never sent.
 
 mod requests;
 

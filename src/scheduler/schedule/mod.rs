@@ -145,8 +145,8 @@ pub struct Decision {
 struct ParsedTiming {
     schedule: Schedule,
     zone: Zone,
-    /// The last argument and result of [`JobTimeline::next_after`]. All jobs with this plan share this
-    /// cache.
+    /// The last argument and result of [`JobTimeline::next_after`]. All jobs with this plan share
+    /// this cache.
     gap: Cell<Option<(Second, Second)>>,
     timing: Rc<JobTiming>,
 }

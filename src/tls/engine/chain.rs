@@ -214,7 +214,8 @@ impl<'a> CertificateChain<'a> {
     }
 }
 
-/// See [`CertificateChain::depths`]. A CA that has issued itself a new key counts once, as in RFC 5280.
+/// See [`CertificateChain::depths`]. A CA that has issued itself a new key counts once, as in RFC
+/// 5280.
 fn depths<'a>(own: &'a Certificate, cas: &[&'a Certificate]) -> BTreeMap<&'a [u8], usize> {
     let mut depths = BTreeMap::new();
     let mut names = BTreeSet::from([&*own.issuer]);

@@ -106,7 +106,8 @@ impl MigrationHost {
         })
     }
 
-    /// Makes those checks of [`MigrationHost::try_user`] that need no run. The command must be a dry run.
+    /// Makes those checks of [`MigrationHost::try_user`] that need no run. The command must be a
+    /// dry run.
     ///
     /// # Errors
     /// If the run would fail.

@@ -2,7 +2,8 @@
 //!
 //! The journal says that a call waits, but not for what: the slots and the order of the queue are
 //! in the leader's memory. In the data of versions before 0.7.0, a waiting call is even an open
-//! run. A new leader then learns from the nodes which calls have not started, and queues them again.
+//! run. A new leader then learns from the nodes which calls have not started, and queues them
+//! again.
 
 use std::time::Duration;
 
