@@ -76,7 +76,8 @@
 //! | [`timers`] | | the timers of systemd |
 //! | [`agent`] | | the event loop: sockets, disks and the launcher |
 //! | [`config`] | | flags, variables and the configuration file |
-//! | [`cli`] | | the command line, and the process that sends an HTTP request |
+//! | `http_client` | | the client that sends the requests of jobs and of commands |
+//! | [`cli`] | | the command line |
 //!
 //! Cargo keeps the crates in their layers. `tests/tidy` checks the order of the modules inside a
 //! crate, that the crates up to `node` stay pure, and the code style.

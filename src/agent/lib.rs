@@ -34,7 +34,6 @@ pub use net::dns::NodeAddress;
 pub use secrets::{KeyFiles, KeySource, Secret};
 pub use startup::API_SOCKET;
 pub use timezone::FileZones;
-pub(crate) use timezone::ZONE_DIR;
 pub use timezone::system::{system_zone, zone_of_files};
 
 use std::fmt::Display;

@@ -190,8 +190,8 @@ pub struct NotUtf8 {
 
 impl NotUtf8 {
     fn after(before: &[u8]) -> Self {
-        let lines = before.split(|byte| *byte == b'\n');
-        Self { line: lines.clone().count(), column: lines.last().map_or(0, <[u8]>::len) + 1 }
+        let mut lines = before.split(|byte| *byte == b'\n');
+        Self { line: lines.clone().count(), column: lines.next_back().map_or(0, <[u8]>::len) + 1 }
     }
 
     /// The message about the file `name`.

@@ -34,7 +34,6 @@ mod view;
 mod wire;
 
 pub use bellwether_scheduler::store::RELEASE;
-pub(crate) use clock::CLOCK_TIMEOUT;
 pub use effect::{
     Batch, DirectoryIdentity, DiskSpace, Durable, Effect, FileDelay, FileProgress,
     ForwardedRequest, ForwardedResponse, Input, Level, LogRecord, PeerMessage, Produced,

@@ -16,8 +16,8 @@ use crate::format::wrap::wrap_indented;
 /// Longest line of help, in characters.
 const COLUMNS: usize = 80;
 
-/// Settings that a configuration file can't have, and a key that everybody would know.
-const NOT_IN_EXAMPLE: [&str; 2] = ["config", "encrypt"];
+/// Settings that have no effect in a configuration file, and a key that everybody would know.
+const NOT_IN_EXAMPLE: [&str; 3] = ["old-handshake", "config", "encrypt"];
 
 /// The help of `bellwether agent`.
 pub(super) fn agent() -> String {

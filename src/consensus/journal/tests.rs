@@ -6,6 +6,7 @@ use bellwether_base::rng::Rng;
 
 use super::sim::{DiskFault, SimStorage, Survival};
 use super::*;
+use crate::journal::frame::GROUP_MAX_BYTES;
 
 /// A record as a test remembers it: epoch, kind and payload. Its index is its position in the list.
 type ModelRecord = (u64, u8, Vec<u8>);

@@ -43,9 +43,9 @@ impl SentValues {
         self.config()?.get("env")?.as_str()
     }
 
-    /// The values without secrets, and without the added keys.
+    /// The values without secrets.
     pub(crate) fn masked(&self) -> Self {
-        let mut masked = Self { values: self.values.clone(), ..Self::default() };
+        let mut masked = self.clone();
         if let Some(processors) = masked.values.get_mut("processors") {
             mask_texts(processors);
         }

@@ -23,7 +23,8 @@ use super::disk::{self, Disk, Work};
 use super::jobs::random_job;
 use super::launcher::Launcher;
 use super::oracle::Oracle;
-use crate::{Batch, CLOCK_TIMEOUT, DiskSpace, Effect, Input, Node, NodeSettings, Produced};
+use crate::clock::CLOCK_TIMEOUT;
+use crate::{Batch, DiskSpace, Effect, Input, Node, NodeSettings, Produced};
 
 /// 2026-06-01T00:00:00Z, the beginning of each simulation.
 pub(super) const BEGIN: i64 = 1_780_272_000_000;

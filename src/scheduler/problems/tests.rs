@@ -7,6 +7,7 @@ use bellwether_job::testing::context;
 use bellwether_job::{Draft, Mode, Spec};
 
 use super::*;
+use crate::problems::host::essence;
 use crate::store::{Finding, ProblemCause, ProblemSubject};
 
 fn spec(lines: &str) -> Spec {

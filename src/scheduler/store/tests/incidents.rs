@@ -2,6 +2,7 @@
 
 use super::outcomes::world;
 use super::*;
+use crate::store::incidents::{JOB_OPEN_INCIDENTS_MAX, OPEN_INCIDENTS_MAX};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_job::fields::params::Param;
 use bellwether_job::{Catchup, Spec};

@@ -3,6 +3,7 @@
 use bellwether_base::ident::comparisons::counted;
 
 use super::*;
+use crate::store::runs::locks::{ALL_LOCK_WAITERS_MAX, LOCK_WAITERS_MAX};
 
 #[test]
 fn runs_get_a_lock_in_order_of_claim_whatever_their_job_and_trigger() {

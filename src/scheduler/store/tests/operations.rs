@@ -1,6 +1,7 @@
 //! An operator's decisions.
 
 use super::*;
+use crate::store::members::FORMER_NAMES_MAX;
 
 #[test]
 fn a_killed_run_stays_open_until_it_ends_and_is_not_retried() {

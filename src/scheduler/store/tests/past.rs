@@ -1,6 +1,7 @@
 //! The past that the state keeps: former schedules, deleted jobs, interruptions, the audit trail.
 
 use super::*;
+use crate::store::interruptions::INTERRUPTIONS_MAX;
 use crate::store::jobs::{REVISIONS_MAX, revisions};
 
 /// A state in which all servers can read the past. The next record has index 4.

@@ -1,6 +1,8 @@
 //! The former versions of jobs, and the due times that a job remembers as rerun.
 
 use super::*;
+use crate::store::jobs::controls::RERUN_TIMES_MAX;
+use crate::store::jobs::versions::VERSIONS_MAX_BYTES;
 
 fn world(schema: u16) -> World {
     let mut world = World::default();

@@ -1,6 +1,9 @@
 //! Tests that exceed each limit.
 
 use super::*;
+use crate::mesh::gossip::message::{LIST_MAX, QUERY_MAX};
+use crate::mesh::gossip::meta::DESCRIPTION_MAX_BYTES;
+use crate::mesh::gossip::update::UPDATE_BYTES;
 use bellwether_base::codec::Codec;
 use std::time::Duration;
 
