@@ -131,7 +131,7 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
     }
     let known = settings::all().filter(|setting| setting.status == types::Support::Works);
     let missing: Vec<&str> = known.map(|s| s.name).filter(|name| !names.contains(name)).collect();
-    assert_eq!(missing, ["config", "encrypt"]);
+    assert_eq!(missing, ["config", "encrypt", "old-handshake"]);
 }
 
 #[test]
