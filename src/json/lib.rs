@@ -103,7 +103,10 @@ pub fn read(bytes: &[u8]) -> Result<Value, JsonError> {
     if bytes.trim_ascii().is_empty() {
         return Err(at_start("the input is empty; a JSON value is required".into()));
     }
-    let placed = |error| not_utf8(bytes).unwrap_or_else(|| placed(error, bytes));
+    let placed = |error| match not_utf8(bytes) {
+        Some(encoding) if str::from_utf8(bytes).is_err() => encoding,
+        _ => placed(error, bytes),
+    };
     let values_left = Cell::new(MAX_VALUES);
     let mut input = serde_json::Deserializer::from_slice(bytes);
     let value = Strict { values_left: &values_left }.deserialize(&mut input).map_err(placed)?;
@@ -151,8 +154,10 @@ fn placed(error: serde_json::Error, json: &[u8]) -> JsonError {
         Some(message) => message.to_owned(),
         None => text,
     };
+    // An object or array in UTF-16 has its first NUL outside of a string.
+    let is_wide = found == Some('\0') && !message.starts_with("control character");
     // An error elsewhere must not depend on how much of the later text has arrived.
-    if (found == Some('\0') || message == "invalid unicode code point")
+    if (is_wide || message == "invalid unicode code point")
         && let Some(error) = not_utf8(json)
     {
         return error;
