@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use bellwether_cron::civil::format_utc;
-use bellwether_http::Method;
+use bellwether_http::{Body, Method};
 use bellwether_job::Spec;
 use bellwether_scheduler::store::{
     DELETED_MAX, Ending, FinalState, Finished, Reason, Record, SnapshotLoader,
@@ -23,7 +23,10 @@ impl Story {
     /// Carries out the steps of `script`, which begins at second 100.
     fn of(script: &str) -> Self {
         let idle = Spec { schedule: "@manually".into(), ..every_second() };
-        let mut story = Self { node: node_after(records_of(&idle), 0), runs: Vec::new() };
+        let mut records = records_of(&idle);
+        let Record::Node(member) = &mut records[2] else { panic!("a registration") };
+        member.schema = 1;
+        let mut story = Self { node: node_after(records, 0), runs: Vec::new() };
         sync(&mut story.node);
         for step in ["time 100"].into_iter().chain(script.split("; ")) {
             let before = story.node.state().applied();
@@ -137,6 +140,19 @@ fn a_time_that_has_just_passed_runs_once_for_each_name() {
         ("post 300; pause; time 105; post 105; post 105; unpause; time 106", "105"),
     ] {
         assert_eq!(Story::of(script).runs.join(" "), wanted, "{script}");
+    }
+}
+
+#[test]
+fn a_callback_for_a_time_before_an_upgrade_is_reported_as_missed() {
+    for (second, is_missed) in [(0, true), (1, false)] {
+        let mut node = Story::of("time 100").node;
+        let job = job(&format!(r#"{second} "start_deadline":"2m""#));
+        ask(&mut node, Method::Post, "/v1/jobs", &job);
+        let Body::Bytes(body) = sync(&mut node).remove(0).body else { panic!("a body") };
+        let body = String::from_utf8_lossy(&body);
+        assert_eq!(body.contains("it is reported as missed"), is_missed, "{body}");
+        assert_eq!(node.state().open_runs().len(), usize::from(!is_missed), "{second}");
     }
 }
 

@@ -57,11 +57,15 @@ fn check_without(baseline: &Baseline, names: &[&str], absent: usize) {
     agents.iter_mut().for_each(Agent::wait_until_ready_again);
 
     let server = &agents[0];
-    let reminder = Reminder::new("reminder", 0, 0);
+    let members = wait_until(DEADLINE, "the cluster has the schema 13", || {
+        let members = server.get("/v1/members").expect(200).json();
+        (members[0]["ProtocolCur"] == 13).then_some(members)
+    });
+    // Old data does not say which callbacks were sent up to the second of its upgrade.
+    let reminder = Reminder::new("reminder", 1, 0);
     reminder.order(server);
     reminder.check_delivered(server);
-    for member in server.get("/v1/members").expect(200).json().as_array().expect("a list") {
-        assert_eq!(member["ProtocolCur"], 13, "{member}");
+    for member in members.as_array().expect("a list") {
         if member["drained"] == true {
             let name = member["Name"].as_str().expect("a name");
             server.post(&format!("/v1/members/{name}/undrain"), "").expect(200);

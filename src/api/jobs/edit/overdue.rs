@@ -16,6 +16,9 @@ pub(super) const REPEATED: &str = "schedule: this name has already had its run f
 const UNSUCCESSFUL: &str = "schedule: this name has already had its run for that second, without \
                             a success; to repeat that, rerun the job";
 
+const UNKNOWN: &str = "schedule: the time is before an upgrade or a recovery of the cluster, so \
+                       this name may already have had its run";
+
 /// What becomes of an `@at` that has passed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Overdue {
@@ -58,6 +61,7 @@ pub(super) fn of(view: &ApiView<'_>, stored: Option<&Job>, spec: &Spec) -> Optio
         OneOffResult::Unclaimed if is_late && is_current => Some(Overdue::Missed(TOO_LATE)),
         _ if is_late => Some(Overdue::TooLate),
         OneOffResult::Unclaimed => Some(Overdue::Runs(at)),
+        OneOffResult::Unknown if is_recreated => Some(Overdue::Missed(UNKNOWN)),
         OneOffResult::Unknown => None,
     }
 }
