@@ -34,8 +34,7 @@ impl Leader {
             return;
         }
         for member in old_servers(cx.view()) {
-            let message = "a server last ran an older version, and takes no part until it is \
-                           upgraded";
+            let message = "a server last ran an older version; it takes part once it is upgraded";
             let fields = vec![("node", member.name.clone()), ("version", member.version.clone())];
             cx.effects.log(Level::Warn, message, fields);
             register(cx, Member { schema: SCHEMA_MIN, ..member });
