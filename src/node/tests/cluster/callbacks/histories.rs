@@ -57,9 +57,8 @@ fn each_fault_of_waiting_runs_is_detected() {
     for (fault, first, complaint) in [
         (InjectedFault::OrderBeforeRelease, 0, releases::NEEDS_RELEASE),
         (InjectedFault::MoveReleases, 0, releases::NEEDS_RELEASE),
-        (InjectedFault::WaitOutlivesRelease, 11, UNSENT_IS_TRUE),
-        (InjectedFault::RerunOutlivesRelease, 50, SUCCEEDS_ONCE),
-        (InjectedFault::DeletedCallIsOrdered, 7, releases::STAYS_CANCELLED),
+        (InjectedFault::WaitOutlivesRelease, 22, UNSENT_IS_TRUE),
+        (InjectedFault::RerunOutlivesRelease, 55, SUCCEEDS_ONCE),
     ] {
         let _injection = Injection::new(Some(fault));
         let fails = |seed: &u64| is_detection(catch_unwind(|| check(*seed)).err(), complaint);

@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::NotificationKind;
 
 use super::super::fleet::{Fleet, items, text};
+use super::super::injected_faults::is_detection;
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
+use super::super::releases::STAYS_CANCELLED;
 use super::{
     DUE, FOR_GOOD, add, add_many, as_containers, calls, cluster, events, messages, prepared,
     schedule, shut_down,
@@ -416,4 +419,25 @@ fn reruns_and_recurring_jobs_are_retried_after_the_expiry() {
         let statuses = Vec::from_iter(calls(&fleet, target).iter().map(|call| call.status));
         assert_eq!(statuses, [500, 500, 200], "{target}");
     }
+}
+
+/// The worker loses its power just before the call is released, so the order never arrives.
+fn delete_a_call_whose_order_was_lost() {
+    let mut fleet = prepared(1, 1, 0, 1, &|machines| machines[0].work = false);
+    add_many(&mut fleet, 2, "shop", "ms=10", &json!({}));
+    fleet.pass_until(1_000 * DUE - 100);
+    fleet.world.fault(Fault::Machine(1, 10 * SECOND));
+    fleet.pass_seconds(3);
+    assert_eq!(fleet.request(Method::Delete, "/v1/jobs/shop-000", &Value::Null).0, 200);
+    fleet.pass_seconds(60);
+    let targets = Vec::from_iter(calls(&fleet, "shop").into_iter().map(|call| call.target));
+    assert_eq!(targets, ["shop/shop-001"]);
+}
+
+#[test]
+fn a_released_call_is_not_ordered_again_after_its_deletion() {
+    delete_a_call_whose_order_was_lost();
+    let _injection = Injection::new(Some(InjectedFault::DeletedCallIsOrdered));
+    let failure = std::panic::catch_unwind(delete_a_call_whose_order_was_lost).err();
+    assert!(is_detection(failure, STAYS_CANCELLED));
 }
