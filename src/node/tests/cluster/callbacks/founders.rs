@@ -24,6 +24,7 @@ fn a_cluster_works_at_whichever_step_of_its_founding_a_founder_dies() {
 fn new_fleet() -> Fleet {
     let mut fleet = Fleet::new(3, 0, 1);
     fleet.world.watch.is_passive = true;
+    fleet.world.pass(0);
     fleet
 }
 
@@ -63,7 +64,7 @@ fn survives(mut fleet: Fleet, victim: usize, steps: usize) -> bool {
     assert_eq!(calls(&fleet, "shop").len(), 1, "{case}");
     let voters = fleet.get("/v1/voters");
     let voter = items(&voters["voters"]).iter().find(|it| it["Name"] == *name).expect(&case);
-    assert_eq!(voter["status"], "failed", "{case}");
+    assert_eq!(voter["statusText"], "failed", "{case}");
 
     fleet.pass_until(1_000 * (BACK + 20));
     let state = &fleet.world.watch.oracle.state;
