@@ -303,7 +303,7 @@ fn the_due_times_that_a_drained_host_has_missed_are_found_and_rerun_once() {
     assert_eq!(command(server, "node drain n4").0, Some(0));
     wait_for_text(server, "runs --node n4 --state missed", "beat.n4");
     wait_for_text(server, "status", "n4 is drained");
-    wait_for_text(server, "status", " times, last at ");
+    wait_for_text(server, "status", "× ");
     assert_eq!(command(server, "node undrain n4").0, Some(0));
     let before = fleet.starts("beat.n4").len();
     wait_until(SETTLES_WITHIN, "it runs", || {
