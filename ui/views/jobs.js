@@ -92,9 +92,8 @@ export function jobsView(parameters) {
     async load() {
       const page = { _start: first, _end: first + PAGE_SIZE };
       if (isOfDeleted) return { jobs: await get(deletedPath(page)) };
-      const isGrouped = !group && (!state || state === "attention") && !status && !disabled;
-      const jobs = await readJobs(listPath({ ...page, grouped: isGrouped, fields: FIELDS }),
-        filters.q);
+      const path = listPath({ ...page, grouped: isGrouped(filters), fields: FIELDS });
+      const jobs = await readJobs(path, filters.q);
       metadata.poll();
       summary.poll(COUNTS_MAX_AGE_MS, carriedText());
       outputs.poll(shownFailures(jobs, opened));
@@ -123,6 +122,9 @@ export function jobsView(parameters) {
     },
   };
 }
+
+const isGrouped = ({ group, state, status, disabled }) =>
+  !group && (!state || state === "attention") && !status && !disabled;
 
 // A server before 0.7.0 ignores a filter for callbacks, but refuses the key `stage`.
 const keysOfSelected = (filter) => (hasCallbackFilter(filter) ? `${SCOPE_KEYS},stage` : SCOPE_KEYS);
