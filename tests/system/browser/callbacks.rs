@@ -111,8 +111,7 @@ fn two_thousand_callbacks_hide_no_backup_and_are_repaired_by_their_rows() {
     tab.click("main", "Rerun");
     tab.sees("Rerun 300 jobs");
     look_at(&tab, "crowd-rerun");
-    tab.confirm("Rerun");
-    crowd.check_sent_again(300);
+    tab.confirm_and("Rerun", || crowd.check_sent_again(300));
     tab.sees("No call waits beyond its time");
 
     tab.go("#/", &mail);

@@ -356,8 +356,15 @@ impl Tab<'_> {
     /// Presses a button of the dialog once that takes a click, and waits until the dialog closes.
     #[track_caller]
     pub(crate) fn confirm(&self, text: &str) {
+        self.confirm_and(text, || {});
+    }
+
+    /// Like [`Self::confirm`], for a dialog that stays open while `work` waits for its effect.
+    #[track_caller]
+    pub(crate) fn confirm_and(&self, text: &str, work: impl FnOnce()) {
         self.wait("document.querySelector('dialog[open]:not(:has(:disabled, [aria-busy]))')");
         self.click("dialog[open]", text);
+        work();
         self.wait("!document.querySelector('dialog[open]')");
     }
 
