@@ -77,7 +77,7 @@ export function jobsView(parameters) {
   };
   const listPath = (more) =>
     `/jobs${query({ ...filters, ...selectors(filters.q), sort: "", _sort: sort, ...more })}`;
-  const readAll = (end) => get(listPath({ _end: end, fields: keysOfSelected(filters.q) }));
+  const readAll = (end) => get(listPath({ _end: end, fields: SCOPE_KEYS }));
   const deletedPath = (page) => `/deleted-jobs${query({ q: filters.q.trim(), ...page })}`;
   const isFiltered = () => Boolean(query({ ...filters, sort: "" })) || first > 0;
   const stateAddress = (filter) => address({ state: "", status: "", disabled: "", ...filter });
@@ -125,9 +125,6 @@ export function jobsView(parameters) {
 
 const isGrouped = ({ group, state, status, disabled }) =>
   !group && (!state || state === "attention") && !status && !disabled;
-
-// A server before 0.7.0 ignores a filter for callbacks, but refuses the key `stage`.
-const keysOfSelected = (filter) => (hasCallbackFilter(filter) ? `${SCOPE_KEYS},stage` : SCOPE_KEYS);
 
 const readJobs = (path, filter) => get(path).catch((failure) => {
   if (failure.status !== 400 || !hasCallbackFilter(filter)) throw failure;

@@ -35,8 +35,6 @@ pub(crate) struct GivenValues {
     pub(crate) in_config: Option<FieldValues>,
 }
 
-impl GivenValues {}
-
 /// The values in a request that are not in canonical form and have the meaning that `spec` has.
 /// `stored` is the definition that the request changes, or `None` if it replaces the whole
 /// definition.

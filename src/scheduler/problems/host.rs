@@ -35,8 +35,7 @@ const COMMON_VARIABLES: [&str; 10] = [
 ];
 /// The variable of a crontab that sets `catchup` for the lines below it.
 pub const CATCHUP_VARIABLE: &str = "BELLWETHER_CATCHUP";
-/// In [`HostFacts::cron_lines`], it marks a line that runs nowhere. An older leader takes it for
-/// the hash of a line that no job has.
+/// In [`HostFacts::cron_lines`], it marks a line that runs nowhere.
 const WITHOUT_CRON: u64 = 0;
 
 /// What decides whether a job can run on a host, and runs only once there.

@@ -1,7 +1,7 @@
 //! Fetches the output for a mail from the node of its run, because the journal has only its end.
 //!
-//! Only the first attempt has this. An older launcher or a mail server may refuse a long mail, and
-//! the retry must then get through.
+//! Only the first attempt has this. A mail server may refuse a long mail, and the retry must then
+//! get through.
 
 use std::ops::Range;
 use std::time::Duration;
