@@ -92,9 +92,7 @@ use bellwether_scheduler::problems::ProblemTracker;
 use bellwether_scheduler::run::dispatch::Dispatch;
 use bellwether_scheduler::run::session::Sessions;
 use bellwether_scheduler::schedule::Scheduler;
-use bellwether_scheduler::store::{
-    Job, KeyedRecord, Record, RequestKey, SCHEMA_MIN, State, Unapplied,
-};
+use bellwether_scheduler::store::{Job, KeyedRecord, Record, RequestKey, State, Unapplied};
 use bellwether_settings::Settings;
 
 use auth::{authorize, forward, host_header};
@@ -555,7 +553,7 @@ fn dispatch(
     if source::is_forwarded(view, found.route) {
         return Ok(ApiAction::Forward);
     }
-    let awaits_schema = view.leads.is_some() && view.state.schema() < SCHEMA_MIN;
+    let awaits_schema = view.leads.is_some() && !view.state.has_current_schema();
     if found.route.role.is_some() && (awaits_schema || view.state.is_half_restored()) {
         return Ok(ApiAction::Later);
     }

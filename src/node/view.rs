@@ -10,7 +10,7 @@ use bellwether_base::ident::{Boot, Epoch, NodeId};
 use bellwether_base::time::{Now, Second};
 use bellwether_scheduler::run::{running_max, tracking};
 use bellwether_scheduler::schedule::Scheduler;
-use bellwether_scheduler::store::{Impairment, Member, MemberState, SCHEMA_MIN, State};
+use bellwether_scheduler::store::{Impairment, Member, MemberState, State};
 
 use crate::clock::ClockGuard;
 use crate::effect::DiskSpace;
@@ -147,12 +147,6 @@ impl<'a> View<'a> {
         self.pause_end().is_some_and(|until| until <= self.now.wall.second())
     }
 
-    /// Whether the next record is applied by today's rules. Until then, a leader only registers
-    /// nodes.
-    pub(crate) fn has_current_schema(&self) -> bool {
-        self.state().schema() >= SCHEMA_MIN
-    }
-
     /// Whether a leader may decide what is due.
     pub(crate) fn may_decide(&self) -> bool {
         self.may_notify() && self.health.space() != DiskSpace::Full
@@ -162,7 +156,7 @@ impl<'a> View<'a> {
     /// is worth some of the last space.
     pub(crate) fn may_notify(&self) -> bool {
         self.is_registered()
-            && self.has_current_schema()
+            && self.state().has_current_schema()
             && self.clock.is_trusted()
             && !self.lifecycle.is_leaving()
             && !self.lifecycle.is_handing_over()

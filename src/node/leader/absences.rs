@@ -108,7 +108,7 @@ impl Leader {
 }
 
 fn may_record_stop(view: View<'_>, node: NodeId) -> bool {
-    view.has_current_schema()
+    view.state().has_current_schema()
         && !view.state().has_stopped(node)
         && view.clock.is_trusted()
         && view.health.space() != DiskSpace::Full

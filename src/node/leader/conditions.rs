@@ -210,7 +210,7 @@ fn may_record(view: View<'_>) -> bool {
         || view.health.space() == DiskSpace::Full
         || state.open_runs().len() > 0;
     has_reader
-        && view.has_current_schema()
+        && view.state().has_current_schema()
         && view.clock.is_trusted()
         && !view.lifecycle.is_leaving()
         && !view.lifecycle.is_handing_over()

@@ -363,7 +363,8 @@ impl Leader {
     pub(crate) fn carry_out_tasks(&mut self, cx: &mut LeaderContext<'_>) {
         let me = cx.local.me();
         let now = cx.now;
-        let may_dispatch = !cx.lifecycle.is_handing_over() && cx.view().has_current_schema();
+        let may_dispatch =
+            !cx.lifecycle.is_handing_over() && cx.view().state().has_current_schema();
         loop {
             let task = if may_dispatch { self.dispatch.poll() } else { None };
             match task {

@@ -52,7 +52,7 @@ impl Leader {
 }
 
 fn may_raise(view: View<'_>) -> bool {
-    !view.has_current_schema() && !view.lifecycle.is_handing_over()
+    !view.state().has_current_schema() && !view.lifecycle.is_handing_over()
 }
 
 /// A server that really is older can't read this record, and halts before it stores it. Otherwise

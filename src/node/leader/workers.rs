@@ -84,7 +84,7 @@ impl Leader {
             self.end_session(cx, node, None);
         }
         self.sessions.forget_ended(|node| cx.replica.state().member(node).is_none());
-        if !cx.view().has_current_schema() {
+        if !cx.view().state().has_current_schema() {
             return;
         }
         let me = cx.local.me();
@@ -163,7 +163,7 @@ impl Leader {
         self.dispatch.greeted(node, cx.now);
         // Each start of a node needs a commit, which a leader that has a successor can't get.
         if cx.replica.state().member(node) == Some(&member) {
-            if cx.view().has_current_schema() {
+            if cx.view().state().has_current_schema() {
                 self.welcome(cx, node);
             }
         } else if !cx.lifecycle.is_handing_over() {

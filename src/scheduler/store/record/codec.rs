@@ -115,6 +115,12 @@ impl State {
         }
     }
 
+    /// Whether the next record is applied by today's rules. Until then, a leader only registers
+    /// nodes.
+    pub fn has_current_schema(&self) -> bool {
+        self.schema() >= SCHEMA_MIN
+    }
+
     /// Whether every server has `feature`. Only `apply` may depend on that.
     pub(in crate::store) fn supports(&self, feature: Feature) -> bool {
         feature.is_in(self.schema())
