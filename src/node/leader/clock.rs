@@ -11,6 +11,14 @@ use crate::BY_NODE;
 use crate::effect::Level;
 
 impl Leader {
+    /// Follows a step of the clock, which went forward if there is a time that it `jumped_from`.
+    pub(crate) fn clock_jumped(&mut self, cx: &mut LeaderContext<'_>, jumped_from: Option<Wall>) {
+        self.dispatch.clock_jumped(cx.replica.state(), cx.now);
+        if let Some(from) = jumped_from {
+            self.note_interruption(cx, from, InterruptionCause::ClockJump);
+        }
+    }
+
     /// Writes into the journal that this leader decided nothing since `from`.
     pub(crate) fn note_interruption(
         &self,

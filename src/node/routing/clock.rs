@@ -2,7 +2,7 @@
 
 use bellwether_base::time::{Now, Wall};
 use bellwether_cron::civil::format_utc;
-use bellwether_scheduler::store::{InterruptionCause, Record};
+use bellwether_scheduler::store::Record;
 
 use crate::clock::ClockReading;
 use crate::effect::Level;
@@ -33,10 +33,8 @@ impl Node {
             ClockReading::Stepped => {
                 self.effects.log(Level::Warn, "clock stepped", Vec::new());
                 self.schedule.clock_jumped(self.replica.state(), self.now);
-                if let Some(from) = jumped_from
-                    && let Some((leader, mut cx)) = self.leading()
-                {
-                    leader.note_interruption(&mut cx, from, InterruptionCause::ClockJump);
+                if let Some((leader, mut cx)) = self.leading() {
+                    leader.clock_jumped(&mut cx, jumped_from);
                 }
             }
             ClockReading::Correct(to) => {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
 
-use super::{Dispatch, ORDERS_PER_TURN};
+use super::{Dispatch, ORDERS_PER_TURN, find};
 use crate::run::{launch, rules};
 use crate::store::{Ending, FinalState, Finished, LockMiss, Queue, Reason, Record, State};
 
@@ -60,6 +60,20 @@ impl Dispatch {
         let fire = state.fire(job, run.group);
         let left = fire.and_then(|fire| launch::queue_time_left(fire, fire.run(run)?, now.wall));
         self.queued.set(run, left.map(|left| now.mono + left));
+    }
+
+    /// Must be called after the clock was set or the machine slept. An offset is a time of the
+    /// clock, so a later due time would otherwise overtake the run that still waits for it.
+    pub fn clock_jumped(&mut self, state: &State, now: Now) {
+        let waiting: Vec<_> = self.queued.in_order.iter().copied().collect();
+        for (deadline, run) in waiting {
+            if state.queue_of(run) == Some(Queue::Offset)
+                && let Some((fire, stored)) = find(state, run)
+                && let Some(left) = launch::queue_time_left(fire, stored, now.wall)
+            {
+                self.queued.set(run, Some(deadline.min(now.mono + left)));
+            }
+        }
     }
 
     /// Follows the runs that the last applied record has moved into a queue or out of one.

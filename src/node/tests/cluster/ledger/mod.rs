@@ -124,6 +124,7 @@ fn the_books_balance_in_rare_cases_with_an_operator() {
         (1_617, "a backfill moves to another node, and has nothing to do there"),
         (1_691, "a silence ends, and the incidents of two nodes have the same last fire"),
         (1_728, "a miss with other values has the same millisecond as the message before it"),
+        (1_696_740_485, "the clock steps past an offset, and the next due time is caught up"),
     ] {
         let audit = Audit::of(Trial::new(seed));
         audit.print_complaints(seed);
