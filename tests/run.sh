@@ -14,8 +14,8 @@ build_tests
 # The trials come first. The tests that queue for a browser get a process of their own. The rest is
 # all that these filters do not match.
 browser=browser::
-# Ten tabs need a processor for 20 seconds, and starve beside the rest.
-tabs=browser::much::ten_pages
+# Each of these needs a processor for 20 seconds, and starves beside the rest.
+heavy="browser::much::ten_pages browser::callbacks::two_thousand"
 # These wait up to a minute for a timer of the monotonic clock, which no test can step. They need
 # hardly any processor time, so they wait beside the trials. So do the transcripts of the manual,
 # which mostly wait for due times.
@@ -29,9 +29,9 @@ timers="files::changed_files_take_effect service::cron::a_line_gets_the_new_vari
     {
         run system-trials 0 system --test-threads $((cores * 2)) $trials |
             run system-timers 0 system --test-threads 5 $timers
-        run system-tabs 0 system $tabs
+        run system-heavy 0 system --test-threads 1 $heavy
         # Three browsers run. A test passes its browser on only if another one waits for it.
-        run system-browser 0 system --test-threads 5 $browser $(skip $trials $tabs) |
+        run system-browser 0 system --test-threads 5 $browser $(skip $trials $heavy) |
             run system-rest 0 system --test-threads $((cores * 4)) $(skip $trials $timers $browser)
     } |
         run_each 0 "$waiting" |
