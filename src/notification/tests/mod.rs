@@ -518,6 +518,29 @@ fn missed_due_times_have_a_reason() {
 }
 
 #[test]
+fn misses_end_with_the_last_due_time_if_an_earlier_run_is_missed_last() {
+    let mut world = World::new();
+    let job = world.job(named("invoices"));
+    let claim = Claim {
+        job,
+        version: world.state.job(job).map_or(0, |job| job.version),
+        due: Some(at("03:00").second()),
+        clock_era: 0,
+        trigger: FireTrigger::Schedule,
+        targets: vec![node()],
+        parent: None,
+        inputs: Inputs::default(),
+    };
+    let run = RunId { group: world.apply("03:00", Record::Claim(claim)), node: node(), attempt: 1 };
+    world.apply("05:01", Record::Skip(world.skip(job, "05:00")));
+    let ending = Ending::decided(FinalState::Missed, Reason::Unreachable, at("05:02"));
+    world.apply("05:02", Record::Finished(Finished { run, ending, tail: Vec::new() }));
+    let missed = notification(job, NotificationKind::Missed, "05:02", Some(run));
+    let mail = world.mail(&[Notification { count: 2, ..missed }], 0);
+    assert!(mail.contains("invoices missed 2 runs up to 05:00"), "{mail}");
+}
+
+#[test]
 fn the_link_names_a_run_only_if_that_has_started() {
     for (end, has_run) in [(FinalState::Missed, false), (FinalState::Lost, true)] {
         let mut world = World::new();

@@ -398,6 +398,10 @@ impl<'a> NotificationFacts<'a> {
         let Notification { at, count, .. } = *self.notification;
         let last = if count > 1 { "up to" } else { "at" };
         let (preposition, time) = match (self.execution, self.incident) {
+            // The run whose miss was recorded last need not be that of the last due time.
+            (Some(_), Some(incident)) if count > 1 && incident.last.at <= at => {
+                (last, incident.due.last.wall())
+            }
             (Some(execution), _) => (last, execution.scheduled_for()),
             (None, None) => (last, at),
             (None, Some(incident)) if incident.last.at <= at => (last, incident.last.due.wall()),
