@@ -10,6 +10,7 @@ use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_local;
+use bellwether_job::SpecReader;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_scheduler::run::blocked::advice_if_lost;
@@ -420,7 +421,10 @@ fn long(
     let since = health.long_from?;
     let (_, run) = recent.long_run(job, &|run| view.running_since(run))?;
     let shown = about(view, job, JobStateName::Long, &HistoryEntry::Run(job.execution(run)?));
-    let reason = "it takes much longer than usual".into();
+    let reason = match SpecReader::new(&job.spec).warn_after().get() {
+        Some(_) => "it takes longer than its warn_after".into(),
+        None => "it takes much longer than usual".into(),
+    };
     Some(JobState { since: Some(since.wall()), reason, ..shown })
 }
 

@@ -83,7 +83,7 @@ pub(crate) fn clause(cx: &CliContext<'_>, name: &str, state: &JobState, detail: 
             let at = if is_lost { state.since } else { state.scheduled_for };
             format!("{}{times}{last} at {}{on}{}", state.state, cx.time(at), values(state))
         }
-        Some(JobStateName::Long) => return format!("running longer than usual{since}{on}"),
+        Some(JobStateName::Long) => return format!("running too long{since}{on}"),
         Some(JobStateName::Late) => format!("late{since}"),
         Some(JobStateName::Suspended | JobStateName::Silenced) => match state.until {
             Some(until) => format!("{}, ends at {}", word(cx, state), cx.time(until)),

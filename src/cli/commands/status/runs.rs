@@ -55,11 +55,14 @@ pub(super) fn running(cx: &CliContext<'_>, receivers: &ReceiverCounts) -> Result
             }
         }
         let mut texts = Vec::<(String, usize)>::new();
-        for runs in alike.iter().take(shown_max(cx, RUNS_SHOWN)) {
+        for runs in &alike {
             let text = open_runs(cx, runs);
-            match texts.iter_mut().find(|(known, _)| *known == text) {
-                Some((_, count)) => *count += 1,
-                None => texts.push((text, 1)),
+            if let Some((_, count)) = texts.iter_mut().find(|(known, _)| *known == text) {
+                *count += 1;
+            } else if texts.len() < shown_max(cx, RUNS_SHOWN) {
+                texts.push((text, 1));
+            } else {
+                continue;
             }
             shown += runs.len();
         }
