@@ -96,6 +96,8 @@ struct Tracked {
     deadline: Mono,
     /// An earlier time at which it is given up, unless its node gets a session before.
     session_deadline: Option<Mono>,
+    /// A later time that replaces `deadline` if its node is able to start processes again.
+    able_deadline: Option<Mono>,
     /// Whether the node has got its order in the current session.
     is_ordered: bool,
     /// Whether its node has reported a process.
@@ -118,6 +120,7 @@ impl Tracked {
             not_before,
             deadline,
             session_deadline: None,
+            able_deadline: None,
             is_ordered: false,
             has_started: false,
             is_withdrawing: false,
@@ -480,7 +483,11 @@ impl Dispatch {
 
     /// Ends, moves or orders a run that has no process, as its node has reported.
     fn never_started(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
-        let Some(tracked) = self.runs.get(&(run.node, run)) else { return };
+        let is_able = self.inability(run.node).is_none();
+        let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
+        if is_able && let Some(later) = tracked.able_deadline.take() {
+            tracked.deadline = tracked.deadline.max(later);
+        }
         let Tracked { not_before, deadline, is_ordered, .. } = *tracked;
         if state.open_run(run).is_none() {
             // The run was given up as lost, so its state no longer matters.

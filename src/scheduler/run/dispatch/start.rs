@@ -136,6 +136,7 @@ impl Dispatch {
                 let silent_for = self.silent_for(run.node, now);
                 if unable_for >= UNABLE_BEFORE {
                     tracked.deadline = now.mono + time_left.saturating_sub(unable_for);
+                    tracked.able_deadline = Some(deadline);
                 }
                 tracked.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
             }
