@@ -316,7 +316,8 @@ impl Trial {
             let mut groups = BTreeSet::new();
             if account.history.iter().any(|line| is_missed(line) && line.count.is_some()) {
                 let node = self.world.machines[at].name.clone();
-                let list = self.get(&format!("{path}&node={node}")).expect("the history");
+                let path = format!("/v1/executions?job={name}&node={node}&state=all&_end=1000");
+                let list = self.get(&path).expect("the history of a node");
                 groups.extend(items(&list).iter().filter_map(|line| line["group"].as_u64()));
             }
             account.groups_by_node.push(groups);
