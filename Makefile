@@ -207,10 +207,8 @@ install-service:
 		"$(DESTDIR)$(sysconfdir)/logcheck/ignore.d.server/bellwether"
 	cd "$(DESTDIR)$(sysconfdir)/bellwether" && { test -e launcher.conf || \
 		$(INSTALL) -m 644 "$(CURDIR)/packaging/launcher.conf" launcher.conf; }
-	$(INSTALL) -m 644 packaging/bellwether.conf packaging/defaults.conf packaging/launcher.conf \
+	$(INSTALL) -m 644 packaging/bellwether.conf packaging/launcher.conf \
 		"$(DESTDIR)$(datadir)/bellwether"
-	test -n "$(DESTDIR)" -o -e "$(sysconfdir)/bellwether/bellwether.conf" || \
-		$(INSTALL) -m 644 packaging/defaults.conf "$(sysconfdir)/bellwether"
 	cd "$(DESTDIR)$(sysconfdir)/bellwether" && { test -e bellwether.conf -o -L bellwether.conf || \
 		$(INSTALL) -m 644 "$(CURDIR)/packaging/bellwether.conf" bellwether.conf; }
 

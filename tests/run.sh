@@ -20,7 +20,8 @@ heavy="browser::much::ten_pages browser::callbacks::two_thousand"
 # hardly any processor time, so they wait beside the trials. So do the transcripts of the manual,
 # which mostly wait for due times.
 timers="files::changed_files_take_effect service::cron::a_line_gets_the_new_variables
-    processes::callers::a_caller_ends_after tls::files::a_renewal_needs_no_reload manual::the_pages"
+    processes::callers::a_caller_ends_after tls::files::a_renewal_needs_no_reload manual::the_pages
+    defaults::places::new_rules"
 
 # A pipeline, because a shell lets commands in the background ignore SIGINT. Two programs compute at
 # once, so that no core is idle during the last test of one.

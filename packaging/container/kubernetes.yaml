@@ -103,8 +103,6 @@ spec:
             - {name: BELLWETHER_ADVERTISE_ADDR, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: BELLWETHER_BOOTSTRAP_EXPECT, value: "3"}
             - {name: BELLWETHER_WORK, value: "false"}
-            - {name: BELLWETHER_DEFAULT_RUN_ON, value: any}
-            - {name: BELLWETHER_MAX_CALLBACKS, value: "32"}
             - name: BELLWETHER_NOTIFY_WEBHOOK
               valueFrom:
                 secretKeyRef: {name: bellwether, key: notify-webhook, optional: true}

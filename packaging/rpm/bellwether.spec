@@ -41,9 +41,6 @@ for file in %{settings}; do
 done
 
 %post
-if [ $1 -eq 1 ] && [ ! -e /var/lib/bellwether/hard ]; then
-    cat /usr/share/bellwether/defaults.conf >/etc/bellwether/defaults.conf
-fi
 for file in %{settings}; do
     if [ -e $file.rpmrestore ]; then
         mv -f $file.rpmrestore $file

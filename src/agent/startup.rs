@@ -203,7 +203,9 @@ pub(super) fn peers(
     registry: &Registry,
     now: Now,
 ) -> Result<Option<PeerSockets>, StartupError> {
-    let AgentSettings { peers: Some(peers), node_name, .. } = settings else { return Ok(None) };
+    let AgentSettings { peers: Some(peers), node_name, values, .. } = settings else {
+        return Ok(None);
+    };
     let port = Port::open(peers.bind).map_err(|error| {
         let mut failure =
             StartupError::of(format!("listen on {} for other nodes", peers.bind), &error);
@@ -236,6 +238,7 @@ pub(super) fn peers(
         .map_err(|error| format!("cannot announce this node: its description {error}"))?;
     let sockets = PeerSockets::new(port, mesh, node, peers, registry);
     let mut sockets = sockets.map_err(|error| StartupError::of("wait for other nodes", &error))?;
+    sockets.checks_owners = peers.keys.gossip.is_none() && !values.insecure;
     sockets.set_voters(&datadir::voters::last(&opened.dir, &opened.files.hard), now.mono);
     Ok(Some(sockets))
 }

@@ -11,7 +11,7 @@ use bellwether_cron::would_repeat;
 use bellwether_job::fields::recipient::{Recipient, recipients};
 use bellwether_job::node_files::Source;
 use bellwether_job::{
-    Concurrency, Draft, JobField, Mode, NotificationRule, Spec, ValidJob, differences,
+    Concurrency, Draft, JobField, Mode, NotificationRule, RunOnOrigin, Spec, ValidJob, differences,
 };
 use bellwether_scheduler::schedule::{NODE_TAG, timing};
 use bellwether_scheduler::store::{
@@ -103,6 +103,9 @@ impl Editor {
             && is_replaced(draft, "tags")
         {
             draft.set_default("tags", Some(NODE_TAG), node);
+        }
+        if self.scope.has_urls() && is_replaced(draft, "executor_config") {
+            draft.set_default("executor_config", Some("redirects"), "false");
         }
         Ok(())
     }
@@ -383,8 +386,9 @@ pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut
         anchor = Some(stored.anchor);
     }
     let mut facts = facts(spec);
-    let was_default = stored.is_some_and(|stored| stored.facts.ends.has_default_run_on());
-    facts.ends = facts.ends.with_default_run_on(job.has_default_run_on.unwrap_or(was_default));
+    let origin = job.run_on_origin.or(stored.map(|stored| stored.facts.ends.run_on_origin()));
+    let origin = origin.unwrap_or(RunOnOrigin::Unknown);
+    facts.ends = facts.ends.with_origins(origin, job.is_disabled_by_file, view.state.schema());
     JobPut {
         name: spec.name.clone(),
         spec: job.canonical().to_vec(),

@@ -525,6 +525,8 @@ fn dispatch(
         None
     };
     let call = Call::new(view, peer, request, &found.route.query, &found.segments);
+    call.refuse_unknown_keys()?;
+    router::ignored::refuse_misspelt_keys(found.route, &request.body)?;
     let narrowed = narrowed_view(&call)?;
     let view = narrowed.as_ref().unwrap_or(view);
     let call = Call::new(view, peer, request, &found.route.query, &found.segments);

@@ -11,12 +11,13 @@ use bellwether_base::exec::order::{AbnormalEnd, StartStage};
 use bellwether_base::exec::unit::UnitFailure;
 use bellwether_base::ident::Index;
 use bellwether_base::text::shortened;
-use bellwether_job::SpecReader;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::{CallResult, EmptyingRedirect};
+use bellwether_job::shell_words::command_words;
 use bellwether_job::warnings::lasting;
-use bellwether_scheduler::run::last_line::{quotable, with_last_line};
+use bellwether_job::{Shell, SpecReader};
+use bellwether_scheduler::run::last_lines::{quotable, with_last_line};
 use bellwether_scheduler::run::launch::node_name;
 use bellwether_scheduler::store::{
     Ending, Execution, FinalState, Hindrance, Job, LockMiss, ProcessFailure, Reason, RunState,
@@ -28,6 +29,8 @@ const QUOTE_MAX_BYTES: usize = 1_024;
 const ENOENT: i32 = 2;
 const EAGAIN: i32 = 11;
 const SIGKILL: i32 = 9;
+/// The status of a command that SIGPIPE has ended.
+const BROKEN_PIPE: i32 = 141;
 const SIGXCPU: i32 = 24;
 /// Signals with which programs crash when they get no memory: SIGILL, SIGTRAP, SIGABRT, SIGBUS and
 /// SIGSEGV.
@@ -155,17 +158,26 @@ impl Cause {
             clauses.push(redirect.to_string());
         }
         if let Some(url) = result.location {
-            clauses.push(format!("its redirect to {url} was not followed"));
+            let remedy = if self.is_current && http::may_allow_redirects(&self.spec) {
+                " without redirects = true"
+            } else {
+                ""
+            };
+            clauses.push(format!("its redirect to {url} was not followed{remedy}"));
         }
         clauses.extend(self.timeout_advice());
         if ending.reason == Some(Reason::FinalStatus) {
-            clauses.push("finalCode rules out a retry".into());
+            clauses.push(match ending.http_status {
+                Some(302 | 303) => "it may have been handled, so it is not retried".into(),
+                Some(_) | None => "finalCode rules out a retry".into(),
+            });
         }
         if ending.reason.is_none() && output.is_none() && ending.output_bytes > 0 {
             clauses.push("the output is no longer kept".into());
         }
         if self.has_failed() && self.is_current {
             clauses.extend(self.limit());
+            clauses.extend(self.pipe().map(str::to_owned));
             clauses.extend(lasting(&self.spec, &|_| true).into_iter().next());
         }
         if let Some(retry) = &self.retry {
@@ -203,6 +215,22 @@ impl Cause {
             (code, _) => http::failure(spec, code, result)?,
         };
         Some(shortened(&failure, QUOTE_MAX_BYTES).to_owned())
+    }
+
+    /// That a healthy command may have failed the run, such as a `grep` without a match.
+    fn pipe(&self) -> Option<&'static str> {
+        let mut spec = SpecReader::new(&self.spec);
+        let command = spec.command();
+        if spec.shell().try_get()? != Shell::Bash || !command_words(&command.get()).ok()?.has_pipe()
+        {
+            return None;
+        }
+        match self.ending.exit_code? {
+            BROKEN_PIPE => Some(
+                "a command of its pipe was ended because the next one, such as head, read no more",
+            ),
+            _ => Some("that may be the status of any command in its pipe"),
+        }
     }
 
     /// The keys that help if a request has timed out.

@@ -16,6 +16,9 @@ use super::{World, value};
 
 /// Most lines of a translation.
 const LINES_MAX: usize = 100;
+/// What Dkron does without a setting.
+const RUN_ON_ALL: [&str; 2] =
+    ["# as in Dkron, a new job without tags runs on every node:", "default-run-on = all"];
 /// The files that Dkron reads without being told.
 const FILES: [&str; 3] = ["/etc/dkron/dkron.yml", "/etc/dkron/dkron.yaml", "/etc/dkron/dkron.json"];
 /// The ends of the names of settings whose values may be secret.
@@ -74,6 +77,7 @@ pub(super) fn translation(text: &str) -> String {
     if lines.is_empty() {
         return String::new();
     }
+    lines.extend(RUN_ON_ALL.map(str::to_owned));
     format!(". The translation is:\n    {}", lines.join("\n    "))
 }
 
@@ -290,9 +294,11 @@ mod tests {
             ),
         ] {
             let found = translation(text);
-            assert_eq!(found.split("\n    ").skip(1).collect::<Vec<_>>().join("|"), wanted);
+            let lines: Vec<&str> = found.split("\n    ").skip(1).collect();
+            assert_eq!(lines.strip_suffix(&RUN_ON_ALL).unwrap_or(&lines).join("|"), wanted);
+            assert_eq!(found.ends_with("\n    default-run-on = all"), !wanted.is_empty());
         }
         let long = translation(&"server: true\n".repeat(LINES_MAX + 1));
-        assert!(long.ends_with("\n    # and 2 more lines"), "{long}");
+        assert!(long.contains("\n    # and 2 more lines\n"), "{long}");
     }
 }

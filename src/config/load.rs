@@ -62,12 +62,7 @@ pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Ve
     Sum::gather(given, world).settle(world).map(|(settings, _)| settings)
 }
 
-/// The setting `follow-cron` of this host, as far as the caller may read its files.
-pub fn follows_cron(world: &World) -> bool {
-    Sum::gather(Vec::new(), world).choose(world).settings.follows_cron
-}
-
-/// The same for `jobs-dir` and `cron-dir`.
+/// The settings `jobs-dir` and `cron-dir` of this host, as far as the caller may read its files.
 pub fn job_directories(world: &World) -> Vec<PathBuf> {
     let settings = Sum::gather(Vec::new(), world).choose(world).settings;
     settings.jobs_dir.into_iter().chain(settings.cron_dir).collect()
@@ -221,7 +216,7 @@ impl Sum {
         }
     }
 
-    /// Adds the settings that a new installation of the package has, unless they are given.
+    /// Adds the settings in [`settings::DEFAULTS_FILE`], unless they are given.
     fn add_defaults(&mut self, world: &World) {
         let mut defaults = Self::default();
         defaults.add_file(Path::new(settings::DEFAULTS_FILE), world, false);

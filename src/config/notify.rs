@@ -62,6 +62,7 @@ impl Findings {
             start_webhook,
             url: url.strip_suffix("/ui").unwrap_or(url).to_owned(),
             heartbeat,
+            reminds: values.settings.notify_remind.is_some(),
             node_name: String::new(),
             path: world.variable("PATH").map_or_else(String::new, with_sbin),
         }
@@ -100,11 +101,12 @@ impl Findings {
             rules.insert(0, rule);
         } else if rules.is_empty()
             && let Some(mail) = values.text("default-notify-mail")
+            && mail != "none"
         {
             rules.push(rule.into_fallback(&mail));
         }
         if rules.is_empty() {
-            for name in ["notify-on", "notify-after", "notify-remind"] {
+            for name in ["notify-on", "notify-after"] {
                 if let Some(given) = values.given(name) {
                     let others = "notify-mail, notify-command or notify-webhook";
                     self.warn(format!("{given}: has no effect without {others}"));

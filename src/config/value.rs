@@ -8,7 +8,6 @@ use bellwether_api::{ProxyRole, SocketRole};
 use bellwether_base::ident;
 use bellwether_base::text::{character, escape_control, is_invisible, quoted};
 use bellwether_cron as cron;
-use bellwether_cron::duration;
 use bellwether_job::spec;
 use bellwether_scheduler::audit::AccessRule;
 use bellwether_settings as settings;
@@ -167,8 +166,8 @@ pub(crate) fn read(kind: &ValueKind, text: &str) -> Result<Value, String> {
         ValueKind::Count(range) => count(text, range).map(Value::Count),
         ValueKind::Size(range) => size(text, range).map(Value::Count),
         ValueKind::Duration(range) => time(text, range).map(|time| Value::Duration(Some(time))),
-        ValueKind::DurationOrNever if text == "never" => Ok(Value::Duration(None)),
-        ValueKind::DurationOrNever => match duration::parse_human(text) {
+        ValueKind::DurationOrNever(_) if text == "never" => Ok(Value::Duration(None)),
+        ValueKind::DurationOrNever(range) => match time(text, range) {
             Ok(time) => Ok(Value::Duration(Some(time))),
             Err(error) => Err(format!("{error}, or never")),
         },

@@ -34,7 +34,7 @@ pub use parse::{SCHEDULE_MAX_BYTES, parse};
 pub use zone::{TZIF_MAX_BYTES, ZONE_NAME_MAX_BYTES, Zone, Zones, check_zone_name};
 
 use bellwether_base::text::Diagnostic;
-use bellwether_base::time::Second;
+use bellwether_base::time::{Second, Wall};
 use std::num::NonZeroU64;
 
 /// A parsed schedule, with the details of its text that the schedule itself does not keep.
@@ -144,6 +144,12 @@ pub fn one_off_time(schedule: &str) -> Option<Second> {
         ExpressionKind::After(after) => Some(after.at),
         ExpressionKind::Calendar(_) | ExpressionKind::Every(_) | ExpressionKind::Manually => None,
     }
+}
+
+/// The [`one_off_time`] with the fraction of its second.
+pub fn exact_one_off_time(schedule: &str) -> Option<Wall> {
+    one_off_time(schedule)?;
+    schedule.split_whitespace().find_map(civil::parse_rfc3339_strict)
 }
 
 /// Whether the schedule `new` is `@after` a time for which a job was already due. That job has had

@@ -49,7 +49,7 @@ impl Zones for BTreeMap<String, Zone> {
 }
 
 /// A time zone; cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Zone(TimeZone);
 
 impl Zone {

@@ -351,13 +351,17 @@ impl CrontabReader<'_> {
             if job.guarded(guard::with_skip).is_none() {
                 remarks.push(remark.into());
             } else if !self.follows_cron {
-                remarks
-                    .push(format!("{remark}, or let migrate cron or follow-cron skip such a run"));
+                remarks.push(format!("{remark}, or let migrate cron or cron-dir skip such a run"));
             }
         }
         let shell = job.get("env.SHELL").unwrap_or(STANDARD_SHELL);
         remarks.extend(about_redirections(&command.script, shell).into_iter().map(str::to_owned));
-        remarks.extend(about_script(&command.script, shell, "SHELL=/bin/bash"));
+        let to_fail_pipe = if shell.ends_with("/bash") {
+            "begin with \"set -o pipefail;\""
+        } else {
+            "set SHELL=/bin/bash and begin with \"set -o pipefail;\""
+        };
+        remarks.extend(about_script(&command.script, shell, ["SHELL=/bin/bash", to_fail_pipe]));
         Ok(job)
     }
 

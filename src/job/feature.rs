@@ -111,6 +111,13 @@ pub enum Feature {
     LineSkips,
     /// Dependent jobs follow a backfill also if a later rerun has to complete it.
     SplitBackfills,
+    /// `bash` as the `shell` of a job.
+    Bash,
+    /// The state knows that a client has chosen the `run_on` of a job, and that a file of
+    /// `job apply` has disabled it.
+    Origins,
+    /// The standing problems of a job whose runs get no file in `log_dir`, or that is now refused.
+    JobProblems,
 }
 
 impl Feature {
@@ -155,6 +162,7 @@ impl Feature {
             | Self::UndoneWork
             | Self::LineSkips
             | Self::SplitBackfills => 13,
+            Self::Bash | Self::Origins | Self::JobProblems => 14,
         }
     }
 

@@ -28,6 +28,7 @@ pub mod script;
 pub mod shell_words;
 pub mod spec;
 mod spread;
+pub mod traps;
 mod valid;
 pub mod warnings;
 
@@ -58,4 +59,4 @@ pub use new::script;
 pub use spec::reader::{FromStored, SpecReader, StoredValue};
 pub use spec::{ALL_FIELDS, JobField, Spec};
 pub use spread::Spread;
-pub use valid::ValidJob;
+pub use valid::{RunOnOrigin, ValidJob};

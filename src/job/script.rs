@@ -17,8 +17,12 @@ const OPERATORS: [&str; 3] = ["&&", "||", "|"];
 const KEYWORDS: [&str; 7] = ["!", "{", "(", "if", "then", "else", "do"];
 
 /// The warnings about `script`, which the program at `shell` reads. `to_use_bash` is the line that
-/// would choose bash instead.
-pub fn about_script(script: &str, shell: &str, to_use_bash: &str) -> Vec<String> {
+/// would choose bash instead, and `to_fail_pipe` what would let a pipe fail.
+pub fn about_script(
+    script: &str,
+    shell: &str,
+    [to_use_bash, to_fail_pipe]: [&str; 2],
+) -> Vec<String> {
     let mut warnings = Vec::new();
     let Ok(words) = command_words(script) else { return warnings };
     let shell = shell.rsplit('/').next().unwrap_or(shell);
@@ -26,10 +30,9 @@ pub fn about_script(script: &str, shell: &str, to_use_bash: &str) -> Vec<String>
     let commands = commands_of(&words);
     let reads_status = script.contains("pipefail") || script.contains("PIPESTATUS");
     if (may_be_dash || shell == "bash") && !reads_status && hides_failure(&commands) {
-        let set_shell = if may_be_dash { format!("set {to_use_bash} and ") } else { String::new() };
         warnings.push(format!(
             "only the last command of a pipe gives the exit code, so a failure before the | counts \
-             as a success; {set_shell}begin with \"set -o pipefail;\""
+             as a success; {to_fail_pipe}"
         ));
     }
     if may_be_dash && let Some(syntax) = commands.iter().find_map(SimpleCommand::bash_syntax) {
@@ -117,9 +120,9 @@ mod tests {
     #[test]
     fn a_hidden_failure_and_the_syntax_of_bash_get_a_warning() {
         for (shell, script, wanted) in [
-            ("sh", "pg_dump a | gzip > a.gz", "set BASH and begin with \"set -o pipefail;\""),
-            ("bash", "cd /a && dump 2>&1 | /usr/bin/logger -t a", "success; begin with"),
-            ("sh", "a\nb | LANG=C tee c", "pipefail"),
+            ("sh", "pg_dump a | gzip > a.gz", "success; PIPEFAIL"),
+            ("bash", "cd /a && dump 2>&1 | /usr/bin/logger -t a", "success; PIPEFAIL"),
+            ("sh", "a\nb | LANG=C tee c", "PIPEFAIL"),
             ("bash", "set -o pipefail; dump | gzip", ""),
             ("bash", "a | tee b; exit ${PIPESTATUS[0]}", ""),
             ("sh", "dump 2>&1 | mail -s dump root", ""),
@@ -142,7 +145,7 @@ mod tests {
             ("sh", "bash -c 'source a; b'", ""),
             ("sh", "backup source target >&2 2>&1; awk $1 == 2", ""),
         ] {
-            let found = about_script(script, &format!("/bin/{shell}"), "BASH");
+            let found = about_script(script, &format!("/bin/{shell}"), ["BASH", "PIPEFAIL"]);
             assert_eq!(found.len(), usize::from(!wanted.is_empty()), "{script}: {found:?}");
             assert!(found.concat().contains(wanted), "{script}: {found:?}");
         }

@@ -13,8 +13,13 @@ use bellwether_base::text::{Diagnostic, is_invisible};
 pub const COMMAND_MAX_BYTES: usize = 64 << 10;
 /// Most words in a command.
 pub const WORDS_MAX: usize = 4_096;
-/// The characters that mean something to a shell if they are not quoted.
-const SHELL_SYNTAX: [char; 9] = ['|', '>', '<', ';', '&', '$', '*', '~', '`'];
+/// The options that take a pattern, which the program expands by itself.
+const PATTERN_OPTIONS: [&str; 7] =
+    ["-name", "-iname", "-path", "-ipath", "-wholename", "--exclude", "--include"];
+/// The programs that match their arguments with other names than those of local files.
+const PATTERN_PROGRAMS: [&str; 2] = ["journalctl", "systemctl"];
+/// The programs that give the argument of `-c` to a shell.
+const SHELLS: [&str; 8] = ["ash", "bash", "dash", "ksh", "runuser", "sh", "su", "zsh"];
 
 /// A command without a shell, split into words.
 pub struct CommandWords {
@@ -53,7 +58,7 @@ impl CommandWords {
             let file = match redirection(word) {
                 None => match word.text.split_once('>') {
                     Some((before, file))
-                        if word.is_syntax && (before.is_empty() || file.starts_with('/')) =>
+                        if word.has_operator && (before.is_empty() || file.starts_with('/')) =>
                     {
                         file
                     }
@@ -73,17 +78,16 @@ impl CommandWords {
 
     /// Whether a shell would find more than one command: in a list, a pipeline or further lines.
     pub fn has_further_commands(&self) -> bool {
-        let Some(program) = self.words.first() else { return false };
-        // It gives its arguments to a shell on another host.
-        if program.text.rsplit('/').next() == Some("ssh") {
+        if self.is_remote() {
             return false;
         }
         let mut is_in_exec_of_find = false;
         for pair in self.words.windows(2) {
             let word = &pair[0];
             let next = &pair[1];
-            let is_operator = word.is_plain && ["&&", "||", "|"].contains(&&*word.text);
-            let has_semicolon = word.is_syntax && word.text.ends_with(';') && !is_in_exec_of_find;
+            let is_operator = word.is_plain && ["&&", "||", "|", "&"].contains(&&*word.text);
+            let has_semicolon =
+                word.has_operator && word.text.ends_with(';') && !is_in_exec_of_find;
             let is_new_command = next.begins_line && !next.text.starts_with('-');
             if is_operator || has_semicolon || is_new_command {
                 return true;
@@ -96,7 +100,7 @@ impl CommandWords {
     /// Each word, and whether it begins a line. Of a word with quotes, only a last `;` is left.
     pub(crate) fn unquoted(&self) -> impl Iterator<Item = (&str, bool)> {
         self.words.iter().map(|word| {
-            let end = if word.is_syntax && word.text.ends_with(';') { ";" } else { "" };
+            let end = if word.has_operator && word.text.ends_with(';') { ";" } else { "" };
             (if word.is_plain { &*word.text } else { end }, word.begins_line)
         })
     }
@@ -106,14 +110,58 @@ impl CommandWords {
         self.words.iter().any(|word| word.redirects_like_bash)
     }
 
-    /// The first word of the program that means something else to a shell, and its position.
+    /// The first word of the program that means something else to a shell, and its position. Signs
+    /// that are meant for the program do not count, such as those in a URL.
     pub fn shell_syntax(&self) -> Option<(usize, &str)> {
-        let is_syntax = |(at, word): &(usize, &CommandWord)| {
-            let is_command = || SHELL_COMMANDS.contains(&&*word.text);
-            word.is_syntax || *at == 0 && (is_assignment(word) || is_command())
-        };
-        let found = self.words[..self.end].iter().enumerate().find(is_syntax);
-        found.map(|(at, word)| (at, &*word.text))
+        let first = self.words.first()?;
+        if first.has_syntax() || is_assignment(first) || SHELL_COMMANDS.contains(&&*first.text) {
+            return Some((0, &first.text));
+        }
+        if self.is_remote() {
+            return None;
+        }
+        let mut has_shell = false;
+        let mut is_in_exec_of_find = false;
+        for (at, pair) in self.words[..self.end].windows(2).enumerate() {
+            let before = &*pair[0].text;
+            let word = &pair[1];
+            has_shell |= SHELLS.contains(&file_name(before));
+            is_in_exec_of_find |= ["-exec", "-execdir"].contains(&before);
+            let is_script = has_shell && before.starts_with('-') && before.ends_with('c');
+            let is_option = word.text.starts_with('-');
+            // A URL, or a path on another host.
+            let is_remote = word.text.split('/').next().is_some_and(|start| start.contains(':'));
+            let is_pattern = is_option
+                || is_remote
+                || PATTERN_OPTIONS.contains(&before)
+                || PATTERN_PROGRAMS.contains(&file_name(&first.text));
+            let ends_exec = is_in_exec_of_find && word.text == ";";
+            if (word.has_operator && !ends_exec)
+                || (word.has_expansion && !is_script)
+                || (word.has_pattern && !is_pattern)
+                || (word.begins_line && !is_option)
+            {
+                return Some((at + 1, &word.text));
+            }
+        }
+        None
+    }
+
+    /// Whether the program gives its arguments to a shell on another host.
+    fn is_remote(&self) -> bool {
+        self.words.first().is_some_and(|program| file_name(&program.text) == "ssh")
+    }
+
+    /// Whether the command ends by discarding the standard output.
+    pub fn discards_output(&self) -> bool {
+        let redirections = self.redirections().join(" ").replace("> ", ">");
+        let mut words = redirections.split(' ').map(|word| word.trim_start_matches(['1', '&']));
+        words.any(|word| word.starts_with('>') && word.ends_with(">/dev/null"))
+    }
+
+    /// Whether a shell would connect two of its commands by a pipe.
+    pub fn has_pipe(&self) -> bool {
+        self.words.iter().any(|word| word.has_operator && word.text.replace("||", "").contains('|'))
     }
 
     /// The first word without quotes that has a character which people take for another one, and
@@ -162,14 +210,36 @@ struct CommandWord {
     text: String,
     /// Whether no part of the word is quoted.
     is_plain: bool,
-    /// Whether a shell would not pass the word on as it is.
-    is_syntax: bool,
+    /// Whether it has a sign of a list, a pipe, a redirection or a comment outside of quotes.
+    has_operator: bool,
+    /// Whether a shell would replace a variable, a command or `~` in it.
+    has_expansion: bool,
+    /// Whether it has a `*` outside of quotes, or is a path with another pattern.
+    has_pattern: bool,
     /// Whether a line has ended between the previous word and this one.
     begins_line: bool,
     redirects_like_bash: bool,
 }
 
 impl CommandWord {
+    fn has_syntax(&self) -> bool {
+        self.has_operator || self.has_expansion || self.has_pattern
+    }
+
+    /// Adds a `part` that stands outside of quotes.
+    fn push_plain(&mut self, part: &str) {
+        let is_first = self.is_plain && self.text.is_empty();
+        // A single `&` within a word belongs to a URL.
+        let has_ampersand = part.starts_with('&') || part.ends_with('&') || part.contains("&&");
+        self.has_operator |=
+            part.contains(['|', '<', '>', ';']) || has_ampersand || (is_first && part == "#");
+        self.has_expansion |= is_expanded(part) || (is_first && part.starts_with('~'));
+        let has_choice = part.contains(['?', '[']) || (part.contains('{') && part.contains(','));
+        self.has_pattern |= part.contains('*') || (is_first && part.starts_with('/') && has_choice);
+        self.redirects_like_bash |= part.contains("&>");
+        self.text.push_str(part);
+    }
+
     /// The character that makes the word deceptive. Long dashes and curly quotes are often meant,
     /// but not at the beginning of a word without quotes.
     fn deceptive(&self) -> Option<char> {
@@ -184,6 +254,17 @@ impl CommandWord {
             _ => self.text.chars().find(|&c| is_invisible(c)),
         }
     }
+}
+
+/// Whether `part` has a variable or a command that a shell would replace, also in double quotes.
+fn is_expanded(part: &str) -> bool {
+    let begins_name = |c: char| c.is_ascii_alphanumeric() || "_{($?@".contains(c);
+    part.contains('`')
+        || part.match_indices('$').any(|(at, _)| part[at + 1..].starts_with(begins_name))
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
 }
 
 /// The start of the redirections with which `words` end, or the number of words if there are none.
@@ -266,14 +347,10 @@ impl<'a> WordSplitter<'a> {
                         return Err(Diagnostic::new(at, at + 1, message));
                     }
                 },
-                c => {
+                _ => {
                     self.take_until(b" \t\n\r'\"\\");
                     let part = &self.command[at..self.at];
-                    let is_comment = c == '#' && self.word.is_none();
-                    let word = self.word();
-                    word.is_syntax |= is_comment || part.contains(SHELL_SYNTAX);
-                    word.redirects_like_bash |= part.contains("&>");
-                    word.text.push_str(part);
+                    self.word().push_plain(part);
                 }
             }
         }
@@ -307,7 +384,9 @@ impl<'a> WordSplitter<'a> {
         self.word.get_or_insert(CommandWord {
             text: String::new(),
             is_plain: true,
-            is_syntax: begins_line,
+            has_operator: false,
+            has_expansion: false,
+            has_pattern: false,
             begins_line,
             redirects_like_bash: false,
         })
@@ -329,7 +408,7 @@ impl<'a> WordSplitter<'a> {
         loop {
             let part = self.take_until(b"\"\\");
             let word = self.quoted_word();
-            word.is_syntax |= part.contains(['$', '`']);
+            word.has_expansion |= is_expanded(part);
             word.text.push_str(part);
             let (_, '\\') = self.next().ok_or_else(|| unclosed(opened, '"'))? else {
                 return Ok(());
@@ -397,6 +476,37 @@ mod tests {
         ] {
             let words = command_words(command).unwrap();
             assert_eq!(words.has_further_commands(), wanted, "{command:?}");
+        }
+    }
+
+    #[test]
+    fn redirections_at_the_end_of_a_command_are_left_out() {
+        for (command, argv, left_out, discards_output) in [
+            ("ls / > /dev/null 2>&1", "ls /", "> /dev/null 2>&1", true),
+            ("a 1>>/dev/null 2>/dev/null", "a", "1>>/dev/null 2>/dev/null", true),
+            ("a &>/dev/null", "a", "&>/dev/null", true),
+            ("a 2> /dev/null", "a", "2> /dev/null", false),
+            ("a &> x", "a", "&> x", false),
+            ("a >> x 2>&1 < /dev/null", "a", ">> x 2>&1 < /dev/null", false),
+            ("a >| 'x y'", "a", ">| x y", false),
+            ("a > x b", "a > x b", "", false),
+            ("a > x 2>&1 &", "a > x 2>&1 &", "", false),
+            ("a > x; b", "a > x; b", "", false),
+            ("a > x | b > y", "a > x | b", "> y", false),
+            ("a >", "a >", "", false),
+            ("a > > x", "a >", "> x", false),
+            ("a '>' x", "a > x", "", false),
+            ("a \\> x", "a > x", "", false),
+            ("a b>c", "a b>c", "", false),
+            ("a <(b)", "a <(b)", "", false),
+            ("a << EOF", "a << EOF", "", false),
+            ("> x", "> x", "", false),
+            ("2>&1", "2>&1", "", false),
+        ] {
+            let words = command_words(command).unwrap();
+            assert_eq!(words.redirections().join(" "), left_out, "{command:?}");
+            assert_eq!(words.discards_output(), discards_output, "{command:?}");
+            assert_eq!(words.into_argv().join(" "), argv, "{command:?}");
         }
     }
 

@@ -1,6 +1,8 @@
 //! A definition that may be stored. Only this module can make one, so that no change of a job can
 //! skip validation.
 
+use std::time::Duration;
+
 use serde_json::{Map, Value};
 
 use bellwether_base::time::Wall;
@@ -14,8 +16,12 @@ use super::spec::{ALL_FIELDS, JobField, SPEC_MAX_BYTES, Spec};
 pub struct ValidJob {
     pub(super) spec: Spec,
     pub(super) canonical: Vec<u8>,
-    /// Whether no client has chosen `run_on`; `None` if that stays as it is in the stored job.
-    pub has_default_run_on: Option<bool>,
+    /// Where `run_on` comes from; `None` if that stays as it is in the stored job.
+    pub run_on_origin: Option<RunOnOrigin>,
+    /// Whether a file of `job apply` disables the job.
+    pub is_disabled_by_file: bool,
+    /// Why the definition must be refused, unless it is from a backup: see [`traps`](crate::traps).
+    pub traps: Vec<DefinitionError>,
     /// At most [`IGNORED_MAX`](super::format::request::IGNORED_MAX) unknown keys, for a response
     /// header. They have only visible ASCII characters and no commas.
     pub ignored: Vec<String>,
@@ -24,7 +30,34 @@ pub struct ValidJob {
     pub warnings: Vec<String>,
 }
 
+/// Where the `run_on` of a job comes from. The definition does not say that.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RunOnOrigin {
+    /// A default of the agent.
+    Default,
+    /// A client has given it.
+    Chosen,
+    /// The job was restored, or stored by a version that did not note this.
+    Unknown,
+}
+
 impl ValidJob {
+    /// # Errors
+    /// The first of the [`traps`](Self::traps).
+    pub fn check_traps(&self) -> Result<(), DefinitionError> {
+        match self.traps.first() {
+            Some(trap) => Err(trap.clone()),
+            None => Ok(()),
+        }
+    }
+
+    /// Gives the job another `start_deadline`.
+    pub fn set_start_deadline(&mut self, deadline: Duration) {
+        self.spec.start_deadline = deadline;
+        self.spec.sent.values.remove("start_deadline");
+        self.canonical = self.spec.to_bytes();
+    }
+
     /// The last step of validation, for a `spec` whose values are checked. `stored` is the job that
     /// it replaces.
     ///
@@ -50,7 +83,9 @@ impl ValidJob {
         Self {
             canonical: spec.to_bytes(),
             spec,
-            has_default_run_on: None,
+            run_on_origin: None,
+            is_disabled_by_file: false,
+            traps: Vec::new(),
             ignored: Vec::new(),
             warnings,
         }

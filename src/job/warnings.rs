@@ -5,11 +5,10 @@
 
 use serde_json::{Map, Value};
 
-use bellwether_base::english::counted;
+use bellwether_base::english::{counted, did_you_mean};
 use bellwether_base::exec::RunLimits;
-use bellwether_base::exec::SHELL_COMMANDS;
 use bellwether_base::exec::secret::DIRECTORY_VARIABLE;
-use bellwether_base::text::{character, nearest, quoted, shown_name};
+use bellwether_base::text::{character, quoted, shown_name};
 
 use super::fields::config::{CALLBACK_KEYS, HEADERS, REQUEST_KEYS, URL};
 use super::fields::http;
@@ -21,7 +20,7 @@ use super::fields::request::has_header;
 use super::fields::value::{MASK, Texts};
 use super::shell_words::command_words;
 use super::spec::reader::SpecReader;
-use super::spec::{ALL_FIELDS, FEW_RETRIES_MAX, NEW_JOB, Spec};
+use super::spec::{FEW_RETRIES_MAX, NEW_JOB, Spec};
 
 /// Most warnings about one job. The last one then gives the number of the others.
 pub const WARNINGS_MAX: usize = 32;
@@ -99,30 +98,9 @@ pub fn lasting(stored: &[u8], has_node: TagLookup<'_>) -> Vec<String> {
     warnings
 }
 
-/// The bytes that a shell may treat in another way than the author of a command expects. Lists look
-/// at each byte of every command, and a table is the fastest way.
-const IS_SIGN: [bool; 256] = {
-    let signs = b"|><;&$*~`\\#=\n\r";
-    let mut table = [false; 256];
-    let mut byte = 0;
-    while byte < 256 {
-        table[byte] = byte >= 128;
-        byte += 1;
-    }
-    let mut at = 0;
-    while at < signs.len() {
-        table[signs[at] as usize] = true;
-        at += 1;
-    }
-    table
-};
-
 /// Whether the command, which may be in JSON, has anything that [`about_command`] warns of.
 fn may_need_warning(command: &[u8]) -> bool {
-    let has_sign = |byte: &u8| IS_SIGN[usize::from(*byte)];
-    let mut words = command.split(|byte| b"\" ".contains(byte)).filter(|word| !word.is_empty());
-    let first = words.next().unwrap_or_default();
-    SHELL_COMMANDS.iter().any(|name| name.as_bytes() == first) || command.iter().any(has_sign)
+    !command.is_ascii() || command.contains(&b'>')
 }
 
 /// The warnings about a command that `shell` reads.
@@ -141,27 +119,6 @@ pub(super) fn about_command(command: &str, shell: &Shell) -> Vec<String> {
         for warning in about_redirections(command, shell) {
             warnings.push(format!("command: {warning}"));
         }
-        if command.contains("\r\n") || command.ends_with('\r') {
-            let warning = "command: its lines end in carriage returns, which the shell takes for a \
-                           part of the words; use Unix line ends";
-            warnings.push(warning.to_owned());
-        }
-        warnings.extend(deceptive);
-        return warnings;
-    }
-    if let Some((at, word)) = words.shell_syntax() {
-        let what = if at == 0 { "the name" } else { "an argument" };
-        let is_operator = !word.contains(char::is_alphanumeric);
-        let word = if is_operator { quoted(word) } else { format!("its word {}", at + 1) };
-        warnings.push(format!(
-            "command: no shell reads it, so that {word} is {what} of the program; set \"shell\": \
-             true if a shell is meant"
-        ));
-    }
-    if !words.redirections().is_empty() {
-        let warning = "command: no shell reads it, so that its redirection is left out; set \
-                       \"shell\": true if a shell is meant";
-        warnings.push(warning.to_owned());
     }
     warnings.extend(deceptive);
     warnings
@@ -174,7 +131,7 @@ pub fn about_redirections(script: &str, shell: &str) -> Vec<&'static str> {
     if may_be_dash && command_words(script).is_ok_and(|words| words.redirects_like_bash()) {
         warnings.push(
             "in dash, the /bin/sh of Debian, &> puts the command in the background, so that its \
-             exit code is lost; write >FILE 2>&1",
+             exit code is lost; write >FILE 2>&1, or use bash",
         );
     }
     if script.contains('>') && script.contains("/proc/1/fd/") {
@@ -195,15 +152,9 @@ fn about_tags(tags: &Texts) -> String {
 /// The warnings about values that a request sets and that have no effect. `unknown` are the keys of
 /// the request that no job has.
 pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<String> {
-    let known = ALL_FIELDS.iter().map(|field| field.key);
-    let dkron = ALL_FIELDS.iter().filter_map(|field| field.dkron);
-    let suggestion = |key: &str, known: &mut dyn Iterator<Item = &'static str>| {
-        let suggestion = nearest(key, known).or_else(|| same_meaning(key));
-        suggestion.map_or(String::new(), |suggestion| format!("; do you mean {suggestion}?"))
-    };
     let mut warnings: Vec<String> = Vec::new();
     for key in unknown.keys() {
-        let suggestion = suggestion(key, &mut known.clone());
+        let suggestion = did_you_mean(same_meaning(key));
         let key = shown_name(key);
         warnings.push(format!("{key}: is ignored, because no job has this key{suggestion}"));
     }
@@ -214,8 +165,7 @@ pub(super) fn about_request(spec: &Spec, unknown: &Map<String, Value>) -> Vec<St
     let is_unused =
         |(key, value): &(&String, &String)| !value.is_empty() && !request.contains(&key.as_str());
     for (key, value) in spec.executor_config.iter().filter(is_unused) {
-        let mut known = dkron.clone().chain(request.iter().copied());
-        let suggestion = suggestion(key, &mut known);
+        let suggestion = did_you_mean(same_meaning(key));
         let key = shown_name(shown_part("executor_config", key, value));
         warnings.push(format!("executor_config.{key}: is kept, but has no effect{suggestion}"));
     }
@@ -263,8 +213,8 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
         if RUN_VARIABLES.contains(&name.as_str()) {
             warnings.push(format!("env.{name}: has no effect, because the agent sets it"));
         }
-        if name.contains(':') || name.contains(char::is_whitespace) {
-            warnings.push(format!("env.{MASK}: the name has \":\" or a blank; is \"=\" meant?"));
+        if name.contains(':') {
+            warnings.push(format!("env.{MASK}: the name has \":\"; is \"=\" meant?"));
         }
         let name = shown_name(shown_part("env", name, value));
         warnings.extend(unexpanded(value, spec).map(|what| format!("env.{name}: {what}")));
@@ -357,11 +307,11 @@ fn variable_in(text: &str, spec: &Spec) -> Option<String> {
 
 /// Warns of a variable in `text` that only a shell would replace by its value, as in
 /// `$PATH:/opt/bin`.
-fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
+pub(super) fn unexpanded(text: &str, spec: &Spec) -> Option<String> {
     let what = match variable_in(text, spec) {
         // Its value differs from run to run.
         Some(variable) if variable[1..] == *DIRECTORY_VARIABLE => {
-            let remedy = "use it in command instead, with \"shell\": true";
+            let remedy = "use it in command instead, with shell = bash";
             return Some(format!("\"{variable}\" is not expanded; {remedy}"));
         }
         Some(variable) => variable,
@@ -392,82 +342,34 @@ pub(super) fn about_nodes(default: RunOn, nodes: usize) -> Option<String> {
     Some(format!("run_on: is not set, so the job runs on {runs} {nodes} nodes; {other}"))
 }
 
-/// The warning about a schedule in the format of AWS: minute, hour, day, month, weekday and year.
-/// Here, the first of six fields is the second. Such a schedule has a `?` for the day or the
-/// weekday, which is then in the place of the hour or the month.
-pub(super) fn about_schedule(schedule: &str) -> Option<String> {
-    let is_zone = |field: &&str| field.starts_with("TZ=") || field.starts_with("CRON_TZ=");
-    let fields: Vec<&str> = schedule.split_whitespace().skip_while(is_zone).collect();
-    let [minute, hour, day, month, weekday, _] = fields[..] else { return None };
-    if day != "?" && weekday != "?" {
-        return None;
-    }
-    let meant = quoted(&[minute, hour, day, month, weekday].join(" "));
-    let has_number = weekday.contains(|c: char| c.is_ascii_digit());
-    let names = if has_number { ", with names for the weekdays" } else { "" };
-    Some(format!(
-        "schedule: the first of six fields is the second, not the minute as in AWS; if that is \
-         meant, use {meant}{names}"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Shell;
 
     #[test]
-    fn commands_that_need_a_shell_get_warnings() {
-        let needs = |word: &str, what: &str| {
-            format!(
-                "command: no shell reads it, so that {word} is {what} of the program; set \
-                 \"shell\": true if a shell is meant"
-            )
-        };
+    fn characters_that_deceive_get_a_warning() {
         let deceptive = |what: &str| {
             let end = "write a plain character instead, or put the word in quotes";
             vec![format!("command: it has {what}; {end}")]
         };
-        let argument = |word: &str| vec![needs(word, "an argument")];
-        let name = |word: &str| vec![needs(word, "the name")];
         for (command, wanted) in [
             ("echo 'a; b' \"c | d\" e\\;f {} (x)", vec![]),
             ("curl http://a/#top -d a=1", vec![]),
-            ("echo a; echo b", argument("its word 2")),
-            ("echo a | cat", argument("\"|\"")),
-            ("ls|wc", name("its word 1")),
-            ("sort <in out", argument("its word 2")),
-            ("sleep 5 &", argument("\"&\"")),
-            ("test -d /tmp && ls", argument("\"&&\"")),
-            ("cd /tmp && ls", name("its word 1")),
-            ("source /etc/profile", name("its word 1")),
             ("cdrecord cd", vec![]),
             ("ls \u{2013}l", deceptive("'–' (U+2013)")),
             ("echo \u{201c}a b\u{201d}", deceptive("'“' (U+201C)")),
             ("ls\u{a0}-l", deceptive("'\\u{a0}'")),
             ("echo été 日本 \u{2014} it\u{2019}s '\u{2013}l'", vec![]),
             ("a\r\n", vec![]),
-            ("echo $HOME", argument("its word 2")),
-            ("echo \"in ${HOME}\"", argument("its word 2")),
-            ("echo `date`", argument("its word 2")),
-            ("rm *.log", argument("its word 2")),
-            ("ls ~/x", argument("its word 2")),
-            ("~/bin/x", name("its word 1")),
-            ("echo a\necho b", argument("its word 3")),
             ("echo a\n", vec![]),
             ("echo a \\\n  b", vec![]),
-            ("backup # at night", argument("\"#\"")),
-            ("LANG=C sort x", name("its word 1")),
         ] {
             assert_eq!(about_command(command, &Shell::None), wanted, "{command:?}");
         }
-        let returns = "command: its lines end in carriage returns, which the shell takes for a \
-                       part of the words; use Unix line ends";
-        for (command, wanted) in [
-            ("cd /tmp && ls $HOME > x", vec![]),
-            ("a\r\nb\r\n", vec![returns.to_owned()]),
-            ("ls | wc \u{2013}l", deceptive("'–' (U+2013)")),
-        ] {
+        for (command, wanted) in
+            [("cd /tmp && ls $HOME > x", vec![]), ("ls | wc \u{2013}l", deceptive("'–' (U+2013)"))]
+        {
             assert_eq!(about_command(command, &Shell::Standard), wanted, "{command:?}");
         }
     }
@@ -493,42 +395,6 @@ mod tests {
     }
 
     #[test]
-    fn redirections_at_the_end_of_a_command_are_left_out() {
-        for (command, argv, left_out) in [
-            ("ls / > /dev/null 2>&1", "ls /", "> /dev/null 2>&1"),
-            ("a >/dev/null 2>/dev/null", "a", ">/dev/null 2>/dev/null"),
-            ("a &> x", "a", "&> x"),
-            ("a >> x 2>&1 < /dev/null", "a", ">> x 2>&1 < /dev/null"),
-            ("a >| 'x y'", "a", ">| x y"),
-            ("a > x b", "a > x b", ""),
-            ("a > x 2>&1 &", "a > x 2>&1 &", ""),
-            ("a > x; b", "a > x; b", ""),
-            ("a > x | b > y", "a > x | b", "> y"),
-            ("a >", "a >", ""),
-            ("a > > x", "a >", "> x"),
-            ("a '>' x", "a > x", ""),
-            ("a \\> x", "a > x", ""),
-            ("a b>c", "a b>c", ""),
-            ("a <(b)", "a <(b)", ""),
-            ("a << EOF", "a << EOF", ""),
-            ("> x", "> x", ""),
-            ("2>&1", "2>&1", ""),
-        ] {
-            let words = command_words(command).unwrap();
-            assert_eq!(words.redirections().join(" "), left_out, "{command:?}");
-            let words = words.into_argv();
-            assert_eq!(words.join(" "), argv, "{command:?}");
-            let spec = Spec { command: command.into(), ..Spec::default() };
-            assert_eq!(spec.argv().unwrap(), words, "{command:?}");
-            let message = "so that its redirection is left out; set \"shell\": true";
-            let warns = about_command(command, &Shell::None)
-                .iter()
-                .any(|warning| warning.contains(message));
-            assert_eq!(warns, !left_out.is_empty(), "{command:?}");
-        }
-    }
-
-    #[test]
     fn lasting_warnings_are_computed_from_the_stored_bytes() {
         let spec = |command: &str, shell, tag: &str| {
             let tags = tag.split_once('=').map(|(key, value)| (key.into(), value.into()));
@@ -541,12 +407,9 @@ mod tests {
         for (spec, wanted) in [
             (spec("true", false, ""), ""),
             (spec("a | b", true, "dc=north"), ""),
-            (spec("a\r\nb", true, ""), "command"),
-            (spec("cd /tmp", false, ""), "command"),
-            (spec("a | b", false, ""), "command"),
-            (spec("a\nb", false, "dc=north"), "command"),
+            (spec("a | b", false, ""), ""),
             (spec("true", false, "dc=south"), "tags"),
-            (spec("a 2>&1", false, "role=web:2"), "command tags"),
+            (spec("a &> b", true, "role=web:2"), "command tags"),
         ] {
             let warnings = lasting(&spec.to_bytes(), &has_node);
             let keys: Vec<&str> =
@@ -554,23 +417,6 @@ mod tests {
             assert_eq!(keys.join(" "), wanted, "{warnings:?}");
         }
         assert!(lasting(b"no object", &|_| true).is_empty());
-    }
-
-    #[test]
-    fn schedules_in_the_format_of_aws_get_a_warning() {
-        for (schedule, meant) in [
-            ("0 12 * * ? *", "0 12 * * ?"),
-            ("CRON_TZ=UTC 0 12 ? * 2 *", "0 12 ? * 2"),
-            ("0 12 * * *", ""),
-            ("0 0 12 * * ?", ""),
-            ("0 0 12 ? * *", ""),
-            ("@daily", ""),
-        ] {
-            let warning = about_schedule(schedule);
-            let has_text = |warning: &String| warning.contains(&quoted(meant));
-            assert_eq!(warning.as_ref().is_some_and(has_text), !meant.is_empty(), "{schedule}");
-            assert_eq!(warning.is_some(), !meant.is_empty(), "{schedule}");
-        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde_json::Map;
 
 use bellwether_job::format::file::{FileJob, add};
 
-use super::{CheckedFile, Trap};
+use super::CheckedFile;
 use bellwether_crontab::files::installed_dialect;
 use bellwether_crontab::names::{JobNames, short_hash};
 use bellwether_crontab::read::read_lines;
@@ -16,15 +16,6 @@ use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark};
 
 const AT_BOOT: &str =
     "@reboot runs nowhere, though the other lines do; move this line to cron or to systemd";
-
-/// What a node adds to the lines of its crontabs.
-#[derive(Debug, Default)]
-pub struct LineOptions {
-    /// The umasks that cron would give them.
-    pub umasks: StricterUmasks,
-    /// The setting `follow-cron`.
-    pub follows_cron: bool,
-}
 
 /// How the cron of this host would read such a file.
 pub fn rules_of_host() -> ImportRules {
@@ -60,15 +51,15 @@ pub(super) fn sections(
     bytes: &[u8],
     file_name: &str,
     rules: &ImportRules,
-    options: &LineOptions,
+    umasks: &StricterUmasks,
     found: &mut CheckedFile,
 ) -> Vec<FileJob> {
     let bytes = bellwether_base::text::without_bom(bytes);
-    let crontab = read_lines(bytes, rules, options.follows_cron);
+    let crontab = read_lines(bytes, rules, true);
     let at_boot = BTreeSet::from_iter(crontab.boot_units.iter().map(|(line, _)| *line));
     for Remark { line, text, is_left_out, is_comment } in crontab.remarks {
-        if is_left_out && options.follows_cron && at_boot.contains(&line) {
-            found.traps.push(Trap { error: (line, AT_BOOT.into()), job_without_shell: None });
+        if is_left_out && at_boot.contains(&line) {
+            found.traps.push((line, AT_BOOT.into()));
         } else if is_left_out && !is_comment {
             found.errors.push((line, text));
         } else if !is_comment {
@@ -83,11 +74,9 @@ pub(super) fn sections(
         let former_name = Some(former).filter(|former| *former != name);
         let mut keys = Map::from_iter([("name".to_owned(), name.into())]);
         if job.takes_umask(rules) {
-            job.umask = options.umasks.of(&job.user);
+            job.umask = umasks.of(&job.user);
         }
-        if options.follows_cron {
-            job.follow_cron();
-        }
+        job.follow_cron();
         for (key, value) in job.entries() {
             found.errors.extend(add(&mut keys, key, value).err().map(|why| (job.line, why)));
         }

@@ -17,7 +17,7 @@ use bellwether_base::ident::check_job_name;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
-use bellwether_crontab::session::ENVIRONMENT_FILE;
+use bellwether_crontab::session::{ENVIRONMENT_FILE, StricterUmasks};
 use bellwether_job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path, is_job_file};
 use bellwether_job::{Context, DefinitionError, Spec};
@@ -29,7 +29,7 @@ use bellwether_sys::user;
 use super::cron::umasks_of_host;
 use super::misnamed::{has_jobs, is_set_aside};
 use super::watch::Fingerprint;
-use super::{CheckedFile, FileKind, IS_EMPTY, LineOptions, check, located, rules_of_host};
+use super::{CheckedFile, FileKind, IS_EMPTY, check, located, rules_of_host};
 use bellwether_crontab::CrontabKind;
 use bellwether_crontab::files::ignored_name;
 
@@ -48,8 +48,6 @@ pub struct JobDirs {
     pub(super) jobs: Option<PathBuf>,
     /// The `cron-dir`.
     pub cron: Option<PathBuf>,
-    /// The setting `follow-cron`.
-    pub follows_cron: bool,
 }
 
 /// What was found in them.
@@ -63,7 +61,7 @@ pub struct Reading {
     unterminated: BTreeSet<u64>,
     /// The only such files that may be taken; `None` if all may.
     confirmed: Option<BTreeSet<u64>>,
-    options: LineOptions,
+    umasks: StricterUmasks,
     /// Why files or jobs were not taken.
     pub errors: Vec<FileProblem>,
     /// The files that are passed over because of their names, or because they are empty.
@@ -72,8 +70,8 @@ pub struct Reading {
     pub unread: Vec<FileProblem>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<FileProblem>,
-    /// What is valid, but certainly not meant, each with its job if that lacks a shell.
-    pub traps: Vec<(FileProblem, Option<String>)>,
+    /// The [`traps`](CheckedFile::traps) of all files.
+    pub traps: Vec<FileProblem>,
 }
 
 /// What is wrong with a file or a directory. It is displayed as `PATH:LINE: MESSAGE`.
@@ -105,7 +103,6 @@ impl JobDirs {
         Self {
             jobs: settings.jobs_dir.as_ref().map(whole),
             cron: settings.cron_dir.as_ref().map(whole),
-            follows_cron: settings.follows_cron,
         }
     }
 
@@ -145,8 +142,7 @@ impl JobDirs {
         }
         if let Some(dir) = &self.cron {
             let rules = rules_of_host();
-            reading.options =
-                LineOptions { umasks: umasks_of_host(&rules), follows_cron: self.follows_cron };
+            reading.umasks = umasks_of_host(&rules);
             reading.add_directory(dir, FileKind::Cron(&rules), node, context);
         }
         if !reading.files.is_valid() {
@@ -173,6 +169,11 @@ impl Reading {
             Some((path, error)) => FileProblem::at(Path::new(path), error),
             None => FileProblem::new(Path::new("jobs-dir, cron-dir"), error.to_string()),
         }
+    }
+
+    /// The traps for which a file was not taken.
+    pub fn refusing_traps(&self) -> impl Iterator<Item = &FileProblem> {
+        self.traps.iter().filter(|trap| is_job_file(Path::new(&trap.path)))
     }
 
     /// The files that have other jobs than in `other`, or an error in only one of the two.
@@ -233,10 +234,10 @@ impl Reading {
                     continue;
                 }
             };
-            let known_errors = self.errors.len();
+            let known_kept = self.files.kept.len();
             if let Err(error) = check_writers(&found) {
                 self.keep(&path, None, error.to_string());
-            } else if bytes.is_empty() {
+            } else if bytes.is_empty() && kind != FileKind::Jobs {
                 self.ignored.push(FileProblem::new(&path, IS_EMPTY.into()));
                 self.unread.push(FileProblem::new(&path, IS_EMPTY.into()));
             } else if kind == FileKind::Jobs && !self.take_as_complete(&bytes) {
@@ -244,9 +245,9 @@ impl Reading {
                 self.keep(&path, None, why.into());
             } else {
                 let source = Source { node: node.into(), path: text };
-                self.add_file(&path, check(&bytes, &source, kind, &self.options, context), source);
+                self.add_file(&path, check(&bytes, &source, kind, &self.umasks, context), source);
             }
-            if self.errors.len() > known_errors && kind == FileKind::Jobs {
+            if self.files.kept.len() > known_kept && kind == FileKind::Jobs {
                 self.keep_sections(&bytes);
             }
         }
@@ -266,16 +267,16 @@ impl Reading {
     }
 
     fn add_file(&mut self, path: &Path, checked: CheckedFile, source: Source) {
-        if checked.errors.is_empty() && !checked.jobs.is_empty() {
+        if !checked.traps.is_empty() && !source.is_crontab() {
+            self.files.kept.push(source.path);
+        } else if checked.errors.is_empty() && !checked.jobs.is_empty() {
             let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.delivered_keys()).ok();
             let jobs = checked.jobs.iter().filter_map(json).collect();
             self.files.files.push(NodeFile { path: source.path, jobs });
             self.jobs.push(checked.jobs);
         }
         self.warnings.extend(checked.warnings.into_iter().map(|it| FileProblem::at(path, it)));
-        for trap in checked.traps {
-            self.traps.push((FileProblem::at(path, trap.error), trap.job_without_shell));
-        }
+        self.traps.extend(checked.traps.into_iter().map(|it| FileProblem::at(path, it)));
         for (line, message) in checked.errors {
             self.keep(path, Some(line), message);
         }

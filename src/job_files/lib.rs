@@ -17,15 +17,15 @@ use bellwether_cron::Zones;
 use bellwether_job::format::file::{FileError, FileJob, parse_partly};
 use bellwether_job::node_files::{Source, check_together};
 use bellwether_job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
-use bellwether_scheduler::problems::missing_shell;
 use serde_json::{Map, Value};
 
 use bellwether_crontab::ImportRules;
+use bellwether_crontab::session::StricterUmasks;
 
-pub use cron::{LineOptions, is_crontab, rules_of_host};
+pub use cron::{is_crontab, rules_of_host};
 
-/// What is wrong with an empty file of a node. A failed copy or template leaves one.
-const IS_EMPTY: &str = "is empty, so it defines no job; restore it, remove it, or add a comment";
+/// What is wrong with an empty file. A failed copy or template leaves one.
+pub const IS_EMPTY: &str = "the file is empty; restore it, remove it, or add a comment";
 
 /// What reads a file, which decides its format and its rules.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,18 +48,9 @@ pub struct CheckedFile {
     pub errors: Vec<FileError>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<FileError>,
-    /// What is certainly not meant. It fails `job check`, but released versions have read such a
-    /// file, so its jobs are stored.
-    pub traps: Vec<Trap>,
-}
-
-/// What is valid in a file, but certainly not meant.
-#[derive(Debug)]
-pub struct Trap {
-    /// Its line and its message.
-    pub error: FileError,
-    /// The name of the job, if its command needs a shell and has none.
-    pub job_without_shell: Option<String>,
+    /// What can be read, but would not do what it says. A job file is then refused. The other
+    /// lines of a crontab run.
+    pub traps: Vec<FileError>,
 }
 
 /// What a check needs on a host with these `zones`, apart from any cluster.
@@ -67,18 +58,18 @@ pub fn local_context(zones: &dyn Zones, now: Wall) -> Context<'_> {
     Context { zones, default_zone: "UTC", default_run_on: RunOn::All, now: now.second(), nodes: 0 }
 }
 
-/// Checks the content of the file `source`. The `options` apply to the lines of a crontab.
+/// Checks the content of the file `source`. The `umasks` apply to the lines of a crontab.
 pub fn check(
     bytes: &[u8],
     source: &Source,
     kind: FileKind<'_>,
-    options: &LineOptions,
+    umasks: &StricterUmasks,
     context: &Context<'_>,
 ) -> CheckedFile {
     let mut checked = CheckedFile::default();
-    if bytes.is_empty() && kind != FileKind::Applied {
-        let error = (1, format!("the file {IS_EMPTY}"));
-        checked.traps.push(Trap { error, job_without_shell: None });
+    // An empty template leaves a line end. A crontab is often emptied in that way.
+    if bytes.is_empty() || (bytes.trim_ascii().is_empty() && !matches!(kind, FileKind::Cron(_))) {
+        checked.traps.push((1, IS_EMPTY.into()));
     }
     let jobs = match kind {
         FileKind::Cron(_) if !source.is_crontab() => {
@@ -87,7 +78,7 @@ pub fn check(
             Vec::new()
         }
         FileKind::Cron(rules) => {
-            cron::sections(bytes, source.file_name(), rules, options, &mut checked)
+            cron::sections(bytes, source.file_name(), rules, umasks, &mut checked)
         }
         FileKind::Applied | FileKind::Jobs => {
             let (jobs, errors) = parse_partly(bytes);
@@ -111,20 +102,15 @@ pub fn check(
         if !matches!(kind, FileKind::Cron(_)) && wrong_lines.iter().any(|it| lines.contains(it)) {
             errors.retain(|(line, _)| *line != job.line);
         }
-        checked.warnings.extend(job.warnings.iter().cloned());
-        for error in &job.traps {
-            checked.traps.push(Trap { error: error.clone(), job_without_shell: None });
-        }
+        checked.traps.extend(job.traps.iter().cloned());
         if let Some(valid) = valid {
-            if let Some(error) = missing_shell(valid.spec()) {
-                let job_without_shell = Some(valid.spec().name.clone());
-                checked.traps.push(Trap { error: located(&job, &error), job_without_shell });
-            }
-            // The reader of crontabs has its own words for these.
-            if errors.is_empty() && !matches!(kind, FileKind::Cron(_)) {
-                checked.warnings.extend(
-                    valid.warnings.iter().map(|it| located_warning(&job, &in_file_syntax(it))),
-                );
+            // Cron would run a line in the same way, and the reader of crontabs has its own words.
+            if !matches!(kind, FileKind::Cron(_)) {
+                checked.traps.extend(valid.traps.iter().map(|trap| located(&job, trap)));
+                if errors.is_empty() {
+                    let warnings = valid.warnings.iter();
+                    checked.warnings.extend(warnings.map(|it| located_warning(&job, it)));
+                }
             }
             checked.jobs.push((job, valid.spec().clone()));
         }
@@ -136,15 +122,10 @@ pub fn check(
     }
     checked.errors.stable_sort();
     checked.errors.dedup();
-    checked.warnings.retain(|(line, _)| checked.traps.iter().all(|trap| trap.error.0 != *line));
+    checked.warnings.retain(|(line, _)| checked.traps.iter().all(|trap| trap.0 != *line));
     checked.warnings.stable_sort();
-    checked.traps.stable_sort_by_key(|trap| trap.error.0);
+    checked.traps.stable_sort();
     checked
-}
-
-/// A `warning` of the API, with the advice that a job file can follow.
-pub fn in_file_syntax(warning: &str) -> String {
-    warning.replace("set \"shell\": true", "set shell = true")
 }
 
 /// `error` with the line of its key in `job`.

@@ -17,7 +17,7 @@ fn debian() -> ImportRules {
 /// Checks `text`, in which `|` ends a line.
 fn checked(text: &str, kind: FileKind<'_>) -> CheckedFile {
     let source = Source { node: "n".into(), path: "/d/shop".into() };
-    check(text.replace('|', "\n").as_bytes(), &source, kind, &LineOptions::default(), &context())
+    check(text.replace('|', "\n").as_bytes(), &source, kind, &StricterUmasks::default(), &context())
 }
 
 #[test]
@@ -49,7 +49,6 @@ fn every_error_is_found_at_once_and_none_that_only_follows_from_another() {
         ("@daily root a|#@daily root off|#DISABLED#5 3 * * * root off|", cron, ""),
         ("\u{feff}@daily root a|", cron, ""),
         ("#Ansible: ping 10μs|@daily root a|@daily root /bin/b\u{430}ckup|", cron, ""),
-        ("@daily root a|@reboot root b|", cron, "2"),
         ("@daily root a|61 * * * * root b|@daily root c|", cron, "2"),
         ("@daily root a|@daily root b", cron, "2"),
         ("@daily root a\r|", cron, "1"),
@@ -65,12 +64,12 @@ fn a_check_without_a_cluster_has_no_warnings_about_the_number_of_its_nodes() {
     let source = Source { node: "n".into(), path: "/d/shop".into() };
     let local = local_context(context().zones, Wall(0));
     let text = b"[a]\nschedule = @daily\ncommand = x\nrun_on = 3\n";
-    let checked = check(text, &source, FileKind::Applied, &LineOptions::default(), &local);
+    let checked = check(text, &source, FileKind::Applied, &StricterUmasks::default(), &local);
     assert_eq!((checked.jobs.len(), checked.warnings), (1, Vec::new()));
 }
 
 #[test]
-fn a_trap_is_found_with_its_line_and_leaves_the_job() {
+fn a_trap_is_found_with_its_line() {
     let block = "shell = true|command <<END|echo one";
     let next = "[b]|schedule = @daily|shell = true|command <<END|echo two|END";
     for (entries, traps, warnings) in [
@@ -84,27 +83,28 @@ fn a_trap_is_found_with_its_line_and_leaves_the_job() {
         ("command = dump > /srv/a-$(date +%F).sql", "3", ""),
         ("command = dump >a-$(date +%F).sql", "3", ""),
         ("command = echo hi>/tmp/a", "3", ""),
-        ("command = pip install a>=1", "", "3"),
+        ("command = pip install a>=1", "3", ""),
         ("command = dump > a.sql && gzip a.sql", "3", ""),
         ("command = dump 2>&1 >>log", "3", ""),
         ("command = dump >/dev/null 2>err", "3", ""),
         ("command = dump >& log", "3", ""),
         ("command = load < a.sql", "3", ""),
         ("command = dump > 2", "3", ""),
-        ("command = dump > /dev/null 2>&1 <&-", "", "3"),
+        ("command = dump > /dev/null 2>&1 <&-", "", ""),
         ("command = dump '>' a", "", ""),
+        ("command = rm -f /a/*.tmp", "3", ""),
+        ("command = rm -f /a/*.tmp|shell = false", "", ""),
         ("command = dump && upload", "3", ""),
         ("command <<END|dump|upload|END", "3", ""),
         ("command <<END|dump|upload|END|shell = true", "", ""),
         ("command = dump > a  # why|shell = true", "", ""),
-        ("command = x|env.TARGET = /srv/backup  # the big disk", "", "4"),
+        ("command = x|env.TARGET = /srv/backup  # the big disk", "4", ""),
         ("command = x|note = see ticket #5|env.COLOR = # 1", "", ""),
         ("command = x|note <<END|a # b|END", "", ""),
     ] {
         let found = checked(&format!("[a]|schedule = @daily|{entries}"), FileKind::Jobs);
         let lines = |all: &[FileError]| Vec::from_iter(all.iter().map(|it| it.0.to_string()));
-        let found_traps = Vec::from_iter(found.traps.iter().map(|trap| trap.error.clone()));
-        assert_eq!(lines(&found_traps).join(" "), traps, "{entries}: {found:#?}");
+        assert_eq!(lines(&found.traps).join(" "), traps, "{entries}: {found:#?}");
         assert_eq!(lines(&found.warnings).join(" "), warnings, "{entries}: {found:#?}");
         assert!(found.errors.is_empty() && !found.jobs.is_empty(), "{entries}: {found:#?}");
     }
@@ -153,43 +153,30 @@ fn following_cron_changes_what_a_line_does_and_not_its_name() {
     let guard = "@daily root [ -x a ] && a";
     let skip = "|| { [ $? = 1 ] && exit 199; exit 2; }";
     let wrapped = format!("[ -x a ] {skip} && a");
-    for (text, released, following) in [
-        ("@daily root a", "Latest 60 a", "Skip 300 a"),
-        ("BELLWETHER_CATCHUP=all|@daily root a", "All 60 a", "All 60 a"),
-        ("BELLWETHER_CATCHUP=latest|@daily root a", "Latest 60 a", "Latest 60 a"),
-        ("BELLWETHER_CATCHUP=skip|@daily root a", "Skip 300 a", "Skip 300 a"),
-        ("@daily root a|BELLWETHER_CATCHUP=all", "Latest 60 a", "Skip 300 a"),
-        ("BELLWETHER_CATCHUP=yes|@daily root a", "error", "error"),
-        ("@reboot root b|@daily root a", "error, Latest 60 a", "trap, Skip 300 a"),
-        (guard, "remark, Latest 60 [ -x a ] && a", &format!("Skip 300 {wrapped}")),
-        (
-            &format!("SHELL=/bin/tcsh|{guard}"),
-            "remark, Latest 60 [ -x a ] && a",
-            "remark, Skip 300 [ -x a ] && a",
-        ),
-        (
-            &format!("{guard} && b"),
-            "remark, Latest 60 [ -x a ] && a && b",
-            "remark, Skip 300 [ -x a ] && a && b",
-        ),
-        ("@daily root a &>b", "remark, Latest 60 a &>b", "remark, Skip 300 a &>b"),
-        ("SHELL=/bin/bash|@daily root a &>b", "Latest 60 a &>b", "Skip 300 a &>b"),
+    for (text, wanted) in [
+        ("@daily root a", "Skip 300 a"),
+        ("BELLWETHER_CATCHUP=all|@daily root a", "All 60 a"),
+        ("BELLWETHER_CATCHUP=latest|@daily root a", "Latest 60 a"),
+        ("BELLWETHER_CATCHUP=skip|@daily root a", "Skip 300 a"),
+        ("@daily root a|BELLWETHER_CATCHUP=all", "Skip 300 a"),
+        ("BELLWETHER_CATCHUP=yes|@daily root a", "error"),
+        ("@reboot root b|@daily root a", "trap, Skip 300 a"),
+        (guard, &format!("Skip 300 {wrapped}")),
+        (&format!("SHELL=/bin/tcsh|{guard}"), "remark, Skip 300 [ -x a ] && a"),
+        (&format!("{guard} && b"), "remark, Skip 300 [ -x a ] && a && b"),
+        ("@daily root a &>b", "remark, Skip 300 a &>b"),
+        ("SHELL=/bin/bash|@daily root a &>b", "Skip 300 a &>b"),
     ] {
         let bytes = format!("{text}|").replace('|', "\n").into_bytes();
-        let mut names = Vec::new();
-        for (follows_cron, wanted) in [(false, released), (true, following)] {
-            let options = LineOptions { follows_cron, ..LineOptions::default() };
-            let found = check(&bytes, &source, FileKind::Cron(&rules), &options, &context());
-            let mut parts = vec!["error".to_owned(); found.errors.len()];
-            parts.extend(vec!["trap".to_owned(); found.traps.len()]);
-            parts.extend(vec!["remark".to_owned(); found.warnings.len()]);
-            for (_, Spec { catchup, start_deadline, command, .. }) in &found.jobs {
-                parts.push(format!("{catchup:?} {} {command}", start_deadline.as_secs()));
-            }
-            assert_eq!(parts.join(", "), wanted, "{text}: {found:#?}");
-            names.push(Vec::from_iter(found.jobs.into_iter().map(|(_, spec)| spec.name)));
+        let found =
+            check(&bytes, &source, FileKind::Cron(&rules), &StricterUmasks::default(), &context());
+        let mut parts = vec!["error".to_owned(); found.errors.len()];
+        parts.extend(vec!["trap".to_owned(); found.traps.len()]);
+        parts.extend(vec!["remark".to_owned(); found.warnings.len()]);
+        for (_, Spec { catchup, start_deadline, command, .. }) in &found.jobs {
+            parts.push(format!("{catchup:?} {} {command}", start_deadline.as_secs()));
         }
-        assert_eq!(names[0], names[1], "{text}");
+        assert_eq!(parts.join(", "), wanted, "{text}: {found:#?}");
     }
 }
 
@@ -205,7 +192,7 @@ fn the_source_of_a_job_says_whether_its_file_is_a_crontab() {
     ] {
         let source = Source { node: "n".into(), path: path.into() };
         let CheckedFile { jobs, errors, .. } =
-            check(text.as_bytes(), &source, kind, &LineOptions::default(), &context());
+            check(text.as_bytes(), &source, kind, &StricterUmasks::default(), &context());
         let stored = jobs.first().and_then(|(_, spec)| Source::of(&spec.to_bytes()));
         assert_eq!(stored.map(|it| it.is_crontab()), wanted, "{path}");
         assert_eq!(errors.is_empty(), wanted.is_some(), "{path}: {errors:?}");
@@ -286,16 +273,8 @@ fn a_line_gets_the_umask_of_cron_where_that_is_stricter_and_keeps_its_name() {
     ] {
         write("etc/login.defs", &format!("UMASK {mask}\nUSERGROUPS_ENAB yes\n"));
         let umasks = StricterUmasks::read(root.path(), Dialect::Debian);
-        let options = LineOptions { umasks, follows_cron: false };
-        let (_, spec) = &check(text.as_bytes(), &source, kind, &options, &context()).jobs[0];
+        let (_, spec) = &check(text.as_bytes(), &source, kind, &umasks, &context()).jobs[0];
         assert_eq!(spec.command, wanted, "{mask}: {text}");
         assert_eq!(spec.name, checked(text, kind).jobs[0].1.name, "{mask}: {text}");
     }
-}
-
-#[test]
-fn the_warning_of_a_missing_shell_advises_a_line_for_the_file() {
-    let text = "[a]|schedule = @daily|command = rm -f /a/*.tmp|";
-    assert!(checked(text, FileKind::Jobs).warnings[0].1.contains("set shell = true if"));
-    assert_eq!(checked(&format!("{text}shell = true"), FileKind::Jobs).warnings, []);
 }

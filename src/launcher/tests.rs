@@ -335,10 +335,10 @@ fn a_start_that_fails_says_what_was_wrong_and_what_would_be_right() {
     std::os::unix::fs::symlink(rig.path("windows"), rig.path("link-to-file")).unwrap();
     let long = "x".repeat(5_000);
     let rows = [
-        ("cd", "\"cd\" is a command of the shell, not a program: set \"shell\": true"),
+        ("cd", "\"cd\" is a command of the shell, not a program: set shell = bash"),
         ("A=1", "\"A=…\" is an assignment, not a program"),
         ("~/backup", "there is no program \"~/backup\", and only a shell expands it"),
-        ("$HOME/backup", "set \"shell\": true"),
+        ("$HOME/backup", "set shell = bash"),
         ("no-such", "there is no program \"no-such\" in PATH, \"/usr/local/sbin:"),
         ("/no/such", "there is no file \"/no/such\""),
         ("./no-such", "there is no file \"./no-such\" in the working directory \"@\""),

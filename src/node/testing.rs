@@ -108,6 +108,7 @@ pub(super) fn node_of_store(store: StoreId, records: Vec<Record>, seconds: i64) 
             running_max: 1,
             snapshot_bytes: Some(u64::MAX),
             metrics_jobs: 2,
+            default_run_on: bellwether_job::RunOn::All,
             ..Settings::default()
         },
         name: "n".into(),

@@ -29,6 +29,8 @@ pub struct NotificationSettings {
     pub url: String,
     /// Who is notified again and again that the cluster works.
     pub heartbeat: Option<Heartbeat>,
+    /// Whether open alerts are repeated, also to the recipients of jobs.
+    pub reminds: bool,
     /// The name of this node.
     pub node_name: String,
     /// The `PATH` in which programs are found; if empty, that of the launcher.

@@ -24,8 +24,8 @@ use types::Setting;
 
 /// The configuration file that is read if it exists.
 pub const CONFIG_FILE: &str = "/etc/bellwether/bellwether.conf";
-/// The settings that the package creates at its first installation, and never changes in an
-/// upgrade. [`CONFIG_FILE`] overrides them.
+/// A file that packages up to 0.7.0 have created, and that somebody may have changed.
+/// [`CONFIG_FILE`] overrides it.
 pub const DEFAULTS_FILE: &str = "/etc/bellwether/defaults.conf";
 
 /// Every setting of an agent.

@@ -10,6 +10,7 @@ use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_job::RunOn;
 use bellwether_job::fields::notify::AFTER_MAX;
 
+use super::parse;
 use super::row::{count, duration, flag, path, size, text};
 use super::types::{NotificationValue, Setting, ValueKind};
 use bellwether_scheduler::store::REMOVE_AFTER_MIN;
@@ -124,18 +125,12 @@ settings! {
     path("cron-dir", "DIR").help(
         "Like jobs-dir, for files in the format of /etc/cron.d. Cron must not read DIR too.",
     ) => cron_dir: Option<PathBuf>;
-    flag("follow-cron").or("false").help(
-        "Whether the lines in cron-dir behave as under cron: a line that is over five minutes \
-         late is missed, a false test before && skips the run, and @reboot does not keep the other \
-         lines of its file from running. It is then a standing problem if cron is gone and its own \
-         lines run nowhere. New installations of the packages set it to true.",
-    ) => follows_cron: bool = false;
-    flag("watch-files").or("false").help(
+    flag("follow-cron").help("Has no effect: the lines in cron-dir always behave as under cron.");
+    flag("watch-files").or("true").help(
         "Whether changes in jobs-dir and cron-dir take effect without a reload. The agent looks \
          once a minute, and reads the files when they have not changed for five seconds. With \
-         false, it reports files that differ from what it has read. New installations of the \
-         packages set it to true.",
-    ) => watches_files: bool = false;
+         false, it reports files that differ from what it has read.",
+    ) => watches_files: bool = true;
     path("socket", "PATH").help(
         "Serves the API at the Unix socket PATH, too. Every user can connect to it, and has the \
          role that socket-role gives. The directory must exist.",
@@ -292,14 +287,13 @@ settings! {
         => timezone: Option<String>;
     text("default-run-on", "NODES", ValueKind::Word(&["all", "any"], &[]))
         .parsed_by(run_on)
-        .or("all")
+        .or("any")
         .help(
             "Where a new job runs that sets neither run_on nor tags: on all nodes, as Dkron does, \
              or on any one node, as cron does. A restored job that sets neither runs on all nodes. \
-             Should be the same on all servers. A new installation of the package sets any in \
-             /etc/bellwether/defaults.conf.",
+             Should be the same on all servers.",
         )
-        => default_run_on: RunOn = RunOn::All;
+        => default_run_on: RunOn = RunOn::Any;
     text(
         "log-level",
         "LEVEL",
@@ -326,14 +320,13 @@ settings! {
         )
         => running_max: usize = 4_096;
     count::<usize>("max-callbacks", "COUNT", 0..=10_000)
-        .or("0")
+        .or("32")
         .help(
             "Keeps at most COUNT callbacks open to each scheme, host and port, in the whole \
              cluster; 0 means no limit. A callback is an HTTP job with @at or @after. More calls \
-             wait in order, at most for their lock_timeout. Should be the same on all servers. A \
-             new installation of the package sets 32 in /etc/bellwether/defaults.conf.",
+             wait in order, at most for their lock_timeout. Should be the same on all servers.",
         )
-        => callbacks_max: usize = 0;
+        => callbacks_max: usize = 32;
     text("http-client", "CLIENT", ValueKind::Word(&["built-in", "curl"], &[]))
         .parsed_by(|word| Some(word == "curl"))
         .or_else("curl under FIPS or a system crypto policy other than DEFAULT, else built-in")
@@ -382,14 +375,21 @@ settings! {
         .or("1")
         .help("Notifies of failures only after COUNT consecutive ones.")
         => notify_after: u64 = 1;
-    duration("notify-remind", MINUTE..=DAY.saturating_mul(365))
-        .help("Repeats the notification at this interval while an alert is active.")
-        => notify_remind: Option<Duration>;
+    text("notify-remind", "DURATION", ValueKind::DurationOrNever(MINUTE..=DAY.saturating_mul(365)))
+        .parsed_by(|text| Some(parse::time(text, &(Duration::ZERO..=Duration::MAX)).ok()))
+        .or("24h")
+        .help(
+            "Repeats the notification at this interval while an alert is open; never turns that \
+             off, also for the recipients of jobs. With 24h, all reminders come together, at \
+             12:00 UTC.",
+        )
+        => notify_remind: Option<Duration> = Some(DAY);
     text("default-notify-mail", "ADDRESSES", ValueKind::Notification(NotificationValue::Addresses))
+        .or("root")
         .help(
             "Stands for notify-mail while the settings name no recipient and the host has \
-             sendmail. It leaves out the lines of crontabs, which mail their output. A new \
-             installation of the package sets root in /etc/bellwether/defaults.conf.",
+             sendmail; none turns that off. It leaves out the lines of crontabs, which mail their \
+             output.",
         );
     flag("notify-no-leader").or("false").help(
         "Whether a node without a vote reports that it has reached no leader for two minutes, or \
@@ -541,9 +541,13 @@ fn run_on(word: &str) -> Option<RunOn> {
 pub const LAUNCHER: &[Setting] = &[
     Setting::new("data-dir", "DIR", ValueKind::Path)
         .help("The data directory of the agent that this launcher serves. Required."),
-    Setting::new("idle-exit", "DURATION", ValueKind::DurationOrNever)
-        .or("1m")
-        .help("Ends the launcher after DURATION without an agent and without runs, or never."),
+    Setting::new(
+        "idle-exit",
+        "DURATION",
+        ValueKind::DurationOrNever(Duration::ZERO..=Duration::MAX),
+    )
+    .or("1m")
+    .help("Ends the launcher after DURATION without an agent and without runs, or never."),
     Setting::new("policy", "FILE", ValueKind::Path).help(
         "Lets jobs run as the users that FILE names. The launcher must run as root. It then never \
          exits when idle.",

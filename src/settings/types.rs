@@ -65,7 +65,7 @@ pub enum ValueKind {
     /// A duration in the format of Go.
     Duration(RangeInclusive<Duration>),
     /// A duration, or `never`.
-    DurationOrNever,
+    DurationOrNever(RangeInclusive<Duration>),
     /// `user:NAME ROLE` or `group:NAME ROLE`.
     SocketRole,
     /// The same with limits, for the people that a proxy names.

@@ -19,7 +19,7 @@ use super::name::UnitName;
 use super::schedule::{self, TimerTimes};
 use super::timer::{Rhythm, Timer, check_service};
 use super::unit::Unit;
-use bellwether_job_files::{FileKind, LineOptions, check};
+use bellwether_job_files::{FileKind, check};
 
 /// Most jobs for one timer.
 const JOBS_MAX: usize = 8;
@@ -313,7 +313,7 @@ impl<'a> Import<'a> {
         let kind = if self.host.node.is_some() { FileKind::Applied } else { FileKind::Jobs };
         let context = Context { default_zone: self.host.zone.name(), ..self.host.context };
         let mut checked =
-            check(job.text().as_bytes(), &source, kind, &LineOptions::default(), &context);
+            check(job.text().as_bytes(), &source, kind, &Default::default(), &context);
         match (checked.errors.pop(), checked.jobs.pop()) {
             (None, Some((_, spec))) => Ok(spec),
             (error, _) => Err(format!("its job is not valid: {}", error.unwrap_or_default().1)),

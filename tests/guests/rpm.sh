@@ -45,12 +45,11 @@ has_old_settings() {
 }
 
 first_installation() {
-    step "a first installation has the defaults, and an erase leaves only settings and data"
+    step "a first installation works, and an erase leaves only settings and data"
     install_package new.rpm
     check "it says that sendmail is missing" grep 'nobody is notified' /root/installed
     check "the settings" cmp $etc/bellwether.conf /usr/share/bellwether/bellwether.conf
     check "verify" rpm -V --nodeps bellwether
-    check "the defaults" cmp $etc/defaults.conf /usr/share/bellwether/defaults.conf
     check "the settings are secret" test "$(stat -c '%G %a' $etc/bellwether.conf)" = 'bellwether 640'
     job first '"schedule": "@manually", "command": "id -un"'
     check "a job" succeeds_with bellwether-job first
@@ -117,7 +116,6 @@ upgrade() {
 
 reinstallation() {
     step "an installation after an erase continues with the settings and the data"
-    echo '# changed' >>$etc/defaults.conf
     settings >/root/settings
     erase
     check "the settings stay in place" grep 4445 $etc/bellwether.conf

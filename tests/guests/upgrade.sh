@@ -25,8 +25,6 @@ start() {
 
 step "the released version runs jobs"
 check "install" dpkg -i released.deb
-# As on a host that began with version 0.1.0. The file would change where its jobs run.
-rm /etc/bellwether/defaults.conf
 echo 'http-addr = 127.0.0.1:4445' >>$conf
 install -m 666 /dev/null /srv/messages
 echo 'notify-command = tee -a /srv/messages' >>$conf
@@ -52,7 +50,6 @@ check "the settings are untouched" diff /root/settings <(settings)
 until_true 20 "the agent is ready" bellwether status --quiet
 until_true 10 "the new program" test /usr/bin/bellwether-launcher -ef "/proc/$launcher/exe"
 check "the new agent" test /usr/bin/bellwether -ef "/proc/$(property bellwether MainPID)/exe"
-check "it gets no new defaults" test ! -e /etc/bellwether/defaults.conf
 check "reload" systemctl reload bellwether-launcher
 check "the same process" test "$(property bellwether-launcher MainPID)" = "$launcher"
 check "it is small" test "$(stat -c %s /usr/bin/bellwether-launcher)" -lt 2000000

@@ -8,7 +8,7 @@ use bellwether::cron::civil::{format_in, format_utc, parse_rfc3339};
 use bellwether::cron::{self, JobTraits, Zone, Zones};
 use bellwether::job::node_files::Source;
 use bellwether::job::{Context, Spec};
-use bellwether::job_files::{FileKind, LineOptions, check, local_context};
+use bellwether::job_files::{FileKind, check, local_context};
 use bellwether::rng::Rng;
 use bellwether::time::Second;
 use bellwether::timers::{Host, Import, Timer, Unit, UnitName};
@@ -233,8 +233,7 @@ fn import(lines: &[String], host: Host<'_>) -> (Vec<Spec>, String) {
     let text = import.text();
     let source = Source { node: "n".into(), path: "/a.conf".into() };
     let context = Context { default_zone: host.zone.name(), ..host.context };
-    let checked =
-        check(text.as_bytes(), &source, FileKind::Jobs, &LineOptions::default(), &context);
+    let checked = check(text.as_bytes(), &source, FileKind::Jobs, &Default::default(), &context);
     assert_eq!(checked.errors, [], "{text}");
     assert_eq!(
         checked.warnings.len(),

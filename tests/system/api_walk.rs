@@ -70,8 +70,8 @@ fn the_general_rules_hold() {
             // Keys in any letter case, texts for flags and numbers, unknown keys.
             (
                 "POST /v1/jobs\n\n{\"NAME\":\"a\",\"Schedule\":\"@manually\",\"command\":\"true\",\
-                 \"retries\":\"2\",\"disabled\":\"false\",\"owner\":null,\"timout\":5}",
-                "201 | Location: /v1/jobs/a | X-Ignored-Keys: timout | ~ do you mean timeout? | \
+                 \"retries\":\"2\",\"disabled\":\"false\",\"owner\":null,\"labels\":5}",
+                "201 | Location: /v1/jobs/a | X-Ignored-Keys: labels | ~ you mean metadata? | \
                  ~ \"retries\":2",
             ),
             ("POST /v1/jobs\n\n\u{feff}{\"name\":\"a\"}", "400 | ~ schedule: is missing"),
@@ -177,26 +177,25 @@ fn check_unknown_key(client: &Client, method: &str, target: &str, body: Option<&
 }
 
 #[test]
-fn an_ignored_parameter_is_named_and_a_false_flag_is_off() {
+fn an_unknown_parameter_is_refused_and_a_false_flag_is_off() {
     let agent = agent();
     let job = r#"{"name":"a","schedule":"@manually","command":"true","metadata":{"team":"x"}}"#;
     let post = |query: &str| format!("POST /v1/jobs{query}\nIdempotency-Key: k\n\n{job}");
     talk(
         &agent.tcp(),
         &[
-            (&post("?dry-run=false"), "201 | - X-Ignored-Parameters | ! warnings"),
+            (&post("?dry-run=false"), "201 | ! warnings"),
             (&post(""), "201 | Idempotent-Replayed: true"),
-            ("GET /v1/jobs?team=shop", "200 | X-Ignored-Parameters: team | ~ \"name\":\"a\""),
-            (
-                "GET /v1/jobs?metadata[team]=shop&pretty&consistent&_=1",
-                "200 | - X-Ignored-Parameters",
-            ),
-            ("GET /v1/jobs/a?b=1&a%0D%0Ac&b=2", "200 | X-Ignored-Parameters: a??c, b | ! warnings"),
-            ("GET /v1/backup?x", "200 | X-Ignored-Parameters: x"),
-            ("GET /v1/executions?x", "200 | X-Ignored-Parameters: x"),
-            ("POST /v1/jobs/a/run?wait=10s&x", "200 | X-Ignored-Parameters: x"),
-            ("POST /v1/restore?dry_run\n\n[]", "200 | X-Ignored-Parameters: dry_run"),
-            ("POST /v1/restore?replace=0\n\n[]", "200 | - X-Ignored-Parameters"),
+            ("GET /v1/jobs?team=shop", "400 | ~ metadata"),
+            ("GET /v1/jobs?metadata[team]=shop&pretty&consistent&_=1", "200"),
+            ("GET /v1/jobs/a?a%0D%0Ac", "400"),
+            ("GET /v1/backup?x", "400"),
+            ("GET /v1/executions?x", "400"),
+            // Dkron's dashboard sends this.
+            ("GET /v1/jobs/a/executions?_end=25&_sort=id&jobs=a&output_size_limit=200", "200"),
+            ("POST /v1/jobs/a/run?wait=10s&x", "400"),
+            ("POST /v1/restore?dry_run&replace\n\n[]", "400"),
+            ("POST /v1/restore?replace=0\n\n[]", "200"),
             ("GET /v1/incidents?x", "400"),
             ("DELETE /v1/jobs/a?dry-run=off", "200"),
             ("GET /v1/jobs/a", "404"),
@@ -215,12 +214,12 @@ fn only_what_is_ignored_or_kept_gets_a_warning() {
         ("POST /v1/members/n1/drain", r#"{"for":"1h"}"#, &[]),
         ("POST /v1/members/n1/undrain", "null", &[]),
         ("POST /v1/jobs/a/run", "[]", &[]),
-        ("POST /v1/jobs/a/run?dry_run&_=1&force=no", "", &["dry_run: is ignored; the query takes"]),
+        ("POST /v1/jobs/a/run?_=1&force=no", "", &[]),
         ("POST /v1/pause", r#"{"note":"a"}"#, &[]),
         ("POST /v1/pause", r#"{"note":"b","a\r\nb":1}"#, &["pause", "a??b: is ignored"]),
         ("PATCH /v1/jobs", job, &[]),
         ("POST /v1/jobs/a/disable", r#"{"disabled_reason":"a"}"#, &[]),
-        ("PATCH /v1/jobs/a", r#"{"processors":{"files":{"logdir":"/a"}}}"#, &["files.logdir"]),
+        ("PATCH /v1/jobs/a", r#"{"processors":{"files":{"mode":"a"}}}"#, &["files.mode"]),
         ("PATCH /v1/jobs/a", r#"{"processors":{"files":null,"log":{"forward":"true"}}}"#, &[]),
         ("PATCH /v1/jobs/a", r#"{"retries":2}"#, &[]),
         ("PATCH /v1/jobs", job, &["disabled, retries: kept"]),

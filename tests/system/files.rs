@@ -174,7 +174,6 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
         ("mv cron.d/b b; ln -s gone cron.d/b", "ln -sf ../b cron.d/b", "b: No such file"),
         ("mkfifo -m 644 jobs.d/f.conf", "rm jobs.d/f.conf", "f.conf: it is not a regular file"),
         ("truncate -s +2M b", "truncate -s -2M b", "b: it is larger than"),
-        ("echo '@reboot root x' >>b", "sed -i /reboot/d b", "b:3: a command at boot"),
         ("mv jobs.d/a.conf jobs.d/c.conf; chmod g+w jobs.d/*", "chmod g-w jobs.d/*", "c.conf: o"),
         ("echo x >>jobs.d/c.conf; mv jobs.d/* jobs.d/a.conf", "sed -i /^x/d jobs.d/*", "a.conf:4"),
         ("cp -p jobs.d/a.conf jobs.d/0.conf", "rm jobs.d/0.conf", "0.conf:1: name: /"),
@@ -190,10 +189,9 @@ fn only_a_file_that_is_certainly_gone_loses_its_jobs() {
     etc.run(Some(&agent), "for n in $(seq 20); do seq 2 >jobs.d/x$n.conf; done; reload", 1, &[]);
     check_metric(20);
     etc.run(None, "rm jobs.d/x*", 0, &[]);
-    let quoted = r#"echo 'note = "a"' >>jobs.d/a.conf; reload"#;
-    etc.run(Some(&agent), quoted, 0, &["a.conf:4: note: the quotes are part of the value"]);
     let trap = ["a.conf:3: command: no shell reads it"];
-    etc.run(Some(&agent), "sed -i 's/= true/= true >x/' jobs.d/a.conf; reload", 0, &trap);
+    etc.run(Some(&agent), "sed -i 's/= true/= true >x/' jobs.d/a.conf; reload", 1, &trap);
+    etc.run(Some(&agent), "bellwether status -q", 0, &[]);
     etc.run(None, "bellwether job check jobs.d", 1, &trap);
     assert_eq!(names(&agent), "a.n b.b.n taken.n");
     etc.run(Some(&agent), "mv jobs.d/a.conf jobs.d/a.old; reload", 0, &["a.old: not read"]);
@@ -217,14 +215,19 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
     let add = "bellwether add b @daily";
     let gone = "rm -rf jobs.d/* cron.d/*; reload";
     let append = |line: &str| format!("cp -p job jobs.d/a.conf; echo '{line}' >>jobs.d/a.conf");
-    let redirects = "sed 's/= true/= true >x/'";
+    // A backup may have what is now refused.
+    let restore = |keys: &str| {
+        let job = r#""name":"a","schedule":"@daily","decided_until":"2026-01-01T00:00:00Z""#;
+        format!("echo '[{{{job},{keys}}}]' | bellwether restore -")
+    };
+    let delete = "bellwether job delete a --yes";
     for (cause, kind, message, job, remedy) in [
         (&*append("x"), "file_invalid", "a.conf:4 has an error", "", gone),
-        ("cp -p block jobs.d/a.conf", "file_invalid", "a.conf:6: command: the", "a.n", gone),
+        ("cp -p block jobs.d/a.conf", "file_invalid", "a.conf:6: command: the", "", gone),
         ("cp -p job jobs.d/a.cfg", "file_not_read", "a.cfg: not read", "", gone),
         ("cp -p line cron.d/a.conf~; cp -p job jobs.d/a", "file_not_read", "d/a: not", "", gone),
-        (": >jobs.d/a.conf; chmod 644 jobs.d/*", "file_not_read", "a.conf: is empty", "", gone),
-        (": >cron.d/a; chmod 644 cron.d/*", "file_not_read", "d/a: is empty", "", gone),
+        (": >jobs.d/a.conf; chmod 644 jobs.d/*", "file_invalid", "a.conf:1: the file is", "", gone),
+        (": >cron.d/a; chmod 644 cron.d/*", "file_not_read", "d/a: the file is empty", "", gone),
         ("mkdir jobs.d/d; cp job jobs.d/d/a.conf", "file_not_read", "is a directory", "", gone),
         (&append("run_as_user = ann"), "user_refused", "a.n would fail on n: run", "a.n", gone),
         (
@@ -235,32 +238,20 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
             "bellwether job disable c.n",
         ),
         (
-            &format!("{redirects} job >jobs.d/a.conf; chmod 644 jobs.d/*"),
-            "shell_missing",
+            "sed 's/= true/= true >x/' job >jobs.d/a.conf; chmod 644 jobs.d/*",
+            "file_invalid",
             "a.conf:3: command: no shell",
-            "a.n",
+            "",
             gone,
         ),
+        (&restore(r#""command":"true >x""#), "shell_missing", "a: command: no shell", "a", delete),
+        (&restore(r#""command":"true | a""#), "shell_missing", "so only its first", "a", delete),
         (
-            &format!("{redirects} job | bellwether job apply -f -"),
-            "shell_missing",
-            "a: command: no shell",
+            &restore(r#""command":"true","env":{"PATH":"/a:$PATH"}"#),
+            "job_invalid",
+            "a: env.PATH: \"$PATH\" is not expanded",
             "a",
-            "bellwether job delete a --yes",
-        ),
-        (
-            "sed 's/= true/= true ; false/' job >jobs.d/a.conf; chmod 644 jobs.d/*",
-            "shell_missing",
-            "a.conf:3: command: no shell reads it, so only its first",
-            "a.n",
-            gone,
-        ),
-        (
-            "sed 's/= true/= true | false/' job | bellwether job apply -f -",
-            "shell_missing",
-            "a: command: no shell reads it, so only its first",
-            "a",
-            "bellwether job delete a --yes",
+            delete,
         ),
         (
             &format!("{add} --lock x -- true; {}", append("lock = x")),
@@ -298,8 +289,8 @@ fn status_why_and_a_metric_show_a_standing_problem_until_it_is_gone() {
 #[test]
 fn a_problem_of_a_line_concerns_only_the_jobs_that_have_it() {
     let etc = Etc::new();
-    let job = |name: &str, end: &str| format!("[{name}]\nschedule = @daily\ncommand = true{end}\n");
-    etc.write("jobs.d/a.conf", &(job("a", " >x") + &job("b", "")));
+    let job = |name: &str, line: &str| format!("[{name}]\nschedule = @daily\n{line}\n");
+    etc.write("jobs.d/a.conf", &(job("a", "unit = a.service") + &job("b", "command = true")));
     etc.write("cron.d/c", "DB=1\n0 * * * * root dump\n0 * * * * root other\n");
     etc.write("cron.d/d", "DB=2\n0 * * * * root dump\n");
     let agent = etc.agent(Agent::builder()).flag("--node-name", "n").start();
@@ -312,8 +303,8 @@ fn a_problem_of_a_line_concerns_only_the_jobs_that_have_it() {
     let wait_for = |wanted: &str| {
         wait_until(DEADLINE, wanted, || (kinds("/v1/summary") == wanted).then_some(()));
     };
-    wait_for("shell_missing");
-    assert_eq!([kinds("/v1/jobs/a.n/why"), kinds("/v1/jobs/b.n/why")], ["shell_missing", ""]);
+    wait_for("unit_refused");
+    assert_eq!([kinds("/v1/jobs/a.n/why"), kinds("/v1/jobs/b.n/why")], ["unit_refused", ""]);
     etc.write("cron.d/d", "DB=1\n@hourly root dump\n");
     let twice = ["cron.d/d:2: the job would run twice: ", "cron.d/c:2 runs the same line"];
     etc.run(Some(&agent), "bellwether job disable a.n; reload", 0, &twice);
@@ -590,10 +581,6 @@ fn a_failure_without_output_of_a_cron_line_reaches_the_recipients_of_the_setting
     wait_for_names(&agent, "quiet.c.n");
     etc.run(Some(&agent), "bellwether run quiet.c.n -f", 3, &[]);
     wait_until(DEADLINE, "the alert", || told.exists().then_some(()));
-    let script =
-        "printf '[a]\\nschedule=@daily\\ncommand=x\\nnotify.mail=a\\nnotify.on=output\\n' |
-        bellwether job apply -f -";
-    etc.run(Some(&agent), script, 0, &["a failure without output reaches nobody"]);
 }
 
 #[test]
@@ -603,7 +590,7 @@ fn a_warning_reaches_a_job_whichever_way_it_arrives_and_a_reload_says_it_once() 
     for (keys, wanted) in [
         (json!({"schedule": "0 9 1-7 * 2"}), "TUE#1"),
         (json!({"schedule": "@every 336h", "starts_at": "2099-01-04T09:00:00Z"}), "@every counts"),
-        (json!({"command": "dump | gzip"}), "set shell = /bin/bash and begin with"),
+        (json!({"command": "dump | gzip"}), "set shell = bash"),
         (json!({"command": "source env.sh; report"}), "does not know source"),
     ] {
         let mut job = json!({"schedule": "@yearly", "command": "true", "shell": "true"});
@@ -622,8 +609,8 @@ fn a_warning_reaches_a_job_whichever_way_it_arrives_and_a_reload_says_it_once() 
         assert!(stored.contains(wanted), "{stored}");
         assert!(!agent.get("/v1/jobs/a").text().contains(wanted), "it does not last");
     }
-    let add = "bellwether add b @yearly -- 'dump | gzip'";
-    etc.run(Some(&agent), add, 0, &["pipefail"]);
+    let add = "bellwether add b @yearly --shell true -- 'dump | gzip'";
+    etc.run(Some(&agent), add, 0, &["set shell = bash"]);
     etc.write("cron.d/c", "@yearly root dump | gzip\n");
     etc.run(None, "bellwether job check cron.d", 0, &["set SHELL=/bin/bash"]);
 

@@ -62,7 +62,7 @@ impl Host {
         self.write("out.conf", &printed.out);
         let rules = if args.contains("--node") { "" } else { "--jobs-dir " };
         let checked = self.run(&format!("job check {rules}out.conf"), &nobody);
-        let is_refused = printed.out.is_empty() && !rules.is_empty();
+        let is_refused = printed.out.is_empty();
         assert_eq!(checked.out.contains("the file is empty"), is_refused, "{}", checked.out);
         let code = i32::from(is_refused);
         assert_eq!((checked.code, &*checked.err), (code, ""), "{}{}", printed.out, checked.out);

@@ -20,6 +20,7 @@ mod cluster;
 mod commands;
 mod common;
 mod crontab;
+mod defaults;
 mod disk_full;
 mod durability;
 mod files;

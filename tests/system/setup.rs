@@ -1,7 +1,7 @@
 //! `cluster init` and `cluster join` with real agents, and single nodes that are told to join. The
 //! test takes the place of systemd; `make vm-test` uses the real one.
 
-use crate::common::{Agent, DEADLINE, Net, make_key, wait_until, write_program};
+use crate::common::{Agent, DEADLINE, DEFAULT_RUN_ON, Net, make_key, wait_until, write_program};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -33,6 +33,7 @@ impl Host {
         let systemctl = etc.path().join("systemctl");
         write_program(&systemctl, SYSTEMCTL);
         let agent = Agent::builder().data_dir(data).flag("--config", &config.to_string_lossy());
+        let agent = agent.env(DEFAULT_RUN_ON, "");
         Self { agent: agent.start(), etc, address: net.address(number), restarts: 0 }
     }
 
@@ -205,9 +206,9 @@ fn single_nodes_without_jobs_create_a_cluster_with_bootstrap_expect() {
 
 #[test]
 fn a_new_job_of_a_file_follows_the_default_and_a_stored_one_keeps_all_nodes() {
-    let mut host = Host::install(&Net::draw(), 1, "default-run-on = any\n");
-    let job = json!({"name": "old", "schedule": "@manually", "command": "true", "run_on": "all"});
-    host.agent.post("/v1/jobs", job).expect(201);
+    let mut host = Host::install(&Net::draw(), 1, "");
+    let job = json!({"name": "old", "schedule": "@manually", "command": "true"});
+    host.agent.post("/v1/restore", json!([job])).expect(200);
     let file = ["old", "new"].map(|name| format!("[{name}]\nschedule = @daily\ncommand = true\n"));
     fs::write(host.file("jobs.conf"), file.concat()).expect("room");
     for _ in 0..2 {

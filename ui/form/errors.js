@@ -90,8 +90,9 @@ export function inWords(message) {
 
 // The phrases of the API, and those of the form. What none of them matches is shown as it is.
 const PHRASES = [
-  [/set "shell": true/, () => "tick “Run in a shell”"],
-  [/"shell": true/, () => "“Run in a shell”"],
+  [/add shell = bash/, () => "tick “Run in a shell”"],
+  [/set shell = (bash|true)/, (all, word) => `set “Shell” to ${word === "true" ? "/bin/sh" : word}`],
+  [/shell = bash/, () => "“Run in a shell”"],
   [/"(\w+)": "(\w+)"/, (all, key, value) => {
     const choice = fieldAt(key)?.control.brief?.(value);
     return choice ? `“${labelOf(key)}: ${choice}”` : all;

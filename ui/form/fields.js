@@ -38,8 +38,8 @@ const SCHEDULES = [
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD"].map((word) => [word, word]);
 
 const method = select(Object.fromEntries(METHODS));
-// The checkbox and the path share a key, which is false, true or a path.
-const usesShell = { ...checkbox, write: (isOn, before) => isOn && (before || true) };
+// The checkbox and the path share a key, which is false, "bash", true or a path.
+const usesShell = { ...checkbox, write: (isOn, before) => isOn && (before || "bash") };
 const shellPath = {
   ...code, read: (value) => (typeof value === "string" ? value : ""), write: (path) => path || true,
 };

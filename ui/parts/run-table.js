@@ -62,7 +62,7 @@ const dueTime = ({ scheduled_for: at }) => (moment(at) % MINUTE ? exactTime(at) 
  */
 export function briefCause(reason = "", run) {
   if (!FAILED_STATES.split(",").includes(run?.state) || isOpen(run)) return withLocalTime(reason);
-  const line = lastLine(run, run.reason);
+  const line = lastLines(run, run.reason);
   if (!line) return run.reason;
   if (run.state !== "failed" || !run.exit_code) return [run.reason, ": ", line];
   // The exit status of an HTTP job adds nothing to the status of the response.
@@ -71,14 +71,18 @@ export function briefCause(reason = "", run) {
 }
 
 /**
- * The last line of the output of a run, unless its `cause` has that already.
+ * The last three lines of the output of a run, without those that its `cause` has already.
  * @param {{output?: string}} run
  * @param {string} cause
  * @returns {Element | false}
  */
-function lastLine({ output = "" }, cause) {
-  const line = plainLines(output).map((line) => line.trim()).findLast(Boolean);
-  return Boolean(line) && !cause.includes(line) && h("samp", line);
+function lastLines({ output = "" }, cause) {
+  const lines = plainLines(output).map((line) => line.trim()).filter(Boolean).slice(-3);
+  // A single word may be in the cause by chance.
+  const unsaid = lines.filter((line) => !line.includes(" ") || !cause.includes(line));
+  // The status of a response follows its body.
+  const shown = /^HTTP status \d{3}$/.test(unsaid.at(-1)) ? unsaid.slice(-1) : unsaid;
+  return shown.length > 0 && h("samp", shown.join(" | "));
 }
 
 /**

@@ -91,11 +91,9 @@ impl JobFiles {
         for file in &self.reading.unread {
             findings.push(finding(ProblemCause::FileNotRead, &file.path, &file.to_string()));
         }
-        for (trap, job) in &self.reading.traps {
-            let cause =
-                if job.is_some() { ProblemCause::ShellMissing } else { ProblemCause::FileInvalid };
-            let job = job.clone().unwrap_or_default();
-            findings.push(Finding { job, ..finding(cause, &trap.path, &trap.to_string()) });
+        // They are no `errors`, which fail the health check: an upgrade may have brought them.
+        for trap in &self.reading.traps {
+            findings.push(finding(ProblemCause::FileInvalid, &trap.path, &trap.to_string()));
         }
         findings
     }
@@ -108,11 +106,6 @@ impl JobFiles {
     /// The directory with the crontabs of this node.
     pub(super) fn cron_dir(&self) -> Option<&Path> {
         self.dirs.cron.as_deref()
-    }
-
-    /// The setting `follow-cron`.
-    pub(super) fn follows_cron(&self) -> bool {
-        self.dirs.follows_cron
     }
 
     /// Whether a file in `cron-dir` defines a job.
@@ -151,6 +144,7 @@ impl Agent<'_> {
         }
         self.manager.hurry(self.now.mono);
         self.watch_settings();
+        self.watch_zones();
         let JobFiles { dirs, node, reading, watch, follows_changes, changes, .. } = &mut self.files;
         let cause = ProblemCause::FilesChanged;
         match watch.look(dirs.fingerprint(), self.now.mono) {
@@ -187,7 +181,7 @@ impl Agent<'_> {
         new.files.number = reading.files.number + 1;
         *is_awaited |= !new.files.is_empty() || !reading.files.is_empty();
         *reading = new;
-        for why in &reading.errors {
+        for why in reading.errors.iter().chain(reading.refusing_traps()) {
             error!(why:%; "a file has an error, so its former jobs stay");
         }
         for why in &reading.ignored {
@@ -264,8 +258,10 @@ impl Agent<'_> {
     /// `report` with the errors and the warnings of the reading.
     fn with_reading(&mut self, mut report: ReloadReport) -> ReloadReport {
         let warnings = self.files.reading.new_warnings(&mut self.files.shown_warnings);
-        let Reading { errors, ignored, traps, .. } = &self.files.reading;
-        report.errors.extend(errors.iter().map(ToString::to_string));
+        let reading @ Reading { errors, ignored, traps, .. } = &self.files.reading;
+        report
+            .errors
+            .extend(errors.iter().chain(reading.refusing_traps()).map(ToString::to_string));
         report.warnings.extend(self.outside_cluster());
         let mut seen = BTreeSet::new();
         for (place, finding) in &self.files.of_jobs {
@@ -273,7 +269,8 @@ impl Agent<'_> {
                 report.warnings.push(format!("{place}: {}", warning(finding, "the job", "")));
             }
         }
-        let all = ignored.iter().chain(traps.iter().map(|(trap, _)| trap)).chain(warnings);
+        let of_crontabs = traps.iter().filter(|trap| !is_job_file(Path::new(&trap.path)));
+        let all = ignored.iter().chain(of_crontabs).chain(warnings);
         report.warnings.extend(all.map(ToString::to_string));
         report
     }

@@ -15,6 +15,7 @@ use bellwether_api::host::ProblemKind;
 use bellwether_base::codec::Codec;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Mono;
+use bellwether_job::fields::process::BASH;
 use bellwether_node::Input;
 use bellwether_scheduler::problems::{HostFacts, HostReport, warning};
 use bellwether_scheduler::store::{Finding, ProblemCause, ProblemSubject};
@@ -145,7 +146,7 @@ impl Agent<'_> {
     fn expects_cron(&self) -> bool {
         let moved = self.node.host().policy().and_then(|policy| policy.moved_lines.as_ref());
         let has_lines = self.files.has_crontabs() || moved.is_some_and(|lines| !lines.is_empty());
-        self.files.follows_cron() && has_lines && Path::new("/etc/crontab").exists()
+        has_lines && Path::new("/etc/crontab").exists()
     }
 
     fn hash_of_tokens(&self) -> u64 {
@@ -173,7 +174,11 @@ impl Agent<'_> {
         let has_units = !patterns.is_empty() && Path::new(SYSTEMD_DIR).is_dir();
         let units = if has_units { UnitPath::system(None).services(patterns).ok() } else { None };
         let cron_lines = running_lines(Path::new("/"), self.files.cron_dir());
-        HostFacts { cron_lines, units, policy }
+        let mut facts = HostFacts { cron_lines, units, policy };
+        if matches!(Path::new(BASH).try_exists(), Ok(false)) {
+            facts.note_missing_bash();
+        }
+        facts
     }
 
     /// `None` if the system has no watch left. A change is then found within a minute.

@@ -66,6 +66,14 @@ impl Agent<'_> {
         }
     }
 
+    /// Follows an update of the time zones of the system.
+    pub(super) fn watch_zones(&mut self) {
+        if self.zones.have_changed() {
+            info!("the time zones of the system have changed");
+            self.read_zones();
+        }
+    }
+
     /// Reads the rules of the time zones again, and which of them the system has.
     fn read_zones(&mut self) -> Option<String> {
         self.zones.forget();

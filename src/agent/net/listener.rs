@@ -77,7 +77,7 @@ fn local_peer(stream: &UnixStream) -> Option<LocalPeer> {
 }
 
 /// The user that owns the client's socket. `None` if the kernel does not know the owner.
-fn owner(stream: &TcpStream, from: SocketAddr) -> Option<u32> {
+pub(super) fn owner(stream: &TcpStream, from: SocketAddr) -> Option<u32> {
     match owner_of_peer(stream.local_addr().ok()?, from) {
         Ok(SocketOwner::Uid(uid)) => Some(uid),
         Ok(SocketOwner::NotFound) => None,

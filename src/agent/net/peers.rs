@@ -19,8 +19,9 @@ use bellwether_consensus::mesh::seal::{DATAGRAM_MAX_BYTES, Ephemeral, RANDOM_BYT
 use bellwether_consensus::mesh::{Beginning, LinkId, Mesh};
 use bellwether_sys::{random, tcp};
 
+use super::access::LocalPeer;
 use super::dns::{self, NameLookup};
-use super::listener::WAITING_MAX;
+use super::listener::{WAITING_MAX, owner};
 use crate::PeerSettings;
 use crate::secrets::KeyFiles;
 
@@ -63,6 +64,9 @@ pub(crate) struct PeerSockets {
     pub(crate) has_left: bool,
     /// How this node becomes a member of a cluster, once that is known.
     pub(crate) beginning: Option<Beginning>,
+    /// Whether only root and the user of this agent may be at the other end of a stream. Without a
+    /// key, nothing else keeps other local users out.
+    pub(crate) checks_owners: bool,
     datagrams: UdpSocket,
     listener: TcpListener,
     streams: BTreeMap<LinkId, PeerStream>,
@@ -88,6 +92,9 @@ struct PeerStream {
     is_connected: bool,
     /// Whether the socket may be writable.
     is_writable: bool,
+    /// Whether the owner of the other end is still to be checked. That is done when it first
+    /// speaks, because a socket has no owner until it is accepted.
+    is_unchecked: bool,
 }
 
 /// The port of a node, open for datagrams and streams.
@@ -146,6 +153,7 @@ impl PeerSockets {
             names: None,
             has_left: false,
             beginning: None,
+            checks_owners: false,
             datagrams,
             listener,
             streams: BTreeMap::new(),
@@ -313,7 +321,9 @@ impl PeerSockets {
         if registry.register(&mut tcp, token, interest).is_err() {
             return self.mesh.ended(id);
         }
-        self.streams.insert(id, PeerStream { tcp, is_connected, is_writable: is_connected });
+        let is_unchecked = self.checks_owners;
+        let stream = PeerStream { tcp, is_connected, is_writable: is_connected, is_unchecked };
+        self.streams.insert(id, stream);
     }
 
     /// Reads and writes, at most one turn's worth.
@@ -339,6 +349,9 @@ impl PeerSockets {
             match stream.tcp.read(&mut self.buffer) {
                 Ok(0) => return self.end(id),
                 Ok(count) => {
+                    if std::mem::take(&mut stream.is_unchecked) && !is_trusted(&stream.tcp) {
+                        return self.end(id);
+                    }
                     self.mesh.received(id, &self.buffer[..count], now);
                     taken += count;
                     if taken >= BYTES_PER_TURN {
@@ -377,6 +390,16 @@ impl PeerSockets {
         self.streams.remove(&id);
         self.mesh.ended(id);
     }
+}
+
+/// Whether root or the user of this agent has the other end of `tcp`.
+fn is_trusted(tcp: &TcpStream) -> bool {
+    let Some(uid) = tcp.peer_addr().ok().and_then(|from| owner(tcp, from)) else { return false };
+    let is_trusted = LocalPeer::of(uid).is_admin;
+    if !is_trusted {
+        log::warn!(uid; "a node of another user is refused; give all nodes an encrypt-file");
+    }
+    is_trusted
 }
 
 impl Readable {

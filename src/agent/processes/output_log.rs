@@ -22,7 +22,7 @@ use crate::timezone::FileZones;
 use crate::timezone::system::system_zone;
 
 /// Most lines of output that a node writes in one [`WINDOW`].
-const LINES_MAX: usize = 2_000;
+const LINES_MAX: usize = 4_000;
 const WINDOW: Duration = Duration::from_secs(10);
 
 /// Where the system receives messages of syslog(3).

@@ -52,6 +52,13 @@ impl FileZones {
         *self.version.borrow_mut() = version_of(&self.dir);
     }
 
+    /// Whether the files have other rules than those that were read.
+    pub(crate) fn have_changed(&self) -> bool {
+        let differs =
+            |(name, zone): (&String, &Zone)| self.read(name).is_some_and(|it| it != *zone);
+        version_of(&self.dir) != *self.version.borrow() || self.cache.borrow().iter().any(differs)
+    }
+
     /// The directory of the files.
     pub(super) fn dir(&self) -> &Path {
         &self.dir

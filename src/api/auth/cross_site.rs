@@ -12,8 +12,8 @@ use crate::error::{ApiError, ErrorCode};
 const ALLOWED_FIELDS: &str =
     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Range, X-Dkron-Token";
 /// Fields of responses that pages may see in addition to [`RESPONSE_FIELDS`].
-const MORE_FIELDS: &str = "Content-Range, X-Stale, X-Whom, X-Ignored-Parameters, X-Audit-Age, \
-                           X-Audit-Last, X-Audit-Next, X-Audit-Pending";
+const MORE_FIELDS: &str = "Content-Range, X-Stale, X-Whom, X-Audit-Age, X-Audit-Last, \
+                           X-Audit-Next, X-Audit-Pending";
 /// How long a browser may remember what is allowed, in seconds.
 const MAX_AGE: &str = "600";
 /// Fields of a request that only browsers send, besides those that begin with `sec-fetch-`.

@@ -9,6 +9,7 @@
 //! In a restore, the `reader` parses the body, the `plan` decides what is skipped or deleted,
 //! `settle` makes the last checks, and the `report` is the response.
 
+mod dkron;
 mod locks;
 pub(super) mod plan;
 pub(super) mod reader;
@@ -25,6 +26,7 @@ use super::change::Times;
 use super::error::{ApiError, ErrorCode, Remedy};
 use super::jobs::control::suspension::Terms;
 use super::jobs::definition::{OldZones, context, invalid, launcher_warning};
+use super::jobs::edit::round_trip::keep_default_run_on;
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
@@ -32,10 +34,9 @@ use super::{ApiAction, ApiView, Call, Handled, JobStyle, Scope};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::{StableHash, mix};
 use bellwether_base::text::escape_control;
-use bellwether_cron::explain::differs_in_dkron;
 use bellwether_http::{Body, BodyPiece, Response, Streamed};
 use bellwether_job::warnings::{lasting, limited};
-use bellwether_job::{Context, Draft, Kept, Mode, RunOn, Spec};
+use bellwether_job::{Context, Draft, Kept, Mode, RunOn, RunOnOrigin, Spec, traps};
 use bellwether_scheduler::store::{
     BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored,
     STAGED_MAX_BYTES,
@@ -525,8 +526,8 @@ impl Restore {
         id: u64,
         mut object: Map<String, Value>,
     ) -> Result<RestorePart, ApiError> {
-        let is_from_dkron =
-            object.contains_key("success_count") && !object.contains_key("created_at");
+        let is_from_dkron = dkron::is_exported(&object);
+        let translated = if is_from_dkron { dkron::keep_meaning(&mut object) } else { None };
         let kept = Kept::take(&mut object)?;
         let editor = self.plan.editor.clone();
         if !editor.is_admin && kept != Kept::default() {
@@ -542,17 +543,28 @@ impl Restore {
         let mut draft = Draft::of(object);
         let name = draft.name(None)?.to_owned();
         editor.prepare(view, (&name, Mode::Replace), &mut draft)?;
-        let follows_default = self.plan.follows_default(view.state.job_named(&name));
-        let default_run_on = if follows_default { own.default_run_on } else { RunOn::All };
+        let mut default_run_on = RunOn::All;
+        let mut run_on_origin = RunOnOrigin::Unknown;
+        if self.plan.is_written() {
+            default_run_on = own.default_run_on;
+            run_on_origin = RunOnOrigin::Chosen;
+            if !draft.sets("run_on") {
+                run_on_origin = keep_default_run_on(view.state.job_named(&name), &mut draft);
+            }
+        }
         let context = Context { zones: &zones, default_run_on, ..own };
         self.plan.own(view, &name, &mut draft)?;
         let repaired = draft.repair_note();
         // The definition depends on a stored job only for the secrets that it has masks for.
         let stored = if draft.has_mask() { view.state.job_named(&name) } else { None };
         let stored = stored.and_then(|job| Spec::from_bytes(&job.spec).ok());
-        let has_default_run_on = default_run_on != RunOn::All && !draft.chooses_run_on(None);
         let mut job = draft.finish(stored.as_ref(), Mode::Replace, None, &context)?;
-        job.has_default_run_on = Some(has_default_run_on);
+        job.run_on_origin = Some(run_on_origin);
+        job.is_disabled_by_file = self.plan.is_written() && job.spec().disabled && !stays_disabled;
+        if kept == Kept::default() || is_from_dkron {
+            job.check_traps()?;
+        }
+        job.warnings.extend(traps::lasting(job.spec()).iter().map(ToString::to_string));
         if kept == Kept::default() {
             job.spec().check_new(view.state.job_named(&name).map(|job| &*job.spec))?;
         }
@@ -575,8 +587,7 @@ impl Restore {
         let more = more.chain(launcher_warning(view, job.spec()));
         let more = more.chain(self.plan.locks.warning(&view.within(&editor.scope), job.spec()));
         let more = more.chain(super::jobs::notify::recipients::notify_warnings(view, job.spec()));
-        let in_dkron = if is_from_dkron { differs_in_dkron(&job.spec().schedule) } else { None };
-        let more = more.chain(in_dkron.map(|what| format!("schedule: {what}")));
+        let more = more.chain(translated);
         self.warn(&put, more.chain(job.warnings).collect());
         let created = kept.created_at;
         let updated = kept.updated_at;

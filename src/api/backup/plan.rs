@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::quoted;
 use bellwether_job::warnings::limited;
-use bellwether_job::{ALL_FIELDS, Draft, RunOn, Spec, SpecReader, differences};
+use bellwether_job::{ALL_FIELDS, Draft, Spec, differences};
 use bellwether_json::object::ToJson;
 use bellwether_scheduler::schedule::Budget;
 use bellwether_scheduler::store::{Job, RestorePart, SET_KEY, set_of};
@@ -156,16 +156,13 @@ impl RestorePlan {
         })
     }
 
-    /// Whether a job without `run_on` gets the default of the agent instead of all nodes. Outside
-    /// of a set, a `stored` job that runs on all nodes continues to do so.
-    pub(super) fn follows_default(&self, stored: Option<&Job>) -> bool {
-        let run_on = stored.and_then(|job| SpecReader::new(&job.spec).run_on().try_get());
-        let is_on_all = run_on == Some(RunOn::All);
-        self.set.is_some() || self.is_apply && !is_on_all
+    /// Whether the definitions are those that a person has written, and not an export.
+    pub(super) fn is_written(&self) -> bool {
+        self.set.is_some() || self.is_apply
     }
 
     /// Gives a definition from a file that does not have the key `disabled` the suspension of the
-    /// stored job, if that ends by itself or the client wants it. Returns whether it did.
+    /// stored job, unless that was the work of such a key. Returns whether it did.
     pub(super) fn keep_suspension(
         &mut self,
         view: &ApiView<'_>,
@@ -180,7 +177,7 @@ impl RestorePlan {
         let Some(job) = job.filter(|job| self.editor.scope.contains(job)) else { return false };
         // A suspension that begins or ends before the commit must not be undone.
         self.depend_on(view, &job.name);
-        if job.disabled_until().is_none() && !(self.keeps_disabled && job.facts.disabled) {
+        if !job.facts.disabled || (job.facts.ends.is_disabled_by_file() && !self.keeps_disabled) {
             return false;
         }
         let mut stored: Map<String, Value> = serde_json::from_slice(&job.spec).unwrap_or_default();

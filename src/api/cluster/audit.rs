@@ -30,7 +30,6 @@ const SHOWN_MAX: usize = 1_000;
 
 /// Lists the changes that somebody requested, newest first.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
-    call.refuse_unknown_keys()?;
     let page = Page::of(call, true)?;
     let who = call.text(&WHO);
     let subject = subject(call)?;
@@ -99,7 +98,6 @@ pub fn audit_page(page: Result<AuditPage, String>) -> Response {
 }
 
 fn search(call: &Call<'_>, log: LogName) -> Handled {
-    call.refuse_unknown_keys()?;
     let bound = match (call.number(&AFTER_ENTRY)?, call.number(&BEFORE_ENTRY)?) {
         (None, None) => Bound::Oldest,
         (Some(after), None) => Bound::After(after as u64),

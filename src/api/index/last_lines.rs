@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::rng::stable_hash;
-use bellwether_scheduler::run::last_line::{gist, last_line};
+use bellwether_scheduler::run::last_lines::{gist, last_line};
 use bellwether_scheduler::run::launch::node_name;
 use bellwether_scheduler::store::{Finished, State};
 

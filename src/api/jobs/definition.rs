@@ -63,26 +63,19 @@ impl Zones for OldZones<'_> {
     }
 }
 
-/// Reads the definition in the body of `call`, and passes it to `store` with the warnings about
-/// its file.
+/// Reads the definition in the body of `call`, and passes it to `store`.
 ///
 /// # Errors
 /// 400 if it can't be read, and the errors of `store`. If the body has a file, they name the line.
-pub(crate) fn read(
-    call: &Call<'_>,
-    mode: Mode,
-    store: impl FnOnce(Draft, Vec<String>) -> Handled,
-) -> Handled {
+pub(crate) fn read(call: &Call<'_>, mode: Mode, store: impl FnOnce(Draft) -> Handled) -> Handled {
     let draft = Draft::parse(call.body()).map_err(malformed)?;
-    let Some(text) = draft.file() else { return store(draft, Vec::new()) };
+    let Some(text) = draft.file() else { return store(draft) };
     if mode == Mode::Merge {
         return Err(invalid("has a whole definition; send it with POST or PUT").in_field(FILE));
     }
     let job = file::parse_one(text);
     let job = job.map_err(|(line, what)| invalid(what).at_line(line))?;
-    let warnings = job.warnings.iter().map(|(line, warning)| format!("line {line}: {warning}"));
-    store(Draft::of(job.keys.clone()), warnings.collect())
-        .map_err(|refused| with_line(refused, &job))
+    store(Draft::of(job.keys.clone())).map_err(|refused| with_line(refused, &job))
 }
 
 /// Adds the line of the key that `error` is about.

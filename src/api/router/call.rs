@@ -63,8 +63,8 @@ impl<'a> Call<'a> {
         self.values(param).next().is_some()
     }
 
-    /// Refuses a query with a key that the route does not name, for routes where a filter without
-    /// effect would mislead.
+    /// Refuses a query with a key that the route does not name. A misspelt filter would select
+    /// everything, and a misspelt `dry-run` would make the change.
     ///
     /// # Errors
     /// 400 for the first such key.
@@ -77,7 +77,8 @@ impl<'a> Call<'a> {
                 return Err(param.invalid(format!("must be given as {key}[KEY]=VALUE")));
             }
             let known: Vec<&str> = self.params.iter().map(|param| param.key).collect();
-            let message = format!("this path takes {}, not {}", known.join(", "), quoted(key));
+            let known = if known.is_empty() { "no parameters".into() } else { known.join(", ") };
+            let message = format!("this path takes {known}, not {}", quoted(key));
             return Err(bad_query(&message));
         }
         Ok(())

@@ -1,29 +1,28 @@
-//! Warns of what a route has ignored in the query or the body of a request. The table of routes
+//! Warns of what a route has ignored in the body of a request. The table of routes
 //! decides that, so no handler can forget it. The reader of definitions does the same for the keys
 //! of a job.
 
 use serde_json::{Map, Value};
 
+use bellwether_base::text::{nearest, quoted};
 use bellwether_http::{Body, Request, Response};
 use bellwether_job::format::request::listed_keys;
 
-use super::params::{REASON, RouteParam, is_unknown};
+use super::params::{REASON, RouteParam};
 use super::route::{BodyKind, Route};
 use super::table;
-use crate::jobs::definition::IGNORED_FIELD;
+use crate::jobs::definition::{IGNORED_FIELD, malformed};
 use crate::response::pretty;
-use crate::wants_pretty;
+use crate::{ApiError, wants_pretty};
 
 /// What clients send if they have nothing to say.
 const EMPTY_BODIES: [&[u8]; 4] = [b"", b"null", b"[]", b"\"\""];
-/// The header that lists the parameters of a query that were ignored.
-const PARAMETERS_FIELD: &str = "X-Ignored-Parameters";
 
 /// The parts of a request that its route does not read.
 #[derive(Debug, Default)]
 pub struct IgnoredInput {
-    /// The header fields that name them.
-    fields: Vec<(&'static str, String)>,
+    /// The value of the header that names them.
+    keys: Option<String>,
     /// Only the response to a change gets these: in `/ready`, `warnings` has codes.
     warnings: Vec<String>,
     is_pretty: bool,
@@ -32,16 +31,12 @@ pub struct IgnoredInput {
 impl IgnoredInput {
     /// `None` if nothing is ignored.
     pub fn of(request: &Request) -> Option<Box<Self>> {
-        let has_body = !EMPTY_BODIES.contains(&request.body.trim_ascii());
-        if !has_body && request.query.is_empty() {
+        if EMPTY_BODIES.contains(&request.body.trim_ascii()) {
             return None;
         }
         let route = table::find(request).ok()?.route;
         let mut ignored = Self { is_pretty: wants_pretty(request), ..Self::default() };
-        ignored.check_query(route, request);
-        if has_body {
-            ignored.check_body(route, &request.body);
-        }
+        ignored.check_body(route, &request.body);
         if ignored.warnings.is_empty() {
             return None;
         }
@@ -49,14 +44,6 @@ impl IgnoredInput {
             ignored.warnings.clear();
         }
         Some(Box::new(ignored))
-    }
-
-    fn check_query(&mut self, route: &Route, request: &Request) {
-        let mut unknown = Map::new();
-        for (key, _) in request.query.iter().filter(|(key, _)| is_unknown(&route.query, key)) {
-            unknown.insert(key.clone(), Value::Null);
-        }
-        self.add(PARAMETERS_FIELD, &unknown, "query", &route.query);
     }
 
     fn check_body(&mut self, route: &Route, body: &[u8]) {
@@ -69,26 +56,15 @@ impl IgnoredInput {
             return self.warnings.push("the body is ignored, because it is no JSON object".into());
         };
         unknown.retain(|key, _| !known.iter().any(|param| names(param, key)));
-        self.add(IGNORED_FIELD, &unknown, "body", known);
-    }
-
-    /// Names the `unknown` keys of this `part` of the request in the header `field`.
-    fn add(
-        &mut self,
-        field: &'static str,
-        unknown: &Map<String, Value>,
-        part: &str,
-        known: &[RouteParam],
-    ) {
         if unknown.is_empty() {
             return;
         }
-        let keys = listed_keys(unknown).join(", ");
+        let keys = listed_keys(&unknown).join(", ");
         let verb = if unknown.len() == 1 { "is" } else { "are" };
         let known: Vec<&str> = known.iter().map(|param| param.key).collect();
         let known = if known.is_empty() { "no keys".into() } else { known.join(", ") };
-        self.warnings.push(format!("{keys}: {verb} ignored; the {part} takes {known}"));
-        self.fields.push((field, keys));
+        self.warnings.push(format!("{keys}: {verb} ignored; the body takes {known}"));
+        self.keys = Some(keys);
     }
 
     /// Adds the warnings to a successful `response`. That may be the JSON of another node.
@@ -107,11 +83,25 @@ impl IgnoredInput {
                 pretty::indent(&mut response);
             }
         }
-        for (field, keys) in self.fields {
-            response = response.header(field, keys);
+        if let Some(keys) = self.keys {
+            response = response.header(IGNORED_FIELD, keys);
         }
         response
     }
+}
+
+/// Refuses a body with a misspelt key, such as `untill`. The change would last for ever.
+pub(crate) fn refuse_misspelt_keys(route: &Route, body: &[u8]) -> Result<(), ApiError> {
+    let BodyKind::Keys(known) = route.body else { return Ok(()) };
+    for key in bellwether_json::read_body(body).unwrap_or_default().keys() {
+        if !key.starts_with('_')
+            && !known.iter().any(|param| names(param, key))
+            && let Some(meant) = nearest(key, known.iter().map(|param| param.key))
+        {
+            return Err(malformed(format!("the body takes {meant}, not {}", quoted(key))));
+        }
+    }
+    Ok(())
 }
 
 /// A reason may also have the key that it has in a job.

@@ -98,7 +98,7 @@ pub(super) fn given_by<'p>(params: &'p [RouteParam], key: &str) -> Option<&'p Ro
 /// Whether `key` means nothing to such a route. Keys that begin with `_` are left to clients that
 /// defeat caches.
 pub(super) fn is_unknown(params: &[RouteParam], key: &str) -> bool {
-    !key.starts_with('_') && given_by(params, key).is_none()
+    !key.is_empty() && !key.starts_with('_') && given_by(params, key).is_none()
 }
 
 /// Whether `value` turns a flag off. HTTP libraries write a false option in these ways.
@@ -252,6 +252,8 @@ pub(crate) const STATE: RouteParam = RouteParam {
     help: "Only executions in these states; by default those that may have started",
 };
 pub(crate) const JOB: RouteParam = text("job", "Only this job");
+pub(crate) const JOB_AGAIN: RouteParam =
+    text("jobs", "Has no effect; the dashboard of Dkron repeats the job here");
 pub(crate) const NODE: RouteParam = text("node", "Only executions on this node");
 pub(crate) const SINCE: RouteParam = time("since", "Only executions that started then or later");
 pub(crate) const UNTIL: RouteParam = time("until", "Only executions that started then or earlier");
@@ -349,13 +351,15 @@ pub(crate) const REPLACE: RouteParam =
     flag("replace", "Delete all jobs that the body does not have");
 pub(crate) const SET: RouteParam = text("set", "The set to which the jobs belong");
 pub(crate) const ADOPT: RouteParam = flag("adopt", "Take over jobs that are not of the set");
-pub(crate) const KEEP_DISABLED: RouteParam =
-    flag("keep-disabled", "With apply, also keep a suspension that has no end");
+pub(crate) const KEEP_DISABLED: RouteParam = flag(
+    "keep-disabled",
+    "With apply, also keep a job disabled that an earlier apply has disabled",
+);
 pub(crate) const PRUNE: RouteParam =
     flag("prune", "Delete the jobs of the set that the body lacks");
 pub(crate) const APPLY: RouteParam = flag(
     "apply",
-    "Give new jobs the default-run-on of the leader, and keep a suspension that has an end",
+    "Give new jobs the default-run-on of the leader, and leave disabled jobs disabled",
 );
 pub(crate) const DELETE_UP_TO: RouteParam =
     number("delete-up-to", "How many jobs prune may delete, even if they are most of the set");

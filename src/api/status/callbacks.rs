@@ -11,7 +11,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_job::callback::{is_callback, receiver, short_receiver};
 use bellwether_job::fields::value::Word;
-use bellwether_scheduler::run::last_line::gist;
+use bellwether_scheduler::run::last_lines::gist;
 use bellwether_scheduler::store::Job;
 
 use super::fold::{Fold, FoldedJobs};

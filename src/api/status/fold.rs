@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Wall;
-use bellwether_scheduler::run::last_line::gist;
+use bellwether_scheduler::run::last_lines::gist;
 use bellwether_scheduler::store::Job;
 
 use crate::ApiView;

@@ -29,7 +29,6 @@ const PAGE_MAX: usize = 1_000;
 
 /// Lists the open incidents, and the incidents that have ended since the time in the query.
 pub(crate) fn list(call: &Call<'_>) -> Handled {
-    call.refuse_unknown_keys()?;
     let positions = Page::limited(call, PAGE_MAX, usize::MAX)?.positions(usize::MAX);
     if positions.len() > PAGE_MAX {
         return Err(END.invalid(format!("must be at most {PAGE_MAX} more than _start")));

@@ -44,7 +44,8 @@ fn check(before: Option<&str>, request: &str, is_due: bool) {
 fn a_schedule_that_may_not_do_what_is_meant_gets_a_warning() {
     for (schedule, wanted) in [
         ("@at 2026-06-01T12:00:00.5Z", "null"),
-        ("@at 2026-06-01T11:58:59Z", "use @after"),
+        ("@at 2026-06-01T11:58:59Z", "null"),
+        ("@at 2026-06-01T10:59:59Z", "use @after"),
         ("* */10 * * * *", "fires 60 times in each minute"),
         ("* * * * * *", "null"),
         ("0 * */12 * * *", "fires 60 times in each hour"),

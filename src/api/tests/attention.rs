@@ -217,7 +217,6 @@ fn a_rule_that_can_never_deliver_is_a_warning() {
         (r#""notify":{"mail":"owner_email"}"#, true, "stands for the owner only in notify-mail"),
         (r#""owner_email":"ask Ann""#, true, "owner_email: has an invalid mail address"),
         (r#""owner_email":"ann@example.org","keep":0"#, true, ""),
-        (r#""keep":2,"notify":{"mail":"a","after":3}"#, true, "waits for 3 in a row"),
         (r#""keep":3,"notify":{"mail":"a","after":3}"#, true, ""),
     ] {
         let mut world = World::new();

@@ -225,8 +225,8 @@ fn a_password_in_a_command_is_masked_and_kept() {
 fn the_secrets_of_a_request_stay_masked_when_the_job_becomes_a_command() {
     let mut world = upgraded();
     let job = r#"{"name":"a","schedule":"@daily","executor":"http","executor_config":{
-        "url":"http://u:hunter2@h/","headers":"[\"K: hunter2\"]","Headers":"hunter2",
-        "header":"hunter2","URL":"http://u:hunter2@h/","method":"PUT"}}"#;
+        "url":"http://u:hunter2@h/","headers":"[\"K: hunter2\"]","extra":"hunter2",
+        "backup_url":"http://u:hunter2@h/","method":"PUT"}}"#;
     world.body(&format!("POST /v1/jobs\n\n{job}"), 201);
     world.body("PATCH /v1/jobs/a\n\n{\"executor\":\"shell\",\"command\":\"true\"}", 201);
     world.peer = peer(Some(Role::Read));

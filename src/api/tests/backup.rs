@@ -13,7 +13,7 @@ fn a_backup_has_every_job_with_its_counts_and_times() {
     let mut world = World::new();
     world.talk(&[
         (&put("b", r#""env":{"SECRET":"x\ny"}"#), "201"),
-        (&put("a", r#""schedule_":"x","disabled":true"#), "201"),
+        (&put("a", r#""color":"x","disabled":true"#), "201"),
         ("POST /v1/jobs/b/run", "200 | X-Execution-Group: 5"),
     ]);
     world.end(5, 1, FinalState::Failed, b"out");

@@ -75,7 +75,7 @@ fn unknown_keys_are_ignored_and_listed_and_warnings_are_given() {
         (&put("c", r#""a,\r\nSet-Cookie: x":1"#), "201 | X-Ignored-Keys: a???Set-Cookie:?x"),
         (
             "POST /v1/jobs\n\n{\"name\":\"d\",\"schedule\":\"@daily\",\"command\":\"a | b\"}",
-            "201 | ~ \"warnings\":[\"command: no shell reads it",
+            "400 | ~ command: no shell reads it",
         ),
     ]);
 }
@@ -119,9 +119,8 @@ fn names_in_every_language_are_found_by_their_path() {
         };
         change.record.schema()
     };
-    let zone = r#""timezone":"UTC""#;
-    assert_eq!((change("c", zone), change("é", zone)), (1, 2));
-    assert_eq!(change("c", &format!(r#"{zone},"parent_job":"données""#)), 2);
+    assert_eq!((change("é", ""), change("c", r#""parent_job":"données""#)), (11, 11));
+    assert_eq!(change("c", r#""shell":"bash""#), 14);
 }
 
 #[test]
@@ -165,17 +164,17 @@ fn only_who_may_change_a_job_sees_its_secrets() {
 /// Each response about the job has the warnings that are still true of it.
 #[test]
 fn every_answer_about_a_job_has_its_lasting_warnings() {
-    let shell = "~ \"warnings\":[\"command: no shell reads it";
+    let shell = "~ \"warnings\":[\"command: in dash";
     let tags = "~ no registered node that runs jobs has \\\"dc=north\\\"\"]";
     let mut world = World::new();
     world.talk(&[
         (
-            "POST /v1/jobs\n\n{\"name\":\"a\",\"schedule\":\"@daily\",\"command\":\"a | b\",\
-             \"timout\":\"5m\",\"tags\":{\"dc\":\"north\"}}",
-            &format!("201 | {shell} | {tags} | ~ do you mean timeout?").replace("\"] |", "\" |"),
+            "POST /v1/jobs\n\n{\"name\":\"a\",\"schedule\":\"@daily\",\"command\":\"a &> b\",\
+             \"shell\":true,\"labels\":1,\"tags\":{\"dc\":\"north\"}}",
+            &format!("201 | {shell} | {tags} | ~ you mean metadata?").replace("\"] |", "\" |"),
         ),
-        ("GET /v1/jobs", &format!("200 | {shell} | {tags} | ! timout")),
-        ("GET /v1/jobs/a", &format!("200 | {shell} | {tags} | ! timout")),
+        ("GET /v1/jobs", &format!("200 | {shell} | {tags} | ! labels")),
+        ("GET /v1/jobs/a", &format!("200 | {shell} | {tags} | ! labels")),
         ("PATCH /v1/jobs/a\n\n{\"owner\":\"x\"}", &format!("201 | {shell} | {tags}")),
         ("POST /v1/jobs/a/toggle", &format!("200 | {shell} | {tags}")),
         ("POST /v1/jobs/a/enable", &format!("200 | {shell} | {tags}")),
@@ -187,7 +186,7 @@ fn every_answer_about_a_job_has_its_lasting_warnings() {
     world.talk(&[
         ("GET /v1/jobs/a", &format!("200 | {shell} | ! dc=north")),
         ("POST /v1/jobs/a/run", &format!("200 | {shell}")),
-        ("PATCH /v1/jobs/a\n\n{\"shell\":true}", "201 | ! warnings"),
+        ("PATCH /v1/jobs/a\n\n{\"shell\":\"bash\"}", "201 | ! warnings"),
         ("GET /v1/jobs/a", "200 | ! warnings"),
     ]);
 }

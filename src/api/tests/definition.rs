@@ -12,7 +12,8 @@ fn send(head: &str, file: &str) -> String {
     format!("{head}\n\n{}", json!({ "file": file }))
 }
 
-const FILE: &str = "[a]\nschedule = @daily\ncommand <<END\ntrue\nfalse\nEND\ntags.a.b = c\n";
+const FILE: &str =
+    "[a]\nschedule = @daily\ncommand <<END\ntrue\nfalse\nEND\nshell = true\ntags.a.b = c\n";
 
 #[test]
 fn a_request_can_have_a_file_instead_of_keys() {
@@ -71,7 +72,8 @@ fn an_answer_has_the_file_of_a_job_if_fields_names_it() {
             "PATCH /v1/jobs/a?dry-run&fields=disabled,file\n\n{\"command\":\"x\",\"tags\":null}",
             concat!(
                 r#"201 | = {"disabled":false,"#,
-                r#""file":"[a]\nschedule = @daily\nzone = UTC\ncommand = x\n"}"#
+                r#""file":"[a]\nschedule = @daily\nzone = UTC\ncommand = x\n"#,
+                r#"shell = true\nrun_on = all\n"}"#
             ),
         ),
         (
@@ -95,7 +97,8 @@ fn the_file_of_a_job_has_no_more_secrets_than_the_job() {
     for (role, line) in [(Role::Read, "env.KEY = ********\n"), (Role::Write, "env.KEY = abc\n")] {
         world.peer = peer(Some(role));
         let shown = world.body("GET /v1/jobs/a?fields=file", 200);
-        let wanted = format!("[a]\nschedule = @manually\nzone = UTC\ncommand = true\n{line}");
+        let wanted =
+            format!("[a]\nschedule = @manually\nzone = UTC\ncommand = true\n{line}run_on = all\n");
         assert_eq!(shown["file"], wanted, "{role:?}");
     }
 }

@@ -217,7 +217,7 @@ fn the_next_run_of_a_group_is_the_first_of_any_host() {
     let mut world = fleet();
     deploy(&mut world, "backup.conf", "backup", 2..5);
     world.talk(&[
-        ("POST /v1/jobs/backup.w2/disable?for=48h", "200"),
+        ("POST /v1/jobs/backup.w2/disable\n\n{\"for\":\"48h\"}", "200"),
         ("GET /v1/jobs?grouped&fields=next_run,group", "200 | ~ 2026-06-02T03:00:00Z | ~ 2 of 3"),
     ]);
 }

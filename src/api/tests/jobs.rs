@@ -241,17 +241,19 @@ fn a_client_that_counts_executions_without_success_counts_only_failures() {
 #[test]
 fn a_run_that_fails_has_a_reason_and_never_an_empty_output() {
     let mut world = World::new();
-    let hint = "no shell reads it, so that \"&&\" is an argument of the program";
+    let hint = "that may be the status of any command in its pipe";
     let status = "it exited with status 1";
     for (command, printed, end, reason) in [
         ("true", "", FinalState::Succeeded, ""),
         ("true", "", FinalState::Failed, status),
         ("true", "sorry", FinalState::Failed, status),
         ("true", "", FinalState::TimedOut, "it took longer than its timeout, and was killed"),
-        ("ls / && ls > /dev/null", "", FinalState::Failed, hint),
-        ("ls / && ls", "", FinalState::Succeeded, ""),
+        ("ls / | grep a", "", FinalState::Failed, hint),
+        ("ls / | cat", "", FinalState::Succeeded, ""),
     ] {
-        let job = serde_json::json!({"name": "a", "schedule": "@manually", "command": command});
+        let job = serde_json::json!({
+            "name": "a", "schedule": "@manually", "command": command, "shell": "bash",
+        });
         world.body(&format!("POST /v1/jobs\n\n{job}"), 201);
         world.body("POST /v1/jobs/a/run", 200);
         world.end(world.state.applied().0, 1, end, printed.as_bytes());

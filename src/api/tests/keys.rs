@@ -158,10 +158,10 @@ fn the_key_of_a_request_is_refused_on_every_other_route() {
 
 #[test]
 fn a_key_stands_for_the_method_the_path_the_query_and_the_body() {
-    let first = "POST /v1/jobs/a/disable?extend\nIdempotency-Key: k\n\n{}";
+    let first = "POST /v1/jobs/a/disable?_a\nIdempotency-Key: k\n\n{}";
     let mut world = routes::world();
     world.talk(&[(&put("b", ""), "201"), (first, "200")]);
-    for (old, new) in [("disable", "enable"), ("/a/", "/b/"), ("?extend", ""), ("{}", "{ }")] {
+    for (old, new) in [("disable", "enable"), ("/a/", "/b/"), ("?_a", "?extend"), ("{}", "{ }")] {
         world.talk(&[(&first.replace(old, new), "409 | ~ idempotency_key_reused")]);
     }
     world.talk(&[(first, "200 | Idempotent-Replayed: true | ~ \"disabled\":true")]);

@@ -27,7 +27,7 @@ fn jobs_are_filtered_sorted_and_paged() {
     let mut world = world();
     for (query, wanted, total) in [
         ("", "a b-backup c d", 4),
-        ("?unknown=1", "a b-backup c d", 4),
+        ("?_unknown=1", "a b-backup c d", 4),
         ("?q=backup", "b-backup c", 2),
         ("?q=BACKUP", "b-backup c", 2),
         ("?q=b-b", "b-backup", 1),

@@ -109,7 +109,7 @@ fn what_has_no_effect_gets_a_warning() {
         (&put("a", r#""disabled_reason":"x""#), "201 | ~ because the job is enabled"),
         (
             "POST /v1/jobs\n\n{\"file\":\"[a]\\nschedule = @daily\\ncommand = x\\nenv.A = 'b'\"}",
-            "201 | ~ line 4: env.A: the quotes are part of the value",
+            "400 | ~ line 4: env.A: the quotes would be part of the value",
         ),
     ]);
 }

@@ -115,7 +115,10 @@ impl World {
         let mut world = Self {
             state: State::new(),
             unapplied: Unapplied::default(),
-            settings: Settings::default(),
+            settings: Settings {
+                default_run_on: bellwether_job::RunOn::All,
+                ..Settings::default()
+            },
             overview: Overview::default(),
             scheduler: Scheduler::default(),
             dispatch: Dispatch::default(),

@@ -1,8 +1,10 @@
 //! Tests of restores: accepted bodies, errors, and that a backup restores everything.
 
 use bellwether_base::rng::Rng;
+use bellwether_job::RunOnOrigin;
 use bellwether_job::Spec;
 use bellwether_job::testing::random_spec;
+use bellwether_scheduler::store::Job;
 use bellwether_scheduler::store::{Facts, JobPut};
 
 use super::*;
@@ -35,7 +37,7 @@ fn restore(world: &mut World, target: &str, body: &str) -> Response {
 }
 
 #[test]
-fn only_an_apply_that_does_not_name_disabled_keeps_a_suspension_with_an_end() {
+fn only_an_apply_that_does_not_name_disabled_keeps_a_suspension() {
     let timed = r#"{"for":"1h","reason":"disk"}"#;
     for (suspension, query, keys, result, is_kept) in [
         (timed, "?apply", "", "unchanged", true),
@@ -43,7 +45,6 @@ fn only_an_apply_that_does_not_name_disabled_keeps_a_suspension_with_an_end() {
         (timed, "?apply&dry-run", r#","owner":"ann""#, "replaced", true),
         (timed, "?apply", r#","Disabled":false"#, "replaced", false),
         (timed, "", "", "replaced", false),
-        ("{}", "?apply", "", "replaced", false),
     ] {
         let mut world = why::world();
         restore(&mut world, "/v1/restore?apply", &format!("[{}]", job("a")));
@@ -79,7 +80,7 @@ fn a_restore_answers_with_the_warnings_about_each_job() {
     let mut world = World::new();
     let jobs = [
         job("a"),
-        job("b").replace("true", "a > b 2>&1").replace('}', r#","timout":5}"#),
+        job("b").replace("true", "a &> b").replace('}', r#","shell":true,"color":5}"#),
         job("c").replace('}', r#","tags":{"dc":"north"}}"#),
     ];
     let answer = body_text(&restore(&mut world, "/v1/restore", &format!("[{}]", jobs.join(","))));
@@ -87,8 +88,8 @@ fn a_restore_answers_with_the_warnings_about_each_job() {
     let counts = [0, 1, 2].map(|at| answer[at]["warnings"].as_array().map_or(0, Vec::len));
     assert_eq!(counts, [0, 2, 1], "{answer}");
     assert_eq!(answer[0], serde_json::json!({"name": "a", "result": "created"}));
-    assert!(answer[1]["warnings"][0].as_str().unwrap().contains("redirection"), "{answer}");
-    assert!(answer[1]["warnings"][1].as_str().unwrap().contains("timeout"), "{answer}");
+    assert!(answer[1]["warnings"][0].as_str().unwrap().contains("in dash"), "{answer}");
+    assert!(answer[1]["warnings"][1].as_str().unwrap().contains("color"), "{answer}");
 }
 
 /// A restore writes nothing that an older server can't read.
@@ -109,7 +110,7 @@ fn names_beyond_ascii_are_restored() {
 fn a_restore_remembers_the_mistakes_of_a_limited_number_of_jobs() {
     use crate::backup::WARNED_MAX;
     let jobs: Vec<String> = (0..=WARNED_MAX)
-        .map(|number| job(&format!("job-{number:04}")).replace('}', r#","timout":5}"#))
+        .map(|number| job(&format!("job-{number:04}")).replace('}', r#","color":5}"#))
         .collect();
     let mut world = World::new();
     let answer = body_text(&restore(&mut world, "/v1/restore", &format!("[{}]", jobs.join(","))));
@@ -173,7 +174,9 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
         let lines = |text: &str| text.split_once('\n').map(|(_, rest)| rest.to_owned());
         assert_eq!(lines(&again), lines(&exported), "seed {seed}");
         let facts = |world: &World| -> Vec<Facts> {
-            world.state.jobs_by_name().map(|job| job.facts).collect()
+            // A backup does not say where `run_on` comes from.
+            let ends = |job: &Job| job.facts.ends.with_origins(RunOnOrigin::Unknown, false, 1);
+            world.state.jobs_by_name().map(|job| Facts { ends: ends(job), ..job.facts }).collect()
         };
         assert_eq!(facts(&other), facts(&world), "seed {seed}");
     }
@@ -463,16 +466,16 @@ fn an_answer_names_a_limited_number_of_invalid_jobs() {
 }
 
 #[test]
-fn an_export_of_dkron_gets_a_warning_for_a_schedule_that_has_meant_other_times() {
+fn an_export_of_dkron_keeps_its_times() {
+    let of_dkron = r#""success_count":0,"displayname":"""#;
     for (query, schedule, wanted) in [
-        ("", "0 */5 * * *", "200 | ~ read the second first"),
-        ("?dry-run", "0 0 0 */2 * 1", "200 | ~ as in 1-31/2"),
-        ("", "0 0 0 1 * */2", "200 | ~ both day fields"),
+        ("", "0 */5 * * *", "200 | ~ 0 */5 * * * *"),
+        ("?dry-run", "0 0 0 */2 * 1", "200 | ~ 0 0 0 1-31/2 * 1"),
+        ("", "0 0 0 1 * */2", "200 | ~ 0 0 0 1 * 0-6/2"),
         ("", "0 0 0 */2 * *", "200 | ! Dkron"),
         ("", "0 0 0 1-31/2 * 1", "200 | ! Dkron"),
     ] {
-        let job =
-            format!(r#"{{"name":"a","command":"x","schedule":"{schedule}","success_count":0}}"#);
+        let job = format!(r#"{{"name":"a","command":"x","schedule":"{schedule}",{of_dkron}}}"#);
         World::new().talk(&[(&format!("POST /v1/restore{query}\n\n[{job}]"), wanted)]);
     }
 }

@@ -64,6 +64,7 @@ fn the_token_manages_its_callbacks() {
         ("POST /v1/jobs/a/rollback", "200 | ! edited"),
         (&format!("PUT /v1/jobs/a\n\n{file}"), "201"),
         ("PATCH /v1/jobs/a\n\n{\"schedule\":\"@at 2026-06-01T14:00:00Z\"}", "201"),
+        (&post(&json!({"executor_config.redirects": null})), "201 | ~ \"redirects\":\"false\""),
         (&post(&json!({"executor_config.redirects": false, "executor_config.timeout": 5})), "201"),
         ("POST /v1/jobs/a/disable\n\n{\"for\":\"1h\",\"reason\":\"x\"}", "200"),
         ("POST /v1/jobs/a/toggle", "200"),
@@ -84,9 +85,7 @@ fn each_route_that_takes_a_definition_refuses_what_is_more_than_a_call() {
     for (more, key) in [
         (json!({"executor": "shell", "command": "x"}), "executor"),
         (json!({"executor_config.url": "https://other.example/"}), "executor_config.url"),
-        (json!({"executor_config.URL": "https://other.example/"}), "executor_config.URL"),
         (json!({"executor_config.redirects": "true"}), "executor_config.redirects"),
-        (json!({"executor_config.redirects": null}), "executor_config.redirects"),
         (json!({"executor_config.headers": r#"["h\u004fst: x"]"#}), "executor_config.headers"),
         (json!({"executor_config.headers": r#"["Content-Length: 0"]"#}), "executor_config.headers"),
         (json!({"executor_config.tlsRootCAsFile": "/x"}), "executor_config.tlsRootCAsFile"),
@@ -113,6 +112,14 @@ fn each_route_that_takes_a_definition_refuses_what_is_more_than_a_call() {
             }
         }
     }
+    let misspelt = callback(&json!({"executor_config.URL": "https://other.example/"}));
+    let mut kept = misspelt.clone();
+    kept["decided_until"] = "2026-01-01T00:00:00Z".into();
+    world.talk(&[
+        (&format!("POST /v1/jobs\n\n{misspelt}"), "400 | ~ write url"),
+        (&format!("POST /v1/restore\n\n[{misspelt}]"), "400 | ~ write url"),
+        (&format!("POST /v1/restore\n\n[{kept}]"), "403"),
+    ]);
     assert_eq!(world.state.job_named("a").cloned(), before);
     assert_eq!(world.state.jobs().len(), 1);
 }

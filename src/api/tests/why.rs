@@ -181,7 +181,7 @@ fn the_explanation_of_a_failure_has_the_last_line_of_its_output() {
     let mut world = world();
     world.talk(&[(&hourly(""), "201"), ("POST /v1/jobs/a/run", "200")]);
     world.end(world.state.applied().0, 1, FinalState::Failed, b"dumping\nno space left\n\n");
-    check(&mut world, "", "ran", &["it exited with status 1: \"no space left\"."]);
+    check(&mut world, "", "ran", &["it exited with status 1: \"dumping | no space left\"."]);
 }
 
 #[test]

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use crate::codec::fields;
+use crate::english::counted;
 use crate::ident::RunId;
 
 /// Most bytes in one part.
@@ -52,7 +53,7 @@ fields!(OutputPart { wanted, start, bytes, kept, has_ranges });
 /// The largest spool, however large its file system is: as many full files as its table has.
 pub const SPOOL_MAX_BYTES: u64 = 32 << 30;
 /// Most lines of the output of a run that go to a log.
-pub const LINES_MAX: usize = 200;
+pub const LINES_MAX: usize = 2_000;
 /// Longest text in a [`LoggedRun`], in bytes.
 pub const LABEL_MAX_BYTES: usize = 512;
 
@@ -72,17 +73,27 @@ pub struct LoggedRun {
 fields!(LoggedRun { job, execution, to_log, to_syslog });
 
 /// The last lines of an output of `total` bytes, of which `tail` is the end; at most [`LINES_MAX`].
-/// Blank lines are left out, and the first line if its beginning is missing.
+/// Blank lines are left out, and the first line if its beginning is missing. A line before them
+/// says how much is missing.
 pub fn logged_lines(tail: &[u8], total: u64) -> Vec<String> {
-    let text = String::from_utf8_lossy(tail);
-    let mut lines = text.lines();
-    let is_first_line_cut = (tail.len() as u64) < total && text.contains('\n');
-    if is_first_line_cut {
-        lines.next();
+    let mut shown = tail;
+    if (tail.len() as u64) < total
+        && let Some(end) = tail.iter().position(|byte| *byte == b'\n')
+    {
+        shown = &tail[end + 1..];
     }
-    let non_blank: Vec<&str> = lines.filter(|line| !line.trim().is_empty()).collect();
+    let text = String::from_utf8_lossy(shown);
+    let non_blank: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     let surplus = non_blank.len().saturating_sub(LINES_MAX);
-    non_blank[surplus..].iter().map(|&line| line.into()).collect()
+    let missing_bytes = total.saturating_sub(shown.len() as u64);
+    let missing = match (missing_bytes, surplus) {
+        (0, 0) => None,
+        (0, _) => Some(counted(surplus, "line")),
+        (_, 0) => Some(counted(missing_bytes, "byte")),
+        _ => Some(format!("{} and {}", counted(missing_bytes, "byte"), counted(surplus, "line"))),
+    };
+    let note = missing.map(|it| format!("[left out: the first {it}; see bellwether output]"));
+    note.into_iter().chain(non_blank[surplus..].iter().map(|&line| line.into())).collect()
 }
 
 #[cfg(test)]
@@ -94,13 +105,14 @@ mod tests {
         for (tail, total, wanted) in [
             ("", 0, &[][..]),
             ("a\n\n \r\nb", 7, &["a", "b"]),
-            ("a\nb\n", 5, &["b"]),
-            ("long", 5, &["long"]),
+            ("a\nb\n", 5, &["[left out: the first 3 bytes; see bellwether output]", "b"]),
+            ("long", 5, &["[left out: the first 1 byte; see bellwether output]", "long"]),
         ] {
             assert_eq!(logged_lines(tail.as_bytes(), total), wanted, "{tail:?}");
         }
         let many = (0..=LINES_MAX).map(|line| format!("{line}\n")).collect::<String>();
         let lines = logged_lines(many.as_bytes(), 0);
-        assert_eq!((lines.len(), &*lines[0]), (LINES_MAX, "1"));
+        assert_eq!(lines.len(), LINES_MAX + 1);
+        assert_eq!(lines[..2], ["[left out: the first 1 line; see bellwether output]", "1"]);
     }
 }

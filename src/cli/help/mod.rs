@@ -83,7 +83,7 @@ fn sentences(setting: &Setting) -> Vec<String> {
         | ValueKind::Notification(_)
         | ValueKind::Size(_)
         | ValueKind::Duration(_)
-        | ValueKind::DurationOrNever => {}
+        | ValueKind::DurationOrNever(_) => {}
     }
     if setting.values_max > 1 {
         all.push(format!("May be repeated, up to {} values.", setting.values_max));
@@ -144,8 +144,6 @@ fn example(setting: &Setting) -> &'static str {
         "notify-webhook" | "webhook-endpoint" | "webhook-url" => "https://hooks.example.com/cron",
         "pre-webhook-endpoint" => "https://hooks.example.com/cron/start",
         "pre-webhook-payload" => r#"{"text": "{{ .JobName }} has started"}"#,
-        "notify-remind" => "24h",
-        "default-notify-mail" => "root",
         "snapshot-after" => "64MiB",
         "audit-size" => "256MiB",
         "spool-bytes" => "1GiB",

@@ -559,7 +559,7 @@ check what depends on the cluster, such as other jobs, nodes and users, use job 
             Opt::flag("disabled").help("Stores the jobs disabled."),
             Opt::flag("keep-disabled")
                 .sent()
-                .help("Does not enable a job unless its file has the key disabled."),
+                .help("Also keeps a job disabled whose file has lost the line disabled = true."),
             OUTPUT_JSON,
             Opt::flag("exit-code")
                 .requires("dry-run")

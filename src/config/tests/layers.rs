@@ -6,7 +6,7 @@ use bellwether_agent::Guests;
 use bellwether_api::{HostRule, Role, SocketRole};
 use bellwether_base::ident;
 use bellwether_base::rng::Rng;
-use bellwether_job::RunOn;
+use bellwether_job::{NotificationRule, RunOn};
 use bellwether_node::Level;
 use bellwether_notification::NotificationSettings;
 use bellwether_settings as settings;
@@ -23,8 +23,17 @@ fn file(text: &str) -> (tempfile::NamedTempFile, String) {
     (file, path)
 }
 
-fn no_notifications(node_name: &str) -> NotificationSettings {
-    NotificationSettings { node_name: node_name.into(), ..NotificationSettings::default() }
+fn default_notifications(node_name: &str) -> NotificationSettings {
+    let rule = NotificationRule {
+        remind: Some(Duration::from_secs(86_400)),
+        ..NotificationRule::default()
+    };
+    NotificationSettings {
+        node_name: node_name.into(),
+        rules: vec![rule.into_fallback("root")],
+        reminds: true,
+        ..NotificationSettings::default()
+    }
 }
 
 #[test]
@@ -39,7 +48,7 @@ fn nothing_given_is_a_node_on_loopback() {
                 socket: None,
                 token_file: None,
                 timezone: None,
-                default_run_on: RunOn::All,
+                default_run_on: RunOn::Any,
                 log_level: Level::Info,
                 log_format: "text".into(),
                 running_max: 4_096,
@@ -64,7 +73,7 @@ fn nothing_given_is_a_node_on_loopback() {
             job_env: Vec::new(),
             stops_jobs: false,
             leave_timeout: Duration::from_secs(15),
-            notifications: no_notifications("alpha.example"),
+            notifications: default_notifications("alpha.example"),
             mail_password_file: None,
             peers: None,
             warnings: Vec::new(),
@@ -130,7 +139,7 @@ fn everything_given_arrives() {
             job_env: Vec::new(),
             stops_jobs: false,
             leave_timeout: Duration::from_secs(60),
-            notifications: no_notifications("beta"),
+            notifications: default_notifications("beta"),
             mail_password_file: None,
             peers: None,
             warnings: Vec::new(),

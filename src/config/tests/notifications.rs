@@ -13,7 +13,8 @@ fn notifications(flags: &[&str]) -> NotificationSettings {
 }
 
 fn rule(mail: &str) -> NotificationRule {
-    NotificationRule { mail: mail.into(), ..NotificationRule::default() }
+    let remind = Some(std::time::Duration::from_secs(86_400));
+    NotificationRule { mail: mail.into(), remind, ..NotificationRule::default() }
 }
 
 #[test]
@@ -26,9 +27,9 @@ fn the_settings_make_rules_for_jobs_that_have_none() {
         each_run: true,
         ..webhook(url)
     };
-    let day = Some(std::time::Duration::from_secs(86_400));
     for (flags, rules) in [
-        (&[][..], vec![]),
+        (&[][..], vec![rule("").into_fallback("root")]),
+        (&["--default-notify-mail=none"], vec![]),
         (&["--notify-mail", "ann@a.org,bob"], vec![rule("ann@a.org, bob")]),
         (&["--notify-mail", "Ann <ann@a.org>"], vec![rule("ann@a.org")]),
         (&["--notify-webhook=http://a/"], vec![webhook("http://a/")]),
@@ -37,10 +38,10 @@ fn the_settings_make_rules_for_jobs_that_have_none() {
             vec![NotificationRule { on: vec![Failure, Success], after: 2, ..rule("a") }],
         ),
         (
-            &["--notify-command=tell me", "--notify-remind=24h"],
-            vec![NotificationRule { command: "tell me".into(), remind: day, ..rule("") }],
+            &["--notify-command=tell me", "--notify-remind=never"],
+            vec![NotificationRule { command: "tell me".into(), remind: None, ..rule("") }],
         ),
-        (&["--default-notify-mail=root"], vec![rule("").into_fallback("root")]),
+        (&["--default-notify-mail=ann"], vec![rule("").into_fallback("ann")]),
         (&["--default-notify-mail=root", "--notify-webhook=http://a/"], vec![webhook("http://a/")]),
         (&["--default-notify-mail=root", "--mail-host=localhost"], vec![rule("owner_email")]),
         (
@@ -130,7 +131,7 @@ fn wrong_settings_for_notices_are_refused_with_a_reason() {
 
 #[test]
 fn a_rule_without_recipients_is_told_to_have_no_effect() {
-    let settings = load(&["--notify-after=2"], &[]).unwrap();
+    let settings = load(&["--notify-after=2", "--default-notify-mail=none"], &[]).unwrap();
     let wanted = "--notify-after: has no effect without notify-mail, notify-command or \
                   notify-webhook";
     assert_eq!(settings.warnings, [wanted]);

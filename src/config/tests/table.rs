@@ -51,7 +51,7 @@ fn the_table_says_the_defaults_that_are_made_elsewhere() {
     assert_eq!(words, format!("{}, or none if socket is set", settings.http_addrs[0]));
     let Fallback::Text(time) = settings::LAUNCHER[1].fallback else { panic!("no default") };
     assert_eq!(
-        read(&ValueKind::DurationOrNever, time),
+        read(&settings::LAUNCHER[1].kind, time),
         Ok(Value::Duration(Some(launcher::IDLE_EXIT)))
     );
 }

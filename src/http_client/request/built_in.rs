@@ -10,7 +10,6 @@ use bellwether_tls::Stream;
 use super::connect::Prepared;
 use super::failure::{Code, RequestFailure, text_of};
 use super::hop::{Hop, HopEnd, RunOutput};
-use super::url;
 use crate::body::Body;
 use crate::head::{Framing, HeadError, ResponseHead};
 
@@ -90,11 +89,10 @@ impl HopProgress {
             }
             (Err(error), _) => return Err(self.head_failure(hop, error)),
         };
-        if hop.request.is_redirect(head.status)
-            && !head.is_cut
-            && let Some(location) = head.values("Location").find(|value| !value.is_empty())
+        if !head.is_cut
+            && let Some(location) = hop.followed_location(head)
         {
-            self.redirect = Some((head.status, url::resolve(hop.url(), location)));
+            self.redirect = Some((head.status, location));
             return Ok(());
         }
         let mut encodings = Vec::new();

@@ -64,7 +64,7 @@ pub(super) fn finish(hop: &Hop<'_>, curl: Curl, output: &mut RunOutput<'_>) -> i
     if code == 0
         && !location.is_empty()
         && let Some(head) = &head
-        && is_followed(hop, head)
+        && hop.followed_location(head).is_some()
     {
         redirect = Some((head.status, location.to_owned()));
     }
@@ -82,10 +82,6 @@ fn masked_error(error: &str, code: i32, mask: &OutputMask) -> String {
         }
     }
     mask.masked(error)
-}
-
-fn is_followed(hop: &Hop<'_>, head: &ResponseHead) -> bool {
-    hop.request.is_redirect(head.status) && head.values("location").any(|value| !value.is_empty())
 }
 
 /// Prints the body of the response, unless it is a redirect. Returns its head, and the report of
@@ -109,7 +105,7 @@ fn receive(
             output.print(heads.text.as_bytes())?;
         }
     }
-    let is_redirect = head.as_ref().is_some_and(|head| is_followed(hop, head));
+    let is_redirect = head.as_ref().is_some_and(|head| hop.followed_location(head).is_some());
     let reader = thread::Builder::new()
         .spawn(move || io::copy(&mut stderr, &mut report).map(|_| report.text()))?;
     let mut buffer = [0; 16 << 10];

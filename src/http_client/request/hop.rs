@@ -12,6 +12,7 @@ use super::cancel::Canceller;
 use super::failure::RequestFailure;
 use super::pool::Pool;
 use super::roots::RootFiles;
+use super::url;
 use crate::Environment;
 use crate::head::ResponseHead;
 use crate::tcp::Deadline;
@@ -61,6 +62,13 @@ impl Hop<'_> {
             Some(file) => TrustStore { named_file: Some(file), directories: String::new() },
             None => TrustStore::of_system(environment),
         }
+    }
+
+    /// The absolute URL to which the response with this `head` redirects, if that is followed.
+    pub(super) fn followed_location(&self, head: &ResponseHead) -> Option<String> {
+        let location = head.values("location").find(|value| !value.is_empty())?;
+        let location = url::resolve(self.url(), location);
+        if self.request.follows(head.status, &location) { Some(location) } else { None }
     }
 
     pub(super) fn elapsed_ms(&self) -> u128 {

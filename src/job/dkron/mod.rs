@@ -46,7 +46,7 @@ pub(super) fn match_keys<'k>(
 /// If the value is no array of texts.
 pub(super) fn read_old_env(
     object: &mut Map<String, Value>,
-    warnings: &mut Vec<String>,
+    traps: &mut Vec<DefinitionError>,
 ) -> Result<(), DefinitionError> {
     if object.get("env").is_some_and(|env| !env.is_null()) {
         return Ok(());
@@ -66,7 +66,7 @@ pub(super) fn read_old_env(
             format!("must have only strings, not {}", kind(other)),
         )),
     });
-    let env = read_pairs(OLD_ENV, pairs.collect::<Result<Vec<_>, _>>()?, warnings);
+    let env = read_pairs(OLD_ENV, pairs.collect::<Result<Vec<_>, _>>()?, traps);
     object.insert("env".into(), env);
     Ok(())
 }
@@ -81,7 +81,7 @@ pub(super) fn variables(
     key: &str,
     value: &Value,
     known: [&Texts; 2],
-    warnings: &mut Vec<String>,
+    traps: &mut Vec<DefinitionError>,
 ) -> Result<Value, DefinitionError> {
     let Value::String(text) = value else {
         return Err(DefinitionError::new(key, format!("must be a string, not {}", kind(value))));
@@ -94,14 +94,14 @@ pub(super) fn variables(
     if let Some(known) = known.into_iter().find(|known| *text == env_text(known)) {
         return Ok(known.iter().map(|(name, value)| (name.clone(), value.clone())).collect());
     }
-    Ok(read_pairs(key, text.split(','), warnings))
+    Ok(read_pairs(key, text.split(','), traps))
 }
 
-/// Converts pairs such as `A=1` to an object. Like in Dkron, a string without "=" sets no variable.
+/// Converts pairs such as `A=1` to an object. A string without "=" sets no variable.
 fn read_pairs<'p>(
     key: &str,
     pairs: impl IntoIterator<Item = &'p str>,
-    warnings: &mut Vec<String>,
+    traps: &mut Vec<DefinitionError>,
 ) -> Value {
     let mut object = Map::new();
     for pair in pairs {
@@ -110,9 +110,9 @@ fn read_pairs<'p>(
                 object.insert(name.to_owned(), value.into());
             }
             None if pair.is_empty() => {}
-            None => warnings.push(format!(
-                "{key}: a part is left out, because it has no \"=\"; give a value with a comma in \
-                 the object env"
+            None => traps.push(DefinitionError::new(
+                key,
+                "a part has no \"=\"; give a value with a comma in the object env",
             )),
         }
     }

@@ -36,7 +36,11 @@ pub(crate) const REQUEST_HELP: [(&str, &str); REQUEST_KEYS.len() + CALLBACK_KEYS
     ("body", "The body of the request."),
     ("expectCode", "The statuses that count as success, such as 200,204; 200 to 299 by default."),
     (FINAL_CODE, "The statuses that are not retried, such as 400,410."),
-    (REDIRECTS, "If false, a redirect is the response."),
+    (
+        REDIRECTS,
+        "If true, all redirects are followed; if false, none. By default, only those that add or \
+         remove a final slash, or lead to HTTPS.",
+    ),
     ("expectBody", "A regular expression that must occur in the body of the response."),
     ("debug", "If true, the output has the status, the address and the time."),
     ("tlsNoVerifyPeer", "If true, any certificate is accepted."),

@@ -320,9 +320,22 @@ pub(super) fn statuses(spec: &Spec, key: &str) -> Result<Vec<u16>, DefinitionErr
     codes.collect::<Option<_>>().ok_or_else(error)
 }
 
-/// Whether `finalCode` lists `status`.
+/// Whether a call with this unexpected `status` is not retried: `finalCode` lists it, or it is how
+/// many servers say that they have handled a `POST`.
 pub fn is_final_status(spec: &Spec, status: u16) -> bool {
-    statuses(spec, FINAL_CODE).is_ok_and(|codes| codes.contains(&status))
+    let method = get(spec, "method").trim().to_ascii_uppercase();
+    let may_be_handled = matches!(status, 302 | 303) && matches!(&*method, "POST" | "PATCH");
+    may_be_handled || statuses(spec, FINAL_CODE).is_ok_and(|codes| codes.contains(&status))
+}
+
+/// Whether the job has `redirects = true`.
+pub(super) fn follows_all_redirects(spec: &Spec) -> bool {
+    is_on(spec, REDIRECTS) == Ok(true)
+}
+
+/// Whether the canonical form `stored` says nothing about redirects.
+pub fn may_allow_redirects(stored: &[u8]) -> bool {
+    CompactObject(SpecReader::new(stored).executor_config().json()).get(REDIRECTS).is_none()
 }
 
 /// Whether the job has `redirects = false`.

@@ -6,10 +6,15 @@ use bellwether_base::text::quoted;
 use bellwether_json::write::push_text;
 
 use super::value::{FieldType, Invalid, Word, check_text};
+use crate::Feature;
 use crate::error::DefinitionError;
 
 /// Longest path, in bytes: PATH_MAX of Linux without the final NUL.
 pub(crate) const PATH_MAX_BYTES: usize = 4_095;
+
+/// The program of [`Shell::Bash`]. The `PATH` of a job has no say in it.
+pub const BASH: &str = "/bin/bash";
+const BASH_WORD: &str = "bash";
 
 /// The variables with which the agent describes a run to its process. A job can't set them.
 pub const RUN_VARIABLES: [&str; 7] = [
@@ -62,16 +67,28 @@ pub enum Shell {
     None,
     /// `/bin/sh`.
     Standard,
+    /// [`BASH`], for which a pipe fails if any of its commands does.
+    Bash,
     /// The program at this path, which must have the option `-c`.
     At(String),
 }
 
 impl Shell {
+    /// The oldest schema of records with this stored value.
+    pub(crate) fn schema(json: &[u8]) -> u16 {
+        match json {
+            b"\"bash\"" => Feature::Bash.schema(),
+            [b'"', ..] => 2,
+            _ => 1,
+        }
+    }
+
     /// The path of the shell, if there is one.
     pub(crate) fn path(&self) -> Option<&str> {
         match self {
             Self::None => None,
             Self::Standard => Some("/bin/sh"),
+            Self::Bash => Some(BASH),
             Self::At(path) => Some(path),
         }
     }
@@ -83,6 +100,7 @@ impl FieldType for Shell {
     fn read(&mut self, json: &Value, (): &()) -> Result<(), Invalid> {
         let mut is_wanted = false;
         *self = match json {
+            Value::String(word) if word == BASH_WORD => Self::Bash,
             Value::String(path) if path.starts_with('/') => {
                 check_text(path, PATH_MAX_BYTES).map_err(Invalid::because)?;
                 Self::At(path.clone())
@@ -100,15 +118,17 @@ impl FieldType for Shell {
         match self {
             Self::None => false.write(out),
             Self::Standard => true.write(out),
+            Self::Bash => push_text(out, BASH_WORD),
             Self::At(path) => push_text(out, path),
         }
     }
 
     fn describe((): &()) -> String {
-        "true, false or the path of a shell, such as \"/bin/bash\"".into()
+        "bash, true, false or the path of a shell, such as \"/bin/zsh\"".into()
     }
 
     fn json_schema((): &()) -> Value {
-        json!({ "type": ["boolean", "string"], "pattern": "^/", "maxLength": PATH_MAX_BYTES })
+        let pattern = "^(/|bash$)";
+        json!({ "type": ["boolean", "string"], "pattern": pattern, "maxLength": PATH_MAX_BYTES })
     }
 }

@@ -9,13 +9,14 @@
 
 use serde_json::{Map, Value, json};
 
-use bellwether_base::text::{quoted, shown_name};
+use bellwether_base::text::{nearest, quoted, shown_name};
 use bellwether_json::kind;
 use bellwether_json::write::Object;
 
 use super::part_names::shown_part;
 use super::process::PATH_MAX_BYTES;
 use super::value::{FieldType, Invalid, MASK, requests_nothing};
+use crate::error::DefinitionError;
 
 /// Where the output of a run goes besides the history.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -156,6 +157,20 @@ fn usable(directory: &str) -> Option<&str> {
         .filter(|directory| directory.starts_with('/') && is_short && !directory.contains('\0'))
 }
 
+/// The trap in a request whose `files` would write none.
+pub(crate) fn unusable_directory(request: &Map<String, Value>) -> Option<DefinitionError> {
+    let config = request.get("processors")?.get(FILES)?.as_object()?;
+    let is_misspelt = |key: &&String| *key != LOG_DIR && nearest(key, [LOG_DIR]).is_some();
+    if let Some(key) = config.keys().find(is_misspelt) {
+        let key = format!("processors.files.{}", shown_name(key));
+        return Some(DefinitionError::new(key, "would have no effect; write log_dir"));
+    }
+    if directory(config).is_some() {
+        return None;
+    }
+    Some(DefinitionError::new("processors.files.log_dir", "must be an absolute path"))
+}
+
 /// The warnings about the processors in a request that have no effect.
 pub(crate) fn warnings(request: &Map<String, Value>) -> Vec<String> {
     let Some(Value::Object(processors)) = request.get("processors") else { return Vec::new() };
@@ -176,12 +191,8 @@ pub(crate) fn warnings(request: &Map<String, Value>) -> Vec<String> {
 
 fn warning(name: &str, config: &Value) -> Option<String> {
     let config = config.as_object()?;
-    if name == FILES {
-        let what = "processors: \"files\" has no effect: log_dir must be an absolute path";
-        return if directory(config).is_none() { Some(what.to_owned()) } else { None };
-    }
     let is_wanted = !config.is_empty() || name == FLUENT;
-    if !is_wanted || Processors::default().flag(name).is_some() {
+    if !is_wanted || name == FILES || Processors::default().flag(name).is_some() {
         return None;
     }
     Some(format!("processors: {} has no effect; the history keeps the output", quoted(name)))

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use bellwether_base::ident::RecipientId;
 use bellwether_base::rng::stable_hash;
 
+use super::events::EventRole;
 use super::mailbox::mailboxes;
 use super::url::Url;
 use super::value::{MASK, Texts};
@@ -116,40 +117,71 @@ pub const LIKE_CRON: (&str, &str) = ("crontab_alerts", "settings");
 /// 0.6.0 lack it.
 pub const BESIDE_CRON: (&str, &str) = ("crontab_beside", "cron");
 
-/// The rules of a job with the stored definition `spec`: its own, or else `defaults`. Those for
-/// Dkron's webhooks apply to every job, because programs keep their records by them. A job that
-/// only mails its output, as cron does, has the `defaults` too if it is from a file or
-/// [`LIKE_CRON`], but not the fallback: root would get two mails.
+/// The rules of a job with the stored definition `spec`: its own, and those of `defaults` that
+/// apply to it.
 pub fn rules<'r>(spec: &[u8], defaults: &'r [NotificationRule]) -> Cow<'r, [NotificationRule]> {
-    let is_marked = || is_marked_like_cron(&SpecReader::new(spec).metadata().get());
-    let mut spec = SpecReader::new(spec);
-    let owner = spec.owner_email();
-    let own = spec.notify().get();
-    let is_like_cron = mails_only_output(&own) && (!spec.source_file().is_default() || is_marked());
-    match own {
-        mut rules if is_like_cron => {
-            let owner = owner.get();
-            let chosen = defaults.iter().filter(|rule| !rule.is_fallback());
-            rules.extend(chosen.map(|rule| for_owner(rule, &owner)));
-            Cow::Owned(rules)
-        }
-        mut rules if !rules.is_empty() => {
-            for each_run in defaults.iter().filter(|rule| rule.each_run) {
-                // The webhook would hear of a run twice.
-                for own in &mut rules {
-                    if !own.each_run && own.webhook == each_run.webhook {
-                        own.webhook.clear();
-                    }
-                }
-                rules.push(each_run.clone());
+    let mut reader = SpecReader::new(spec);
+    let owner = reader.owner_email();
+    let mut rules = reader.notify().get();
+    if rules.is_empty() && !defaults.iter().any(|rule| names_owner(&rule.mail)) {
+        return Cow::Borrowed(defaults);
+    }
+    let owner = owner.get();
+    let inherited = Inherited::of(spec, &rules);
+    for default in defaults.iter().filter(|rule| inherited.has(rule)) {
+        // The webhook would hear of a run twice.
+        for own in rules.iter_mut().filter(|own| default.each_run && !own.each_run) {
+            if own.webhook == default.webhook {
+                own.webhook.clear();
             }
-            Cow::Owned(rules)
         }
-        _ if defaults.iter().any(|rule| names_owner(&rule.mail)) => {
-            let owner = owner.get();
-            defaults.iter().map(|rule| for_owner(rule, &owner)).collect()
+        rules.push(for_owner(default, &owner));
+    }
+    Cow::Owned(rules)
+}
+
+/// Which rules of the settings a job has beside its own.
+#[derive(Clone, Copy)]
+enum Inherited {
+    All,
+    /// All but the fallback: the line of a crontab mails its output, and root would get two mails.
+    Chosen,
+    /// Only those for Dkron's webhooks, because programs keep their records by them.
+    EachRun,
+}
+
+impl Inherited {
+    /// For the job with the stored definition `spec`, which has the rules `own`.
+    fn of(spec: &[u8], own: &[NotificationRule]) -> Self {
+        let is_problem = |kind: &NotificationKind| {
+            matches!(kind.traits().role, EventRole::Alert | EventRole::Miss)
+        };
+        // A rule without events is `notify = none`.
+        if own.iter().any(|rule| rule.on.is_empty() || rule.on.iter().any(is_problem)) {
+            return Self::EachRun;
         }
-        _ => Cow::Borrowed(defaults),
+        if !mails_only_output(own) {
+            return Self::All;
+        }
+        let mut spec = SpecReader::new(spec);
+        let metadata = spec.metadata().get();
+        let source = spec.source_file().get();
+        if is_marked_like_cron(&metadata) || !(source.is_empty() || source.ends_with(".conf")) {
+            Self::Chosen
+        } else if metadata.contains_key(CRONTAB_KEY) {
+            // An old version has moved this line, and a false test in it still counts as a failure.
+            Self::EachRun
+        } else {
+            Self::All
+        }
+    }
+
+    fn has(self, rule: &NotificationRule) -> bool {
+        match self {
+            Self::All => true,
+            Self::Chosen => !rule.is_fallback(),
+            Self::EachRun => rule.each_run,
+        }
     }
 }
 

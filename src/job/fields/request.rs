@@ -27,13 +27,19 @@ const SECRET_HEADER: &str = "#secret-header";
 const SIGNING_SECRET: &str = "#signing-secret";
 /// The option with which a redirect is the response.
 const NO_REDIRECTS: &str = "#no-redirects";
+/// The option with which only a redirect to another spelling of the URL is followed.
+const SAME_URL_ONLY: &str = "#same-url-only";
+/// With that option, one redirect leads to HTTPS, and one changes the final slash.
+const SAME_URL_REDIRECTS_MAX: u32 = 2;
 /// The header that is the same in all attempts of a call.
 pub const ID_HEADER: &str = "webhook-id";
 const ATTEMPT_HEADER: &str = "bellwether-attempt";
 /// Stands for the number of redirects that curl has followed itself.
 const REDIRECTS: &str = "%{num_redirects}";
-/// The headers that only the server in the job's URL gets.
-const PRIVATE_HEADERS: [&str; 3] = ["authorization", "cookie", "host"];
+/// The headers that a redirect takes to another server, beside those of the body. Any other one may
+/// be a credential.
+const PUBLIC_HEADERS: [&str; 6] =
+    ["accept-encoding", "connection", "expect", "idempotency-key", ID_HEADER, ATTEMPT_HEADER];
 /// The headers that describe a body.
 const BODY_HEADERS: [&str; 4] =
     ["content-type", "content-length", "content-encoding", "transfer-encoding"];
@@ -163,10 +169,18 @@ impl HttpRequest {
         self.is_like_curl
     }
 
-    /// Whether the caller must follow a response with this status, if it has a location.
-    pub fn is_redirect(&self, status: u16) -> bool {
+    /// Whether the caller must follow a response with this `status` to the absolute `location`.
+    pub fn follows(&self, status: u16, location: &str) -> bool {
         if self.has(NO_REDIRECTS) {
             return false;
+        }
+        if self.has(SAME_URL_ONLY) {
+            // A 303 says that the request was handled.
+            let is_repeatable = status != 303 || !(self.has("request") || self.has("data-raw"));
+            return matches!(status, 301..=303 | 307 | 308)
+                && is_repeatable
+                && self.redirects < SAME_URL_REDIRECTS_MAX
+                && is_respelled(self.get("url").unwrap_or_default(), location);
         }
         if self.is_like_curl {
             return (300..400).contains(&status);
@@ -200,21 +214,19 @@ impl HttpRequest {
 
     /// Becomes the request that follows a redirect. Returns false if there were too many.
     pub fn follow(&mut self, status: u16, location: &str) -> bool {
-        let mut is_same_host = false;
         let mut is_same_server = false;
         let mut url = location.to_owned();
         if let Some(Ok(old)) = self.get("url").map(Url::parse)
             && let Ok(mut new) = Url::parse(location)
         {
-            is_same_host = old.host().eq_ignore_ascii_case(new.host());
-            is_same_server =
-                is_same_host && old.is_https() == new.is_https() && old.port() == new.port();
-            if self.is_like_curl && is_same_server && new.credentials.is_empty() {
+            is_same_server = stays_on_server(&old, &new);
+            if is_same_server && new.credentials.is_empty() {
                 new.credentials = old.credentials;
                 url = new.for_curl();
             }
         }
         let keeps_body = match status {
+            _ if self.has(SAME_URL_ONLY) => true,
             301 => self.has("post301"),
             302 => self.has("post302"),
             _ => status != 303,
@@ -224,10 +236,9 @@ impl HttpRequest {
             ("url", _) => false,
             ("request" | "data-raw", _) => keeps_body,
             ("header", Some(header)) => match &*header_name(header) {
-                "host" if is_like_curl => is_same_host,
-                "content-type" if is_like_curl => true,
-                name if PRIVATE_HEADERS.contains(&name) => is_same_server,
-                name => keeps_body || !BODY_HEADERS.contains(&name),
+                "content-type" if is_like_curl && is_same_server => true,
+                name if BODY_HEADERS.contains(&name) => keeps_body,
+                name => is_same_server || PUBLIC_HEADERS.contains(&name),
             },
             _ => true,
         });
@@ -267,6 +278,32 @@ impl HttpRequest {
     }
 }
 
+/// Whether a redirect from `old` to `new` stays on its server, or leads to HTTPS on its host.
+fn stays_on_server(old: &Url<'_>, new: &Url<'_>) -> bool {
+    let is_same_port = old.is_https() == new.is_https() && old.port() == new.port();
+    let is_step_to_https = !old.is_https() && new.is_https();
+    old.host().eq_ignore_ascii_case(new.host()) && (is_same_port || is_step_to_https)
+}
+
+/// Whether the URL `new` differs from `old`, but only by a final slash or the step to HTTPS.
+fn is_respelled(old: &str, new: &str) -> bool {
+    let (Ok(old), Ok(new)) = (Url::parse(old), Url::parse(new)) else { return false };
+    let [old_target, new_target] = [&old, &new].map(Url::escaped_path);
+    let (old_path, old_query) = path_and_query(&old_target);
+    let (new_path, new_query) = path_and_query(&new_target);
+    let differs = old.is_https() != new.is_https() || old_path != new_path;
+    differs
+        && stays_on_server(&old, &new)
+        && old_path.trim_end_matches('/') == new_path.trim_end_matches('/')
+        && old_query == new_query
+}
+
+fn path_and_query(target: &str) -> (&str, &str) {
+    let target = target.split('#').next().unwrap_or_default();
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    (path.strip_prefix('/').unwrap_or(path), query)
+}
+
 impl<'a> CurlReport<'a> {
     /// Finds the parts in `text`, which may begin with the trailers of the response.
     pub fn read(text: &'a str) -> Self {
@@ -288,6 +325,8 @@ pub fn input(spec: &Spec, id: u128, attempt: u32) -> Result<String, DefinitionEr
     let mut added = Vec::new();
     if http::stops_at_redirect(spec) {
         added.push((NO_REDIRECTS, None));
+    } else if !http::follows_all_redirects(spec) {
+        added.push((SAME_URL_ONLY, None));
     }
     let signing_secret = spec.secrets.in_variable(http::SIGNING_KEY);
     if let Some(name) = signing_secret {
@@ -413,16 +452,40 @@ mod tests {
     fn only_307_and_308_keep_the_body_and_only_the_same_server_gets_credentials() {
         let body = "PUT|a = \"\\n\"\r\n|Content-Type: a/b|";
         for (status, location, wanted) in [
-            (308, "http://a:1/b", format!("{body}authorization: c|X: d")),
-            (307, "http://a:2/b", format!("{body}X: d")),
-            (303, "http://a:1?b", "authorization: c|X: d".into()),
-            (302, "http://a:1@b/", "X: d".into()),
-            (301, "https://a:1/", "X: d".into()),
+            (308, "http://a:1/b", format!("{body}authorization: c|X: d|30|http://ann:x@a:1/b")),
+            (307, "http://a:2/b", format!("{body}30|http://a:2/b")),
+            (303, "http://a:1?b", "authorization: c|X: d|30|http://ann:x@a:1?b".into()),
+            (302, "http://a:1@b/", "30|http://a:1@b/".into()),
+            (301, "https://a/", "authorization: c|X: d|30|https://ann:x@a/".into()),
         ] {
             let mut request = put();
-            assert!(request.is_redirect(status) && request.follow(status, location));
+            assert!(request.follows(status, location) && request.follow(status, location));
             let values: Vec<_> = request.options.into_iter().filter_map(|(_, it)| it).collect();
-            assert_eq!(values.join("|"), format!("{wanted}|30|{location}"));
+            assert_eq!(values.join("|"), wanted);
+        }
+    }
+
+    #[test]
+    fn by_default_only_another_spelling_of_the_url_is_followed_and_gets_the_body() {
+        for (url, status, location, is_followed) in [
+            ("http://a/b?c", 301, "http://a/b/?c", true),
+            ("http://a/b/", 302, "http://A/b", true),
+            ("http://a:8080/b", 308, "https://a:8443/b/", true),
+            ("http://a", 307, "https://a/", true),
+            ("http://a", 302, "http://a/", false),
+            ("http://a/b", 302, "http://a/b", false),
+            ("http://a/b", 303, "http://a/b/", false),
+            ("http://a/b", 304, "http://a/b/", false),
+            ("http://a/b", 301, "http://a/login", false),
+            ("http://a/b?c", 301, "http://a/b/", false),
+            ("http://a/b", 301, "https://www.a/b", false),
+            ("http://a/b", 301, "http://a:81/b/", false),
+            ("https://a/b", 301, "http://a/b/", false),
+        ] {
+            let options = [("url", Some(url.into())), ("data-raw", Some("d".into()))];
+            let mut request = HttpRequest::read(&(config(options) + SAME_URL_ONLY));
+            assert_eq!(request.follows(status, location), is_followed, "{url} {location}");
+            assert!(request.follow(status, location) && request.has("data-raw"));
         }
     }
 

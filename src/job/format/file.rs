@@ -11,6 +11,7 @@ use std::fmt::Write as _;
 use serde_json::{Map, Value};
 
 use bellwether_base::english::did_you_mean;
+use bellwether_base::sort::StableSort;
 use bellwether_base::text;
 use bellwether_base::text::{is_key_like, nearest, quoted, shown_name};
 use bellwether_cron as cron;
@@ -20,8 +21,9 @@ use super::request::{SAFE_NAME, ZONE};
 use crate::dkron::is_default_zone;
 use crate::fields::part_names::shown_part;
 use crate::fields::value::{MASK, is_plain_key};
+use crate::traps::needs_shell_key;
 use crate::warnings::same_meaning;
-use crate::{ALL_FIELDS, Context, Draft, JobField, Mode, RunOn, RunTotals, Spec, render};
+use crate::{ALL_FIELDS, Context, Draft, JobField, Mode, RunTotals, Spec, render};
 
 /// Largest file, in bytes.
 pub const FILE_MAX_BYTES: usize = 64 << 20;
@@ -40,9 +42,7 @@ pub struct FileJob {
     pub line: usize,
     /// The line of each key.
     pub places: Vec<(String, usize)>,
-    /// What is valid, but probably not meant.
-    pub warnings: Vec<FileError>,
-    /// What is valid, but certainly not meant: lines of a block that were to end it.
+    /// The entries that can be read, but would not mean what they seem to. The file is refused.
     pub traps: Vec<FileError>,
     /// The name that former versions gave to this line of a crontab, if that was another one.
     pub former_name: Option<String>,
@@ -78,11 +78,11 @@ impl FileJob {
         let Ok((key, kind)) = split(line) else { return };
         let shown = shown_key(key);
         match kind {
-            EntryValue::Plain(_) if is_quoted(value) => {
-                self.warnings.push((number, format!("{shown}: {QUOTES}")));
+            EntryValue::Plain(_) if is_quoted(key, value) => {
+                self.traps.push((number, format!("{shown}: {QUOTES}")));
             }
             EntryValue::Plain(_) if has_comment(key, value) => {
-                self.warnings.push((number, format!("{shown}: {COMMENT}")));
+                self.traps.push((number, format!("{shown}: {COMMENT}")));
             }
             EntryValue::Plain(_) => {}
             EntryValue::Until(end) => {
@@ -111,11 +111,15 @@ impl FileJob {
 /// # Errors
 /// What is wrong, up to [`ERRORS_MAX`] mistakes.
 pub fn parse(bytes: &[u8]) -> Result<Vec<FileJob>, Vec<FileError>> {
-    let (jobs, mistakes) = parse_partly(bytes);
+    let (jobs, mut mistakes) = parse_partly(bytes);
+    mistakes.extend(jobs.iter().flat_map(|job| job.traps.clone()));
+    mistakes.stable_sort();
+    mistakes.truncate(ERRORS_MAX);
     if mistakes.is_empty() { Ok(jobs) } else { Err(mistakes) }
 }
 
-/// Like [`parse`], but returns the jobs also if there are mistakes. They lack the wrong lines.
+/// Like [`parse`], but returns the jobs also if there are mistakes. They lack the wrong lines,
+/// and have their own [`traps`](FileJob::traps).
 pub fn parse_partly(bytes: &[u8]) -> (Vec<FileJob>, Vec<FileError>) {
     let mut mistakes = Vec::new();
     let jobs = read(bytes, usize::MAX, &mut mistakes);
@@ -129,6 +133,7 @@ pub fn parse_partly(bytes: &[u8]) -> (Vec<FileJob>, Vec<FileError>) {
 pub fn parse_one(text: &str) -> Result<FileJob, FileError> {
     let mut mistakes = Vec::new();
     let job = read(text.as_bytes(), 1, &mut mistakes).pop();
+    mistakes.extend(job.iter().flat_map(|job| job.traps.clone()));
     match mistakes.into_iter().next() {
         Some(mistake) => Err(mistake),
         None => job.ok_or_else(|| (1, NO_NAME.into())),
@@ -136,9 +141,9 @@ pub fn parse_one(text: &str) -> Result<FileJob, FileError> {
 }
 
 const NO_NAME: &str = "a job begins with its name, as in [backup]";
-const QUOTES: &str = "the quotes are part of the value; remove them, or write it after <<END";
-const COMMENT: &str = "the # and the rest are part of the value; give a comment a line of its own, \
-                       or write the value after <<END";
+const QUOTES: &str = "the quotes would be part of the value; remove them, or write it after <<END";
+const COMMENT: &str = "the # and the rest would be part of the value; give a comment a line of its \
+                       own, or write the value after <<END";
 
 /// Reads at most `jobs_max` jobs, and adds what is wrong to `mistakes`.
 fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<FileJob> {
@@ -206,23 +211,37 @@ fn entry_at<'a>(
             Some(line) if line == end => return Ok((key, value.join("\n"))),
             Some(line) => value.push(line),
             None => {
-                return Err(format!("{}: the line {} is missing", shown_key(key), shown_end(end)));
+                let line = shown_end(end);
+                return Err(format!("{}: the line {line} is missing or indented", shown_key(key)));
             }
         }
     }
 }
 
-/// Whether `value` stands in one pair of quotes, as other formats need.
-fn is_quoted(value: &str) -> bool {
-    ['"', '\''].into_iter().any(|quote| {
-        let inner = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
-        inner.is_some_and(|inner| !inner.contains(quote))
-    })
+/// Whether a sign in the value of `key` does no harm: a shell or a person reads it.
+fn is_free_text(key: &str) -> bool {
+    let for_people = ["note", "displayname", "owner", "disabled_reason"];
+    key == "command" || key == "executor_config.command" || for_people.contains(&key)
 }
 
-/// Whether `value` seems to end in a comment. A shell would take it for one.
+/// Whether `value` stands in one pair of quotes, as other formats need.
+fn is_quoted(key: &str, value: &str) -> bool {
+    let is_in = |quote: char| {
+        let inner = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
+        inner.is_some_and(|inner| !inner.contains(quote))
+    };
+    (is_in('"') || is_in('\'')) && !is_free_text(key) && key != "notify.command"
+}
+
+/// Whether `value` seems to end in a comment. `#12` and a list such as `#ops #dev` are none.
 fn has_comment(key: &str, value: &str) -> bool {
-    key != "command" && value.split_whitespace().skip(1).any(|word| word == "#")
+    let is_list = value.starts_with('#');
+    let begins_comment = |word: &str| match word.strip_prefix('#') {
+        Some("") => true,
+        Some(rest) => !is_list && rest.starts_with(char::is_alphabetic),
+        None => false,
+    };
+    value.split_whitespace().skip(1).any(begins_comment) && !is_free_text(key)
 }
 
 /// The word with which `line` would end a block without its blanks, or with which it begins one.
@@ -438,12 +457,12 @@ pub fn write(job: &Value, context: &Context<'_>) -> String {
         again.is_some_and(|again| ALL_FIELDS.iter().all(|field| again[field.key] == job[field.key]))
     };
     if let Some(keys) = [&plain, &by_config].into_iter().find(same) {
-        return text_of(keys, context.default_run_on);
+        return text_of(keys);
     }
     // Dkron has only one of the limits.
     by_config["limits"] = job["limits"].clone();
     by_config["limits"].as_object_mut().map(|limits| limits.remove("total_memory"));
-    text_of(Some(&by_config).filter(same).unwrap_or(job), context.default_run_on)
+    text_of(Some(&by_config).filter(same).unwrap_or(job))
 }
 
 /// The job as the API would show it if it was created from these keys; `None` if it is not valid on
@@ -455,7 +474,7 @@ fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
     for field in ALL_FIELDS.iter().filter(|field| field.is_secret || field.key == "executor") {
         let _ = (field.read)(&mut known, field.key, &job[field.key]);
     }
-    let keys = changed(job, context.default_run_on);
+    let keys = changed(job);
     let keys = keys.map(|(field, value)| (field.key.to_owned(), value.clone()));
     let draft = Draft::of(keys.chain([("name".to_owned(), name.into())]).collect());
     let parsed = draft.finish(Some(&known), Mode::Replace, None, context).ok()?;
@@ -465,20 +484,30 @@ fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
 }
 
 /// The keys that a file must have, with their values.
-fn changed(job: &Value, run_on: RunOn) -> impl Iterator<Item = (&'static JobField, &Value)> {
+fn changed(job: &Value) -> impl Iterator<Item = (&'static JobField, &Value)> {
     let fields = ALL_FIELDS.iter().filter(|field| field.key != "name");
-    fields.map(|field| (field, &job[field.key])).filter(move |(field, value)| {
+    fields.map(|field| (field, &job[field.key])).filter(|(field, value)| {
         let default: Value = serde_json::from_str(field.stored_default).unwrap_or_default();
-        // The agent may choose another one for new jobs.
-        let has_tags = job["tags"].as_object().is_some_and(|tags| !tags.is_empty());
-        let is_chosen = field.key == "run_on" && run_on != RunOn::All && !has_tags;
-        !value.is_null() && (**value != default || is_chosen)
+        !value.is_null() && (**value != default || needs_default(job, field.key))
     })
 }
 
-fn text_of(job: &Value, run_on: RunOn) -> String {
+/// Whether a file would not define `job` without `key`, although that has its stored default.
+fn needs_default(job: &Value, key: &str) -> bool {
+    match key {
+        // The agent chooses it for new jobs.
+        "run_on" => job["tags"].as_object().is_some_and(Map::is_empty),
+        "shell" => {
+            let command = job["command"].as_str().or(job["executor_config"]["command"].as_str());
+            command.is_some_and(needs_shell_key)
+        }
+        _ => false,
+    }
+}
+
+fn text_of(job: &Value) -> String {
     let mut out = format!("[{}]\n", job["name"].as_str().unwrap_or_default());
-    for (field, value) in changed(job, run_on) {
+    for (field, value) in changed(job) {
         match value {
             // Names that an entry can't have are written as JSON.
             Value::Object(parts) if !parts.iter().all(|part| is_plain(field.key, part)) => {
@@ -558,7 +587,7 @@ fn has_plain_keys(part: &str, value: &Value) -> bool {
 /// Writes one entry.
 pub fn entry(out: &mut String, key: &str, value: &Value) {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let is_misleading = is_quoted(&text) || has_comment(key, &text) || has_next_entry(&text);
+    let is_misleading = is_quoted(key, &text) || has_comment(key, &text) || has_next_entry(&text);
     if text.trim() == text && !text.contains('\n') && !is_misleading {
         let _ = writeln!(out, "{key} = {text}");
         return;
@@ -577,7 +606,7 @@ mod tests {
     use super::*;
     use crate::fields::value::Texts;
     use crate::testing::{context, random_spec};
-    use crate::{Executor, Spec};
+    use crate::{Executor, RunOn, Spec};
 
     #[test]
     fn a_file_has_jobs_with_typed_values() {
@@ -614,17 +643,23 @@ mod tests {
     }
 
     #[test]
-    fn quotes_around_a_value_get_a_warning() {
-        for (entry, is_warned) in [
+    fn quotes_and_comments_that_would_be_part_of_a_value_are_refused() {
+        for (entry, is_refused) in [
             ("env.A = \"b\"", true),
-            ("command = 'echo a'", true),
-            ("command = \"/opt/a b\" \"c\"", false),
-            ("note = \"", false),
-            ("env.A <<END\n\"b\"\nEND", false),
+            ("env.A = 1 # for now", true),
+            ("env.A = 1 #temporary", true),
+            ("env.A = #ops #dev", false),
+            ("env.A = ticket #12", false),
+            ("command = '/opt/a b'", false),
+            ("note = \"a\"", false),
+            ("note = a # b", false),
+            ("env.A = \"", false),
+            ("env.A <<END\n\"b\" # c\nEND", false),
+            ("env.A <<END\nb\n  END\n[b]\nnote <<END\nc\nEND", true),
         ] {
-            let job = parse_one(&format!("[a]\n{entry}\n")).expect("valid");
-            let lines: Vec<usize> = job.warnings.iter().map(|(line, _)| *line).collect();
-            assert_eq!(lines, Vec::from_iter(is_warned.then_some(2)), "{entry}");
+            let file = format!("[a]\n{entry}\n");
+            assert_eq!(parse_one(&file).is_err(), is_refused, "{entry}");
+            assert_eq!(parse(file.as_bytes()).is_err(), is_refused, "{entry}");
         }
     }
 
@@ -703,7 +738,7 @@ mod tests {
             "8: disabled: must be true or false",
             "10: note: is given again",
             "11: the line has no \"]\"",
-            "12: payload: the line \"END\" is missing",
+            "12: payload: the line \"END\" is missing or indented",
         ];
         let shown = complaints.into_iter().map(|(line, what)| format!("{line}: {what}"));
         assert_eq!(shown.collect::<Vec<_>>(), wanted);
@@ -728,7 +763,7 @@ mod tests {
             let job = serde_json::from_str(&job).expect("JSON");
             let shown = shown_again(&job, &context()).expect("a valid job");
             assert_eq!(
-                write(&shown, &context()),
+                write(&shown, &context()).replacen("run_on = all\n", "", 1),
                 format!("[a]\ntimezone = UTC\nschedule = @daily\n{wanted}")
             );
         }
@@ -753,6 +788,7 @@ mod tests {
             let job = parse_one(&file).unwrap_or_else(|why| panic!("{seed}: {why:?}\n{file}"));
             let again = Draft::of(job.keys).finish(Some(&spec), Mode::Replace, None, &context);
             let again = again.unwrap_or_else(|why| panic!("seed {seed}: {why}\n{file}"));
+            assert!(again.traps.iter().all(|it| !it.detail.contains("or quote it")), "seed {seed}");
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
             assert_eq!(text(&again.canonical), text(&spec.to_bytes()), "seed {seed}:\n{file}");
         }
@@ -774,11 +810,10 @@ mod tests {
             "'a'",
         ] {
             let mut file = "[a]\n".to_owned();
-            entry(&mut file, "note", &text.into());
+            entry(&mut file, "payload", &text.into());
             entry(&mut file, "owner", &"ann".into());
             let job = parse_one(&file).unwrap_or_else(|why| panic!("{why:?}\n{file}"));
-            assert_eq!((&job.keys["note"], &job.keys["owner"]), (&text.into(), &"ann".into()));
-            assert_eq!(job.warnings, []);
+            assert_eq!((&job.keys["payload"], &job.keys["owner"]), (&text.into(), &"ann".into()));
         }
     }
 

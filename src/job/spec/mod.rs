@@ -250,10 +250,11 @@ job_fields! {
     /// The program to run with its arguments, or with `shell` a script for that shell.
     command: String = String::new(), 32_000, EMPTY, dkron = Some("command"),
         example = r#""/usr/local/bin/backup --all""#, is_verbatim = true;
-    /// Whether a shell runs `command`: `true` means `/bin/sh`, a path another one. Pipes,
-    /// redirections, variables, `*` and `$(...)` need a shell.
-    shell: Shell = Shell::None, (), "false", dkron = Some("shell"),
-        schema = |json| if json.starts_with(b"\"") { 2 } else { 1 }, example = r#""/bin/bash""#;
+    /// The shell that runs `command`. Pipes, redirections, variables, `*` and `$(...)` need one.
+    /// With `bash`, a pipe fails if any of its commands does. `true` means `/bin/sh`, and a path
+    /// another shell.
+    shell: Shell = Shell::None, (), "false", dkron = Some("shell"), schema = Shell::schema,
+        example = r#""bash""#;
     /// The person or team responsible for the job; for information only.
     owner: String = String::new(), LABEL_MAX_BYTES, EMPTY, example = r#""Shop team""#,
         is_descriptive = true, is_verbatim = true;
@@ -326,7 +327,8 @@ job_fields! {
         EMPTY, dkron = Some("timeout"), example = r#""10m""#;
     /// The time between SIGTERM and SIGKILL when a run is stopped.
     kill_grace: Duration = 10 * SECOND, Duration::ZERO..=HOUR, "\"10s\"", example = r#""30s""#;
-    /// How late a run may start; a later one is missed, unless it is caught up after an outage.
+    /// How late a run may start; a later one is missed, unless it is caught up after an outage. A
+    /// job whose @at has passed when it is stored gets an hour, unless it has this key.
     start_deadline: Duration = 60 * SECOND, SECOND..=DAY, "\"1m0s\"", example = r#""5m""#;
     /// Which due times missed during an outage still run: the latest, all, or none.
     catchup: Catchup = Catchup::Latest, (), "\"latest\"", example = r#""skip""#;
@@ -341,7 +343,8 @@ job_fields! {
         example = r#""30s""#;
     /// On how many of the matching nodes the job runs; `parent` means those on which its parent
     /// job has succeeded. If a new job sets neither this key nor `tags`, the setting
-    /// `default-run-on` of the agent decides.
+    /// `default-run-on` of the agent decides. An update without this key keeps that decision,
+    /// unless it changes `tags`.
     run_on: RunOn = RunOn::All, (), "\"all\"", example = r#""any""#,
         schema = |json| if json == b"\"parent\"" { Feature::Inputs.schema() } else { 1 },
         is_inheritable = true;
@@ -576,7 +579,12 @@ impl Spec {
     /// The mistake in `command` and its position. A validated definition never causes an error.
     pub fn argv(&self) -> Result<Vec<String>, Diagnostic> {
         if let Some(shell) = self.shell.path() {
-            return Ok(vec![shell.into(), "-c".into(), self.command.clone()]);
+            let mut argv = vec![shell.to_owned()];
+            if self.shell == Shell::Bash {
+                argv.extend(["-o".into(), "pipefail".into()]);
+            }
+            argv.extend(["-c".into(), self.command.clone()]);
+            return Ok(argv);
         }
         let words = command_words(&self.command)?.into_argv();
         match words.first() {

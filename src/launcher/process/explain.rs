@@ -126,7 +126,7 @@ fn explain_exec(image: &Image, errno: i32) -> String {
 fn explain_missing(name: &str, image: &Image, working_dir: &Path) -> String {
     let shown = quoted(name);
     if SHELL_COMMANDS.contains(&name) {
-        return format!("{shown} is a command of the shell, not a program: set \"shell\": true");
+        return format!("{shown} is a command of the shell, not a program: set shell = bash");
     }
     let before_slash = name.split('/').next().unwrap_or_default();
     if let Some((variable, _)) = before_slash.split_once('=') {
@@ -134,12 +134,12 @@ fn explain_missing(name: &str, image: &Image, working_dir: &Path) -> String {
         let shown = quoted(format!("{variable}=…"));
         return format!(
             "{shown} is an assignment, not a program: set the variable in \"env\", or set \
-             \"shell\": true"
+             shell = bash"
         );
     }
     if name.starts_with('~') || name.contains(['$', '`', ';', '|', '&', '<', '>', '(', '{']) {
         return format!(
-            "there is no program {shown}, and only a shell expands it: set \"shell\": true"
+            "there is no program {shown}, and only a shell expands it: set shell = bash"
         );
     }
     if name.starts_with('/') {

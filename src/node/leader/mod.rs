@@ -344,6 +344,9 @@ impl Leader {
         self.metrics.applied(cx.replica.state(), cx.scheduler, &change);
         self.log_failures(cx);
         self.catchups.applied(cx.replica.state(), &change);
+        for (job, node, lacks_file) in self.dispatch.take_log_files() {
+            self.problems.note_log_file(job, node, lacks_file, cx.now.mono);
+        }
         self.problems.applied(cx.replica.state(), &change, cx.now.mono);
         if let StateChange::Completed(_, run, name) = &change {
             let fields =

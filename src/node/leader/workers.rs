@@ -480,16 +480,14 @@ mod tests {
     #[test]
     fn a_node_older_than_0_7_0_is_refused() {
         for (server, schema, is_let_in) in
-            [(true, SCHEMA, true), (false, SCHEMA, true), (true, 12, false), (false, 12, false)]
+            [(true, SCHEMA, true), (false, 13, true), (true, 12, false), (false, 12, false)]
         {
             let mut leader = node_after(records_of(&every_second()), 0);
             sync(&mut leader);
             let answers = greet_as(&mut leader, Member { server, schema, ..member(7) });
-            let why = format!(
-                "it reads records up to schema 12, and those here have {SCHEMA}; install version"
-            );
+            let why = "it reads records up to schema 12, and those here have";
             let refused =
-                matches!(&answers[..], [SessionBody::Over(Some(text))] if text.starts_with(&why));
+                matches!(&answers[..], [SessionBody::Over(Some(text))] if text.starts_with(why));
             assert_eq!(refused, !is_let_in, "{server} {schema}: {answers:?}");
         }
     }

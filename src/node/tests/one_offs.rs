@@ -115,9 +115,10 @@ fn a_time_that_has_just_passed_runs_once_for_each_name() {
     for (script, wanted) in [
         ("post 100", "100"),
         (r#"post 40 "catchup":"skip""#, "40"),
-        ("post 39", ""),
+        ("post 39", "39"),
+        (r#"post 39 "start_deadline":"1m""#, ""),
         (r#"post 39 "start_deadline":"2m""#, "39"),
-        (r#"post 39; post 39 "start_deadline":"2m""#, ""),
+        (r#"post 39 "start_deadline":"1m"; post 39 "start_deadline":"2m""#, ""),
         (r#"post 0 "start_deadline":"2m""#, ""),
         ("post 150; post 95", "95"),
         (r#"post 99; post 99; post 99 "owner":"ann""#, "99"),

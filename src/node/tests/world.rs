@@ -372,6 +372,7 @@ impl World {
                 running_max: self.running_max,
                 snapshot_bytes: Some(30_000),
                 metrics_jobs: 2,
+                default_run_on: bellwether_job::RunOn::All,
                 ..Settings::default()
             },
             name: "n1".into(),

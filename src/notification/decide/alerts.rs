@@ -17,8 +17,8 @@ use bellwether_scheduler::store::{
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
 use super::further::FurtherFailures;
-use super::misses;
 use super::subscribers::is_subscribed;
+use super::{misses, reminders};
 
 /// A job that changes more often between failures and successes within [`DAY`] is unstable.
 const CHANGES_MAX: usize = 6;
@@ -484,10 +484,10 @@ impl Examined<'_> {
     }
 
     fn remind(&mut self, to: RecipientId, notified: NotifiedAlert, interval: Duration) {
-        let due = (notified.at + interval).second();
+        let due = reminders::due(notified.at, interval).second();
         if due <= self.now {
             self.notify(to, NotificationKind::Reminder, notified.since, Some(notified));
-            self.look_again((self.now.wall() + interval).second());
+            self.look_again(reminders::due(self.now.wall(), interval).second());
         } else {
             self.look_again(due);
         }

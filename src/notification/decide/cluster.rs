@@ -14,6 +14,7 @@ use bellwether_scheduler::store::{
     Notification, NotificationChanges, NotifiedAlert, State, Subject,
 };
 
+use super::reminders;
 use super::subscribers::subscriptions;
 
 /// What has become of the cause of an alert.
@@ -107,7 +108,7 @@ impl<'a> ClusterAlerts<'a> {
             return self.changes.forgotten.push(key);
         }
         let wants_reminder = interest.failure
-            && interest.remind.is_some_and(|remind| notified.at + remind <= self.now);
+            && interest.remind.is_some_and(|it| reminders::due(notified.at, it) <= self.now);
         let (kind, since) = match course {
             Course::Over if !interest.recovery => return self.changes.forgotten.push(key),
             Course::Over => (NotificationKind::Recovery, notified.since),

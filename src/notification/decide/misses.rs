@@ -16,6 +16,7 @@ use bellwether_scheduler::store::{
 };
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
+use super::reminders;
 
 /// What is due about the misses of the job `id`, which is `job` unless it is gone.
 pub(super) fn examine(
@@ -29,7 +30,7 @@ pub(super) fn examine(
     let mut findings = Examination::default();
     let open = job.map_or(&[][..], |job| job.incidents().open());
     let misses: Vec<&Incident> = open.iter().filter(|it| is_notified(it)).collect();
-    let wanted = if misses.is_empty() { BTreeMap::new() } else { reminders(rules) };
+    let wanted = if misses.is_empty() { BTreeMap::new() } else { intervals(rules) };
     let mut known = BTreeMap::new();
     for (key @ (_, to), alert) in state.notifications().notified_misses(id) {
         if wanted.contains_key(&to) {
@@ -77,7 +78,7 @@ fn is_notified(incident: &Incident) -> bool {
 }
 
 /// The recipients of `missed`, each with the time after which it wants a reminder.
-fn reminders(rules: &[NotificationRule]) -> BTreeMap<RecipientId, Option<Duration>> {
+fn intervals(rules: &[NotificationRule]) -> BTreeMap<RecipientId, Option<Duration>> {
     let mut wanted = BTreeMap::<RecipientId, Option<Duration>>::new();
     for rule in rules.iter().filter(|rule| rule.on.contains(&NotificationKind::Missed)) {
         for recipient in recipients(rule) {
@@ -117,7 +118,7 @@ fn is_new(
         .silences()
         .last_ended(now)
         .is_some_and(|silence| alert.at < silence.until && silence.since <= last);
-    has_begun || was_hidden || remind.is_some_and(|interval| alert.at + interval <= last)
+    has_begun || was_hidden || remind.is_some_and(|it| reminders::due(alert.at, it) <= last)
 }
 
 fn has_begun_after(job: &Job, incident: &Incident, alert: &NotifiedAlert, now: Wall) -> bool {

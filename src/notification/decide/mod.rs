@@ -9,6 +9,7 @@ pub(crate) mod nodes;
 mod notable;
 pub(crate) mod outages;
 pub(crate) mod problems;
+mod reminders;
 mod runs;
 pub(crate) mod subscribers;
 pub(crate) mod watch;

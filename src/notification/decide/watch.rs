@@ -4,6 +4,7 @@
 //! After an election, all jobs are examined once in steps. The former leader may have failed before
 //! it could send its notifications.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::codec::Codec;
@@ -20,6 +21,7 @@ use bellwether_scheduler::store::{
 
 use super::alerts::examine;
 use super::notable::{self, Notability, NotableRun, is_final};
+use super::reminders::DAILY;
 use super::runs::RunEvents;
 use super::subscribers::subscriptions;
 
@@ -38,6 +40,8 @@ const CHANGED_MAX: usize = 100_000;
 pub struct Watch {
     /// Whether the agent has rules for jobs without their own.
     has_defaults: bool,
+    /// Whether the rules of jobs repeat alerts without being asked.
+    pub reminds: bool,
     /// The scan that examines each job for the first time.
     cursor: JobCursor,
     /// Whether the first scan has found all events of runs that the former leader has left.
@@ -55,8 +59,9 @@ pub struct Watch {
 
 impl Watch {
     /// A watch for a node that begins to lead.
-    pub fn new(state: &State, defaults: &[NotificationRule]) -> Self {
+    pub fn new(state: &State, defaults: &[NotificationRule], reminds: bool) -> Self {
         Self {
+            reminds,
             has_defaults: !defaults.is_empty(),
             cursor: JobCursor::START,
             has_caught_up: false,
@@ -181,7 +186,14 @@ impl Watch {
                 continue;
             }
             let rules = state.job_or_deleted(id).map(|job| rules(&job.spec, defaults));
-            let rules = rules.unwrap_or(defaults.into());
+            let mut rules = rules.unwrap_or(defaults.into());
+            if self.reminds
+                && let Cow::Owned(rules) = &mut rules
+            {
+                for rule in rules {
+                    rule.remind.get_or_insert(DAILY);
+                }
+            }
             self.runs.see(&rules);
             let unexamined = self.unexamined.remove(&id);
             let findings =

@@ -31,6 +31,8 @@ use crate::wording::readable::between;
 
 /// How long notifications are gathered after a message.
 const GATHERED: Duration = Duration::from_secs(60);
+/// Reminders about jobs, nodes and standing problems are decided apart, within this time.
+const REMINDERS_GATHERED: Duration = Duration::from_secs(10);
 /// How long to wait after the first attempts to deliver a message, and after each further one.
 const WAITS: [Duration; 4] = [
     Duration::from_secs(1),
@@ -85,6 +87,8 @@ struct RecipientQueue {
     open_at: Mono,
     /// Whether a recovery has gone early since the last message.
     went_early: bool,
+    /// Whether `open_at` is the end of [`REMINDERS_GATHERED`].
+    awaits_reminders: bool,
     /// The newest notification that was waiting when the last minute began. Those up to it need not
     /// wait any more.
     released: NotificationId,
@@ -368,7 +372,15 @@ impl RecipientQueue {
         newest: NotificationId,
         now: Mono,
     ) {
-        if self.open_at <= now {
+        let is_reminder = |(_, it): (_, &Notification)| it.kind == NotificationKind::Reminder;
+        if self.open_at <= now
+            && !self.awaits_reminders
+            && waiting_gathered(state, id).all(is_reminder)
+        {
+            self.open_at = now + REMINDERS_GATHERED;
+            self.awaits_reminders = true;
+        } else if self.open_at <= now {
+            self.awaits_reminders = false;
             self.open_at = now + GATHERED;
             self.went_early = false;
             self.released = newest;

@@ -163,6 +163,9 @@ fn of_request(exit: &Exit, url: &str, settings: &NotificationSettings) -> Result
     let exchange = CurlExchange::read(&output);
     let body = masked(exchange.body, url, settings);
     let result = match exchange.status {
+        _ if exchange.is_at_login(url) => {
+            Err("it has ended at a page, probably for signing in".into())
+        }
         _ if exchange.was_handled() => Ok(()),
         // These lack a location, unless curl has failed.
         status @ (301 | 307 | 308) if exit.status == ExitStatus::Code(0) => {

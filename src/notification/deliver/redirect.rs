@@ -9,6 +9,8 @@ use bellwether_job::fields::response::{CallResult, STATUS};
 
 /// Most redirects that curl follows.
 pub(super) const REDIRECTS_MAX: &str = "10";
+/// Other words in the URLs of pages for signing in.
+const LOGIN_WORDS: [&str; 7] = ["auth", "authorize", "logon", "oauth", "saml", "signin", "sso"];
 
 /// The options with which curl posts a message. They replace an earlier `write-out`.
 pub(super) fn options() -> impl Iterator<Item = CurlOption> {
@@ -55,10 +57,27 @@ impl<'a> CurlExchange<'a> {
         exchange
     }
 
+    /// Whether the request to `url` has ended at a page for signing in. That may respond to a POST
+    /// in any way.
+    pub(super) fn is_at_login(&self, url: &str) -> bool {
+        let Some(target) = self.target else { return false };
+        let has_moved = matches!(self.redirects.last(), Some(301 | 307 | 308));
+        let is_page = self.body.to_ascii_lowercase().contains("</html>");
+        let has_taken_post = (200..300).contains(&self.status) && !self.was_handled();
+        (names_login(target) && (is_page || !names_login(url)))
+            || (has_taken_post && is_page && !has_moved)
+    }
+
     /// Whether a redirect has said that the message was handled, whatever followed.
     pub(super) fn was_handled(&self) -> bool {
         self.redirects.contains(&303) || self.redirects.last() == Some(&302) && self.status == 405
     }
+}
+
+fn names_login(url: &str) -> bool {
+    let url = url.to_ascii_lowercase().replace("sign_in", "signin").replace("sign-in", "signin");
+    let mut words = url.split(|c: char| !c.is_ascii_alphabetic());
+    words.any(|word| word.ends_with("login") || LOGIN_WORDS.contains(&word))
 }
 
 /// The status in the head at the start of `output`, and what follows that head.

@@ -145,7 +145,7 @@ fn a_failure_that_nothing_will_end_is_standalone() {
 fn a_miss_in_the_millisecond_of_the_last_message_is_sent() {
     let (mut world, _) = decided(100, "wait");
     let job = world.state.job_named("a").unwrap().id;
-    let mut watch = Watch::new(&world.state, &[]);
+    let mut watch = Watch::new(&world.state, &[], false);
     for value in ["x", "y"] {
         let record = end_of_run(&mut world, job, "04:00", value, FinalState::Missed);
         world.apply("04:00", record);

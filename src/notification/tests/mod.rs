@@ -177,7 +177,7 @@ impl World {
 
     /// Lets a new leader decide the notifications that are due, and records them.
     fn decide(&mut self, time: &str) -> Vec<Notification> {
-        let mut watch = Watch::new(&self.state, &[]);
+        let mut watch = Watch::new(&self.state, &[], false);
         let changes = watch.decide(&self.state, &self.scheduler, &earliest_start, &[], at(time));
         let decided = changes.decided.clone();
         self.apply(time, Record::Notifications(Box::new(changes)));
@@ -1007,7 +1007,7 @@ fn a_new_leader_does_not_repeat_missed_due_times() {
     let job = world.job(Spec { name: "a".into(), notify: vec![rule], ..Spec::default() });
     world.apply("03:00", Record::Skip(world.skip(job, "03:00")));
     for expected in [&[NotificationKind::Missed][..], &[]] {
-        let mut watch = Watch::new(&world.state, &[]);
+        let mut watch = Watch::new(&world.state, &[], false);
         let changes =
             watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at("03:01"));
         let kinds: Vec<NotificationKind> =
@@ -1069,7 +1069,7 @@ fn a_failure_is_told_whenever_it_ends_and_only_a_later_success_ends_its_alert() 
                 }
                 _ => panic!("{step}"),
             }
-            let mut watch = Watch::new(&world.state, &[]);
+            let mut watch = Watch::new(&world.state, &[], false);
             let changes =
                 watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
             for one in &changes.decided {
@@ -1113,7 +1113,7 @@ fn a_lost_run_is_told_unless_it_is_the_failure_that_is_told() {
             let ending = Ending::decided(end, Reason::LauncherGone, at(NOW));
             world.apply(NOW, Record::Finished(Finished { run, ending, tail: Vec::new() }));
         }
-        let mut watch = Watch::new(&world.state, &[]);
+        let mut watch = Watch::new(&world.state, &[], false);
         let changes = watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
         let kinds: Vec<_> = changes.decided.iter().map(|one| one.kind).collect();
         assert_eq!(kinds, wanted, "{other:?}");
@@ -1134,7 +1134,7 @@ fn a_new_leader_tells_what_its_predecessor_has_missed_also_if_the_job_runs_at_on
         let end = if is_lost { FinalState::Lost } else { FinalState::Missed };
         let ending = Ending::decided(end, Reason::LauncherGone, at(NOW));
         world.apply(NOW, Record::Finished(Finished { run, ending, tail: Vec::new() }));
-        let mut watch = Watch::new(&world.state, &[]);
+        let mut watch = Watch::new(&world.state, &[], false);
         let next = world.run(job, NOW, None);
         watch.applied(&world.state, &StateChange::Claimed(job, next.group));
         let changes = watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at(NOW));
@@ -1371,7 +1371,7 @@ fn the_jobs_of_a_group_are_named_once_with_the_cause_of_the_first() {
     assert_eq!(
         world.json(&failures, 0)["text"],
         "3 jobs failing since 03:31 (UTC): backup on 3 hosts. backup.db1: it exited with status \
-         1: \"no space\"."
+         1: \"dumping | no space\"."
     );
     let numbered = Vec::from_iter(failures.iter().map(|one| (NotificationId(1), one)));
     assert_eq!(grouped_jobs(&world.state, &numbered).len(), 1);
@@ -1384,7 +1384,7 @@ fn a_template_without_the_output_does_not_get_its_last_line() {
         world.settings.mail_template = Some(Template::read(template).unwrap());
         let failure = failing_group(&mut world).remove(0);
         let mail = world.mail(&[failure], 0).replace("=\n", "");
-        assert_eq!(mail.contains("status 1: \"no space\""), has_line, "{mail}");
+        assert_eq!(mail.contains("status 1: \"dumping | no space\""), has_line, "{mail}");
         assert_eq!(mail.contains("no space"), has_line, "{mail}");
     }
 }
@@ -1395,7 +1395,8 @@ fn each_text_has_a_form_without_output() {
     let failures = failing_group(&mut world);
     let summary = world.json(&failures, 0);
     for json in [&world.json(&failures[..1], 0), &summary, &summary["jobs"][0]] {
-        let (before, after) = json["text"].as_str().unwrap().split_once(": \"no space\"").unwrap();
+        let (before, after) =
+            json["text"].as_str().unwrap().split_once(": \"dumping | no space\"").unwrap();
         assert_eq!(json["text_without_output"], format!("{before}{after}"));
     }
 }

@@ -16,7 +16,7 @@ use bellwether_job::callback::{receiver, short_receiver};
 use bellwether_job::fields::response::CallResult;
 use bellwether_job::{NotificationKind, SpecReader};
 use bellwether_scheduler::run::blocked::{Blockage, advice, is_stuck};
-use bellwether_scheduler::run::last_line::{quotable, with_last_line};
+use bellwether_scheduler::run::last_lines::{quotable, with_last_line};
 use bellwether_scheduler::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_scheduler::schedule::{replaced_in_a_row, usual_duration};
 use bellwether_scheduler::store::{

@@ -8,8 +8,9 @@ use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
 use bellwether_base::exec::unit::timer_warning;
 use bellwether_base::rng::stable_hash;
 use bellwether_cron as cron;
-use bellwether_job::shell_words::{after_umask, command_words};
-use bellwether_job::{DefinitionError, Executor, Shell, Spec, guard};
+use bellwether_job::fields::process::BASH;
+use bellwether_job::shell_words::after_umask;
+use bellwether_job::{Executor, Shell, Spec, guard};
 
 use crate::store::{Finding, ProblemCause, ProblemSubject};
 
@@ -37,6 +38,8 @@ const COMMON_VARIABLES: [&str; 10] = [
 pub const CATCHUP_VARIABLE: &str = "BELLWETHER_CATCHUP";
 /// In [`HostFacts::cron_lines`], it marks a line that runs nowhere.
 const WITHOUT_CRON: u64 = 0;
+/// There, it marks a host without [`BASH`]. A leader of 0.7.0 could read no further field.
+const WITHOUT_BASH: u64 = 1;
 
 /// What decides whether a job can run on a host, and runs only once there.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -146,6 +149,11 @@ impl HostFacts {
         self.cron_lines.insert(0, (WITHOUT_CRON, place));
     }
 
+    /// Notes that the host has no [`BASH`].
+    pub fn note_missing_bash(&mut self) {
+        self.cron_lines.insert(0, (WITHOUT_BASH, String::new()));
+    }
+
     /// The problem of a host that must keep its cron, if that is gone.
     pub fn check_cron(&self) -> Option<Finding> {
         let (_, place) = self.cron_lines.iter().find(|(line, _)| *line == WITHOUT_CRON)?;
@@ -193,6 +201,11 @@ impl HostFacts {
                 let (_, place) = self.cron_lines.iter().find(|(line, _)| line == hash)?;
                 let message = format!("{place} runs the same line; remove one of the two");
                 (ProblemCause::CronDuplicate, message)
+            }
+            ProblemSubject::File(path) if path == BASH => {
+                self.cron_lines.iter().find(|(line, _)| *line == WITHOUT_BASH)?;
+                let message = format!("shell: there is no {BASH}; install it, or set shell = true");
+                (ProblemCause::ShellMissing, message)
             }
             ProblemSubject::Settings
             | ProblemSubject::File(_)
@@ -254,6 +267,9 @@ pub fn subjects_of(spec: &Spec) -> Vec<ProblemSubject> {
         subjects.push(ProblemSubject::User(user.clone()));
         subjects.push(ProblemSubject::CronLine(cron_line_of(spec)));
     }
+    if spec.executor == Executor::Shell && spec.shell == Shell::Bash {
+        subjects.push(ProblemSubject::file(BASH));
+    }
     for request in spec.secrets.requests() {
         subjects.push(ProblemSubject::Secret(request.name, user.clone()));
     }
@@ -298,22 +314,4 @@ pub(crate) fn essence(command: &str) -> &str {
         command = rest;
     }
     command.strip_suffix("|| true").unwrap_or(command).trim_end()
-}
-
-/// Why each run of the job `spec` would succeed with a part of its work undone, if that is so.
-pub fn missing_shell(spec: &Spec) -> Option<DefinitionError> {
-    if spec.executor != Executor::Shell || spec.shell != Shell::None {
-        return None;
-    }
-    // Notifications have this text, so it quotes no word: that may be the end of a password.
-    let words = command_words(&spec.command).ok()?;
-    let why = if words.redirected_file().is_some() {
-        "no shell reads it, so the redirection to a file has no effect; add shell = true"
-    } else if words.has_further_commands() {
-        "no shell reads it, so only its first program runs, with the other commands as \
-         arguments; add shell = true, or write them in quotes on one line if that is meant"
-    } else {
-        return None;
-    };
-    Some(DefinitionError::new("command", why))
 }

@@ -8,6 +8,7 @@
 
 mod host;
 mod left_out;
+mod log_files;
 mod namesakes;
 mod needs;
 mod rebuilt;
@@ -18,8 +19,9 @@ mod words;
 
 pub use host::{
     CATCHUP_VARIABLE, CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES,
-    UnitFiles, cron_line, cron_line_of, missing_shell, original_command, subjects_of,
+    UnitFiles, cron_line, cron_line_of, original_command, subjects_of,
 };
+pub(crate) use log_files::lacks_log_file;
 pub use rebuilt::old_entry;
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};
 pub use words::{describe, node_names, problems_of, title, warning};

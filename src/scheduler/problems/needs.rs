@@ -13,9 +13,9 @@ use bellwether_base::text::quoted;
 use bellwether_base::time::Wall;
 use bellwether_job::fields::recipient::{BESIDE_CRON, CRONTAB_KEY, LINE_KEY};
 use bellwether_job::fields::value::Texts;
-use bellwether_job::{Spec, SpecReader};
+use bellwether_job::{Shell, Spec, SpecReader, traps};
 
-use super::host::{HostFacts, missing_shell, subjects_of};
+use super::host::{HostFacts, subjects_of};
 use crate::schedule::{any_node_fits, fits, wanted_nodes};
 use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 
@@ -89,9 +89,14 @@ impl NeedIndex {
             return false;
         }
         let Ok(spec) = Spec::from_bytes(&job.spec) else { return true };
-        if let Some(error) = missing_shell(&spec) {
+        if let Some(trap) = traps::lasting(&spec).first() {
+            // The message is a part of the stored ID, so another one would end an open alert.
+            let (cause, message) = match traps::missing_shell(&spec) {
+                Some(_) => (ProblemCause::ShellMissing, trap.to_string().replace("bash", "true")),
+                None => (ProblemCause::JobInvalid, trap.to_string()),
+            };
             let subject = ProblemSubject::Job(spec.name.clone());
-            let finding = Finding::new(ProblemCause::ShellMissing, subject, &error.to_string());
+            let finding = Finding::new(cause, subject, &message);
             self.of_definitions.insert(job.id, Finding { job: spec.name.clone(), ..finding });
         }
         let mut subjects = Vec::new();
@@ -296,14 +301,14 @@ pub(super) fn with_jobs<'a>(
 /// Most jobs have none of these keys, and this is much faster than parsing all.
 fn may_have_problem(job: &Job) -> bool {
     let mut spec = SpecReader::new(&job.spec);
-    // In JSON, the end of a line begins with a backslash.
-    let has_syntax = spec.command().json().iter().any(|byte| b">&|;\\".contains(byte));
-    let may_need_shell = has_syntax && spec.shell().is_default();
+    let shell = spec.shell();
+    let needs_bash = !shell.is_default() && shell.get() == Shell::Bash;
     let has_needs = !spec.run_as_user().is_default()
         || !spec.secrets().is_default()
         || !spec.unit().is_default()
         || !spec.lock().is_default()
         || !spec.tags().is_default();
     let may_have_count = spec.run_on().json().first().is_some_and(u8::is_ascii_digit);
-    (may_need_shell || has_needs || may_have_count) && spec.source_file().is_default()
+    (needs_bash || has_needs || may_have_count || traps::may_have_lasting(&job.spec))
+        && spec.source_file().is_default()
 }

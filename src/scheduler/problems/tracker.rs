@@ -15,6 +15,7 @@ use bellwether_job::{Spec, SpecReader};
 
 use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::left_out::LeftOut;
+use super::log_files::LogFiles;
 use super::namesakes::{check_namesake, shares_name};
 use super::needs::{LiveName, NeedIndex, with_jobs};
 use super::rebuilt::RebuiltHosts;
@@ -50,6 +51,7 @@ pub struct ProblemTracker {
     /// The jobs that the index does not have yet.
     unread: JobCursor,
     left_out: LeftOut,
+    log_files: LogFiles,
     rebuilt: RebuiltHosts,
     reports: BTreeMap<NodeId, HostReport>,
     /// The findings of each node that has reported, when it was last examined.
@@ -74,6 +76,7 @@ impl ProblemTracker {
             index: NeedIndex::default(),
             unread: JobCursor::START,
             left_out: LeftOut::new(state),
+            log_files: LogFiles::default(),
             rebuilt: RebuiltHosts::new(state, now),
             reports: BTreeMap::new(),
             found: BTreeMap::new(),
@@ -107,6 +110,13 @@ impl ProblemTracker {
     /// Notes that the files of `node` delete `job`, before that record is applied.
     pub fn note_deletion(&mut self, state: &State, node: NodeId, job: &Job) {
         self.rebuilt.note_deletion(state, node, job);
+    }
+
+    /// Notes whether a run of `job` on `node` has lacked the file of its processor `files`.
+    pub fn note_log_file(&mut self, job: JobId, node: NodeId, lacks_file: bool, now: Mono) {
+        if self.log_files.note(job, node, lacks_file) {
+            self.begin_soon(now);
+        }
     }
 
     /// Notes what the last applied record has changed.
@@ -174,7 +184,8 @@ impl ProblemTracker {
         self.compared_at = Some(now.mono);
         self.left_out.prune(state, &live_name);
         self.rebuilt.update(state, now.mono);
-        let wanted = self.wanted(state, scheduler, &live_name, now.mono);
+        let of_runs = self.log_files.findings(state, &live_name);
+        let wanted = self.wanted(state, scheduler, &live_name, of_runs, now.mono);
         let review = if !wanted.is_empty() || self.index.has_moved_jobs() {
             Some(now.mono + REVIEW_EVERY)
         } else if state.kept_problems().len() > 0 {
@@ -232,6 +243,7 @@ impl ProblemTracker {
         state: &State,
         scheduler: &Scheduler,
         live_name: LiveName<'_>,
+        of_runs: Vec<(NodeId, Finding)>,
         now: Mono,
     ) -> BTreeMap<ProblemId, Wanted> {
         let mut wanted = BTreeMap::new();
@@ -261,7 +273,7 @@ impl ProblemTracker {
                 add(&mut wanted, finding, Some(*node));
             }
         }
-        for (node, finding) in self.left_out.findings(state, live_name) {
+        for (node, finding) in self.left_out.findings(state, live_name).into_iter().chain(of_runs) {
             add(&mut wanted, &finding, Some(node));
         }
         for (node, finding) in self.rebuilt.findings(state, &self.index, live_name, now) {
@@ -276,7 +288,9 @@ impl ProblemTracker {
         }
         let live = self.index.of_definitions().iter().filter(|(job, _)| live_name(**job).is_some());
         for (_, finding) in live.take(PROBLEMS_MAX) {
-            add(&mut wanted, finding, None);
+            if finding.cause.schema() <= state.schema() {
+                add(&mut wanted, finding, None);
+            }
         }
         wanted
     }
@@ -292,7 +306,7 @@ impl ProblemTracker {
                 | ProblemCause::TimerActive
                 | ProblemCause::CrontabChanged
         );
-        if cause == ProblemCause::NodeLeftOut {
+        if matches!(cause, ProblemCause::NodeLeftOut | ProblemCause::LogFileMissing) {
             return true;
         }
         let has_policy = self.facts(node).is_some_and(|facts| facts.policy.is_some());

@@ -3,8 +3,9 @@
 use bellwether_base::text::abridged;
 use bellwether_cron as cron;
 use bellwether_job::Spec;
+use bellwether_job::fields::process::BASH;
 
-use super::host::{missing_shell, subjects_of};
+use super::host::subjects_of;
 use super::left_out::has_left_out;
 use super::needs::{check_count, check_tags, node_count};
 use super::rebuilt::{has_lost_job, old_entry};
@@ -43,10 +44,7 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
 pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubject]) -> bool {
     match &finding.subject {
         ProblemSubject::Settings | ProblemSubject::Job(_) => false,
-        ProblemSubject::File(path) if finding.cause == ProblemCause::ShellMissing => {
-            *path == spec.source_file && !spec.disabled && missing_shell(spec).is_some()
-        }
-        ProblemSubject::File(path) => {
+        ProblemSubject::File(path) if path != BASH => {
             let directory = spec.source_file.rsplit_once('/').map(|(directory, _)| directory);
             *path == spec.source_file || Some(&**path) == directory
         }
@@ -101,6 +99,9 @@ pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
         | ProblemCause::UnitRefused
         | ProblemCause::SecretRefused
         | ProblemCause::UnitMissing => format!("{jobs} would fail{on}: {message}"),
+        ProblemCause::ShellMissing if finding.subject == ProblemSubject::file(BASH) => {
+            format!("{jobs} would fail{on}: {message}")
+        }
         // The message is a part of the ID, so another one would end the alert and begin a new one.
         ProblemCause::CrontabChanged => format!(
             "the crontab of {jobs} has changed{on}: {message}; a line that is back runs twice; if \
@@ -109,6 +110,7 @@ pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
         ProblemCause::TimerActive | ProblemCause::CronDuplicate => {
             format!("{jobs} would run twice{on}: {message}")
         }
+        ProblemCause::LogFileMissing => format!("{jobs}{on}: {message}"),
         ProblemCause::LockNotShared => {
             format!("{jobs} would overlap with a job of a file{on}: {message}")
         }

@@ -17,6 +17,7 @@ use bellwether_cron::civil;
 use bellwether_job::fields::exit_codes::ExitCodes;
 use bellwether_job::fields::http;
 use bellwether_job::fields::params::VARIABLE_PREFIX;
+use bellwether_job::fields::process::BASH;
 use bellwether_job::fields::process::RUN_VARIABLES;
 use bellwether_job::fields::request::{self};
 use bellwether_job::{Concurrency, Executor, Lock, Shell, Spec, SpecReader, Spread};
@@ -111,13 +112,26 @@ pub(crate) fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) 
 }
 
 /// How long after `now` a retry must wait: at most its longest backoff, even if the clock was set
-/// back. Other runs do not wait.
+/// back. Other runs wait only for a fraction of a second in a one-off time.
 pub(crate) fn backoff_left(fire: &Fire, run: &Run, now: Wall) -> Duration {
     if !run.is_retry() {
-        return Duration::ZERO;
+        return fraction_left(fire, now);
     }
     let longest = backoff::ceiling(SpecReader::new(&fire.spec).retries().get());
     time_until(run.not_before.unwrap_or(now), now).min(longest)
+}
+
+/// A due time is a whole second, and is claimed at its beginning.
+fn fraction_left(fire: &Fire, now: Wall) -> Duration {
+    let schedule = SpecReader::new(&fire.spec).schedule();
+    if fire.due == Some(now.second())
+        && schedule.json().contains(&b'.')
+        && let Some(at) = bellwether_cron::exact_one_off_time(&schedule.get())
+        && at.second() == now.second()
+    {
+        return time_until(at, now);
+    }
+    Duration::ZERO
 }
 
 /// How long after `now` a run may start if an earlier leader has claimed it. This is the time
@@ -228,7 +242,7 @@ fn invocation(run: RunId, id: u128, spec: &Spec) -> Option<Invocation> {
         Executor::Shell => {
             let program = match spec.shell {
                 Shell::Standard => Program::Shell(spec.command.clone()),
-                Shell::None | Shell::At(_) => Program::Words(spec.argv().ok()?),
+                Shell::None | Shell::Bash | Shell::At(_) => Program::Words(spec.argv().ok()?),
             };
             Some(Invocation { program, input: spec.payload.clone() })
         }
@@ -319,8 +333,10 @@ fn environment(
     state: &State,
 ) -> Vec<(String, String)> {
     let mut all: Vec<(String, String)> = Vec::new();
-    if let Shell::At(path) = &spec.shell {
-        all.push(("SHELL".to_owned(), path.clone()));
+    match &spec.shell {
+        Shell::At(path) => all.push(("SHELL".to_owned(), path.clone())),
+        Shell::Bash => all.push(("SHELL".to_owned(), BASH.to_owned())),
+        Shell::None | Shell::Standard => {}
     }
     for (key, value) in spec.env.iter() {
         if !is_reserved(key) {

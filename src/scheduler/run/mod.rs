@@ -9,7 +9,7 @@ mod backoff;
 pub mod blocked;
 pub mod dispatch;
 pub mod judge;
-pub mod last_line;
+pub mod last_lines;
 pub mod launch;
 mod reported_end;
 mod rules;

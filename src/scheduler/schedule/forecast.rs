@@ -24,7 +24,7 @@ impl Scheduler {
     /// Like [`Scheduler::coming_runs`], with the due times that a pause covers.
     pub fn planned_runs<'a>(&'a self, job: &'a Job) -> Option<JobTimeline<'a>> {
         let mut times = self.timeline_of(job)?;
-        let mut first = job.decided_until.plus(1);
+        let mut first = self.nothing_due_until(job).plus(1);
         if job.facts.disabled {
             first = first.max(job.disabled_until()?);
         }
@@ -43,7 +43,15 @@ impl Scheduler {
         if job.facts.disabled {
             return None;
         }
-        self.timeline_of(job)?.next_after(job.decided_until.max(now.wall.second()))
+        self.timeline_of(job)?.next_after(self.nothing_due_until(job).max(now.wall.second()))
+    }
+
+    /// The mark of `job`, or the end of the local times that an update of its zone repeats.
+    pub(super) fn nothing_due_until(&self, job: &Job) -> Second {
+        match self.decided_locally.get(&job.id) {
+            Some(repeated) if repeated.contains(&job.decided_until) => repeated.end,
+            Some(_) | None => job.decided_until,
+        }
     }
 
     /// What finding one due time of `job` may cost, in units of [`super::Budget`].

@@ -26,12 +26,14 @@ mod undecided;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Now, Second, Wall};
 use bellwether_base::timer::TimerQueue;
+use bellwether_cron::civil::local_second;
 use bellwether_cron::{self as cron, JobTraits, Schedule, Zone, Zones};
 use bellwether_job::{Catchup, Spec};
 
@@ -98,6 +100,9 @@ pub struct Scheduler {
     jobs: BTreeMap<JobId, Scheduled>,
     alarms: TimerQueue<Second, (JobId, u64)>,
     next_token: u64,
+    /// For the jobs whose time zone has got a smaller offset: the time in which the local clock
+    /// repeats what was decided by the former rules.
+    decided_locally: BTreeMap<JobId, Range<Second>>,
     /// Jobs without a plan, because their time zone is missing or their schedule or definition
     /// can't be read.
     unplanned: BTreeSet<JobId>,
@@ -199,13 +204,26 @@ impl Scheduler {
     pub fn zones_changed(&mut self, state: &State, zones: &dyn Zones) {
         self.plans.clear();
         for job in state.jobs() {
+            let former = self.jobs.get(&job.id).and_then(|it| it.plan_of(job)).cloned();
             self.plan(state, job, zones);
+            let current = self.jobs.get(&job.id).and_then(|it| it.plan_of(job));
+            if let Some((former, current)) = former.zip(current)
+                && !current.schedule.follows_elapsed_time()
+                && !current.schedule.is_once()
+            {
+                let mark = job.decided_until;
+                let shift = local_second(mark, &former.zone) - local_second(mark, &current.zone);
+                if shift > 0 {
+                    self.decided_locally.insert(job.id, mark..mark.plus(shift));
+                }
+            }
         }
     }
 
     /// Parses the schedule of a job that was stored.
     pub fn job_put(&mut self, state: &State, id: JobId, zones: &dyn Zones) {
         self.forget_waits(id);
+        self.decided_locally.remove(&id);
         if let Some(job) = state.job(id) {
             self.plan(state, job, zones);
         }
@@ -215,6 +233,7 @@ impl Scheduler {
     pub fn job_deleted(&mut self, id: JobId) {
         self.forget_waits(id);
         self.jobs.remove(&id);
+        self.decided_locally.remove(&id);
         self.unplanned.remove(&id);
         self.unreadable.remove(&id);
         self.unreported.remove(&id);

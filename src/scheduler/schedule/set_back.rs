@@ -73,7 +73,8 @@ impl Scheduler {
     }
 
     /// After the clock was set back and has jumped forward again, the record that marks the due
-    /// times of `job` in between as decided. `None` if they are to be decided in the ordinary way.
+    /// times of `job` in between as decided. The same after an update of its time zone. `None` if
+    /// they are to be decided in the ordinary way.
     pub(super) fn clock_return(
         &self,
         state: &State,
@@ -86,6 +87,8 @@ impl Scheduler {
         let release = RELEASE.second();
         let until = if timeline.schedule.is_once() && job.has_run_before_step(first) {
             first
+        } else if first <= self.nothing_due_until(job) {
+            self.nothing_due_until(job).min(now)
         } else if first >= self.live_since {
             return None;
         } else if let Some(until) = job.decided_before_step(now) {

@@ -48,7 +48,7 @@ pub use jobs::cursor::JobCursor;
 pub(crate) use jobs::dependencies::ANCESTORS_MAX;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
-pub use jobs::one_offs::{OneOffResult, is_recent_one_off};
+pub use jobs::one_offs::OneOffResult;
 pub use jobs::origins::{Origin, SettledDueTime};
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::returns::FormerJob;

@@ -30,7 +30,7 @@ fn a_program_that_cannot_be_started_is_a_failed_run_that_says_why() {
             "",
             "there is no program \"no-such-program\" in PATH",
         ),
-        ("of-shell", "cd /tmp && ls", "", "\"cd\" is a command of the shell, not a program"),
+        ("of-shell", "cd /tmp", "", "\"cd\" is a command of the shell, not a program"),
         ("locked", &locked, "", "\"{program}\" is not executable: allow it with chmod +x"),
         ("directory", &home, "", "\"{program}\" is a directory, not a program"),
         ("garbage", &garbage, "", ""),
@@ -39,7 +39,8 @@ fn a_program_that_cannot_be_started_is_a_failed_run_that_says_why() {
         ("nowhere", "true", &missing, "the working directory \"{cwd}\" does not exist"),
         ("in-a-file", "true", &locked, "the working directory \"{cwd}\" is not a directory"),
     ] {
-        let job = json!({"name": name, "schedule": "@manually", "command": command, "cwd": cwd});
+        let job = json!({"name": name, "schedule": "@manually", "command": command, "cwd": cwd,
+            "shell": false});
         agent.post("/v1/jobs", job).expect(201);
         agent.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
         wanted.push(name.to_owned());

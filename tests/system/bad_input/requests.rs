@@ -171,7 +171,7 @@ fn a_query_that_makes_no_sense_is_refused() {
         check_refusal(&reply, 400, part, target);
     }
     for target in
-        ["/v1/jobs?_start=5&_end=9", "/v1/jobs?_end=99999999999999999999999", "/v1/jobs?odd=1"]
+        ["/v1/jobs?_start=5&_end=9", "/v1/jobs?_end=99999999999999999999999", "/v1/jobs?_odd=1"]
     {
         calm.agent.get(target).expect(200);
     }
@@ -210,7 +210,7 @@ fn thousands_of_unknown_keys_get_an_answer_that_a_client_can_read() {
 fn each_size_is_refused_from_its_limit_on_and_not_before() {
     let calm = Calm::start();
     let target = |length: usize| {
-        let start = "/v1/jobs/quiet?q=";
+        let start = "/v1/jobs/quiet?_=";
         let target = format!("{start}{}", "q".repeat(length - start.len()));
         format!("GET {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
     };

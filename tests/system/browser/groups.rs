@@ -224,7 +224,7 @@ fn in_the_browser_all_problems_are_on_the_first_screen_and_a_group_has_one_butto
     let rows = tab.texts("td[data-label=Name] a");
     assert_eq!(rows, ["cert-renew", "invoices", "logrotate", "backup", "updates"]);
     assert_eq!(tab.texts("td .strip").len(), rows.len());
-    tab.sees("3 of 12: no space left on device");
+    tab.sees("3 of 12: working | no space left on device");
     tab.open_row("logrotate");
     tab.sees("9 of 12 hosts fine, 3 failing");
     inspect(&tab, "groups-jobs");

@@ -28,7 +28,7 @@ fn a_failure_is_understood_in_one_click_and_run_again_in_two() {
     tab.open_row("backup");
     tab.sees("Ask Ann");
     tab.sees("Cluster healthy");
-    tab.click(".problems", "disk full");
+    tab.click(".problems", "dumping | disk full");
     tab.sees("Exit code");
     tab.sees("dumping\ndisk full");
     assert_eq!(tab.texts(".command"), [command]);

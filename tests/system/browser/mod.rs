@@ -54,6 +54,14 @@ fn add_job(agent: &Agent, name: &str, mut keys: Value) {
     agent.unix().post("/v1/jobs", keys).expect(201);
 }
 
+/// Adds a job that would now be refused, as a backup of an earlier version does.
+fn restore_job(agent: &Agent, name: &str, mut keys: Value) {
+    keys["name"] = name.into();
+    keys["schedule"] = "@manually".into();
+    keys["decided_until"] = "2026-01-01T00:00:00Z".into();
+    agent.unix().post("/v1/restore", Value::from([keys])).expect(200);
+}
+
 /// Runs a job, and waits until it has ended. Returns the address of the view of its first run.
 #[track_caller]
 fn run_to_end(agent: &Agent, job: &str) -> String {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::access::inspect;
 use super::driver::{Browser, Tab};
 use super::fleet::{Fleet, nightly};
-use super::{add_job, open, run_to_end};
+use super::{add_job, open, restore_job, run_to_end};
 use crate::common::Agent;
 
 const LONG_TEXT: &str = "a text that is far too long for any column of any table on a screen, \
@@ -42,7 +42,7 @@ fn twelve_problems_are_visible_at_1280_by_800() {
     for job in fleet.names("") {
         run_to_end(leader, &job);
     }
-    add_job(leader, "dump", json!({"command": "true > file", "shell": false}));
+    restore_job(leader, "dump", json!({"command": "true > file"}));
     add_job(leader, "index", json!({"command": "sleep 600", "tags": {"node": "n5"}}));
     leader.post("/v1/jobs/index/run", "").expect(200);
     fleet.wait_for_jobs("state=running", 1);

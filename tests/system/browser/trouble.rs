@@ -2,7 +2,7 @@
 
 use super::driver::{Browser, Tab};
 use super::proxy::Proxy;
-use super::{TROUBLE, add_job, open};
+use super::{TROUBLE, add_job, open, restore_job};
 use crate::common::Agent;
 use serde_json::json;
 
@@ -51,7 +51,7 @@ fn the_dashboard_works_below_a_prefix_and_outlives_its_agent() {
 fn a_standing_problem_is_on_the_first_view_and_on_its_job_until_it_is_gone() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
-    add_job(&agent, "backup", json!({"command": "dump > '<b>'", "shell": false}));
+    restore_job(&agent, "backup", json!({"command": "dump > '<b>'"}));
     add_job(&agent, "other", json!({"command": "true"}));
     let tab = open(&browser, &agent, "");
     let message = "the redirection to a file has no effect";

@@ -13,6 +13,7 @@ use super::receiver::{OK, Receiver, Response, redirect};
 use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, DEADLINE, wait_until};
 
+const FOLLOW: (&str, &str) = ("redirects", "true");
 const EMPTIED: &str = "a 302 redirect to 127.0.0.1 made the request an empty GET";
 const SHORT_KEY: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZg==\n";
 /// Four times that key, as base64(1) prints it.
@@ -93,7 +94,7 @@ fn a_call_is_signed_for_its_receiver_or_not_sent() {
     }
     let other = Receiver::always(OK);
     let receiver = Receiver::always(&redirect(307, &other.url()));
-    let mut job = job(&receiver, &[("body", "\u{e4}\t\\\"\r\n")]);
+    let mut job = job(&receiver, &[("body", "\u{e4}\t\\\"\r\n"), FOLLOW]);
     job["secrets"] = json!({"key": "env:WEBHOOK_SIGNING_KEY"});
     for client in ["built-in", "curl"] {
         let agent = Agent::builder().flag("--http-client", client).start();
@@ -179,14 +180,14 @@ fn a_redirect_is_followed_as_the_job_says_and_named_if_it_empties_the_request() 
     for client in ["built-in", "curl"] {
         let agent = Agent::builder().flag("--http-client", client).start();
         for (keys, followed, reason) in [
-            (&[][..], 1, EMPTIED),
-            (&[("method", "DELETE"), ("debug", "true")], 1, EMPTIED),
-            (&[("method", "GET")], 1, ""),
-            (&[("expectCode", "200,302"), ("expectBody", "^ok$")], 1, EMPTIED),
+            (&[FOLLOW][..], 1, EMPTIED),
+            (&[FOLLOW, ("method", "DELETE"), ("debug", "true")], 1, EMPTIED),
+            (&[FOLLOW, ("method", "GET")], 1, ""),
+            (&[FOLLOW, ("expectCode", "200,302"), ("expectBody", "^ok$")], 1, EMPTIED),
             (&[("expectCode", "301,302")], 0, ""),
-            (&[("redirects", "false")], 0, &unfollowed),
+            (&[("redirects", "false"), ("method", "PUT")], 0, &unfollowed),
             (
-                &[("expectCode", "302"), ("redirects", "true")],
+                &[("expectCode", "302"), FOLLOW],
                 1,
                 &format!("the response has the status 200, not 302; {EMPTIED}"),
             ),
@@ -212,7 +213,7 @@ fn the_audit_log_names_the_redirect_of_a_deleted_callback() {
     let forger = Receiver::always(&format!("HTTP/1.1 200 OK\r\n\r\n\n{EMPTIED}"));
     let moved = Receiver::always(&redirect(302, &forger.url()));
     for (name, receiver, end) in [("a", &moved, &*format!(", but {EMPTIED}")), ("b", &forger, "")] {
-        let mut job = job(receiver, &[("finalCode", "410")]);
+        let mut job = job(receiver, &[("finalCode", "410"), FOLLOW]);
         job["name"] = name.into();
         job["ephemeral"] = true.into();
         agent.post("/v1/jobs?runoncreate", job).expect(201);
@@ -256,7 +257,6 @@ fn a_request_that_will_be_misread_gets_a_warning() {
         (&[("body", " {}")], "add \"Content-Type: application/json\""),
         (&[("body", "{}"), ("headers", r#"["content-type: a/b"]"#)], ""),
         (&[("finalCode", "400, 410"), ("redirects", "false")], ""),
-        (&[("finalCodes", "410")], "do you mean finalCode?"),
     ] {
         let mut job = job(&receiver, keys);
         job["env"] = json!({"TOKEN": "x"});

@@ -13,18 +13,15 @@ use crate::common::commands::{command, wait_for_text};
 use crate::common::{Agent, DEADLINE, wait_until};
 
 #[test]
-fn the_shipped_limit_holds_through_a_crash_of_the_agent() {
+fn the_default_limit_holds_through_a_crash_of_the_agent() {
     const COUNT: usize = 50;
-    let defaults = include_str!("../../../packaging/defaults.conf");
-    let limit =
-        defaults.lines().find_map(|it| it.strip_prefix("max-callbacks = ")).expect("a limit");
-    let waiting = COUNT - limit.parse::<usize>().expect("a number");
+    let waiting = COUNT - 32;
     let (gate, closed) = mpsc::channel::<()>();
     let receiver = Receiver::start(move |_, _| {
         let _ = closed.recv();
         Response::Close(OK.into())
     });
-    let mut agent = Agent::builder().flag("--max-callbacks", limit).start();
+    let mut agent = Agent::start();
     for number in 0..COUNT {
         let mut job = callback(&format!("{}{number}", receiver.url()), Timestamp::now());
         job["name"] = format!("a{number}").into();

@@ -86,7 +86,7 @@ fn ten_thousand_week_old_jobs_neither_run_nor_alert() {
     agent.restart();
 
     // Any other alert would come before the one for this job.
-    let late = Timestamp::now() - SignedDuration::from_mins(11);
+    let late = Timestamp::now() - SignedDuration::from_mins(61);
     agent.post("/v1/jobs", named("late", &receiver, late)).expect(201);
     let alert = hook.wait_for("missed");
     assert!(alert.contains(r#""job_name":"late""#) && hook.take().len() == 1, "{alert}");

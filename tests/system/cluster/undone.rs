@@ -85,7 +85,7 @@ fn a_false_test_is_skipped_and_ends_no_failure() {
     }
     let agent = Agent::builder().flag("--cron-dir", &cron.to_string_lossy());
     let agent = agent.flag("--node-name", "n").flag("--notify-webhook", &hook.url());
-    let agent = agent.args(["--follow-cron"]).start();
+    let agent = agent.start();
     wait_for_text(&agent, "jobs", "backup.f.n");
     let run = |content: Option<&str>| {
         match content {

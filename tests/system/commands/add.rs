@@ -44,7 +44,7 @@ fn an_http_job_needs_no_command_and_a_child_no_schedule() {
     succeed(&agent, "add a @manually true", &[], &[]);
     let get = json!({"executor": "http", "executor_config": {"url": url(&agent)}, "command": ""});
     let head = json!({"executor_config": {"url": url(&agent), "method": "HEAD"}});
-    let child = json!({"parent_job": "a", "schedule": "", "command": "echo x", "shell": true});
+    let child = json!({"parent_job": "a", "schedule": "", "command": "echo x", "shell": "bash"});
     for (words, keys) in [
         ("@manually --url URL", &get),
         ("@manually --executor http --url URL", &get),

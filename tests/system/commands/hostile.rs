@@ -49,7 +49,9 @@ fn stage() -> Agent {
     let mut taken = Vec::new();
     for field in ALL_FIELDS.iter().filter(|field| !["command", "tags"].contains(&field.key)) {
         let rule = json!({ "command": format!("/bin/sh -c 'echo \"{HOSTILE}\"; exit 1'") });
-        for value in [json!(HOSTILE), json!({ HOSTILE: HOSTILE }), json!([rule])] {
+        // The name of a variable has no white space.
+        let variable = json!(HOSTILE.replace('\r', ""));
+        for value in [variable, json!(HOSTILE), json!({ HOSTILE: HOSTILE }), json!([rule])] {
             if client.patch("/v1/jobs/a", json!({ field.key: value })).status == 201 {
                 taken.push(field.key);
             }
@@ -61,7 +63,7 @@ fn stage() -> Agent {
     // With these keys, `a` could not run.
     let blocked = json!({
         "name": "blocked", "schedule": "@daily", "command": HOSTILE, "tags": {HOSTILE: HOSTILE},
-        "cwd": format!("/{HOSTILE}"), "disabled": true, "disabled_reason": HOSTILE,
+        "cwd": format!("/{HOSTILE}"), "shell": false, "disabled": true, "disabled_reason": HOSTILE,
     });
     client.post("/v1/jobs", blocked).expect(201);
     client.post("/v1/jobs/a/run", "").expect(200);

@@ -143,9 +143,8 @@ fn the_reason_for_disabling_is_shown_until_the_job_is_enabled() {
         "- disabled_reason = disk\n    + disabled_reason = \"\"\n",
         "- metadata.set = shop",
     ];
+    fs::write(agent.home().join("a.conf"), format!("{FILE}disabled = false\n")).expect("room");
     succeed(&agent, "job apply -f a.conf", &keys, &["a was disabled, and is now enabled"]);
-    fs::write(agent.home().join("a.conf"), format!("{FILE}env.A = \"b\"\n")).expect("room");
-    succeed(&agent, "job apply -f a.conf", &[], &["warning: a.conf:5: "]);
 }
 
 #[test]
@@ -157,9 +156,9 @@ fn a_failure_is_shown_whole_and_once_at_a_narrow_terminal() {
     for (words, wanted) in [
         ("run a -f", "3\nbellwether: failed"),
         ("output a", "3\n"),
-        ("runs a", "status 17: \"3\"\n"),
-        ("jobs", "status 17: \"3\"\n"),
-        ("job show a", "status 17: \"3\"\n"),
+        ("runs a", "status 17: \"1 | 2 | 3\"\n"),
+        ("jobs", "status 17: \"1 | 2 | 3\"\n"),
+        ("job show a", "status 17: \"1 | 2 | 3\"\n"),
         ("status", "/no/such/program"),
     ] {
         let (_, text) = at_terminal(&mut line(&agent, words), 80);

@@ -128,7 +128,7 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
         &["disabled_reason = why\n", "# next run: disabled\n# last run: 20"],
         &[],
     );
-    let exported = ["[hello]\n", "command = echo hi; exit 3\nshell = true\n", "disabled = true\n"];
+    let exported = ["[hello]\n", "command = echo hi; exit 3\nshell = bash\n", "disabled = true\n"];
     check(&agent, &["job", "export"], 0, &exported, &[]);
     check(&agent, &["job", "export"], 0, &["run_on = all\n"], &[]);
     let file = agent.home().join("jobs.conf");
@@ -147,7 +147,8 @@ fn a_job_is_added_run_shown_and_deleted_without_a_line_of_curl() {
     check(&agent, &["job", "export", "--set", "shop"], 0, &["[hello]\n", "[new]\n"], &[]);
     check(&agent, &["job", "enable", "--set", "x"], 1, &[], &["no job belongs to the set \"x\""]);
     check(&agent, &[&apply[..], &["--prune"]].concat(), 2, &[], &["only be used with --set"]);
-    std::fs::write(&file, "[new]\nschedule = @hourly\ncommand = true\n").expect("room");
+    std::fs::write(&file, "[new]\nschedule = @hourly\ncommand = true\ndisabled = false\n")
+        .expect("room");
     let moved =
         ["~ new  ", "    - schedule = @daily\n    + schedule = @hourly\n", "    + next run = "];
     check(&agent, &dry, 1, &moved, &[]);

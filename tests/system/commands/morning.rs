@@ -230,11 +230,11 @@ fn a_selector_hides_no_node_and_stays_in_a_suggested_command() {
 fn a_job_or_a_group_with_a_standing_problem_is_not_fine() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let net = Net::draw();
-    let file = "[cert-renew]\nschedule = @every 1000h\ncommand = echo > log\n";
+    let file = "[cert-renew]\nschedule = @every 1000h\ncommand = true\nrun_as_user = ann\n";
     let agents = cluster(&net, home.path(), file);
     wait_for_text(&agents[0], "status", "n2, n3, n4");
     check_seen(&agents[0], "jobs", 80, &["^◇ misconfigured +cert-renew ", "3 misconfigured"]);
-    check_seen(&agents[0], "jobs n2", 80, &["^◇ misconfigured +cert-renew.n2 ", "shell"]);
+    check_seen(&agents[0], "jobs n2", 80, &["^◇ misconfigured +cert-renew.n2 ", "run_as_user"]);
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn a_new_user_learns_who_runs_a_job_and_that_nobody_is_notified() {
     succeed(
         &agent,
         "why a",
-        &[&user, "no shell reads it", "Note: call Ann", "+ command = false", "job rollback a "],
+        &[&user, "Note: call Ann", "+ command = false", "job rollback a "],
         &[],
     );
     let heard = Agent::builder().flag("--notify-command", "true").start();

@@ -130,8 +130,9 @@ fn status_shows_with_all_the_problems_for_which_the_summary_has_no_room() {
         // The last ones have a standing problem too.
         let command = if number < 100 { "false" } else { "false | true" };
         let job = json!({"name": format!("bad{number}"), "schedule": "@manually",
-            "command": command, "shell": false});
-        agent.post("/v1/jobs?runoncreate", job).expect(201);
+            "command": command, "decided_until": "2026-01-01T00:00:00Z"});
+        agent.post("/v1/restore", json!([job])).expect(200);
+        agent.post(&format!("/v1/jobs/bad{number}/run"), "").expect(200);
     }
     wait_until(DEADLINE, "each problem has one row", || {
         let all = piped(&agent, "status --all");

@@ -16,6 +16,8 @@ use tempfile::TempDir;
 
 /// The environment variable that marks an agent, with its id, for [`super::leftovers`].
 pub(crate) const MARK: &str = "BELLWETHER_TEST";
+/// Most tests of clusters want a job on each node, so their agents have `all` in this variable.
+pub(crate) const DEFAULT_RUN_ON: &str = "BELLWETHER_DEFAULT_RUN_ON";
 
 /// The part that identifies the log line with the address of the agent.
 const LISTENING: &str = r#"msg="listening""#;
@@ -156,7 +158,9 @@ impl Builder {
             }
         }
         command.args(&self.flags).current_dir(home).stdin(Stdio::null());
-        command.env_clear().env(MARK, id).env("RUST_BACKTRACE", "1");
+        command.env_clear().env(MARK, id).env("RUST_BACKTRACE", "1").env(DEFAULT_RUN_ON, "all");
+        // The host of the tests may have a real `sendmail`.
+        command.env("BELLWETHER_DEFAULT_NOTIFY_MAIL", "none");
         // A build with coverage writes its counts to the second one.
         for name in ["PATH", "LLVM_PROFILE_FILE"] {
             if let Some(value) = std::env::var_os(name) {

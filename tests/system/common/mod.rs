@@ -20,7 +20,7 @@ pub(crate) mod server;
 mod terminal;
 mod user;
 
-pub(crate) use agent::{Agent, Builder, program, refuse_test_hooks};
+pub(crate) use agent::{Agent, Builder, DEFAULT_RUN_ON, program, refuse_test_hooks};
 pub(crate) use certificate::{Certificate, LOCAL};
 pub(crate) use client::{Client, Connection, Reply};
 pub(crate) use executable::{copy_program, write_program};

@@ -94,7 +94,9 @@ fn receive(recipient: &Recipient, server: &mut Agent, count: usize) {
 fn open_alerts_are_not_repeated_and_each_gets_its_end() {
     let dir = copy(&SIXTH, "alerts");
     let recipient = Recipient::new();
-    let builder = recipient.agent().flag("--bootstrap-expect", "1");
+    // The alerts are old enough for a reminder.
+    let builder =
+        recipient.agent().flag("--bootstrap-expect", "1").flag("--notify-remind", "never");
     let mut server = builder.data_dir(dir.path()).start();
     let client = server.unix();
     // A leader waits ten seconds for its nodes. The grace period of the stopped ones is long over.

@@ -75,7 +75,9 @@ pub(crate) fn answers(
         }
         paths.extend([format!("{path}/next"), runs]);
     }
-    paths.iter().map(|path| told(baseline, path, &client.get(path), without)).collect()
+    // 0.7.0 has ignored this misspelt parameter, which is now refused.
+    let get = |path: &str| client.get(&path.replace("&http-status=410", ""));
+    paths.iter().map(|path| told(baseline, path, &get(path), without)).collect()
 }
 
 /// One answer as text, in which the keys `without` have no values; see [`answers`].

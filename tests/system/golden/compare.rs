@@ -15,6 +15,13 @@ const NO_SENDMAIL: &str = concat!(
     r#"install a mail server, or set mail-host","#
 );
 
+/// A recorded warning, and its words now that such a job is refused.
+const NO_SHELL: [&str; 2] = [
+    r#"so that \"&&\" is an argument of the program; set \"shell\": true if a shell is meant"#,
+    "so only its first program runs, with the other commands as arguments; add shell = bash, or \
+     write them in quotes on one line if that is meant",
+];
+
 /// Compares `got` with the recorded text of that name.
 ///
 /// # Panics
@@ -22,6 +29,8 @@ const NO_SENDMAIL: &str = concat!(
 #[track_caller]
 pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
     let mut wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
+    wanted = wanted.replace(NO_SHELL[0], NO_SHELL[1]);
+    wanted = wanted.replace("x-ignored-parameters: http-status\n", "");
     if Path::new("/usr/sbin/sendmail").exists() {
         wanted = wanted.replace(NO_SENDMAIL, "");
     }

@@ -8,7 +8,8 @@ use super::cluster::{AGAIN_WITHIN, make_leader};
 use super::program;
 use crate::callbacks::Receivers;
 use crate::callbacks::recipe::Reminder;
-use crate::common::{Agent, Client, DEADLINE, Net, make_key, pass, wait_until};
+use crate::common::commands::{command, wait_for_text};
+use crate::common::{Agent, Client, DEADLINE, DEFAULT_RUN_ON, Net, make_key, pass, wait_until};
 use crate::notify::incidents::Alerts;
 use crate::processes::callers::{OpenCalls, processes};
 use crate::survival::audit::{Job, Losses, audit};
@@ -256,6 +257,63 @@ fn a_rolling_upgrade_neither_repeats_nor_raises_alerts() {
     alerts.end(&cluster.agents[2]);
     cluster.transfer_to(0);
     alerts.check_ended(&cluster.agents[0]);
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn jobs_that_would_now_be_refused_run_as_before_and_are_named() {
+    let home = tempfile::tempdir().expect("a directory can be made");
+    let link = home.path().join("bellwether");
+    let files = home.path().join("jobs.d");
+    fs::create_dir(&files).expect("a directory can be made");
+    let quoted = "[quoted]\nschedule = @manually\ncommand = printenv A\nenv.A = \"b\"\n";
+    fs::write(files.join("a.conf"), quoted).expect("room for a file");
+    symlink(Version::Released.program(), &link).expect("it is new");
+    let agent = Agent::builder().program(&link).env(DEFAULT_RUN_ON, "").flag("--node-name", "n");
+    let mut agent = agent.flag("--jobs-dir", &files.to_string_lossy()).start();
+    let job = |name, command| json!({"name": name, "schedule": "@manually", "command": command});
+    for (name, command) in [("list", "echo a && b"), ("star", "echo *"), ("plain", "echo a")] {
+        agent.post("/v1/jobs", job(name, command)).expect(201);
+    }
+    assert!(agent.stop().success());
+    fs::remove_file(&link).and_then(|()| symlink(program(), &link)).expect("it is ours");
+    agent.restart();
+
+    let backup = agent.get("/v1/backup").text();
+    agent.post("/v1/restore?replace", backup).expect(200);
+    for (name, output) in [("list", "a && b\n"), ("star", "*\n"), ("quoted.n", "\"b\"\n")] {
+        for action in ["disable", "enable", "run?wait=20s"] {
+            agent.post(&format!("/v1/jobs/{name}/{action}"), "").expect(200);
+        }
+        assert_eq!(agent.get(&format!("/v1/jobs/{name}/executions")).json()[0]["output"], output);
+    }
+    let updated = agent.post("/v1/jobs", job("plain", "echo b")).expect(201);
+    assert_eq!(updated.json()["run_on"], "all");
+    for part in ["list: command: no shell reads it", "a.conf:4: env.A: the quotes"] {
+        wait_for_text(&agent, "status -o json", part);
+    }
+    assert_eq!(command(&agent, "status -q").0, Some(0));
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
+fn an_added_job_gets_bash_once_all_servers_are_upgraded_and_the_released_worker_runs_it() {
+    let mut cluster = Cluster::found();
+    for (at, wanted) in [json!(true), json!(true), json!("bash")].into_iter().enumerate() {
+        cluster.replace(at, Version::This, false);
+        let name = format!("job-{at}");
+        let server = &cluster.agents[at];
+        wait_until(DEADLINE, "the schema is known", || {
+            let schema = server.get("/v1/members").json()[0]["ProtocolCur"].clone();
+            (schema == if wanted == "bash" { 14 } else { 13 }).then_some(())
+        });
+        let added = command(server, &format!("add {name} @manually --tags.node n4 -- false|true"));
+        assert_eq!(added.0, Some(0), "{}", added.1);
+        server.post(&format!("/v1/jobs/{name}/run?wait=20s"), "").expect(200);
+        let job = server.get(&format!("/v1/jobs/{name}")).json();
+        let errors = u64::from(wanted == "bash");
+        assert_eq!([&job["shell"], &job["error_count"]], [&wanted, &errors.into()]);
+    }
 }
 
 #[test]

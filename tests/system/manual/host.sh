@@ -33,7 +33,6 @@ for suffix in '' -launcher; do
 done
 
 cp -R "$here/steps.sh" "$here/setups" "$source/examples/run.sh" stage
-cp "$source/packaging/defaults.conf" etc/bellwether
 echo 'root:x:0:0::/root:/bin/sh' >etc/passwd
 echo 'root:x:0:' >etc/group
 echo '127.0.0.1 localhost' >etc/hosts

@@ -123,6 +123,7 @@ fn a_short_secret_is_masked_and_does_not_change_the_result() {
     let closed = client.local_addr().expect("it is connected");
     let port = closed.port().to_string();
     let none = json!({});
+    let follows = json!({"redirects": "true"});
     // A star stands for the mask.
     let rows = [
         ("200", ok.clone(), &none, "succeeded", "ok"),
@@ -139,7 +140,7 @@ fn a_short_secret_is_masked_and_does_not_change_the_result() {
             "failed",
             "its redirect to http://localhost/* was not followed",
         ),
-        (&port, redirect(307, &format!("http://{closed}/")), &none, "failed", "port *"),
+        (&port, redirect(307, &format!("http://{closed}/")), &follows, "failed", "port *"),
     ];
     for client in ["built-in", "curl"] {
         let agent = Agent::builder().flag("--http-client", client).start();

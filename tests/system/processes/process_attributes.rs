@@ -84,10 +84,11 @@ fn the_reason_of_a_failed_start_says_what_would_be_right() {
     write_program(&script, "#!/no/such/shell\n");
     let script = script.display().to_string();
     for (name, command, wanted) in [
-        ("builtin", "cd /tmp && ls", "set \"shell\": true"),
+        ("builtin", "cd /tmp", "set shell = bash"),
         ("script", &script, "needs the interpreter \"/no/such/shell\", which does not exist"),
     ] {
-        let job = json!({"name": name, "schedule": "@manually", "command": command});
+        let job =
+            json!({"name": name, "schedule": "@manually", "command": command, "shell": false});
         agent.post("/v1/jobs", job).expect(201);
         let run = run_to_end(&agent, name);
         assert_eq!(text(&run, "state"), "failed");

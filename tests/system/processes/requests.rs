@@ -123,6 +123,7 @@ fn a_job_sends_a_request_and_checks_the_response() {
     ] {
         let mut config = more;
         config["url"] = json!(format!("http://{server}{path}"));
+        config["redirects"] = "true".into();
         let run = run_with(&agent, &json!({"executor": "http", "executor_config": config}));
         let found = (text(&run, "state"), text(&run, "output"), text(&run, "reason"));
         assert_eq!(found, (state, output, reason), "{config}");
@@ -190,7 +191,7 @@ fn a_request_has_exactly_the_texts_of_its_job() {
 }
 
 #[test]
-fn a_request_is_redirected_as_in_dkron() {
+fn with_redirects_a_request_is_redirected_as_in_dkron() {
     let agent = Agent::start();
     let server = serve();
     let long = "b".repeat(5_000);
@@ -204,7 +205,7 @@ fn a_request_is_redirected_as_in_dkron() {
         ("POST", 307, "POST", true),
     ] {
         let url = format!("http://{server}/{status}/200/echo");
-        let config = json!({"method": method, "url": url, "body": long});
+        let config = json!({"method": method, "url": url, "body": long, "redirects": "true"});
         let run = run_with(&agent, &json!({"executor": "http", "executor_config": config}));
         let output = text(&run, "output");
         assert!(output.starts_with(&format!("{wanted} /200/echo ")), "{method} {status}: {run}");

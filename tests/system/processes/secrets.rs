@@ -270,7 +270,8 @@ fn a_secret_header_reaches_only_the_server_of_the_job() {
             false,
         ),
     ] {
-        let config = json!({"url": format!("http://{own}/{path}"), "method": method});
+        let url = format!("http://{own}/{path}");
+        let config = json!({"url": url, "method": method, "redirects": "true"});
         let keys = json!({"executor": "http", "executor_config": config, "secrets": secrets});
         let run = run_with(&agent, &keys);
         let output = text(&run, "output");

@@ -234,7 +234,7 @@ fn a_path_is_decoded_once_and_matched_exactly() {
         ("/v1/jobs/quiet/", 200),
         ("/v1/jobs/%71uiet", 200),
         ("/%76%31/jobs/quiet", 200),
-        ("/v1/jobs/quiet?x=/../..", 200),
+        ("/v1/jobs/quiet?_=/../..", 200),
         // An escaped slash is a part of a name, and no name has one.
         ("/v1/jobs/a%2fb", 404),
         ("/v1%2fjobs%2fquiet", 404),

@@ -12,7 +12,7 @@ const LINE: &str = "25 6 * * * root run-parts /etc/cron.daily";
 
 /// An agent on a host that has no cron, and only the files that `script` writes. Its `cron-dir` is
 /// `/etc/ours`, where an empty file always causes a standing problem.
-fn without_cron(script: &str, follows_cron: bool) -> Agent {
+fn without_cron(script: &str) -> Agent {
     let script = format!(
         "umask 022; mount -t tmpfs run /run; mount -t tmpfs spool /var/spool; mkdir /run/u /run/w
          mount -t overlay -o lowerdir=/etc,upperdir=/run/u,workdir=/run/w etc /etc
@@ -20,25 +20,23 @@ fn without_cron(script: &str, follows_cron: bool) -> Agent {
          line=\"{LINE}\"; {script}; exec \"$@\""
     );
     let agent = Agent::builder().through(&format!("exec unshare -m sh -ec '{script}' sh \"$@\""));
-    let agent = agent.flag("--cron-dir", "/etc/ours");
-    agent.args([&*format!("--follow-cron={follows_cron}")]).start()
+    agent.flag("--cron-dir", "/etc/ours").start()
 }
 
 #[test]
-fn lines_that_run_nowhere_are_a_problem_only_with_the_setting() {
+fn lines_that_run_nowhere_are_a_problem_only_beside_lines_of_our_own() {
     if !has(&[Need::Privileges]) {
         return;
     }
     let ours = "echo @yearly root true >/etc/ours/shop";
     let system = "echo \"$line\" >/etc/crontab";
-    for (script, follows_cron, is_reported) in [
-        (format!("{system}; {ours}"), true, true),
-        (format!("{system}; {ours}"), false, false),
-        (system.into(), true, false),
-        (format!("{system}; ln -s /etc/crontab /etc/ours"), true, false),
-        (format!("echo \"$line\" >/etc/cron.d/package; {ours}"), true, false),
+    for (script, is_reported) in [
+        (format!("{system}; {ours}"), true),
+        (system.into(), false),
+        (format!("{system}; ln -s /etc/crontab /etc/ours"), false),
+        (format!("echo \"$line\" >/etc/cron.d/package; {ours}"), false),
     ] {
-        let agent = without_cron(&script, follows_cron);
+        let agent = without_cron(&script);
         let problems = wait_until(DEADLINE, "the node has reported", || {
             let problems = agent.get("/v1/summary").json()["standing_problems"].to_string();
             problems.contains("/etc/ours/empty").then_some(problems)
@@ -59,7 +57,6 @@ fn the_comparison_names_the_lines_that_run_nowhere_and_none_that_runs_twice() {
     let agent = without_cron(
         "echo \"$line\" | tee /etc/crontab >/etc/ours/copy; echo @daily root a >/etc/cron.d/a
          spool=/var/spool/cron/crontabs; mkdir -p $spool; umask 077; echo @reboot b >$spool/root",
-        true,
     );
     wait_until(DEADLINE, "the job of the copy", || agent.get("/v1/jobs").json().get(0).cloned());
     let no_programs = agent.home().join("empty");
@@ -88,7 +85,7 @@ fn a_line_gets_the_new_variables_of_its_host_and_a_warning_about_its_limits() {
         echo root - nofile 4321 >/etc/security/limits.conf
         echo session required pam_env.so >/etc/pam.d/cron
         echo session required pam_limits.so >>/etc/pam.d/cron; export BELLWETHER_WATCH_FILES=true";
-    let agent = without_cron(script, true);
+    let agent = without_cron(script);
     let has_target =
         |value: &str| (agent.get("/v1/jobs").json()[0]["env"]["TARGET"] == value).then_some(());
     wait_until(DEADLINE, "the job of the line", || has_target("old"));

@@ -8,7 +8,7 @@
 pub(crate) mod locks;
 pub(crate) mod node_files;
 mod overdue;
-mod round_trip;
+pub(crate) mod round_trip;
 mod takeover;
 pub(crate) mod versions;
 
@@ -76,14 +76,12 @@ impl PutKind {
 
 /// POST and PUT: replaces the whole definition by the body of the request, or creates the job.
 pub(crate) fn replace(call: &Call<'_>) -> Handled {
-    definition::read(call, Mode::Replace, |draft, warnings| {
-        put(call, Mode::Replace, draft, warnings)
-    })
+    definition::read(call, Mode::Replace, |draft| put(call, Mode::Replace, draft))
 }
 
 /// PATCH: changes only the keys in the body, or creates the job if they define a whole one.
 pub(crate) fn merge(call: &Call<'_>) -> Handled {
-    definition::read(call, Mode::Merge, |draft, warnings| put(call, Mode::Merge, draft, warnings))
+    definition::read(call, Mode::Merge, |draft| put(call, Mode::Merge, draft))
 }
 
 /// DELETE: deletes the job. Its open runs and leftover processes continue, or are stopped if the
@@ -130,8 +128,7 @@ pub(crate) fn clear_history(call: &Call<'_>) -> Handled {
     Ok(call.change(lock, change, OnApplied::Stored(then)))
 }
 
-/// Stores `draft`. `warnings` are those about its file.
-fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>) -> Handled {
+fn put(call: &Call<'_>, mode: Mode, mut draft: Draft) -> Handled {
     let view = call.view;
     let path_name = Some(call.segment(0)).filter(|name| !name.is_empty());
     let fields = Fields::of(call, known_keys().chain([FILE]))?;
@@ -144,13 +141,13 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
         Err(_) if mode == Mode::Replace => None,
         old => old?,
     };
-    warnings.extend(about_dependents(view, &name, &draft));
+    let mut warnings = Vec::from_iter(about_dependents(view, &name, &draft));
     let is_old = |zone: &str| old.as_ref().is_some_and(|old| old.timezone == zone);
     let zones = OldZones { zones: view.zones, is_old: &is_old };
     let context = Context { zones: &zones, ..context(view) };
     let may_take_over = mode == Mode::Merge && takeover::names_user(&draft);
     let sent = if may_take_over { Some(draft.clone()) } else { None };
-    let has_default_run_on = round_trip::keep_edits(view, &name, mode, &mut draft, &mut warnings);
+    let run_on_origin = round_trip::keep_edits(view, &name, mode, &mut draft, &mut warnings);
     let is_partial = mode == Mode::Merge && !is_whole(&draft);
     if let Some(old) = &old
         && mode == Mode::Merge
@@ -158,6 +155,8 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     {
         warnings.extend(round_trip::about_omitted(&draft, old));
     }
+    // A copy of a job object has each key.
+    let names_deadline = draft.sets("start_deadline") && !draft.has("version");
     let job = draft.finish(old.as_ref(), mode, path_name, &context);
     if is_partial && job.is_err() {
         // What the client lacks may be the job, and not a key.
@@ -165,9 +164,12 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft, mut warnings: Vec<String>)
     }
     let mut job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
     check_count(view, stored)?;
-    job.has_default_run_on = Some(has_default_run_on);
-    let checked = job.spec().check_new(stored.map(|job| &*job.spec));
+    job.run_on_origin = Some(run_on_origin);
+    let checked = job.check_traps().and_then(|()| job.spec().check_new(stored.map(|it| &*it.spec)));
     checked.map_err(|error| ApiError::from(error).of_job(&name))?;
+    if !names_deadline {
+        overdue::extend_deadline(view, stored, &mut job);
+    }
     if let Some(sent) = &sent
         && let Some(old) = &old
     {

@@ -10,6 +10,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
 use bellwether_job::fields::value::Texts;
+use bellwether_job::format::canonical;
 use bellwether_job::node_files::{
     FileFault, LockDefinitions, NODE_TAG, NodeFile, NodeFiles, Source, check_together,
     first_beyond_limits,
@@ -269,6 +270,14 @@ fn define(
             Draft::parse(keys).map_err(|why| invalid(DefinitionError::of_whole(why)))?;
         draft.use_safe_name();
         let job = source.define(draft, context).map_err(invalid)?;
+        if !source.is_crontab() {
+            job.check_traps().map_err(invalid)?;
+        }
+        if canonical::schema(job.canonical()) > view.state.schema() {
+            let why =
+                "an older server could not read the job; upgrade all servers first, and reload";
+            return Err(invalid(DefinitionError::of_whole(why)));
+        }
         check_others(view, &source.node, job.spec()).map_err(invalid)?;
         jobs.push(job);
     }

@@ -1,11 +1,17 @@
 //! Decides what becomes of a job whose `@at` has passed when a client stores it.
 
+use std::time::Duration;
+
 use bellwether_base::time::Second;
 use bellwether_cron::{is_after, one_off_time};
-use bellwether_job::Spec;
-use bellwether_scheduler::store::{Job, OneOffResult, is_recent_one_off};
+use bellwether_job::traps::is_recent_one_off;
+use bellwether_job::{Spec, ValidJob};
+use bellwether_scheduler::store::{Job, OneOffResult};
 
 use crate::ApiView;
+
+/// How long ago the time of a job without a `start_deadline` of its own may be, and still run.
+const PASSED_MAX: Duration = Duration::from_secs(3_600);
 
 pub(super) const TOO_LATE: &str = "schedule: the time has passed by more than start_deadline; \
                                    to run it anyway, use @after";
@@ -49,20 +55,35 @@ pub(super) fn of(view: &ApiView<'_>, stored: Option<&Job>, spec: &Spec) -> Optio
         return None;
     }
     let is_late = at.wall() + spec.start_deadline < now.wall();
-    // Tools store ordinary jobs with their old times again and again, which must stay quiet.
-    let is_current = spec.ephemeral && is_recent_one_off(at, now);
-    let is_recreated = is_current && stored.is_none();
+    // Users of Dkron write a time that is long past for "never".
+    let is_recent = is_recent_one_off(at, now);
+    let is_recreated = spec.ephemeral && is_recent && stored.is_none();
     match view.state.one_off_result(&spec.name, at) {
         OneOffResult::Succeeded if is_recreated => Some(Overdue::Done),
         OneOffResult::Unsuccessful if is_recreated => Some(Overdue::Missed(UNSUCCESSFUL)),
         OneOffResult::Unsuccessful => Some(Overdue::Repeated(UNSUCCESSFUL)),
         OneOffResult::Succeeded | OneOffResult::Claimed => Some(Overdue::Repeated(REPEATED)),
         _ if stored.is_some_and(|job| was_due(view, job, at)) => None,
-        OneOffResult::Unclaimed if is_late && is_current => Some(Overdue::Missed(TOO_LATE)),
-        _ if is_late => Some(Overdue::TooLate),
+        _ if !is_recent => Some(Overdue::TooLate),
+        OneOffResult::Unclaimed if is_late => Some(Overdue::Missed(TOO_LATE)),
         OneOffResult::Unclaimed => Some(Overdue::Runs(at)),
-        OneOffResult::Unknown if is_recreated => Some(Overdue::Missed(UNKNOWN)),
-        OneOffResult::Unknown => None,
+        OneOffResult::Unknown => Some(Overdue::Missed(UNKNOWN)),
+    }
+}
+
+/// Gives `job` the `start_deadline` [`PASSED_MAX`], if it would miss its new time with the default
+/// one, or nearly so.
+pub(super) fn extend_deadline(view: &ApiView<'_>, stored: Option<&Job>, job: &mut ValidJob) {
+    let spec = job.spec();
+    let Some(at) = one_off_time(&spec.schedule) else { return };
+    let is_tight = at.wall() + spec.start_deadline / 2 < view.now.wall;
+    if !is_tight || spec.start_deadline != Spec::default().start_deadline {
+        return;
+    }
+    let extended = Spec { start_deadline: PASSED_MAX, ..spec.clone() };
+    let has_got_it = stored.is_some_and(|stored| *stored.spec == *extended.to_bytes());
+    if has_got_it || of(view, stored, &extended) == Some(Overdue::Runs(at)) {
+        job.set_start_deadline(PASSED_MAX);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Compares a job object that a client sends back with the version that it has read.
 
-use bellwether_job::{Concurrency, Draft, Mode, RunOn, Spec};
+use bellwether_job::{Concurrency, Draft, Mode, RunOn, RunOnOrigin, Spec, SpecReader};
+use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
 
@@ -31,50 +32,68 @@ pub(super) fn about_omitted(draft: &Draft, old: &Spec) -> Option<String> {
     Some(format!("{}: kept as before; {why}", kept.join(", ")))
 }
 
-/// Removes from `draft` what would undo the client's edits of the job `name`. Returns whether the
-/// `run_on` of the result is left to `default-run-on`.
+/// Removes from `draft` what would undo the client's edits of the job `name`. Returns where the
+/// `run_on` of the result comes from.
 pub(super) fn keep_edits(
     view: &ApiView<'_>,
     name: &str,
     mode: Mode,
     draft: &mut Draft,
     warnings: &mut Vec<String>,
-) -> bool {
+) -> RunOnOrigin {
     let read = read_version(view, name, draft);
     if let Some(read) = &read {
         draft.drop_stale_copies(&read.spec, mode);
     }
     if draft.chooses_run_on(read.as_ref().map(|read| &read.spec)) {
-        return false;
+        return RunOnOrigin::Chosen;
     }
     if mode == Mode::Merge
         && let Some(stored) = view.job_named(name)
     {
-        let is_default = stored.facts.ends.has_default_run_on();
-        if is_default && draft.has_counted_tag() {
+        let origin = stored.facts.ends.run_on_origin();
+        if origin == RunOnOrigin::Default && draft.has_counted_tag() {
             draft.reset_run_on();
         }
-        return is_default;
+        return origin;
     }
-    let Some(ReadVersion { spec, has_default_run_on }) = read.filter(|_| draft.has("run_on"))
-    else {
-        // With `all`, the default is the same with and without tags.
-        return view.settings.default_run_on != RunOn::All;
+    let Some(ReadVersion { spec, run_on_origin }) = read.filter(|_| draft.has("run_on")) else {
+        return keep_default_run_on(view.job_named(name), draft);
     };
     if draft.has_counted_tag() {
         draft.reset_run_on();
-    } else if has_default_run_on && draft.has_tags() == spec.tags.is_empty() {
+    } else if run_on_origin == RunOnOrigin::Default && draft.has_tags() == spec.tags.is_empty() {
         draft.reset_run_on();
         if spec.run_on == RunOn::Any && draft.has_tags() {
             warnings.push(NOW_ALL.into());
         }
     }
-    has_default_run_on
+    run_on_origin
+}
+
+/// Lets a `draft` without `run_on` keep the one that a default has given to the `stored` job.
+/// Returns where the result comes from.
+pub(crate) fn keep_default_run_on(stored: Option<&Job>, draft: &mut Draft) -> RunOnOrigin {
+    let Some(stored) = stored else { return RunOnOrigin::Default };
+    let origin = stored.facts.ends.run_on_origin();
+    let may_be_default = match origin {
+        RunOnOrigin::Default => true,
+        RunOnOrigin::Chosen => false,
+        // Dkron, and earlier versions without the package, had this default.
+        RunOnOrigin::Unknown => SpecReader::new(&stored.spec).run_on().is_default(),
+    };
+    if may_be_default
+        && let Ok(spec) = Spec::from_bytes(&stored.spec)
+        && draft.keep_run_on(&spec)
+    {
+        return origin;
+    }
+    RunOnOrigin::Default
 }
 
 struct ReadVersion {
     spec: Spec,
-    has_default_run_on: bool,
+    run_on_origin: RunOnOrigin,
 }
 
 /// The definition that `draft` names, if that is still kept. It may be that of another job, or of
@@ -86,8 +105,7 @@ fn read_version(view: &ApiView<'_>, name: &str, draft: &Draft) -> Option<ReadVer
     for job in view.job_named(name).into_iter().chain(view.deleted_named(name)) {
         if let Some(version) = view.state.versions(job).iter().find(|it| it.number == number) {
             let spec = Spec::from_bytes(&version.spec).ok()?;
-            let has_default_run_on = job.facts.ends.has_default_run_on();
-            return Some(ReadVersion { spec, has_default_run_on });
+            return Some(ReadVersion { spec, run_on_origin: job.facts.ends.run_on_origin() });
         }
     }
     None

@@ -114,16 +114,10 @@ pub(crate) fn notify_warnings(view: &ApiView<'_>, spec: &Spec) -> Vec<String> {
     if spec.notify.iter().any(|rule| names_owner(&rule.mail)) {
         warnings.push(format!("notify: {OWNER} stands for the owner only in notify-mail"));
     }
-    if mails_only_output(&spec.notify) {
+    let is_moved_line = is_marked_like_cron(&spec.metadata) && mails_only_output(&spec.notify);
+    if is_moved_line && !has_chosen_recipient(view) {
         let what = "notify: has only the event output, so a failure without output reaches nobody";
-        match (is_marked_like_cron(&spec.metadata), has_chosen_recipient(view)) {
-            (true, false) => warnings.push(format!("{what}; {NAME_RECIPIENT}")),
-            (false, true) => warnings.push(format!(
-                "{what}, and no alert reaches the recipients in the settings; add the events \
-                 failure and recovery"
-            )),
-            (true, true) | (false, false) => {}
-        }
+        warnings.push(format!("{what}; {NAME_RECIPIENT}"));
     }
     let rules = if spec.notify.is_empty() { view.notification_rules } else { &spec.notify };
     let alerts = rules.iter().filter(|rule| !rule.each_run);

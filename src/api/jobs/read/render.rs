@@ -11,7 +11,8 @@ use bellwether_job::fields::value::Texts;
 use bellwether_job::format::canonical::masked;
 use bellwether_job::warnings::{self, TagLookup, limited};
 use bellwether_job::{
-    Counts, JobSilence, NamedKeys, RunTotals, SpecReader, UndeliveredNotification, render,
+    Counts, JobSilence, NamedKeys, RunTotals, Spec, SpecReader, UndeliveredNotification, render,
+    traps,
 };
 use bellwether_json::object::ToJson;
 use bellwether_scheduler::schedule::{RecentRuns, any_node_fits};
@@ -145,6 +146,12 @@ pub(crate) fn lasting(
         ));
     }
     all.extend(warnings::lasting(spec, has_node));
+    if traps::may_have_lasting(spec)
+        && let Ok(spec) = Spec::from_bytes(spec)
+        && spec.source_file.is_empty()
+    {
+        all.extend(traps::lasting(&spec).iter().map(ToString::to_string));
+    }
     all
 }
 

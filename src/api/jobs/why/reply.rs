@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::time::Wall;
 use bellwether_json::object::ToJson;
-use bellwether_scheduler::run::last_line::last_line;
+use bellwether_scheduler::run::last_lines::last_line;
 
 use super::explanation::Explained;
 use super::words::{self, Wording};

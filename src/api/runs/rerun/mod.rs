@@ -39,7 +39,6 @@ const USE_ALL: &str = "rerun --all runs it anyway";
 /// Lists the due times that lack a success or with `all` each one, oldest first; or the one that
 /// `at` names.
 pub(crate) fn plan(call: &Call<'_>) -> Handled {
-    call.refuse_unknown_keys()?;
     let job = existing_job(call, call.segment(0))?;
     let mut preview = RerunPreview::default();
     preview.plan.limit = RERUNS_MAX;

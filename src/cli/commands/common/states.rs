@@ -5,7 +5,7 @@ use bellwether_api_types::types::{
     Execution, ExecutionState, Explanation, JobState, JobStateName, Stop,
 };
 use bellwether_cron::civil::parse_rfc3339;
-use bellwether_scheduler::run::last_line::{quotable, with_last_line};
+use bellwether_scheduler::run::last_lines::{quotable, with_last_line};
 
 use super::times::until;
 use crate::client::{in_path, job_path};

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
-use bellwether_api_types::types::Job;
+use bellwether_api_types::types::{Job, Member};
 use bellwether_base::text::{escape_control, quoted};
+use bellwether_job::Feature;
 use bellwether_job::format::file;
 use bellwether_job::shell_words::shell_word;
 
@@ -18,8 +19,11 @@ use crate::commands::common::states::user_of;
 use crate::context::CliContext;
 
 pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
-    let job = definition(cx.line).map_err(Failure::usage)?;
+    let mut job = definition(cx.line).map_err(Failure::usage)?;
     let name = escape_control(cx.line.arg(0));
+    if job["shell"] == "bash" && !cx.line.has("shell") && !servers_know_bash(cx)? {
+        job["shell"] = true.into();
+    }
     let request = ApiRequest::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
     match cx.client.fetch(request) {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => {
@@ -35,6 +39,15 @@ pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         log::info!("{name} runs as the user {user}");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Whether all servers are upgraded. A caller who may not ask gets the refusal of the job instead.
+fn servers_know_bash(cx: &CliContext<'_>) -> Result<bool, Failure> {
+    let members: Vec<Member<'_>> = match cx.client.get("/v1/members?_end=1") {
+        Err(it) if it.is(ErrorCode::Forbidden) || it.is(ErrorCode::NotAServer) => return Ok(true),
+        members => members?,
+    };
+    Ok(members.iter().all(|member| Feature::Bash.is_in(member.protocol_current)))
 }
 
 /// The job that the arguments and options of `add` define.
@@ -65,6 +78,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         file::add(&mut keys, &key, value.to_owned())?;
     }
     check_schedule(line)?;
+    check_operators(line.args.get(2..).unwrap_or_default())?;
     let has_command = line.args.len() > 2;
     if let Some(url) = line.option("url") {
         if has_command {
@@ -82,7 +96,7 @@ fn definition(line: &CommandLine) -> Result<Value, String> {
         return Ok(keys.into());
     }
     if has_command {
-        keys.entry("shell").or_insert(true.into());
+        keys.entry("shell").or_insert("bash".into());
     } else if keys.get("executor").is_none_or(|executor| executor == "shell") {
         return Err("COMMAND is missing; give it after --, or give --url or --unit".into());
     }
@@ -114,6 +128,20 @@ fn processor(text: &str) -> Option<(&str, Map<String, Value>)> {
     Some((name, serde_json::from_str(options).ok()?))
 }
 
+/// Refuses a sign of the shell that is a word of its own. [`command`] would quote it.
+fn check_operators(words: &[String]) -> Result<(), String> {
+    let is_remote = words.first().is_some_and(|program| program.ends_with("ssh"));
+    for pair in words.windows(2) {
+        // After an option, `|` may be a separator.
+        let is_value = pair[0].len() == 2 && pair[0].starts_with('-') && pair[1] == "|";
+        if ["&&", "||", "|", ">", ">>"].contains(&&*pair[1]) && !is_value && !is_remote {
+            let sign = quoted(&pair[1]);
+            return Err(format!("{sign} would be an argument; put the whole COMMAND in quotes"));
+        }
+    }
+    Ok(())
+}
+
 /// The words after `--` as one shell command. A single word is the command as it stands.
 fn command(words: &[String]) -> String {
     match words {
@@ -140,6 +168,21 @@ mod tests {
 
     use super::*;
     use crate::tests::command_line;
+
+    #[test]
+    fn a_sign_of_the_shell_is_no_word_of_its_own() {
+        for (command, is_refused) in [
+            ("dump && upload", true),
+            ("dump --all | gzip", true),
+            ("dump > file", true),
+            ("cut -d | file", false),
+            ("ssh db1 dump && upload", false),
+            ("find -exec rm {} ;", false),
+        ] {
+            let words = Vec::from_iter(command.split(' ').map(str::to_owned));
+            assert_eq!(check_operators(&words).is_err(), is_refused, "{command}");
+        }
+    }
 
     #[test]
     fn the_words_after_two_dashes_are_one_command() {

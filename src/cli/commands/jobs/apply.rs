@@ -19,8 +19,8 @@ use crate::client::failure::Failure;
 use crate::context::CliContext;
 use crate::format::report::{RestoreSummary, confirm_removals};
 use crate::format::table::each;
-use bellwether_job_files::FileKind;
 use bellwether_job_files::directories::list;
+use bellwether_job_files::{FileKind, IS_EMPTY};
 
 /// The name of a file for standard input.
 pub(super) const STDIN: &str = "-";
@@ -86,6 +86,10 @@ fn load(path: &str, may_be_empty: bool) -> Result<Jobs, String> {
         let shown = escape_control(&file.to_string_lossy());
         let bytes =
             read(&file, FILE_MAX_BYTES as u64).map_err(|error| format!("{shown}: {error}"))?;
+        // With `--prune`, its jobs would be deleted.
+        if bytes.trim_ascii().is_empty() && Path::new(path).is_dir() {
+            errors.push(format!("{shown}: {IS_EMPTY}"));
+        }
         let found = parse_file(&shown, &bytes).map_err(|lines| errors.push(lines));
         for job in found.unwrap_or_default() {
             let name = job.keys.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -106,18 +110,13 @@ fn load(path: &str, may_be_empty: bool) -> Result<Jobs, String> {
     if errors.is_empty() { Ok(jobs) } else { Err(errors.join("\n")) }
 }
 
-/// Parses the content of `file`, and prints its warnings.
+/// Parses the content of `file`.
 ///
 /// # Errors
 /// A line for each error.
 pub(crate) fn parse_file(file: &str, bytes: &[u8]) -> Result<Vec<FileJob>, String> {
     let located = |(line, message): &FileError| format!("{file}:{line}: {message}");
-    let jobs =
-        parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))?;
-    for warning in jobs.iter().flat_map(|job| job.warnings.iter().chain(&job.traps)) {
-        log::warn!("{}", located(warning));
-    }
-    Ok(jobs)
+    parse(bytes).map_err(|all| all.iter().map(located).collect::<Vec<_>>().join("\n"))
 }
 
 /// The `FILE:LINE` of the key that `error` is about, or else of the job.

@@ -25,10 +25,9 @@ use bellwether_agent::FileZones;
 use bellwether_config::{World, load};
 use bellwether_crontab::ImportRules;
 use bellwether_crontab::files::account;
+use bellwether_crontab::session::StricterUmasks;
 use bellwether_job_files::directories::{self, FileProblem, NOT_REGULAR, list};
-use bellwether_job_files::{
-    FileKind, LineOptions, check, is_crontab, local_context, located, rules_of_host,
-};
+use bellwether_job_files::{FileKind, check, is_crontab, local_context, located, rules_of_host};
 
 /// Prints the errors of the files on the command line.
 pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> ExitCode {
@@ -39,7 +38,6 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
         node,
         context: local_context(&zones, clock::now().wall),
         cron: &cron,
-        options: LineOptions { follows_cron: load::follows_cron(world), ..LineOptions::default() },
         directories: agent_directories(world),
         chosen: None,
         files: 0,
@@ -90,7 +88,6 @@ struct Checker<'a> {
     node: &'a str,
     context: Context<'a>,
     cron: &'a ImportRules,
-    options: LineOptions,
     directories: Vec<PathBuf>,
     /// What an option says about all files.
     chosen: Option<FileKind<'a>>,
@@ -161,7 +158,7 @@ impl<'a> Checker<'a> {
         let guess = if is_crontab(&bytes) { FileKind::Cron(self.cron) } else { FileKind::Applied };
         let source = Source { node: self.node.into(), path: path.to_string_lossy().into_owned() };
         let kind = kind.unwrap_or(guess);
-        let mut checked = check(&bytes, &source, kind, &self.options, &self.context);
+        let mut checked = check(&bytes, &source, kind, &StricterUmasks::default(), &self.context);
         for warning in checked.warnings {
             log::warn!("{}", FileProblem::at(path, warning));
         }
@@ -180,7 +177,7 @@ impl<'a> Checker<'a> {
         if checked.errors.is_empty() {
             self.jobs.extend(checked.jobs.into_iter().map(|(job, spec)| (path.into(), job, spec)));
         }
-        checked.errors.extend(checked.traps.into_iter().map(|trap| trap.error));
+        checked.errors.extend(checked.traps);
         checked.errors.stable_sort();
         self.errors.extend(checked.errors.into_iter().map(|error| FileProblem::at(path, error)));
     }

@@ -9,7 +9,7 @@ use bellwether_base::time::Wall;
 use bellwether_cron as cron;
 use bellwether_cron::moment::{self, Direction};
 use bellwether_job::fields::value::Word;
-use bellwether_scheduler::run::last_line::SEARCHED_BYTES;
+use bellwether_scheduler::run::last_lines::SEARCHED_BYTES;
 
 use crate::client::failure::Failure;
 use crate::client::http::ClientResponse;

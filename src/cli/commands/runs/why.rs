@@ -10,12 +10,9 @@ use bellwether_api_types::types::{
 };
 use bellwether_base::text::escape_control;
 use bellwether_cron::{self as cron, Zones};
-use bellwether_job::fields::value::Word;
-use bellwether_job_files::in_file_syntax;
 use bellwether_json::object::ToJson;
 use bellwether_scheduler::audit::LogEntry;
-use bellwether_scheduler::run::last_line::gist;
-use bellwether_scheduler::store::ProblemCause;
+use bellwether_scheduler::run::last_lines::gist;
 
 use super::lookup::{run_with_id, runs_of};
 use crate::client::failure::Failure;
@@ -209,11 +206,8 @@ fn definition_lines(cx: &CliContext<'_>, why: &Explanation<'_>, indent: &str) ->
     for problem in &why.standing_problems {
         lines += &cx.wrap(format!("{indent}Standing problem: {}", problem.message));
     }
-    if why.standing_problems.iter().all(|it| it.kind != ProblemCause::ShellMissing.as_str()) {
-        for warning in &why.warnings {
-            let warning = in_file_syntax(&warning.to_string());
-            lines += &cx.wrap(format!("{indent}Warning: {warning}"));
-        }
+    for warning in &why.warnings {
+        lines += &cx.wrap(format!("{indent}Warning: {warning}"));
     }
     if let Some(ChangeSinceSuccess { time, author, changes, version }) = &why.since_success {
         let by = if author.is_empty() { String::new() } else { format!(" by {author}") };

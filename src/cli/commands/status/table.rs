@@ -2,7 +2,7 @@
 
 use bellwether_api_types::types::ExecutionState::Ended;
 use bellwether_api_types::types::{RowKind, TriageRow};
-use bellwether_scheduler::run::last_line::last_line;
+use bellwether_scheduler::run::last_lines::last_line;
 use bellwether_scheduler::store::FinalState;
 
 use super::lines::is_unlimited;

@@ -4,6 +4,8 @@
 //! client edits one copy. The other one is then as in the version that the client has read, and
 //! must not undo the edit.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value};
 
 use super::{Draft, is_unset};
@@ -11,6 +13,7 @@ use crate::dkron::as_sent::CONFIG;
 use crate::dkron::spelling::Mode;
 use crate::fields::config::URL;
 use crate::fields::limits::TOTAL_MEMORY;
+use crate::fields::policy::RunOn;
 use crate::format::canonical;
 use crate::spec::{ALL_FIELDS, Spec, split_tag};
 
@@ -95,6 +98,24 @@ impl Draft {
         let tags = self.object.get("tags").and_then(Value::as_object);
         let mut values = tags.into_iter().flatten().filter_map(|(_, value)| value.as_str());
         values.any(|value| split_tag(value).1.is_some())
+    }
+
+    /// Gives a body without `run_on` that of the `stored` job, if it has the tags of that job.
+    /// Returns whether it did.
+    pub fn keep_run_on(&mut self, stored: &Spec) -> bool {
+        let tags = self.object.get("tags").and_then(Value::as_object);
+        let tags = tags.into_iter().flatten().map(|(key, value)| (key, value.as_str()));
+        let stored_tags = stored.tags.iter().map(|(key, value)| (key, Some(value.as_str())));
+        if self.sets("run_on") || !BTreeMap::from_iter(tags).into_iter().eq(stored_tags) {
+            return false;
+        }
+        let word = match stored.run_on {
+            RunOn::All => "all",
+            RunOn::Any => "any",
+            RunOn::Count(_) | RunOn::Parent => return false,
+        };
+        self.set_default("run_on", None, word);
+        true
     }
 
     /// Leaves `run_on` to the default.

@@ -26,7 +26,7 @@ use crate::dkron::spelling::{FieldValues, GivenValues, Mode, is_config_text, sen
 use crate::dkron::{is_default_zone, match_keys, memory_limit, payload, variables};
 use crate::error::DefinitionError;
 use crate::fields::policy::{Concurrency, RunOn};
-use crate::fields::process::Executor;
+use crate::fields::process::{Executor, Shell};
 use crate::fields::request::check_secrets;
 use crate::fields::value::{MASK, requests_nothing};
 use crate::fields::{http, processors};
@@ -35,7 +35,7 @@ use crate::script::about_script;
 use crate::spec::{ALL_FIELDS, ALL_FIELDS_COUNT, JobField, NEW_JOB, Spec};
 use crate::valid::ValidJob;
 use crate::warnings::limited;
-use crate::{dkron, spread, warnings};
+use crate::{dkron, spread, traps, warnings};
 
 /// Most unknown keys that a response lists.
 pub const IGNORED_MAX: usize = 32;
@@ -121,6 +121,11 @@ impl Draft {
         old.as_str().map(str::to_owned)
     }
 
+    /// Whether the body gives `key` a value.
+    pub fn sets(&self, key: &str) -> bool {
+        self.object.get(key).is_some_and(|value| !is_unset(value))
+    }
+
     /// Whether the body has `key`, with any value.
     pub fn has(&self, key: &str) -> bool {
         self.object.contains_key(key)
@@ -200,11 +205,13 @@ impl Draft {
             (Mode::Merge, None) | (Mode::Replace, _) => Spec { name, ..Spec::default() },
         };
         let run_on_given = object.get("run_on").is_some_and(|value| !is_unset(value));
-        let mut warnings = Vec::new();
+        let names_shell = names_shell(&object);
+        let mut warnings = processors::warnings(&object);
+        let mut traps = Vec::new();
         let base = (stored.unwrap_or(&NEW_JOB), is_copy);
         let local_times = LocalTimes::take(&mut object, context.now.wall());
         let chooses_uid = !is_copy && object.contains_key("run_as_uid");
-        let given = read_fields(&mut spec, base, &mut object, &mut warnings)?;
+        let given = read_fields(&mut spec, base, &mut object, &mut traps)?;
         drop_former_uid(&mut spec, base.0, chooses_uid);
         unmask_password(&mut spec, base.0)?;
         if spec.concurrency == Concurrency::Queue {
@@ -223,13 +230,7 @@ impl Draft {
         let schedule = expression.as_ref().map(|(expression, _)| &expression.schedule);
         warnings.extend(check_starts(&spec, schedule, context.now)?);
         check_command(&spec, &object)?;
-        if spec.executor == Executor::Shell {
-            warnings.extend(warnings::about_command(&spec.command, &spec.shell));
-            if let Some(shell) = spec.shell.path() {
-                let found = about_script(&spec.command, shell, "shell = /bin/bash");
-                warnings.extend(found.iter().map(|warning| format!("command: {warning}")));
-            }
-        }
+        warnings.extend(about_command(&spec));
         warnings.extend(warnings::about_request(&spec, &object));
         warnings.extend(warnings::about_values(&spec, context.nodes));
         check_times(&spec)?;
@@ -242,11 +243,62 @@ impl Draft {
         }
         let changed = if mode == Mode::Merge { stored } else { None };
         spec.sent.values = sent_values(given, changed, &spec);
+        if is_copy && spec.env == base.0.env {
+            traps.retain(|trap| !trap.field.as_ref().is_some_and(|key| key.ends_with("env")));
+        }
+        let is_edit = mode == Mode::Merge || is_copy || spec.disabled;
+        let edited = if is_edit { stored } else { None };
+        traps.extend(new_traps(&spec, edited, names_shell, context.now));
+        traps.extend(traps::misspelt_keys(&object));
         let mut job = ValidJob::new(spec, stored)?;
+        job.traps = traps;
         job.ignored = listed_keys(&object);
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
     }
+}
+
+/// Whether a request has a value for `shell`, under either of its keys.
+fn names_shell(object: &Map<String, Value>) -> bool {
+    let config = object.get("executor_config").and_then(Value::as_object);
+    let mut entries = object.iter().chain(config.into_iter().flatten());
+    entries.any(|(key, value)| key.eq_ignore_ascii_case("shell") && !is_unset(value))
+}
+
+/// The traps of `spec`, without those that it leaves in the job `edited`: a client may disable that
+/// job, or change its other keys.
+fn new_traps(
+    spec: &Spec,
+    edited: Option<&Spec>,
+    names_shell: bool,
+    now: Second,
+) -> Vec<DefinitionError> {
+    let mut found = traps::of(spec, names_shell, now);
+    if let Some(stored) = edited
+        && !found.is_empty()
+    {
+        let mut known = traps::of(stored, false, now);
+        if stored.command != spec.command {
+            known.retain(|trap| trap.field.as_deref() != Some("command"));
+        }
+        found.retain(|trap| !known.contains(trap));
+    }
+    found
+}
+
+fn about_command(spec: &Spec) -> Vec<String> {
+    if spec.executor != Executor::Shell {
+        return Vec::new();
+    }
+    let mut warnings = warnings::about_command(&spec.command, &spec.shell);
+    if spec.shell != Shell::Bash
+        && let Some(shell) = spec.shell.path()
+    {
+        for warning in about_script(&spec.command, shell, ["shell = bash", "set shell = bash"]) {
+            warnings.push(format!("command: {warning}"));
+        }
+    }
+    warnings
 }
 
 /// Removes the ID of the user that the job had before, unless the request chooses it for the new
@@ -280,11 +332,14 @@ fn read_fields(
     spec: &mut Spec,
     base: (&Spec, bool),
     object: &mut Map<String, Value>,
-    warnings: &mut Vec<String>,
+    traps: &mut Vec<DefinitionError>,
 ) -> Result<GivenValues, DefinitionError> {
     let zone = take_zone(object);
-    dkron::read_old_env(object, warnings)?;
-    warnings.extend(processors::warnings(object));
+    dkron::read_old_env(object, traps)?;
+    let is_stored = object.get("processors") == base.0.sent.get("processors");
+    if !is_stored {
+        traps.extend(processors::unusable_directory(object));
+    }
     let (mut config, has_config) = match object.remove("executor_config") {
         None => (Map::new(), false),
         Some(Value::Null) => {
@@ -308,7 +363,7 @@ fn read_fields(
         let in_config = in_config.as_ref().and_then(|values| values[at].as_ref());
         let values = (zone.or(own[at].as_ref()), in_config);
         if values != (None, None) {
-            read_field(field, values, spec, base, warnings)?;
+            read_field(field, values, spec, base, traps)?;
         }
     }
     for value in config.values_mut() {
@@ -348,7 +403,7 @@ fn read_field(
     (given, in_config): (Option<&Value>, Option<&Value>),
     spec: &mut Spec,
     (base, is_copy): (&Spec, bool),
-    warnings: &mut Vec<String>,
+    traps: &mut Vec<DefinitionError>,
 ) -> Result<(), DefinitionError> {
     // An empty `cwd` is not a missing value: it means the user's home directory.
     let is_set = |value: &&Value| {
@@ -360,7 +415,7 @@ fn read_field(
     if field.key == "env"
         && let Some(value @ Value::String(_)) = given
     {
-        env = variables(field.key, value, [&base.env, &spec.env], warnings)?;
+        env = variables(field.key, value, [&base.env, &spec.env], traps)?;
         given = Some(&env);
     }
     if given.is_none() && in_config.is_none() {
@@ -378,7 +433,7 @@ fn read_field(
     }
     let key = format!("executor_config.{}", field.dkron.unwrap_or_default());
     let value = match field.key {
-        "env" => Cow::Owned(variables(&key, value, [&base.env, &spec.env], warnings)?),
+        "env" => Cow::Owned(variables(&key, value, [&base.env, &spec.env], traps)?),
         "payload" => Cow::Owned(payload(&key, value)?),
         // Dkron has only one of the limits.
         "limits" => Cow::Owned(memory_limit(&key, value)?),
@@ -518,7 +573,6 @@ fn about_due_times(
     }
     let mut warnings: Vec<String> =
         expression.warnings.iter().map(|warning| format!("schedule: {warning}")).collect();
-    warnings.extend(warnings::about_schedule(&spec.schedule));
     warnings.extend(cron::explain::about_seconds(expression).map(|it| format!("schedule: {it}")));
     if let Some(warning) = cron::explain::about_days(expression) {
         warnings.push(format!("schedule: {warning}; the first Tuesday of a month is TUE#1"));

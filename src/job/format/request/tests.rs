@@ -390,8 +390,8 @@ fn values_that_ask_for_nothing_are_accepted() {
              a file",
         ),
         (
-            r#""shell":"bash""#,
-            "shell: must be true, false or the path of a shell, such as \"/bin/bash\"",
+            r#""shell":"zsh""#,
+            "shell: must be bash, true, false or the path of a shell, such as \"/bin/zsh\"",
         ),
         (r#""processors":{"log":1}"#, "processors.log: must be an object, not a number"),
         (
@@ -679,12 +679,6 @@ fn variables_can_be_given_as_an_object_or_as_a_text() {
 #[test]
 fn spellings_of_dkrons_clients_are_read() {
     let context = Context { default_zone: "Europe/Paris", ..context() };
-    let dropped = |key: &str| {
-        format!(
-            "{key}: a part is left out, because it has no \"=\"; give a value with a comma in \
-             the object env"
-        )
-    };
     for (body, same, warning) in [
         (r#"{"Name":"a","SCHEDULE":"@hourly","Command":"run"}"#, "", String::new()),
         (&job(r#""Disabled":true,"disabled":false"#), "", "Disabled".into()),
@@ -707,32 +701,17 @@ fn spellings_of_dkrons_clients_are_read() {
         ),
         (&job(r#""environment_variables":null"#), "", "".into()),
         (
-            &job(r#""environment_variables":["A=1","B"]"#),
-            r#""env":{"A":"1"}"#,
-            dropped("environment_variables"),
-        ),
-        (
             &job(r#""environment_variables":["A=1"],"env":{"A":"2"}"#),
             r#""env":{"A":"2"}"#,
             "environment_variables".into(),
         ),
         (&job(r#""env":"B=2,A=1""#), r#""env":{"A":"1","B":"2"}"#, "".into()),
-        (
-            &job(r#""executor_config":{"env":"OPTS=a,b,"}"#),
-            r#""env":{"OPTS":"a"}"#,
-            dropped("executor_config.env"),
-        ),
         (&job(r#""processors":{"slack":{},"email":null}"#), "", "".into()),
         (&job(r#""processors":{"slack":{"webhook":"x"}}"#), "", "processors".into()),
         (
             &job(r#""processors":{"files":{"log_dir":"/tmp","forward":"true"}}"#),
             r#""processors":{"files":{"log_dir":" /tmp"}}"#,
             "".into(),
-        ),
-        (
-            &job(r#""processors":{"files":{"log_dir":"tmp"}}"#),
-            "",
-            "processors: \"files\" has no effect: log_dir must be an absolute path".into(),
         ),
         (&job(r#""processors":{"fluent":{}}"#), "", "processors: \"fluent\" has no effect".into()),
         (
@@ -843,11 +822,11 @@ fn a_request_needs_no_command_and_comes_back_as_it_was_sent() {
     let request = parsed(REQUEST, None, Mode::Replace);
     assert_eq!(request.warnings, Vec::<String>::new());
     check_received(&request.spec, REQUEST);
-    let longer = REQUEST.replace("\"debug\"", r#""command":"a | b","urls":"x","debug""#);
+    let longer = REQUEST.replace("\"debug\"", r#""command":"a | b","topic":"x","debug""#);
     assert_eq!(
         parsed(&longer, None, Mode::Replace).warnings,
         [
-            "executor_config.urls: is kept, but has no effect; do you mean url?",
+            "executor_config.topic: is kept, but has no effect",
             "command: has no effect without \"executor\": \"shell\"",
         ]
     );
@@ -1002,18 +981,7 @@ fn new_jobs_get_warnings_about_probable_mistakes() {
     assert!(warnings(r#""command":"x","run_on":"all""#, None).is_empty());
     assert!(warnings(r#""command":"x","tags":{"a":"b"}"#, None).is_empty());
     assert!(warnings(r#""command":"a | b","shell":true,"run_on":1"#, None).is_empty());
-    assert_eq!(
-        warnings(r#""command":"a | b","run_on":1"#, None),
-        ["command: no shell reads it, so that \"|\" is an argument of the program; set \
-          \"shell\": true if a shell is meant"]
-    );
-    for (key, near) in [
-        ("timout", "; do you mean timeout?"),
-        ("enabled", "; do you mean disabled?"),
-        ("working_directory", "; do you mean cwd?"),
-        ("maxRetries", "; do you mean retries?"),
-        ("colour", ""),
-    ] {
+    for (key, near) in [("description", "; did you mean note?"), ("colour", "")] {
         let wanted = format!("{key}: is ignored, because no job has this key{near}");
         let keys = format!(r#""command":"x","run_on":"all","{key}":0"#);
         assert_eq!(warnings(&keys, None), [wanted]);
@@ -1042,7 +1010,7 @@ fn new_jobs_get_warnings_about_probable_mistakes() {
         (
             r#""env":{"PGPASSFILE":"${CREDENTIALS_DIRECTORY}/pgpass"}"#,
             "env.PGPASSFILE: \"$CREDENTIALS_DIRECTORY\" is not expanded; use it in command \
-             instead, with \"shell\": true",
+             instead, with shell = bash",
         ),
         (r#""env":{"PASSWORD":"a$b$$PATHS~/"}"#, ""),
         (r#""cwd":"/home/$USER""#, "cwd: \"$USER\" is not expanded; write the whole value"),

@@ -77,7 +77,7 @@ pub(super) struct Notifier {
 impl Notifier {
     pub(super) fn new(view: View<'_>) -> Self {
         Self {
-            watch: Watch::new(view.state(), &view.local.settings.notifications.rules),
+            watch: new_watch(view),
             outbox: Outbox::default(),
             failures: BTreeMap::new(),
             pending: None,
@@ -88,6 +88,11 @@ impl Notifier {
             beat_failed: false,
         }
     }
+}
+
+fn new_watch(view: View<'_>) -> Watch {
+    let settings = &view.local.settings.notifications;
+    Watch::new(view.state(), &settings.rules, settings.reminds)
 }
 
 impl Leader {
@@ -107,10 +112,11 @@ impl Leader {
     /// Goes on as a new leader would, if the rules in the settings differ from the `former` ones.
     pub(crate) fn follow_rules(&mut self, view: View<'_>, former: &[NotificationRule]) {
         let rules = &view.local.settings.notifications.rules;
-        if rules == former {
+        let reminds = view.local.settings.notifications.reminds;
+        if rules == former && reminds == self.notifier.watch.reminds {
             return;
         }
-        self.notifier.watch = Watch::new(view.state(), rules);
+        self.notifier.watch = new_watch(view);
         for recipient in former.iter().flat_map(notification::recipients) {
             if rules.iter().flat_map(notification::recipients).all(|it| it != recipient) {
                 self.notifier.outbox.withdraw(recipient.id());

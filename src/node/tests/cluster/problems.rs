@@ -433,8 +433,12 @@ fn the_server_whose_recipients_differ_from_those_of_most_is_named() {
 fn the_list_has_a_limit_and_says_when_it_is_reached() {
     let mut world = with_two_workers(4);
     for number in 0..=PROBLEMS_MAX {
-        let job = json!({"name": format!("j{number}"), "schedule": "@manually", "command": "a >b"});
-        assert_eq!(request(&mut world, Method::Post, "/v1/jobs", &job), 201);
+        // Only a backup can have such a job.
+        let job = json!({
+            "name": format!("j{number}"), "schedule": "@manually", "command": "a >b",
+            "created_at": "2026-01-01T00:00:00Z",
+        });
+        assert_eq!(request(&mut world, Method::Post, "/v1/restore", &json!([job])), 200);
     }
     for round in 0..20 {
         let finding = |number| {

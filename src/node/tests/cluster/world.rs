@@ -486,6 +486,7 @@ impl World {
                 remove_after: machine.remove_after,
                 snapshot_bytes: Some(self.snapshot_bytes),
                 metrics_jobs: self.metrics_jobs,
+                default_run_on: bellwether_job::RunOn::All,
                 ..Settings::default()
             },
             name: machine.name.clone(),

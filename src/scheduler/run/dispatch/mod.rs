@@ -166,6 +166,8 @@ pub struct Dispatch {
     untracked_waiting: BTreeSet<RunId>,
     /// How long queued runs may wait.
     queued: QueueDeadlines,
+    /// See [`Dispatch::take_log_files`].
+    log_files: Vec<(JobId, NodeId, bool)>,
     retries: PendingRetries,
     moves: PendingMoves,
     loads: Loads,

@@ -1,13 +1,14 @@
 //! Records the end of a process, and sends its output where the definition of the job wants it.
 
 use bellwether_base::exec::output::LoggedRun;
-use bellwether_base::ident::{JobId, RunId};
+use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Now;
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::CallResult;
 use bellwether_job::{Executor, Processors, Spec};
 
 use super::{Dispatch, DispatchTask};
+use crate::problems::lacks_log_file;
 use crate::run::judge::judge;
 use crate::run::launch::execution_id;
 use crate::run::session::SessionBody;
@@ -24,6 +25,14 @@ impl Dispatch {
     ) {
         let run = report.run;
         let spec = judge(state, state.fire(job, run.group), &mut report);
+        if let Some(spec) = &spec
+            && !spec.processors.files.is_empty()
+            && report.ending.exit_code.is_some()
+            && report.ending.output_bytes == report.tail.len() as u64
+        {
+            let lacks_file = lacks_log_file(&report.tail, &spec.processors.files);
+            self.log_files.push((job, run.node, lacks_file));
+        }
         if let Some(spec) = spec
             && !report.tail.is_empty()
         {
@@ -40,6 +49,12 @@ impl Dispatch {
             self.receivers.note_failure(run, has_response, now.mono);
         }
         self.finish(run, report.ending, report.tail);
+    }
+
+    /// For each run that has ended since the last call, with its job and its node: whether it has
+    /// lacked the file of the processor `files`.
+    pub fn take_log_files(&mut self) -> Vec<(JobId, NodeId, bool)> {
+        std::mem::take(&mut self.log_files)
     }
 
     /// Has the node of `run` write the output to its logs, if the job wants that.

@@ -148,7 +148,7 @@ fn a_job_with_spread_is_late_only_after_its_last_offset() {
 #[test]
 fn the_last_successes_tell_how_long_a_run_usually_takes() {
     let failures: Vec<Past> = (10..110).map(|minute| Bad(60 * minute, 1)).collect();
-    let good = |range: std::ops::Range<i64>| range.map(|minute| Good(60 * minute, minute));
+    let good = |range: Range<i64>| range.map(|minute| Good(60 * minute, minute));
     for (past, usual) in [
         (vec![Good(60, 9), Good(120, 9), Bad(180, 5), Open(240)], None),
         (vec![Good(60, 9), Bad(120, 1), Good(180, 50), Good(240, 8), Open(300)], Some(9)),

@@ -1,5 +1,7 @@
 //! What the state knows of the definition of a job without parsing it.
 
+use bellwether_job::{Feature, RunOnOrigin};
+
 use bellwether_base::time::Second;
 
 /// When a job is due. The leader needs this for up to a million jobs without parsing their
@@ -37,8 +39,8 @@ pub struct Facts {
     pub ends: EndRules,
 }
 
-/// The keys `idempotent` and `ephemeral` of a job, and whether its `run_on` is the default. There
-/// may be 100,000 jobs, so this takes one byte.
+/// The keys `idempotent` and `ephemeral` of a job, and where its `run_on` and its suspension come
+/// from. There may be 100,000 jobs, so this takes one byte.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct EndRules(pub(in crate::store) u8);
 
@@ -46,8 +48,10 @@ impl EndRules {
     const IDEMPOTENT: u8 = 1;
     const EPHEMERAL: u8 = 2;
     const DEFAULT_RUN_ON: u8 = 4;
+    const CHOSEN_RUN_ON: u8 = 8;
+    const DISABLED_BY_FILE: u8 = 16;
     /// All bits that have a meaning.
-    pub(in crate::store) const ALL: u8 = Self::IDEMPOTENT | Self::EPHEMERAL | Self::DEFAULT_RUN_ON;
+    pub(in crate::store) const ALL: u8 = 31;
 
     /// The rules of a job with these two keys.
     pub fn new(idempotent: bool, ephemeral: bool) -> Self {
@@ -64,15 +68,49 @@ impl EndRules {
         self.0 & Self::EPHEMERAL != 0
     }
 
-    /// Whether it is known that no client has chosen `run_on`. The definition does not say that.
-    pub fn has_default_run_on(self) -> bool {
-        self.0 & Self::DEFAULT_RUN_ON != 0
+    /// Where the `run_on` of the job comes from.
+    pub fn run_on_origin(self) -> RunOnOrigin {
+        if self.0 & Self::DEFAULT_RUN_ON != 0 {
+            RunOnOrigin::Default
+        } else if self.0 & Self::CHOSEN_RUN_ON != 0 {
+            RunOnOrigin::Chosen
+        } else {
+            RunOnOrigin::Unknown
+        }
     }
 
-    /// Sets [`EndRules::has_default_run_on`].
-    pub fn with_default_run_on(self, is_default: bool) -> Self {
-        let others = self.0 & !Self::DEFAULT_RUN_ON;
-        Self(if is_default { others | Self::DEFAULT_RUN_ON } else { others })
+    /// Whether a file of `job apply` has disabled the job, and nobody has changed it since.
+    pub fn is_disabled_by_file(self) -> bool {
+        self.0 & Self::DISABLED_BY_FILE != 0
+    }
+
+    /// These rules with other origins, as far as records of `schema` can have them.
+    pub fn with_origins(self, run_on: RunOnOrigin, is_disabled_by_file: bool, schema: u16) -> Self {
+        let mut bits = self.without_origins().0;
+        if run_on == RunOnOrigin::Default {
+            bits |= Self::DEFAULT_RUN_ON;
+        }
+        if run_on == RunOnOrigin::Chosen && Feature::Origins.is_in(schema) {
+            bits |= Self::CHOSEN_RUN_ON;
+        }
+        if is_disabled_by_file && Feature::Origins.is_in(schema) {
+            bits |= Self::DISABLED_BY_FILE;
+        }
+        Self(bits)
+    }
+
+    pub(in crate::store) fn without_origins(self) -> Self {
+        Self(self.0 & (Self::IDEMPOTENT | Self::EPHEMERAL))
+    }
+
+    /// The oldest schema of records with these origins.
+    pub(in crate::store) fn schema(self) -> u16 {
+        match self.run_on_origin() {
+            _ if self.is_disabled_by_file() => Feature::Origins.schema(),
+            RunOnOrigin::Chosen => Feature::Origins.schema(),
+            RunOnOrigin::Default => Feature::DefaultRunOn.schema(),
+            RunOnOrigin::Unknown => 1,
+        }
     }
 }
 

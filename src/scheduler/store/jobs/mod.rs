@@ -455,9 +455,9 @@ pub(super) struct Definition {
 impl JobPut {
     /// Whether `job` has this definition already.
     pub fn leaves_unchanged(&self, job: &Job) -> bool {
-        let ends = self.facts.ends.with_default_run_on(job.facts.ends.has_default_run_on());
-        let facts = Facts { ends, ..self.facts };
-        *job.spec == *self.spec && *job.timing == self.timing && job.facts == facts
+        let [new, old] =
+            [self.facts, job.facts].map(|it| Facts { ends: it.ends.without_origins(), ..it });
+        *job.spec == *self.spec && *job.timing == self.timing && old == new
     }
 }
 

@@ -10,6 +10,7 @@ use bellwether_base::ident::{ClusterId, Index, JobId};
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::{is_after, one_off_time};
+use bellwether_job::traps::is_recent_one_off;
 use bellwether_job::{Feature, SpecReader};
 
 use super::Job;
@@ -20,8 +21,6 @@ use crate::store::{State, StateChange};
 
 /// Most one-off times that are remembered. Beyond it, the earliest is forgotten.
 const CLAIMED_MAX: usize = 100_000;
-/// How long a one-off time is remembered, in seconds: the longest `start_deadline`.
-const KEPT_SECONDS: i64 = 86_400;
 
 /// A one-off time, and the hash of the name of its job.
 type OneOff = (Second, u64);
@@ -87,12 +86,6 @@ impl ClaimedOneOffs {
         self.known.insert(one_off, has_succeeded);
         follows && self.known.len() <= CLAIMED_MAX
     }
-}
-
-/// Whether the one-off time `at` is at most a day old. The cluster forgets an older one, and does
-/// not report it: that is probably an old definition, which a tool has stored again.
-pub fn is_recent_one_off(at: Second, now: Second) -> bool {
-    now <= at.plus(KEPT_SECONDS)
 }
 
 impl Job {
@@ -251,8 +244,8 @@ mod tests {
         for (others, later, is_forgotten) in [
             (CLAIMED_MAX - 1, 1, false),
             (CLAIMED_MAX, 1, true),
-            (1, KEPT_SECONDS, false),
-            (1, KEPT_SECONDS + 1, true),
+            (1, 86_400, false),
+            (1, 86_400 + 1, true),
         ] {
             let mut claimed = ClaimedOneOffs::default();
             claimed.insert("a", at, at, Some(false));

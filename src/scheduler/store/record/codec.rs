@@ -49,7 +49,8 @@ use crate::store::runs::lost::Lost;
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
 /// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Feature::NodeIncidents`] and
 /// [`Feature::Callbacks`]. Schema 13 is [`Feature::WaitingRuns`] and [`Feature::Endings`].
-pub const SCHEMA: u16 = 13;
+/// Schema 14 is [`Feature::Bash`], [`Feature::Origins`] and [`Feature::JobProblems`].
+pub const SCHEMA: u16 = 14;
 /// The oldest schema with which a node may be in a cluster: that of version 0.7.0. A leader decides
 /// nothing while [`State::schema`] is lower.
 pub const SCHEMA_MIN: u16 = 13;
@@ -142,7 +143,8 @@ impl Record {
             {
                 Feature::OwedWork.schema()
             }
-            Self::Problem(_) | Self::ProblemForgotten(_) => Feature::Problems.schema(),
+            Self::Problem(problem) => problem.finding.cause.schema(),
+            Self::ProblemForgotten(finding) => finding.cause.schema(),
             Self::ClockReturned(_)
             | Self::JobReturn(_)
             | Self::Skip(Skip { node: Some(_), .. } | Skip { reason: SkipReason::Drained, .. }) => {
@@ -218,11 +220,9 @@ impl Ending {
 impl JobPut {
     /// The oldest schema in which the job can be written.
     pub fn schema(&self) -> u16 {
-        if self.facts.ends.has_default_run_on() {
-            return canonical::schema(&self.spec).max(Feature::DefaultRunOn.schema());
-        }
         let has_old_names = self.name.is_ascii() && self.timing.parent.is_ascii();
-        canonical::schema(&self.spec).max(if has_old_names { 1 } else { 2 })
+        let of_names = if has_old_names { 1 } else { 2 };
+        canonical::schema(&self.spec).max(of_names).max(self.facts.ends.schema())
     }
 }
 

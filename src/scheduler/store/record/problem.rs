@@ -6,6 +6,7 @@ use bellwether_base::ident::NodeId;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::text::{escape_control, shortened};
 use bellwether_base::time::Wall;
+use bellwether_job::Feature;
 use bellwether_job::fields::value::Word;
 
 /// Longest message of a finding, in bytes.
@@ -40,7 +41,7 @@ pub enum ProblemCause {
     TimerActive,
     /// Cron or another job runs the same line.
     CronDuplicate,
-    /// A command does only a part of its work, because no shell reads it.
+    /// A command does only a part of its work, because no shell reads it; or a node has no bash.
     ShellMissing,
     /// A server has other recipients than the others.
     RecipientsDiffer,
@@ -64,6 +65,10 @@ pub enum ProblemCause {
     TokensDiffer,
     /// A line that was moved is back in its crontab, or its comment there has changed.
     CrontabChanged,
+    /// The last run of a job could not create its file in `log_dir`.
+    LogFileMissing,
+    /// An earlier version has stored a job that is now refused, and has a shell if it needs one.
+    JobInvalid,
 }
 
 /// What a problem is about, and so which jobs it concerns.
@@ -173,6 +178,16 @@ impl Finding {
     }
 }
 
+impl ProblemCause {
+    /// The oldest schema of records with this cause.
+    pub(crate) fn schema(self) -> u16 {
+        match self {
+            Self::LogFileMissing | Self::JobInvalid => Feature::JobProblems.schema(),
+            _ => Feature::Problems.schema(),
+        }
+    }
+}
+
 impl ProblemSubject {
     /// The file or directory at `path`, which may be longer than that of any job.
     pub fn file(path: &str) -> Self {
@@ -218,6 +233,8 @@ impl Word for ProblemCause {
         (Self::SettingsInvalid, "settings_invalid"),
         (Self::TokensDiffer, "tokens_differ"),
         (Self::CrontabChanged, "crontab_changed"),
+        (Self::LogFileMissing, "log_file_missing"),
+        (Self::JobInvalid, "job_invalid"),
     ];
 }
 
@@ -243,6 +260,8 @@ variants!(ProblemCause "cause of a problem" {
     SettingsInvalid = 18 "settings_invalid",
     TokensDiffer = 19 "tokens_differ",
     CrontabChanged = 20 "crontab_changed",
+    LogFileMissing = 21 "log_file_missing",
+    JobInvalid = 22 "job_invalid",
 });
 
 variants!(ProblemSubject "subject of a problem" {

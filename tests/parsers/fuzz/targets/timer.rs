@@ -3,7 +3,7 @@
 use super::checks::{check_message, split_once};
 use super::zones::{RULES, zone};
 use bellwether::job::node_files::Source;
-use bellwether::job_files::{FileKind, LineOptions, check, local_context};
+use bellwether::job_files::{FileKind, check, local_context};
 use bellwether::time::Wall;
 use bellwether::timers::{Host, Import, Timer, Unit, UnitName};
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ pub(crate) fn timer_import(bytes: &[u8]) {
     assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
     let source = Source { node: "db1".into(), path: "/a.conf".into() };
     let kind = if node.is_some() { FileKind::Applied } else { FileKind::Jobs };
-    let checked = check(text.as_bytes(), &source, kind, &LineOptions::default(), &context);
+    let checked = check(text.as_bytes(), &source, kind, &Default::default(), &context);
     assert_eq!(checked.errors, [], "{text}");
     let left_out = format!("{name}: left out: ");
     assert_eq!(checked.jobs.is_empty(), import.remarks.iter().any(|it| it.starts_with(&left_out)));

@@ -135,6 +135,7 @@ fn all_errors_are_shown_at_once(tab: &Tab<'_>, agent: &Agent) {
     fill(tab, "parent_job", "backup");
     tick(tab, "shell");
     tab.sees("tick “Run in a shell”");
+    tick(tab, "shell");
     tab.eval("document.dispatchEvent(new Event('visibilitychange'))");
     click(tab, "Add mail");
     assert_eq!(tab.texts("label:has([value=late])"), ["Late"]);

@@ -3,7 +3,7 @@
 mod input;
 
 use super::driver::{Browser, Tab};
-use super::{Cluster, add_job, open};
+use super::{Cluster, add_job, open, restore_job};
 use crate::common::Agent;
 use serde_json::{Value, json};
 
@@ -137,7 +137,7 @@ fn a_job_is_created_by_keyboard_alone_on_a_follower_without_scrolling() {
     tab.wait("location.hash === '#/jobs/report'");
     let wanted = json!({
         "schedule": "30 4 * * *", "timezone": "Asia/Tokyo", "command": "echo $A | wc",
-        "shell": true, "run_on": "any", "env": {"A": "1"},
+        "shell": "bash", "run_on": "any", "env": {"A": "1"},
     });
     check_keys(&follower.get("/v1/jobs/report").json(), &wanted);
     // The agent refuses half a schedule if the typing is slow, and the browser logs that.
@@ -186,7 +186,7 @@ const TYPED: &[(&str, &str, &str)] = &[
     ("limits.processes", "80", "80"),
     ("limits.open_files", "90", "90"),
     ("limits.nice", "0", "0"),
-    ("keep", "0", "0"),
+    ("keep", "2", "2"),
     ("output_limit", "1.5", "1572864"),
     ("processors.files.log_dir", "/var/log/all", r#""/var/log/all""#),
     ("displayname", "All", r#""All""#),
@@ -332,7 +332,7 @@ fn what_the_user_does_not_touch_stays_as_it_is() {
         "processors": {"fluent": {"port": "1"}}, "limits": {"nice": 1, "tasks": 9},
         "notify": [{"mail": "ann@example.org", "command": "true", "on": ["start"]}],
     });
-    add_job(&agent, "odd", keys);
+    restore_job(&agent, "odd", keys);
     let before = agent.get("/v1/jobs/odd").json();
     let tab = open(&browser, &agent, "#/jobs/odd/edit");
     fill(&tab, "note", "for a moment");
@@ -422,7 +422,8 @@ fn hostile_text_stays_text_in_fields_errors_and_conflicts() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
     let keys = json!({
-        "command": HOSTILE, "owner": HOSTILE, "metadata": {"set": HOSTILE, "__proto__": "x"},
+        "command": HOSTILE, "shell": true, "owner": HOSTILE,
+        "metadata": {"set": HOSTILE, "__proto__": "x"},
     });
     add_job(&agent, "job", keys);
     let tab = open(&browser, &agent, "#/jobs/job/edit");
@@ -492,7 +493,8 @@ fn a_new_job_can_be_pasted_as_text() {
     turn(&tab, "As a form", "command");
     assert_eq!(value(&tab, "shell"), true);
     turn(&tab, "As text", "file");
-    let file = "[backup]\nschedule = @manually\nzone = UTC\ncommand = true\nenv.A = b=c\n";
+    let file = "[backup]\nschedule = @manually\nzone = UTC\ncommand = true\nenv.A = b=c\n\
+                run_on = all\n";
     fill(&tab, "file", &format!("# from a colleague\n{file}"));
     click(&tab, "Save");
     tab.wait("location.hash === '#/jobs/backup'");

@@ -15,7 +15,7 @@ start() {
     TOKEN=$(grep -o 'bw_[A-Za-z0-9_-]*' /stage/token | head -n 1)
     export TOKEN
     printf '%s\n' 'token-file = /etc/bellwether/tokens' 'http-addr = 127.0.0.1:8080' \
-        'max-callbacks = 32' >/etc/bellwether/bellwether.conf
+        >/etc/bellwether/bellwether.conf
     alone db1
 }
 

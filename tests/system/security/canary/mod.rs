@@ -297,9 +297,14 @@ fn no_typo_in_a_request_shows_a_secret() {
         let job = format!(r#"{{"name":"j{number}","schedule":"@manually",{keys}}}"#);
         // A script prints these responses, and the role `run` gets those of a test.
         let reply = agent.unix().post("/v1/jobs?masked", &job);
-        let reply =
-            if reply.status == 201 { reply.json()["warnings"].to_string() } else { reply.text() };
-        leaks.search("a response", &reply, &[SECRET]);
+        if reply.status == 201 {
+            leaks.search("a response", &reply.json()["warnings"].to_string(), &[SECRET]);
+        } else {
+            leaks.search("a refusal", &reply.text(), &[SECRET]);
+            // A backup may have what is now refused.
+            let backup = format!(r#"[{{"decided_until":"2026-01-01T00:00:00Z",{}]"#, &job[1..]);
+            leaks.search("a restore", &agent.unix().post("/v1/restore", backup).text(), &[SECRET]);
+        }
         as_auditor(&agent, "POST", "/v1/jobs", Some(&job)).expect(403);
         if keys.contains("notify") {
             let tested = agent.unix().post(&format!("/v1/jobs/j{number}/notify-test"), "");

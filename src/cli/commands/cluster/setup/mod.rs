@@ -49,9 +49,6 @@ pub(crate) fn init(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         return Ok(ExitCode::SUCCESS);
     }
     let node = progress::wait_until_ready(cx, &|node| node.address() == Some(address.to_string()))?;
-    if default_run_on(cx)? == "all" {
-        log::warn!("a new job without run_on or tags runs on every node; see default-run-on");
-    }
     let to =
         if address.port() == PEERS_PORT { address.ip().to_string() } else { address.to_string() };
     let next = format!(

@@ -36,7 +36,7 @@ struct PlacementKeys {
 /// that.
 ///
 /// # Errors
-/// If a job would run on every node, and there is neither an option nor a person to decide.
+/// If there is such a job, and there is neither an option nor a person to decide.
 pub(super) fn offer(cx: &CliContext<'_>, node: &str) -> Result<(), Failure> {
     let mut everywhere = Vec::new();
     let mut anywhere = Vec::new();
@@ -61,7 +61,6 @@ pub(super) fn offer(cx: &CliContext<'_>, node: &str) -> Result<(), Failure> {
         _ if cx.line.is_dry_run() => false,
         _ if is_interactive() => ask(&format!("keep them on {node}? [y/n]"))
             .ok_or_else(|| Failure::refused("neither yes nor no; nothing was changed"))?,
-        _ if everywhere.is_empty() => false,
         _ => {
             let why = format!("nothing was changed; add --pin to keep them on {node}, or --no-pin");
             return Err(Failure::usage(why));

@@ -214,7 +214,7 @@ fn a_request_that_does_not_fit_in_a_frame_is_refused_by_the_first_node() {
     let frame = empty.frame(node_id(), Index(0)).expect("it fits").len();
     let room = FRAME_MAX_BYTES - frame;
     let pairs = |count| Request {
-        query: vec![("a".into(), String::new()); count],
+        query: vec![("_".into(), String::new()); count],
         ..request("/v1/jobs", "")
     };
     for (request, is_sent) in [

@@ -170,7 +170,7 @@ fn a_late_post_alerts_only_if_it_is_probably_real_work() {
         ("post 20 down; time 30; withdraw -660; time 200", STORED_LATE, 0, "failure missed"),
         ("post -86500; time 200", STORED_LATE, 0, ""),
         ("post -86500; advice", DELIVERED, 1, ""),
-        ("post -660 kept; time 200", STORED_LATE, 0, ""),
+        ("post -660 kept; time 200", STORED_LATE, 0, "missed"),
         ("post -660 disabled", STORED_LATE, 0, ""),
         ("post -660 disabled; advice", DELIVERED, 1, ""),
         ("runoncreate -660", DELIVERED, 1, ""),

@@ -1,25 +1,43 @@
-//! The last line of an output, which usually says why a run has failed.
+//! The last lines of an output, which usually say why a run has failed. The very last one may not:
+//! a program writes its error at once, and its buffered output when it exits.
 
 use bellwether_base::text::escape_control;
 use bellwether_job::fields::response::{CallResult, STATUS};
 
-/// Most characters of the line.
+/// Most lines that are quoted.
+const LINES_MAX: usize = 3;
+/// Most characters of each line.
 const LINE_MAX_CHARS: usize = 100;
-/// So much of the end of an output is searched for the line.
+/// What stands between two lines.
+const SEPARATOR: &str = " | ";
+/// So much of the end of an output is searched for the lines.
 pub const SEARCHED_BYTES: usize = 1_024;
 
-/// The last line of `output` that has text, without the sequences for colours and the cursor, and
-/// with other control characters escaped. The start of a response's body follows its status.
+/// The last lines of `output` that have text, as one line. It has no sequences for colours and the
+/// cursor, and other control characters are escaped. The start of a response's body follows its
+/// status.
 pub fn last_line(output: &[u8]) -> String {
+    lines_of(output).join(SEPARATOR)
+}
+
+fn lines_of(output: &[u8]) -> Vec<String> {
     let CallResult { body, closing_status, .. } = CallResult::read(output);
     if let Some(status) = closing_status {
         let start = first_words(body);
         let colon = if start.is_empty() { "" } else { ": " };
-        return format!("{}{status:03}{colon}{start}", STATUS.trim_start());
+        return vec![format!("{}{status:03}{colon}{start}", STATUS.trim_start())];
     }
     let text = without_sequences(&body[body.len().saturating_sub(SEARCHED_BYTES)..]);
-    let mut lines = text.split(['\n', '\r']).map(str::trim);
-    shown(lines.rfind(|line| !line.is_empty()).unwrap_or_default())
+    let mut lines = Vec::new();
+    for line in text.rsplit('\n') {
+        // A progress bar overwrites its line.
+        lines.extend(line.rsplit('\r').map(str::trim).find(|it| !it.is_empty()).map(shown));
+        if lines.len() == LINES_MAX {
+            break;
+        }
+    }
+    lines.reverse();
+    lines
 }
 
 /// `tail`, the end of an output of `total_bytes`, without a response's body whose start is missing.
@@ -29,30 +47,34 @@ pub fn quotable(tail: &[u8], total_bytes: u64) -> &[u8] {
     if is_cut && result.closing_status.is_some() { &tail[result.body.len()..] } else { tail }
 }
 
-/// The clause `reason`, followed by the [`last_line`] of `output` unless it has that already.
+/// The clause `reason`, followed by those of the last lines of `output` that it does not have.
 pub fn with_last_line(reason: &str, output: &[u8]) -> String {
     let result = CallResult::read(output);
-    let line = match result.closing_status {
+    let mut lines = match result.closing_status {
         Some(status) if reason.contains(&format!("the status {status}")) => {
-            first_words(result.body)
+            vec![first_words(result.body)]
         }
-        Some(_) | None => last_line(output),
+        Some(_) | None => lines_of(output),
     };
-    if reason.contains(line.trim_end_matches('…')) {
+    // A single word may be in the reason by chance.
+    lines.retain(|line| {
+        !(line.is_empty() || line.contains(' ') && reason.contains(line.trim_end_matches('…')))
+    });
+    if lines.is_empty() {
         reason.to_owned()
     } else {
-        format!("{reason}: \"{line}\"")
+        format!("{reason}: \"{}\"", lines.join(SEPARATOR))
     }
 }
 
 /// What remains of a `message` about `node` that is equal if another node has the same trouble. It
-/// may have the name of the node, and times or sizes. Three digits as the last word are kept, as
-/// in `HTTP status 503`.
+/// may have the name of the node, times or sizes, and other lines before its last. Three digits as
+/// the last word are kept, as in `HTTP status 503`.
 pub fn gist(message: &str, node: &str) -> String {
     // The body of a response may have an ID of the request.
     let message = match message.split_once(": ") {
         Some((status, _)) if status.starts_with(STATUS.trim_start()) => status,
-        Some(_) | None => message,
+        Some(_) | None => message.rsplit(SEPARATOR).next().unwrap_or(message),
     };
     let message = message.replace(node, "");
     let (text, status) = match message.rsplit_once(' ') {
@@ -93,14 +115,15 @@ mod tests {
         let long = "é".repeat(LINE_MAX_CHARS + 1);
         let cut = "é".repeat(LINE_MAX_CHARS) + "…";
         for (output, wanted) in [
-            ("a\n\x1b[1;31m1 of 6 failed\n\x1b[0m\n", "1 of 6 failed"),
+            ("a\n\x1b[1;31m1 of 6 failed\n\x1b[0m\n", "a | 1 of 6 failed"),
+            ("a\nb\n\nno database\nStarting export\n", "b | no database | Starting export"),
             ("1%\r\x1b[2K2%\r\n\x1b(B\x1b[m\x1b[?25h", "2%"),
             ("a\x1b]0;b\x07\x1b[", r"a\x1b]0;b\x07"),
             (&long, &cut),
             ("", ""),
             ("{\n \"a\": 1\n}\nRetry-After: 5\nHTTP status 429\n", "HTTP status 429: { \"a\": 1 }"),
             ("\nHTTP status 500\n", "HTTP status 500"),
-            ("a\nHTTP status 500\nb\n", "b"),
+            ("a\nHTTP status 500\nb\n", "a | HTTP status 500 | b"),
         ] {
             assert_eq!(last_line(output.as_bytes()), wanted);
         }
@@ -115,6 +138,7 @@ mod tests {
             ("HTTP status 503: id a", "HTTP status 503: id b", true),
             ("HTTP status 503: no", "HTTP status 401: no", false),
             ("no space", "no route", false),
+            ("in /tmp/a3f9c1 | no space", "in /tmp/77be0d | no space", true),
         ] {
             assert_eq!(gist(of_a, "web-a") == gist(of_b, "web-b"), is_same, "{of_a}");
         }
@@ -123,7 +147,7 @@ mod tests {
     #[test]
     fn a_reason_quotes_the_line_only_once() {
         for (reason, output, wanted) in [
-            ("it failed", "a\nno space\n", "it failed: \"no space\""),
+            ("it failed", "z\nno space\n", "it failed: \"z | no space\""),
             ("the status 422", "paid\nHTTP status 422\n", "the status 422: \"paid\""),
             ("the status 422", "\nHTTP status 422\n", "the status 422"),
             ("it failed", "\n", "it failed"),
