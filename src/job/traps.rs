@@ -25,7 +25,7 @@ use crate::{NotificationKind, NotificationRule};
 /// The traps in `spec` at `now`. `names_shell` says whether its author has given the key `shell`.
 pub(super) fn of(spec: &Spec, names_shell: bool, now: Second) -> Vec<DefinitionError> {
     let mut traps = lasting(spec);
-    if !names_shell && missing_shell(spec).is_none() {
+    if !names_shell && traps.iter().all(|trap| trap.field.as_deref() != Some("command")) {
         traps.extend(unread_syntax(spec));
     }
     if spec.parent_job.is_empty() {

@@ -91,7 +91,8 @@ export function inWords(message) {
 // The phrases of the API, and those of the form. What none of them matches is shown as it is.
 const PHRASES = [
   [/add shell = bash/, () => "tick “Run in a shell”"],
-  [/set shell = (bash|true)/, (all, word) => `set “Shell” to ${word === "true" ? "/bin/sh" : word}`],
+  [/set shell = bash/, () => "set “Shell” to bash"],
+  [/set shell = true/, () => "set “Shell” to /bin/sh"],
   [/shell = bash/, () => "“Run in a shell”"],
   [/"(\w+)": "(\w+)"/, (all, key, value) => {
     const choice = fieldAt(key)?.control.brief?.(value);
