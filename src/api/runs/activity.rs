@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::duration;
-use bellwether_scheduler::run::dispatch::{Dispatch, RunContact};
+use bellwether_scheduler::run::dispatch::{Dispatch, Phase, Progress};
 use bellwether_scheduler::run::launch::node_name;
 use bellwether_scheduler::store::{Execution, Impairment, Queue, RunState};
 
@@ -103,34 +103,31 @@ impl OpenRun {
     fn add_reports(&mut self, view: &ApiView<'_>, dispatch: &Dispatch) {
         let run = self.execution.id();
         let is_unreleased = self.execution.run.awaits_release();
-        let reported = if is_unreleased { RunContact::Unsent } else { dispatch.contact(run) };
-        if reported == RunContact::Starting {
+        let phase = if is_unreleased { Phase::Unsent } else { dispatch.phase(run) };
+        let progress = phase.progress();
+        if progress == Some(Progress::Starting) {
             self.state = ExecutionState::Starting;
         } else if dispatch.has_started(run) {
             self.state = ExecutionState::Running;
         }
-        if let RunContact::Running(since) = reported {
+        if let Some(Progress::Running(since)) = progress {
             self.started = since;
         }
-        let may_have_process = !matches!(reported, RunContact::Unsent | RunContact::Concluding);
-        if may_have_process && !view.responds(run.node) {
+        if progress.is_some() && !view.responds(run.node) {
             self.activity = Activity::Unknown(Some(contact(view, run.node).1));
             self.obstacle = Some(Impairment::NoResponse);
             return;
         }
         let retried_at = self.execution.run.not_before.filter(|&at| at > view.now.wall);
-        self.activity = match (reported, retried_at) {
+        self.activity = match (progress, retried_at) {
             _ if dispatch.has_started(run) => Activity::Running,
-            (RunContact::Starting | RunContact::Running(_) | RunContact::Concluding, _) => {
-                Activity::Queued(Wait::Process)
-            }
+            _ if matches!(phase, Phase::Moving | Phase::Ending) => Activity::Queued(Wait::Process),
+            (Some(Progress::Starting | Progress::Running(_)), _) => Activity::Queued(Wait::Process),
             (_, Some(at)) => Activity::Queued(Wait::Retry(at)),
-            (RunContact::Ordered, None) => Activity::Queued(
+            (Some(Progress::Ordered), None) => Activity::Queued(
                 dispatch.exceeded_limit(run.node).map_or(Wait::Acceptance, Wait::Room),
             ),
-            (RunContact::Nothing | RunContact::Unsent, None) => {
-                Activity::Queued(Wait::Confirmation)
-            }
+            (Some(Progress::Unknown) | None, None) => Activity::Queued(Wait::Confirmation),
         };
         let cause = view.condition(run.node).map(|condition| condition.cause);
         if cause.is_some_and(Impairment::is_inability) {

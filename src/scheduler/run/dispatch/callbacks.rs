@@ -13,7 +13,7 @@ use bellwether_job::SpecReader;
 use bellwether_job::callback::Endpoint;
 
 use super::receivers::Slot;
-use super::{Dispatch, RunContact, SESSIONS_WITHIN, find};
+use super::{Dispatch, SESSIONS_WITHIN, find};
 use crate::run::launch;
 use crate::store::{FinalState, Reason, State};
 
@@ -57,7 +57,7 @@ impl Dispatch {
     }
 
     /// Whether `run` must not be ordered, because it has no slot.
-    pub(super) fn needs_slot(&self, run: RunId) -> bool {
+    fn needs_slot(&self, run: RunId) -> bool {
         self.receivers.slot(run).is_some_and(|slot| slot != Slot::Held)
     }
 
@@ -78,8 +78,8 @@ impl Dispatch {
             find(state, run).and_then(|(fire, it)| launch::lock_time_left(fire, it, now.wall));
         let until = now.mono + left.unwrap_or_default();
         if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
-            tracked.deadline = tracked.deadline.max(until);
-            tracked.session_deadline = None;
+            tracked.window.deadline = tracked.window.deadline.max(until);
+            tracked.window.session_deadline = None;
         }
         until
     }
@@ -91,40 +91,15 @@ impl Dispatch {
             return;
         }
         for _ in 0..GRANTS_PER_TURN {
-            let is_working = |node| {
-                self.sessions.contains(&node)
-                    && self.conditions.get(&node).is_none_or(|it| !it.cause.stops_runs())
-            };
+            let is_working = |node| self.nodes.get(node).is_working();
             let Some(run) = self.receivers.grant(is_working) else { return };
-            let is_node_working = is_working(run.node);
-            if self.awaits_slot(run) {
-                if let Some(job) = state.open_run(run).filter(|_| state.is_queued(run)) {
-                    self.release(state, job, run, now);
-                }
-                continue;
-            }
-            let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { continue };
-            if !tracked.outlasts_nodes {
-                tracked.deadline = now.mono + self.receivers.start_deadline(run);
-            }
-            let deadline = tracked.deadline;
-            // Orders would pile up at an impaired node, and start together when it works again.
-            if is_node_working {
-                self.order_when_possible(state, run, now);
-            } else if let Some(job) = state.open_run(run)
-                && !self.try_move(state, job, run, now)
+            if !self.awaits_slot(run)
+                && let Some(tracked) = self.runs.get_mut(&(run.node, run))
+                && !tracked.window.outlasts_nodes
             {
-                self.checks.arm(deadline, run);
+                tracked.window.deadline = now.mono + self.receivers.start_deadline(run);
             }
-            self.free_unused_slot(run);
-        }
-    }
-
-    /// Frees the slot that `run` has got, if it has led neither to an order nor to a release.
-    pub(super) fn free_unused_slot(&mut self, run: RunId) {
-        let is_unsent = self.contact(run) == RunContact::Unsent && !self.is_releasing(run);
-        if is_unsent && self.receivers.slot(run) == Some(Slot::Held) {
-            self.receivers.set_slot(run, Slot::Unneeded);
+            self.advance(state, run, now);
         }
     }
 
@@ -136,7 +111,7 @@ impl Dispatch {
             return;
         }
         for run in self.runs_of(node) {
-            if self.contact(run) == RunContact::Unsent && !self.awaits_slot(run) {
+            if self.phase(run).is_unsent() && !self.awaits_slot(run) {
                 self.checks.arm(self.began, run);
             }
         }

@@ -12,7 +12,7 @@ use bellwether_base::time::{Now, Second};
 use bellwether_job::Spec;
 use bellwether_job::node_files::Source;
 
-use super::{Dispatch, RunContact};
+use super::Dispatch;
 use crate::run::launch;
 use crate::store::{DueTime, FinalState, Job, Member, Record, State};
 
@@ -87,7 +87,7 @@ impl Dispatch {
             if is_outdated(state, job, run) {
                 self.files.outdated.insert(run);
             }
-            if self.contact(run) == RunContact::Unsent {
+            if self.phase(run).is_unsent() {
                 self.checks.arm(now.mono, run);
             }
         }
@@ -130,7 +130,7 @@ impl Dispatch {
         let last = job.decided_until;
         let has_no_order = |due: DueTime<'_>| {
             if due.is_open() {
-                due.executions().all(|run| self.contact(run.id()) == RunContact::Unsent)
+                due.executions().all(|run| self.phase(run.id()).is_unsent())
             } else {
                 due.outcome() == Some(FinalState::Missed)
             }
@@ -142,7 +142,7 @@ impl Dispatch {
     /// Notes the new `run` if its file may have changed already. It may wait in a queue until long
     /// after the comparison.
     pub(super) fn note_if_unchecked(&mut self, state: &State, job: JobId, run: RunId) {
-        let is_away = !self.sessions.contains(&run.node) && state.group_of(job).is_some();
+        let is_away = !self.is_reachable(run.node) && state.group_of(job).is_some();
         if is_away || self.awaits_file_of(state, job, run.node) {
             self.files.unchecked.insert(run);
         }

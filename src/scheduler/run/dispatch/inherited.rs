@@ -7,8 +7,8 @@ use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::callback::is_callback;
 
-use super::contacts::is_manual;
-use super::{Dispatch, RunContact, Tracked, not_before};
+use super::tracking::is_manual;
+use super::{Dispatch, Phase, StartWindow, Tracked, not_before};
 use crate::run::launch;
 use crate::run::rules::{self, LOST_GRACE};
 use crate::schedule::Scheduler;
@@ -68,7 +68,7 @@ impl Dispatch {
 
     /// Whether a node with a session has open calls whose slots are not counted yet.
     pub(super) fn has_uncounted_calls(&self) -> bool {
-        self.untracked.keys().any(|node| self.sessions.contains(node))
+        self.untracked.keys().any(|node| self.is_reachable(*node))
     }
 
     pub(super) fn is_untracked(&self, run: RunId) -> bool {
@@ -78,7 +78,7 @@ impl Dispatch {
 
     /// Waiting for the session of `node` spreads the questions to it over the steps, too.
     fn adoption_time(&self, node: NodeId) -> Mono {
-        if self.sessions.contains(&node) { self.began } else { self.began + LOST_GRACE }
+        if self.is_reachable(node) { self.began } else { self.began + LOST_GRACE }
     }
 
     /// Begins to track `run`, unless it is over.
@@ -91,16 +91,17 @@ impl Dispatch {
         let not_before = not_before(state, job, run, now);
         let manual = is_manual(state, job, run);
         let is_waiting = state.is_queued(run);
-        let contact = if is_waiting { RunContact::Unsent } else { RunContact::Nothing };
-        self.track(state, run, Tracked::new(contact, manual, not_before, deadline), now);
+        let phase = if is_waiting { Phase::Unsent } else { Phase::unknown() };
+        let window = StartWindow::new(not_before, deadline);
+        self.track(state, run, Tracked::new(phase, manual, window), now);
         self.inherit_call(state, run, now);
         if is_waiting {
-            return self.order_when_possible(state, run, now);
+            return self.advance(state, run, now);
         }
         if state.lost_run(run).is_some() {
             self.lost.insert(run);
         }
-        if self.sessions.contains(&run.node) {
+        if self.is_reachable(run.node) {
             self.ask(state, run);
         } else {
             self.checks.arm(self.began + LOST_GRACE, run);

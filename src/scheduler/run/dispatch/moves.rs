@@ -10,11 +10,11 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::SpecReader;
 
-use super::{Dispatch, ORDERS_PER_TURN, RunContact, Tracked, find};
+use super::{Dispatch, Link, ORDERS_PER_TURN, Phase, Progress, StartWindow, Tracked, find};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
 use crate::schedule::{choose_other, wanted_nodes};
-use crate::store::{FinalState, Fire, Job, Overlap, Record, State};
+use crate::store::{Fire, Job, Overlap, Record, State};
 
 /// The shortest time between two searches of all open runs. A thousand nodes may come at once.
 const SEARCH_EVERY: Duration = Duration::from_millis(250);
@@ -104,12 +104,11 @@ impl Dispatch {
         }
         let mut rooms = BTreeMap::<NodeId, usize>::new();
         let mut full = Vec::new();
-        for &node in &self.sessions {
-            let load = self.loads.of(node);
-            if load.excess() > 0 {
+        for (node, known) in self.nodes.iter().filter(|(_, known)| known.has_session()) {
+            if known.load.excess() > 0 {
                 full.push(node);
-            } else if load.room() > 0 && self.can_start(node) {
-                rooms.insert(node, load.room());
+            } else if known.load.room() > 0 && known.can_start() {
+                rooms.insert(node, known.load.room());
             }
         }
         self.moves.is_relief_wanted = !full.is_empty();
@@ -130,8 +129,8 @@ impl Dispatch {
         now: Now,
     ) {
         let mut ordered = self.runs_of(node);
-        ordered.retain(|&run| self.contact(run) == RunContact::Ordered);
-        let accepted = ordered.len().saturating_sub(self.loads.of(node).excess());
+        ordered.retain(|&run| self.phase(run).progress() == Some(Progress::Ordered));
+        let accepted = ordered.len().saturating_sub(self.nodes.get(node).load.excess());
         // Jobs with the same tags have the same nodes, and reading a definition is slow.
         let mut without_room = BTreeSet::<&[u8]>::new();
         for run in ordered.into_iter().skip(accepted) {
@@ -154,18 +153,16 @@ impl Dispatch {
     /// Takes back all orders and releases of `node`, which is stopping. Afterwards, nobody could
     /// tell that they have started nothing.
     pub fn node_retired(&mut self, state: &State, node: NodeId) {
-        if !self.sessions.contains(&node) {
+        if !self.is_reachable(node) {
             return;
         }
-        self.retired.insert(node);
+        self.nodes.set_link(node, Link::Retired);
         self.moves.want_search();
         for run in self.runs_of(node).into_iter().filter(|run| state.open_run(*run).is_some()) {
             let Some(tracked) = self.runs.get(&(node, run)) else { continue };
-            if tracked.may_start_later() && !tracked.is_withdrawing {
+            if tracked.may_start_later() && !tracked.phase.is_withdrawing() {
                 self.take_back(run);
-            } else if tracked.contact == RunContact::Unsent
-                && (tracked.is_releasing || state.may_wait_again(run))
-            {
+            } else if tracked.phase == Phase::Releasing || self.must_wait_again(state, run) {
                 self.leave(state, run, node);
             }
         }
@@ -173,45 +170,49 @@ impl Dispatch {
 
     /// Whether `node` has yet to say if it gives an order back.
     pub fn awaits_withdrawal(&self, node: NodeId) -> bool {
-        self.tracked_on(node).any(|(_, tracked)| tracked.is_withdrawing)
+        self.tracked_on(node).any(|(_, tracked)| tracked.phase.is_withdrawing())
     }
 
-    /// Moves `run`, which has no order, if it should and can. Returns whether it is moving.
-    pub(super) fn try_move(&mut self, state: &State, job: JobId, run: RunId, now: Now) -> bool {
+    /// The node to which `run`, which has no order, should move. Its own node takes its release
+    /// back.
+    pub(super) fn better_node(
+        &self,
+        state: &State,
+        job: JobId,
+        run: RunId,
+        now: Now,
+    ) -> Option<NodeId> {
         let mut other = None;
         if self.must_leave(state, run, now) {
             other = self.other_node(state, job, run, &|_| true);
         } else if self.would_wait_for_room(run, now) && self.may_leave(state, run, now) {
-            other = self.other_node(state, job, run, &|node| self.loads.of(node).room() > 0);
+            other = self.other_node(state, job, run, &|node| self.nodes.get(node).load.room() > 0);
         }
-        if other.is_none() && self.must_wait_again(state, run) {
+        if other.is_none() && !self.waits_for_disk && self.must_wait_again(state, run) {
             other = Some(run.node);
         }
-        if let Some(node) = other {
-            self.leave(state, run, node);
-        }
-        self.moves.contains(run)
+        other
     }
 
     /// Whether `run` is released, but its node has gone without starting it. The next leader could
     /// not tell that.
     fn must_wait_again(&self, state: &State, run: RunId) -> bool {
-        (!self.sessions.contains(&run.node) || self.retired.contains(&run.node))
-            && self.contact(run) == RunContact::Unsent
-            && !self.waits_for_disk
+        self.nodes.get(run.node).link() != Link::Open
+            && self.phase(run).is_unsent()
             && state.may_wait_again(run)
     }
 
     /// Whether `run` is to start now, and its node is full.
     fn would_wait_for_room(&self, run: RunId, now: Now) -> bool {
-        self.loads.of(run.node).is_full()
-            && self.runs.get(&(run.node, run)).is_some_and(|it| it.not_before <= now.mono)
+        self.nodes.get(run.node).load.is_full()
+            && self.runs.get(&(run.node, run)).is_some_and(|it| it.window.not_before <= now.mono)
     }
 
     /// Forgets the move of `run`. Returns whether there was one.
     pub(super) fn forget_move(&mut self, run: RunId) -> bool {
         let Some(node) = self.moves.decided.remove(&run) else { return false };
-        self.loads.move_ended(node);
+        let load = &mut self.nodes.get_mut(node).load;
+        load.incoming = load.incoming.saturating_sub(1);
         true
     }
 
@@ -226,33 +227,26 @@ impl Dispatch {
             // A run that has just left a queue gets a new deadline.
             let is_admitted = find(state, to).is_some_and(|(_, it)| it.state.is_admitted());
             let keeps_times = is_admitted && !state.dequeued().contains(&(job, to));
-            if let Some(Tracked { manual, not_before, deadline, .. }) = before
+            if let Some(Tracked { is_manual, window, .. }) = before
                 && keeps_times
             {
-                let tracked = Tracked::new(RunContact::Unsent, manual, not_before, deadline);
-                self.track(state, to, tracked, now);
+                let window = StartWindow::new(window.not_before, window.deadline);
+                self.track(state, to, Tracked::new(Phase::Unsent, is_manual, window), now);
             }
         } else if is_awaited {
-            self.note(to, RunContact::Unsent);
+            self.set_phase(to, Phase::Unsent);
             self.limit_call(state, to, now);
         }
-        if self.contact(to) != RunContact::Unsent {
-            return;
-        }
-        match state.why_unwanted(to) {
-            Some(why) => self.decide(to, FinalState::Skipped, why, now),
-            None => self.order_when_possible(state, to, now),
-        }
+        self.advance(state, to, now);
     }
 
     /// Whether `run` may have no process yet, and its node should not start one.
     fn must_leave(&self, state: &State, run: RunId, now: Now) -> bool {
-        let node = run.node;
+        let node = self.nodes.get(run.node);
         let is_expected = now.mono < self.node_expected_until(run)
-            && !self.sessions.contains(&node)
-            && !self.away.contains_key(&node)
-            && self.condition(node).is_none();
-        if (is_expected || self.can_start(node)) && !state.is_drained(node) {
+            && node.link() == Link::Unheard
+            && node.condition.is_none();
+        if (is_expected || node.can_start()) && !state.is_drained(run.node) {
             return false;
         }
         self.may_leave(state, run, now)
@@ -261,7 +255,7 @@ impl Dispatch {
     /// Whether `run` may have no process yet, and is not bound to its node.
     fn may_leave(&self, state: &State, run: RunId, now: Now) -> bool {
         let may_wait = match self.runs.get(&(run.node, run)) {
-            Some(tracked) => self.may_be_taken_back(run) && now.mono < tracked.deadline,
+            Some(tracked) => self.may_be_taken_back(run) && now.mono < tracked.window.deadline,
             None => state.is_queued(run) && !self.is_untracked(run),
         };
         may_wait && !self.waits_for_disk && !self.moves.contains(run) && state.is_movable(run)
@@ -271,17 +265,17 @@ impl Dispatch {
     pub(super) fn may_be_taken_back(&self, run: RunId) -> bool {
         let node = run.node;
         let Some(tracked) = self.runs.get(&(node, run)) else { return false };
-        let may_be_asked = self.sessions.contains(&node) && !tracked.is_withdrawing;
-        tracked.contact == RunContact::Unsent || tracked.may_start_later() && may_be_asked
+        let may_be_asked = self.is_reachable(node) && !tracked.phase.is_withdrawing();
+        tracked.phase.is_unsent() || tracked.may_start_later() && may_be_asked
     }
 
     /// Decides the move of `run` to `node`, or first withdraws its order.
-    fn leave(&mut self, state: &State, run: RunId, node: NodeId) {
-        let has_no_order = state.is_queued(run) || self.contact(run) == RunContact::Unsent;
+    pub(super) fn leave(&mut self, state: &State, run: RunId, node: NodeId) {
+        let has_no_order = state.is_queued(run) || self.phase(run).is_unsent();
         if has_no_order || !rules::move_needs_withdrawal() {
-            self.note(run, RunContact::Concluding);
+            self.set_phase(run, Phase::Moving);
             self.moves.decided.insert(run, node);
-            self.loads.move_decided(node);
+            self.nodes.get_mut(node).load.incoming += 1;
             self.append(Record::Move { run, node });
         } else {
             self.take_back(run);
@@ -290,8 +284,10 @@ impl Dispatch {
 
     /// Asks the node of `run` to give its order back.
     pub(super) fn take_back(&mut self, run: RunId) {
-        if let Some(tracked) = self.runs.get_mut(&(run.node, run)) {
-            tracked.is_withdrawing = true;
+        if let Some(Tracked { phase: Phase::Sent(delivery), .. }) =
+            self.runs.get_mut(&(run.node, run))
+        {
+            delivery.is_withdrawing = true;
             self.send(run, SessionBody::Withdraw);
         }
     }

@@ -98,7 +98,9 @@ impl Dispatch {
         }
         for &(job, run) in state.enqueued() {
             // The lock of another node may be free.
-            self.try_move(state, job, run, now);
+            if let Some(node) = self.better_node(state, job, run, now) {
+                self.leave(state, run, node);
+            }
         }
     }
 

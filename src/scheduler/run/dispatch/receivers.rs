@@ -8,7 +8,7 @@
 //! that a crash of the leader's host can lose these calls too, although they were not sent.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::Duration;
 
 use bellwether_base::ident::{Index, NodeId, RunId};
@@ -22,15 +22,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Calls are released ahead while their receiver usually responds within this time.
 const FAST: Duration = Duration::from_millis(100);
 
-/// The open runs of callbacks, by their receivers. `Dispatch` was released as `Send` and `Sync`.
+/// The open runs of callbacks, by their receivers.
 #[derive(Debug, Default)]
 pub(super) struct Receivers {
     /// The slots of each receiver. With 0, there is no limit, and no call is added.
     pub(super) limit: usize,
     calls: BTreeMap<RunId, QueuedCall>,
-    by_name: BTreeMap<Arc<str>, ReceiverQueue>,
+    by_name: BTreeMap<Rc<str>, ReceiverQueue>,
     /// The receivers that may have both a free slot and a call that waits.
-    changed: BTreeSet<Arc<str>>,
+    changed: BTreeSet<Rc<str>>,
     /// The slots that failed calls still keep, in the order of their ends.
     pauses: VecDeque<Pause>,
 }
@@ -41,7 +41,7 @@ struct Path(u64);
 
 #[derive(Debug)]
 struct QueuedCall {
-    receiver: Arc<str>,
+    receiver: Rc<str>,
     path: Path,
     /// Its earliest start, by which it is queued. So a retry goes to the end of the queue.
     since: Wall,
@@ -54,7 +54,7 @@ struct QueuedCall {
 #[derive(Debug)]
 struct Pause {
     until: Mono,
-    receiver: Arc<str>,
+    receiver: Rc<str>,
     path: Path,
 }
 
@@ -164,7 +164,7 @@ impl Receivers {
         self.remove(run);
         let entry = self.by_name.entry(endpoint.receiver.as_str().into());
         let call = QueuedCall {
-            receiver: Arc::clone(entry.key()),
+            receiver: Rc::clone(entry.key()),
             path: Path(stable_hash(endpoint.path.as_bytes())),
             since,
             slot: Slot::Unneeded,
@@ -239,7 +239,7 @@ impl Receivers {
         }
         call.slot = slot;
         if receiver.next().is_some() {
-            self.changed.insert(Arc::clone(&call.receiver));
+            self.changed.insert(Rc::clone(&call.receiver));
         }
     }
 
@@ -247,7 +247,7 @@ impl Receivers {
     pub(super) fn node_changed(&mut self, node: NodeId) {
         for (name, receiver) in &self.by_name {
             if receiver.held.contains_key(&node) {
-                self.changed.insert(Arc::clone(name));
+                self.changed.insert(Rc::clone(name));
             }
         }
     }
@@ -307,7 +307,7 @@ impl Receivers {
         receiver.note_time(PAUSE);
         receiver.paused += 1;
         receiver.queue.take_slot(call.path);
-        let receiver = Arc::clone(&call.receiver);
+        let receiver = Rc::clone(&call.receiver);
         self.pauses.push_back(Pause { until: now + PAUSE, receiver, path: call.path });
     }
 
@@ -322,7 +322,7 @@ impl Receivers {
             let Some(receiver) = self.by_name.get_mut(&pause.receiver) else { continue };
             receiver.paused -= 1;
             receiver.queue.free_slot(pause.path);
-            self.changed.insert(Arc::clone(&pause.receiver));
+            self.changed.insert(Rc::clone(&pause.receiver));
             self.forget_if_idle(&pause.receiver);
         }
     }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
 
-use super::contacts::is_manual;
 use super::moves::conflicting_groups;
-use super::{Dispatch, RunContact, SESSIONS_WITHIN, Tracked, not_before};
+use super::tracking::is_manual;
+use super::{Dispatch, Phase, SESSIONS_WITHIN, StartWindow, Tracked, not_before};
 use crate::run::{backoff, launch};
 use crate::schedule::Scheduler;
 use crate::store::{Queue, Record, Retry, State};
@@ -114,7 +114,7 @@ impl Dispatch {
         // Every definition was readable when it was accepted.
         let spec = launch::claimed_spec(fire).unwrap_or_default();
         let by = self.began + SESSIONS_WITHIN;
-        if !self.sessions.contains(&run.node) && !spec.runs_on_each() && now.mono < by {
+        if !self.is_reachable(run.node) && !spec.runs_on_each() && now.mono < by {
             self.retries.by_node.insert((run.node, run));
             self.checks.arm(by, run);
             return;
@@ -153,11 +153,9 @@ impl Dispatch {
         } else {
             launch::retry_time_left(state, job, run, now.wall)
         };
-        let contact = RunContact::Unsent;
-        let not_before = not_before(state, job, run, now);
-        let manual = is_manual(state, job, run);
-        let deadline = now.mono + left;
-        self.track(state, run, Tracked::new(contact, manual, not_before, deadline), now);
-        self.order_when_possible(state, run, now);
+        let window = StartWindow::new(not_before(state, job, run, now), now.mono + left);
+        let tracked = Tracked::new(Phase::Unsent, is_manual(state, job, run), window);
+        self.track(state, run, tracked, now);
+        self.advance(state, run, now);
     }
 }

@@ -7,11 +7,12 @@ use bellwether_base::ident::{JobId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::SpecReader;
 
-use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, RunContact, Tracked, UNABLE_BEFORE};
+use super::advance::UNABLE_BEFORE;
+use super::{Dispatch, DispatchTask, ORDERS_PER_TURN, Phase, StartWindow, Tracked};
 use crate::run::session::{Order, SessionBody};
 use crate::run::{launch, rules};
 use crate::schedule::{Scheduler, gives_way};
-use crate::store::{FinalState, Fire, FireTrigger, Overlap, Queue, Reason, State};
+use crate::store::{Fire, FireTrigger, Overlap, Queue, State};
 
 /// Runs of one fire that are to be ordered.
 struct FireRuns<'a> {
@@ -85,10 +86,11 @@ impl Dispatch {
     /// of this order has always passed, so it can't start anything.
     pub(super) fn repeat_order(&mut self, state: &State, job: JobId, run: RunId) {
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
-        if tracked.is_ordered {
+        let Phase::Sent(delivery) = &mut tracked.phase else { return };
+        if delivery.is_ordered {
             return;
         }
-        tracked.is_ordered = true;
+        delivery.is_ordered = true;
         let Some(fire) = state.fire(job, run.group) else { return };
         if SpecReader::new(&fire.spec).timeout().is_default() {
             return;
@@ -108,10 +110,7 @@ impl Dispatch {
         if runs.is_empty() {
             return;
         }
-        // The definition is read once for all targets, because reading it takes most of the time of
-        // a fire.
-        let spec = launch::claimed_spec(fire);
-        let manual = fire.is_requested();
+        let spec = self.last_spec.of(fire);
         let has_spread = spec.as_ref().is_some_and(|spec| spec.spread.is_some());
         let has_lock = spec.as_ref().is_some_and(|spec| !spec.lock.is_empty());
         // The offsets may have passed while there was no leader, or while its disk was full.
@@ -128,35 +127,26 @@ impl Dispatch {
             };
             let not_before = now.mono + launch::backoff_left(fire, stored, now.wall);
             let deadline = now.mono + time_left;
-            let mut tracked = Tracked::new(RunContact::Unsent, manual, not_before, deadline);
+            let mut window = StartWindow::new(not_before, deadline);
             // Each waiter on a failed or unable node would otherwise keep the lock for its start
             // deadline.
             if was_queued && has_lock {
-                let unable_for = self.unable_for(run.node, now);
+                let unable_for = self.nodes.get(run.node).unable_for(now);
                 let silent_for = self.silent_for(run.node, now);
                 if unable_for >= UNABLE_BEFORE {
-                    tracked.deadline = now.mono + time_left.saturating_sub(unable_for);
-                    tracked.able_deadline = Some(deadline);
+                    window.deadline = now.mono + time_left.saturating_sub(unable_for);
+                    window.able_deadline = Some(deadline);
                 }
-                tracked.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
+                window.session_deadline = Some(now.mono + time_left.saturating_sub(silent_for));
             }
-            let waits_until = tracked.waits_until(state, run, now);
-            self.track(state, run, tracked, now);
-            if self.try_move(state, job, run, now) {
-                // Its move may have been decided while it was queued.
-                self.note(run, RunContact::Concluding);
-            } else if self.tasks.len() >= ORDERS_PER_TURN || now.mono < not_before {
+            let is_postponed = self.tasks.len() >= ORDERS_PER_TURN;
+            let is_waiting = is_postponed || stored.awaits_release();
+            let phase = if is_waiting { Phase::Unsent } else { Phase::Admitted };
+            self.track(state, run, Tracked::new(phase, fire.is_requested(), window), now);
+            if is_postponed {
                 self.checks.arm(not_before, run);
-            } else if stored.awaits_release() {
-                self.order_when_possible(state, run, now);
-            } else if self.sessions.contains(&run.node) && self.needs_slot(run) {
-                self.queue_call(state, run, now);
-            } else if self.sessions.contains(&run.node) {
-                self.order(state, job, run, spec.as_ref(), now);
-            } else if rules::run_waits_for_session() {
-                self.checks.arm(waits_until, run);
             } else {
-                self.decide(run, FinalState::Missed, Reason::Unreachable, now);
+                self.advance(state, run, now);
             }
         }
     }
@@ -176,7 +166,7 @@ impl Dispatch {
         job.open_fires().any(|fire| {
             fire.group > run.group
                 && fire.trigger == FireTrigger::Schedule
-                && self.contact(RunId { group: fire.group, ..run }) == RunContact::Unsent
+                && self.phase(RunId { group: fire.group, ..run }).is_unsent()
         })
     }
 

@@ -4,7 +4,7 @@
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
 
-use super::{Dispatch, RunContact};
+use super::{Dispatch, Phase, Progress};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
 use crate::store::{Ending, FinalState, Finished, Job, Reason, Record, State};
@@ -17,7 +17,7 @@ impl Dispatch {
         let is_deleted = state.job(job).is_none();
         for run in state.job_or_deleted(job).into_iter().flat_map(Job::open_runs) {
             let Some(why) = state.why_unwanted(run) else { continue };
-            if self.contact(run) == RunContact::Unsent {
+            if self.phase(run).is_unsent() {
                 self.decide(run, FinalState::Skipped, why, now);
             } else if state.is_to_end(run) {
                 // Each other way to end a run has its own record.
@@ -33,17 +33,10 @@ impl Dispatch {
     /// Ends `run`. Its node gets a message, now or in its next session. If the run was not ordered
     /// yet, it is skipped.
     pub(super) fn killed(&mut self, state: &State, run: RunId, now: Now) {
-        match self.runs.get(&(run.node, run)).map(|tracked| tracked.contact) {
-            // The state has ended a queued run already.
-            Some(RunContact::Unsent) if state.open_run(run).is_none() => {}
-            Some(RunContact::Unsent) => self.decide(run, FinalState::Skipped, Reason::Killed, now),
-            Some(
-                RunContact::Nothing
-                | RunContact::Ordered
-                | RunContact::Starting
-                | RunContact::Running(_),
-            ) => self.send(run, SessionBody::Kill),
-            Some(RunContact::Concluding) | None => {}
+        match self.runs.get(&(run.node, run)).map(|tracked| tracked.phase) {
+            Some(Phase::Sent(_)) => self.send(run, SessionBody::Kill),
+            Some(_) => self.advance(state, run, now),
+            None => {}
         }
     }
 
@@ -51,22 +44,19 @@ impl Dispatch {
     /// is missed if no order was ever sent, and otherwise lost.
     pub fn given_up(&self, run: RunId, why: Reason, now: Wall) -> Ending {
         let lost = Ending::decided(FinalState::Lost, why, now);
-        match self.contact(run) {
-            RunContact::Unsent => Ending { end: FinalState::Missed, ..lost },
-            RunContact::Nothing if self.untracked_waiting.contains(&run) => {
-                Ending { end: FinalState::Missed, ..lost }
-            }
-            RunContact::Running(since) => Ending { started: since.min(now), ..lost },
-            RunContact::Nothing
-            | RunContact::Ordered
-            | RunContact::Starting
-            | RunContact::Concluding => lost,
+        let phase = self.phase(run);
+        if phase.is_unsent() || self.untracked_waiting.contains(&run) {
+            Ending { end: FinalState::Missed, ..lost }
+        } else if let Some(Progress::Running(since)) = phase.progress() {
+            Ending { started: since.min(now), ..lost }
+        } else {
+            lost
         }
     }
 
     /// The records that must precede the removal of `node`.
     pub fn before_removal(&mut self, state: &State, node: NodeId, now: Wall) -> Vec<Record> {
-        self.removed.insert(node);
+        self.nodes.get_mut(node).is_removed = true;
         // The end of another run would take these from their queue, and the removal then lose them.
         let mut records = Vec::new();
         for (run, _) in state.open_runs() {
@@ -94,8 +84,10 @@ impl Dispatch {
     ) -> Vec<Record> {
         let mut records = Vec::new();
         for run in self.runs_of(node) {
-            let is_known = matches!(self.contact(run), RunContact::Unsent | RunContact::Running(_));
-            let stays = state.awaits_any_node(run) && !self.is_releasing(run);
+            let phase = self.phase(run);
+            let is_known =
+                phase.is_unsent() || matches!(phase.progress(), Some(Progress::Running(_)));
+            let stays = state.awaits_any_node(run) && phase != Phase::Releasing;
             if is_known && !stays && state.open_run(run).is_some() {
                 let ending = self.given_up(run, why, now);
                 self.end_decided(run);
@@ -108,15 +100,16 @@ impl Dispatch {
     /// Whether `run`, which was given up as lost, is alive, as its node has reported in an open
     /// session.
     pub fn is_found(&self, run: RunId) -> bool {
-        let is_alive = matches!(self.contact(run), RunContact::Starting | RunContact::Running(_));
+        let progress = self.phase(run).progress();
+        let is_alive = matches!(progress, Some(Progress::Starting | Progress::Running(_)));
         is_alive && self.is_reachable(run.node)
     }
 
     /// Asks the node of `run`, which was given up as lost, about the run, now or in its next
     /// session.
     pub(super) fn lost(&mut self, state: &State, run: RunId) {
-        self.note(run, RunContact::Nothing);
-        if self.sessions.contains(&run.node) {
+        self.set_phase(run, Phase::unknown());
+        if self.is_reachable(run.node) {
             self.send(run, SessionBody::Question);
         }
         self.lost.insert(run);
@@ -128,7 +121,7 @@ impl Dispatch {
 
     /// The time at which `run` counts as lost if its node has no session until then.
     pub(super) fn lost_at(&self, state: &State, run: RunId) -> Mono {
-        let since = self.away.get(&run.node).copied().unwrap_or(self.began);
+        let since = self.away_since(run.node);
         let job = state.open_run(run);
         let spec = job.and_then(|job| state.fire(job, run.group)).and_then(launch::claimed_spec);
         since + rules::lost_after(spec.as_ref())

@@ -146,19 +146,19 @@ fn each_report_causes_the_right_action() {
     let lost = Ending::decided(FinalState::Lost, Reason::LauncherGone, at(20).wall);
     let ended = || RunReport::Ended(lost, Vec::new());
     let running = Wall(5);
-    for (before, report, second, says, contact) in [
-        (vec![], RunReport::Starting, 20, "", RunContact::Starting),
-        (vec![], RunReport::Running(running), 20, "", RunContact::Running(running)),
-        (vec![], ended(), 20, "finish lost", RunContact::Concluding),
-        (vec![], RunReport::NeverStarted, 20, "order", RunContact::Ordered),
-        (vec![], RunReport::NeverStarted, 69, "order", RunContact::Ordered),
-        (vec![], RunReport::NeverStarted, 70, "finish missed", RunContact::Concluding),
-        (vec![RunReport::Starting], RunReport::NeverStarted, 20, "order", RunContact::Ordered),
-        (vec![RunReport::Running(running)], ended(), 20, "finish lost", RunContact::Concluding),
+    for (before, report, second, says, progress) in [
+        (vec![], RunReport::Starting, 20, "", Some(Progress::Starting)),
+        (vec![], RunReport::Running(running), 20, "", Some(Progress::Running(running))),
+        (vec![], ended(), 20, "finish lost", None),
+        (vec![], RunReport::NeverStarted, 20, "order", Some(Progress::Ordered)),
+        (vec![], RunReport::NeverStarted, 69, "order", Some(Progress::Ordered)),
+        (vec![], RunReport::NeverStarted, 70, "finish missed", None),
+        (vec![RunReport::Starting], RunReport::NeverStarted, 20, "order", Some(Progress::Ordered)),
+        (vec![RunReport::Running(running)], ended(), 20, "finish lost", None),
         // Once the end is being written, other reports are ignored.
-        (vec![ended()], ended(), 20, "", RunContact::Concluding),
-        (vec![ended()], RunReport::NeverStarted, 20, "", RunContact::Concluding),
-        (vec![ended()], RunReport::Running(running), 20, "", RunContact::Concluding),
+        (vec![ended()], ended(), 20, "", None),
+        (vec![ended()], RunReport::NeverStarted, 20, "", None),
+        (vec![ended()], RunReport::Running(running), 20, "", None),
     ] {
         let Leader { state, mut dispatch, job, run } = leader(&spec());
         dispatch.claimed(&state, &Scheduler::default(), job, at(10));
@@ -170,7 +170,8 @@ fn each_report_causes_the_right_action() {
         polled(&mut dispatch);
         dispatch.report(&state, run, report, at(second));
         assert_eq!(polled(&mut dispatch), says, "{what}");
-        assert_eq!(dispatch.contact(run), contact, "{what}");
+        assert_eq!(dispatch.phase(run).progress(), progress, "{what}");
+        assert_eq!(dispatch.phase(run) == Phase::Ending, progress.is_none(), "{what}");
     }
 }
 
@@ -332,7 +333,7 @@ fn a_new_leader_asks_about_runs_and_orders_them_within_the_remaining_time() {
         assert_eq!(polled(&mut dispatch), "", "the node has no session");
         dispatch.session_began(&state, run.node, at(second));
         assert_eq!(polled(&mut dispatch), "ask");
-        assert_eq!(dispatch.contact(run), RunContact::Nothing);
+        assert_eq!(dispatch.phase(run), Phase::unknown());
         dispatch.report(&state, run, RunReport::NeverStarted, at(second));
         assert_eq!(polled(&mut dispatch), says, "at {second}");
         if second < 0 {
@@ -629,5 +630,5 @@ fn a_new_leader_does_not_give_up_runs_that_an_earlier_leader_may_have_ordered() 
     assert_eq!(polled(&mut dispatch), "");
     dispatch.tick(&state, at(20 + LOST_AFTER.as_secs() as i64));
     assert_eq!(polled(&mut dispatch), "finish lost");
-    assert_eq!(dispatch.contact(run), RunContact::Concluding);
+    assert_eq!(dispatch.phase(run), Phase::Ending);
 }

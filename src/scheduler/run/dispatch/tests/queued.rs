@@ -193,9 +193,7 @@ fn a_waiter_on_a_node_that_is_long_away_does_not_keep_the_lock() {
     polled(&mut leader.dispatch);
     leader.claim(20, "");
     leader.dispatch.session_ended(leader.run.node, at(30));
-    assert_eq!(leader.take(end(leader.run, FinalState::Lost, 200), 200), "settle");
-    leader.dispatch.tick(&leader.state, at(200));
-    assert_eq!(polled(&mut leader.dispatch), "finish missed");
+    assert_eq!(leader.take(end(leader.run, FinalState::Lost, 200), 200), "settle finish missed");
 }
 
 #[test]

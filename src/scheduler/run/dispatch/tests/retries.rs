@@ -59,7 +59,7 @@ fn a_failed_run_is_ordered_again_after_its_wait() {
     leader.dispatch.ended(&leader.state, leader.run, at(20));
     let run = write(&mut leader, 20);
     assert_eq!(run, RunId { attempt: 2, ..leader.run });
-    assert_eq!(leader.dispatch.contact(run), RunContact::Unsent);
+    assert_eq!(leader.dispatch.phase(run), Phase::Unsent);
     let (second, tasks) = next_said(&mut leader, 20);
     assert!((110..=130).contains(&second), "{second}");
     assert_eq!(tasks, "order");

@@ -2,20 +2,9 @@
 //! for their nodes. The rest of [`Dispatch`] updates this knowledge; the leader, the API and the
 //! metrics read it.
 //!
-//! The journal has a `Claim` record before a run and a `Finished` record after it, but no record
-//! for the steps between, except the release of a retry or a callback. So the leader keeps the
-//! current step of each open run in memory, as its *contact*: a [`RunContact`]. Suppose `backup` is
-//! claimed for web1, and web1 has a *session*, a connection to the leader:
-//!
-//! | event | contact |
-//! |---|---|
-//! | The leader sends the *order* to start the run. | `Ordered`: the run *waits* for its node |
-//! | web1 accepts the order. | `Starting` |
-//! | web1 reports that the process has started. | `Running` |
-//! | web1 reports the end, and the leader writes `Finished`. | `Concluding` |
-//!
-//! Now suppose that 5,000 jobs, each with one run, are due at 03:00, and only web1 and web2 have
-//! sessions. [`Dispatch::room`] lets 2 × [`WAITING_PER_NODE`] = 4,096 runs wait. The leader claims
+//! A run *waits* for its node from its order until the node accepts that. Suppose that 5,000 jobs,
+//! each with one run, are due at 03:00, and only web1 and web2 have sessions.
+//! [`Dispatch::room`] lets 2 × [`WAITING_PER_NODE`] = 4,096 runs wait. The leader claims
 //! that many, and claims the other 904 only as the nodes accept orders. Until then, these due times
 //! have no record and take no memory. If a job misses several due times in this way, they share one
 //! `Skip` record.
@@ -27,7 +16,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
 
 use super::receivers::Slot;
-use super::{Dispatch, RunContact, Tracked};
+use super::{Delivery, Dispatch, Link, Phase, Progress, Tracked};
 use crate::run::rules;
 use crate::store::{Condition, Execution, Fire, Impairment, State};
 
@@ -94,7 +83,7 @@ pub(super) struct WaitingRuns {
 impl Dispatch {
     /// How many runs may be claimed now if `per_node` of them may wait for each node.
     pub fn room(&self, per_node: usize) -> usize {
-        let enough = per_node.saturating_mul(self.sessions.len().max(1));
+        let enough = per_node.saturating_mul(self.nodes.session_count().max(1));
         let room = enough.min(WAITING_MAX).saturating_sub(self.waiting.others);
         if self.receivers.call_count() > CLAIMED_AT_ONCE { room.min(CLAIMED_AT_ONCE) } else { room }
     }
@@ -117,10 +106,10 @@ impl Dispatch {
         let mut runs = self.runs.range((from, Bound::Unbounded));
         for (&key, tracked) in runs.by_ref().take(COUNTED_AT_ONCE) {
             counts.last = Some(key);
-            let count = match tracked.contact {
+            let count = match tracked.phase.progress() {
                 _ if state.open_run(key.1).is_none() || self.awaits_slot(key.1) => continue,
                 _ if state.is_to_end(key.1) => &mut counts.terminating,
-                RunContact::Starting => &mut counts.starting,
+                Some(Progress::Starting) => &mut counts.starting,
                 _ if tracked.has_started => &mut counts.running,
                 _ => &mut counts.claimed,
             };
@@ -131,19 +120,18 @@ impl Dispatch {
 
     /// Whether `node` has a session.
     pub fn is_reachable(&self, node: NodeId) -> bool {
-        self.sessions.contains(&node)
+        self.nodes.get(node).has_session()
     }
 
     /// What is wrong with `node`.
     pub fn condition(&self, node: NodeId) -> Option<Condition> {
-        self.conditions.get(&node).copied()
+        self.nodes.get(node).condition
     }
 
     /// Sets what is wrong with `node`.
     pub fn set_condition(&mut self, node: NodeId, condition: Option<Condition>) {
         if self.condition(node) != condition {
-            self.conditions.remove(&node);
-            self.conditions.extend(condition.map(|condition| (node, condition)));
+            self.nodes.get_mut(node).condition = condition;
             self.moves.want_search();
             self.review_calls(node);
         }
@@ -151,10 +139,10 @@ impl Dispatch {
 
     /// Notes that `node` has responded again after a time without messages.
     pub fn responded(&mut self, node: NodeId, now: Now) {
-        self.returned.insert(node, now.mono);
+        self.nodes.get_mut(node).returned = Some(now.mono);
         self.moves.want_search();
         if self.condition(node).is_some_and(|it| it.cause == Impairment::NoResponse) {
-            self.conditions.remove(&node);
+            self.nodes.get_mut(node).condition = None;
             self.review_calls(node);
         }
     }
@@ -162,27 +150,7 @@ impl Dispatch {
     /// Whether `node` counts as away at `at`, because its last return was no earlier than that.
     /// This is false for a time before this node became the leader.
     pub(super) fn was_away_at(&self, node: NodeId, at: Mono) -> bool {
-        at > self.began && self.returned.get(&node).is_some_and(|returned| at <= *returned)
-    }
-
-    /// Takes over what former leaders have recorded about impaired nodes. A leader of an older
-    /// version recorded no conditions, only alerts, so a node with an alert counts as not
-    /// responding.
-    pub(super) fn inherit_conditions(&mut self, state: &State) {
-        for (node, _, alert) in state.notifications().node_alerts() {
-            let cause = Impairment::NoResponse;
-            self.conditions.insert(node, Condition { cause, since: alert.since });
-        }
-        self.conditions.extend(state.conditions());
-        self.forget_removed_nodes(state);
-    }
-
-    pub(super) fn forget_removed_nodes(&mut self, state: &State) {
-        self.conditions.retain(|&node, _| state.member(node).is_some());
-        self.removed.retain(|&node| state.member(node).is_some());
-        self.returned.retain(|&node, _| state.member(node).is_some());
-        self.loads.retain(|node| state.member(node).is_some());
-        self.files.forget_removed_nodes(state);
+        at > self.began && self.nodes.get(node).returned.is_some_and(|returned| at <= returned)
     }
 
     /// A number that changes when a node comes, goes, or changes its condition.
@@ -192,20 +160,18 @@ impl Dispatch {
 
     /// Returns the `max-running` of `node` if that limit makes orders wait on the node.
     pub fn exceeded_limit(&self, node: NodeId) -> Option<u16> {
-        let load = self.loads.of(node);
+        let load = self.nodes.get(node).load;
         if load.excess() > 0 { Some(load.limit) } else { None }
     }
 
     /// Whether `node` has said in its session that it is stopping.
     pub fn is_retired(&self, node: NodeId) -> bool {
-        self.retired.contains(&node)
+        self.nodes.get(node).link() == Link::Retired
     }
 
     /// Whether `node` would start a run now, if it had room.
     pub fn can_start(&self, node: NodeId) -> bool {
-        self.sessions.contains(&node)
-            && !self.retired.contains(&node)
-            && self.condition(node).is_none_or(|condition| !condition.cause.stops_runs())
+        self.nodes.get(node).can_start()
     }
 
     /// Whether recording a run on `node` may use the *reserve*, the disk space that an agent has
@@ -217,24 +183,13 @@ impl Dispatch {
         lacks_space(&node) || voters.iter().filter(|it| lacks_space(it)).count() > voters.len() / 2
     }
 
-    /// Why `node` starts no runs although it responds.
-    pub(super) fn inability(&self, node: NodeId) -> Option<Condition> {
-        self.condition(node).filter(|condition| condition.cause.is_inability())
-    }
-
-    /// How long `node` has been unable to start runs, because it has a full disk or no launcher.
-    pub(super) fn unable_for(&self, node: NodeId, now: Now) -> Duration {
-        let since = self.inability(node).map_or(now.wall, |condition| condition.since);
-        Duration::from_millis(u64::try_from(now.wall.ms_since(since)).unwrap_or(0))
-    }
-
     /// Whether `node` has an open run that may have a process.
     pub fn may_have_process(&self, state: &State, node: NodeId) -> bool {
         if self.untracked.contains_key(&node) {
             return true;
         }
         let mut open = self.runs_of(node).into_iter().filter(|run| state.open_run(*run).is_some());
-        open.any(|run| !matches!(self.contact(run), RunContact::Unsent | RunContact::Concluding))
+        open.any(|run| self.phase(run).progress().is_some())
     }
 
     /// Whether `run` may still start: its node may have an order for it, and has reported no
@@ -246,15 +201,20 @@ impl Dispatch {
 
     /// How long `node` has had no session, as far as this leader knows.
     pub fn silent_for(&self, node: NodeId, now: Now) -> Duration {
-        if self.sessions.contains(&node) {
+        if self.is_reachable(node) {
             return Duration::ZERO;
         }
-        now.mono.since(self.away.get(&node).copied().unwrap_or(self.began))
+        now.mono.since(self.away_since(node))
     }
 
-    /// What the leader knows about `run`.
-    pub fn contact(&self, run: RunId) -> RunContact {
-        self.runs.get(&(run.node, run)).map_or(RunContact::Nothing, |tracked| tracked.contact)
+    /// Since when `node` has had no session, if it has none.
+    pub(super) fn away_since(&self, node: NodeId) -> Mono {
+        if let Link::Away(since) = self.nodes.get(node).link() { since } else { self.began }
+    }
+
+    /// How far `run` has come. Of a run that is not tracked, nothing is known.
+    pub fn phase(&self, run: RunId) -> Phase {
+        self.runs.get(&(run.node, run)).map_or(Phase::unknown(), |tracked| tracked.phase)
     }
 
     /// Whether the node of `run` has reported a process to this leader.
@@ -264,7 +224,7 @@ impl Dispatch {
 
     /// Since when the run has been running. `None` if it has no process, or its node can't tell.
     pub fn running_since(&self, execution: &Execution) -> Option<Wall> {
-        let RunContact::Running(since) = self.contact(execution.id()) else { return None };
+        let Progress::Running(since) = self.phase(execution.id()).progress()? else { return None };
         // The clock of the node may be behind, so the result is never earlier than the start that
         // the state has recorded.
         self.is_reachable(execution.run.node).then(|| since.max(execution.recorded_start()))
@@ -279,16 +239,18 @@ impl Dispatch {
     ///   succeed.
     pub fn presumed_start(&self, execution: &Execution, now: Now) -> Option<Wall> {
         let node = execution.run.node;
-        let is_unheard = match self.contact(execution.id()) {
-            RunContact::Nothing => {
+        let is_unheard = match self.phase(execution.id()) {
+            Phase::Sent(Delivery { progress: Progress::Unknown, .. }) => {
                 now.mono.since(self.began) < NODES_HEARD_WITHIN || self.is_reachable(node)
             }
-            RunContact::Running(_) => !self.has_reported_ends(node, now.mono),
-            RunContact::Concluding if self.moves.contains(execution.id()) => {
+            Phase::Sent(Delivery { progress: Progress::Running(_), .. }) => {
+                !self.has_reported_ends(node, now.mono)
+            }
+            Phase::Moving => {
                 self.is_reachable(node) || self.receivers.slot(execution.id()).is_some()
             }
-            RunContact::Concluding => self.is_reachable(node),
-            RunContact::Unsent | RunContact::Ordered | RunContact::Starting => {
+            Phase::Ending => self.is_reachable(node),
+            Phase::Admitted | Phase::Unsent | Phase::Releasing | Phase::Sent(_) => {
                 return self.is_in_moving_queue(execution.id(), now).then_some(now.wall);
             }
         };
@@ -301,36 +263,49 @@ impl Dispatch {
     /// Whether `node` has had time to report the runs that ended while it or its leader was away.
     /// The node's first reports come from its runs log, which may not have these ends yet.
     pub fn has_reported_ends(&self, node: NodeId, now: Mono) -> bool {
-        let back = self.returned.get(&node).copied().unwrap_or(self.began);
+        let back = self.nodes.get(node).returned.unwrap_or(self.began);
         now.since(back) >= ENDS_REPORTED_WITHIN
     }
 
     /// Begins to track `run`.
-    pub(super) fn track(&mut self, state: &State, run: RunId, tracked: Tracked, now: Now) {
+    pub(super) fn track(&mut self, state: &State, run: RunId, mut tracked: Tracked, now: Now) {
+        // Its move may have been decided while it was queued.
+        if self.moves.contains(run) {
+            tracked.phase = Phase::Moving;
+        }
         self.runs.insert((run.node, run), tracked);
         self.add_call(state, run);
         self.limit_call(state, run, now);
     }
 
-    /// Sets the contact of `run`, and updates what depends on it: the number of waiting runs, the
+    /// Sets the phase of `run`, and updates what depends on it: the number of waiting runs, the
     /// slot of a callback, and the load of the node.
-    pub(super) fn note(&mut self, run: RunId, contact: RunContact) {
+    pub(super) fn set_phase(&mut self, run: RunId, phase: Phase) {
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
-        let before = std::mem::replace(&mut tracked.contact, contact);
+        let before = std::mem::replace(&mut tracked.phase, phase);
         let waiting =
-            if tracked.manual { &mut self.waiting.manual } else { &mut self.waiting.others };
-        if before == RunContact::Ordered {
+            if tracked.is_manual { &mut self.waiting.manual } else { &mut self.waiting.others };
+        if before.progress() == Some(Progress::Ordered) {
             *waiting -= 1;
         }
-        if contact == RunContact::Ordered {
+        if phase.progress() == Some(Progress::Ordered) {
             *waiting += 1;
         }
-        let may_be_open = !matches!(contact, RunContact::Unsent | RunContact::Concluding);
-        self.receivers.set_slot(run, if may_be_open { Slot::Held } else { Slot::Unneeded });
-        self.loads.update(run.node, before, contact);
-        if self.loads.of(run.node).excess() > 0 && self.sessions.len() > 1 {
+        if phase.progress().is_some() {
+            self.receivers.set_slot(run, Slot::Held);
+        } else if !(before.is_unsent() && phase.is_unsent()) {
+            self.receivers.set_slot(run, Slot::Unneeded);
+        }
+        let load = &mut self.nodes.get_mut(run.node).load;
+        load.update(before, phase);
+        if load.excess() > 0 && self.nodes.session_count() > 1 {
             self.moves.want_relief();
         }
+    }
+
+    pub(super) fn set_progress(&mut self, run: RunId, progress: Progress) {
+        let delivery = self.phase(run).delivery().unwrap_or_default();
+        self.set_phase(run, Phase::Sent(Delivery { progress, ..delivery }));
     }
 }
 
