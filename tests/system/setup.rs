@@ -111,10 +111,10 @@ impl Host {
 #[test]
 fn one_node_with_jobs_grows_to_three_voters_and_a_worker_and_no_job_multiplies() {
     let net = Net::draw();
-    let mut hosts =
-        [1, 2, 3, 4].map(|number| Host::install(&net, number, "default-run-on = any\n"));
+    let mut hosts = [1, 2, 3, 4].map(|number| Host::install(&net, number, ""));
     let [first, second, third, worker] = &mut hosts;
-    fs::write(first.file("bellwether.conf"), "node-name = n1\n").expect("room");
+    fs::write(first.file("bellwether.conf"), "node-name = n1\ndefault-run-on = all\n")
+        .expect("room");
     first.agent.restart();
     first.run("add invoices @manually true", 0, "");
     let key = first.file("cluster.key").display().to_string();
@@ -155,7 +155,8 @@ fn one_node_with_jobs_grows_to_three_voters_and_a_worker_and_no_job_multiplies()
 #[test]
 fn a_single_node_joins_by_its_settings_only_if_it_has_never_had_a_job() {
     let net = Net::draw();
-    let mut hosts = [1, 2, 3, 4].map(|number| Host::install(&net, number, ""));
+    let mut hosts =
+        [1, 2, 3, 4].map(|number| Host::install(&net, number, "default-run-on = all\n"));
     let key = hosts[0].file("key");
     make_key(PROGRAM.as_ref(), &key);
     for host in &mut hosts[2..] {

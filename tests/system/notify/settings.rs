@@ -22,6 +22,7 @@ impl Host {
         fs::write(&file, settings).expect("written");
         let agent = Agent::builder()
             .env("PATH", dir.path().to_str().expect("UTF-8"))
+            .env("BELLWETHER_DEFAULT_NOTIFY_MAIL", "")
             .flag("--config", file.to_str().expect("UTF-8"))
             .start();
         let job = json!({ "name": "backup", "schedule": "@manually", "command": "/bin/false" });
