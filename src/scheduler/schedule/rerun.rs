@@ -26,7 +26,7 @@ pub struct Rerun {
     /// Whether the rerun is for as many nodes as the job has now, however few runs it repeats.
     is_whole: bool,
     /// The nodes that must not substitute for one of `nodes`, because they have a result of their
-    /// own. `None` if no node may substitute: the history may have dropped results, or the job runs
+    /// own. `None` if they are not known: the history may have dropped results, or the job runs
     /// on the nodes of its parent.
     excluded: Option<BTreeSet<NodeId>>,
 }
@@ -96,8 +96,10 @@ impl Rerun {
         } else {
             self.nodes.len().min(node_count(state, job, spec, is_reachable))
         };
-        if let Some(excluded) = &self.excluded {
-            let may_substitute = |node| !is_repeated(node) && !excluded.contains(&node);
+        // A job for one node has no results on others that the history could have dropped.
+        if self.excluded.is_some() || wanted_nodes(spec) == 1 {
+            let is_excluded = |node| self.excluded.as_ref().is_some_and(|it| it.contains(&node));
+            let may_substitute = |node| !is_repeated(node) && !is_excluded(node);
             targets.extend(choose_among(state, job, spec, is_reachable, &may_substitute));
         }
         targets.truncate(wanted);
