@@ -37,6 +37,8 @@ const JOBS_MAX: usize = 200;
 /// never displace failures.
 const RUN_ENDS_MAX: u32 = 1_000;
 const WINDOW: Duration = Duration::from_secs(10);
+/// The size of a pipe that takes the output of several runs at once.
+const WIDE_PIPE_BYTES: usize = 1 << 20;
 
 static LOG: OnceLock<DaemonLog> = OnceLock::new();
 
@@ -301,6 +303,12 @@ impl DaemonLog {
         }
         text
     }
+}
+
+/// Makes room for the output of a run, if standard error is a pipe. The usual size holds only a few
+/// hundred lines, and the reader may not be scheduled while they are written.
+pub fn widen_pipe() {
+    let _ = rustix::pipe::fcntl_setpipe_size(io::stderr(), WIDE_PIPE_BYTES);
 }
 
 /// Writes `line`, unless that would block.

@@ -15,7 +15,7 @@ use bellwether_base::exec::output::LoggedRun;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::{Mono, Now};
 use bellwether_cron::{Zone, Zones, civil};
-use bellwether_sys::logger::{OUTPUT, cut};
+use bellwether_sys::logger::{OUTPUT, cut, widen_pipe};
 
 use crate::journald;
 use crate::timezone::FileZones;
@@ -68,6 +68,7 @@ impl Publisher {
         let job = run.job.as_str();
         let execution = run.execution.as_str();
         if run.to_log {
+            widen_pipe();
             for line in lines {
                 info!(target: OUTPUT, job = job, run = execution, line = line.as_str(); "output");
             }
