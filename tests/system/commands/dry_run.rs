@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -294,9 +294,14 @@ fn a_cluster_before_schema_13_is_sent_no_change_but_the_removal_of_a_node() {
     let old = std::thread::spawn(move || {
         let mut changes = Vec::new();
         for mut client in listener.incoming().flatten() {
-            let lines = BufReader::new(&client).lines().map_while(Result::ok);
+            let mut reader = BufReader::new(&client);
+            let lines = (&mut reader).lines().map_while(Result::ok);
             let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
             let Some(request) = head.first() else { break };
+            // A body that is left unread would reset the connection.
+            let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: "));
+            let mut sent = vec![0; length.map_or(0, |it| it.parse().expect("a number"))];
+            reader.read_exact(&mut sent).expect("the body");
             let (status, body) = match request.split(' ').collect::<Vec<_>>()[..] {
                 ["GET", "/v1/members?_end=1" | "/v1/members", _] => {
                     (200, r#"[{"ProtocolCur":12,"ProtocolMax":12}]"#.into())

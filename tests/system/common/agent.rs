@@ -297,8 +297,8 @@ impl Agent {
     pub(crate) fn wait_until_ready(&mut self) {
         wait_until(DEADLINE, "the agent is ready", || {
             assert!(self.is_running(), "the agent has ended: {:?}", self.current().wait(DEADLINE));
-            self.note_address();
             let has_tls = self.log.newest(self.mark, LISTENING)?.contains(" https=");
+            self.note_address();
             let client = if has_tls { self.unix() } else { self.tcp() };
             let reply = client.try_request("GET", "/ready", &[], None).ok()?;
             (reply.status == 200).then_some(())
