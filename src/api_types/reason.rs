@@ -154,7 +154,7 @@ impl Cause {
         let known = known.or_else(|| self.launcher_message(tail));
         let known = known.or_else(|| self.request_failure(&result));
         let mut clauses = vec![known.unwrap_or_else(|| clause(ending).into_owned())];
-        if let Some(redirect) = result.redirect {
+        if let Some(redirect) = &result.redirect {
             clauses.push(redirect.to_string());
         }
         if let Some(url) = result.location {
@@ -165,7 +165,10 @@ impl Cause {
             };
             clauses.push(format!("its redirect to {url} was not followed{remedy}"));
         }
-        clauses.extend(self.timeout_advice());
+        clauses.extend(self.timeout_advice(&result));
+        if ending.reason == Some(Reason::Unsent) {
+            clauses.push("nothing was sent, so this uses up no retry".into());
+        }
         if ending.reason == Some(Reason::FinalStatus) {
             clauses.push(match ending.http_status {
                 Some(302 | 303) => "it may have been handled, so it is not retried".into(),
@@ -234,10 +237,15 @@ impl Cause {
     }
 
     /// The keys that help if a request has timed out.
-    fn timeout_advice(&self) -> Option<String> {
+    fn timeout_advice(&self, result: &CallResult<'_>) -> Option<String> {
         let has_timed_out = self.ending.end == FinalState::TimedOut
             || (self.has_failed() && self.ending.exit_code == Some(http::TIMED_OUT));
-        if !has_timed_out || !http::is_request(&self.spec) {
+        // More time does not help against a firewall.
+        let has_no_connection = self.ending.reason == Some(Reason::Unsent)
+            || result
+                .error(http::TIMED_OUT)
+                .is_some_and(|it| it.contains("onnect") || it.contains("Resolving"));
+        if !has_timed_out || has_no_connection || !http::is_request(&self.spec) {
             return None;
         }
         let mut key = "timeout".to_owned();
@@ -254,7 +262,7 @@ impl Cause {
     /// Whether the process started, and failed by itself.
     fn has_failed(&self) -> bool {
         self.ending.end == FinalState::Failed
-            && matches!(self.ending.reason, None | Some(Reason::FinalStatus))
+            && matches!(self.ending.reason, None | Some(Reason::FinalStatus | Reason::Unsent))
     }
 
     /// The message that the launcher wrote in place of the output of a run that could not start.
@@ -358,7 +366,7 @@ fn of_hindrance(cause: Hindrance) -> &'static str {
 
 fn clause(ending: &Ending) -> Cow<'static, str> {
     match ending.reason {
-        None | Some(Reason::FinalStatus) => outcome(ending),
+        None | Some(Reason::FinalStatus | Reason::Unsent) => outcome(ending),
         Some(_) if ending.is_late_success() => {
             "it had been given up as lost before its node reported the success".into()
         }

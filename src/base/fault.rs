@@ -168,6 +168,18 @@ pub enum InjectedFault {
     MoveReleases,
     /// A callback is given up for its long wait after its release.
     WaitOutlivesRelease,
+    /// A call stays on its node, however many calls hang there.
+    CallsFollowBusyNode,
+    /// A call for which its node gets no connection is tried nowhere else.
+    UnsentCallFails,
+    /// A call without a response is taken for one that has sent nothing.
+    SentCallIsRepeated,
+    /// The call of a dead node stays open for its start deadline.
+    CallAwaitsDeadline,
+    /// A rerun replaces retries whose work it cannot start.
+    RerunHidesRetry,
+    /// A rerun of undone work repeats what was done meanwhile.
+    RerunRepeatsDoneWork,
     /// A rerun applies although the retry that it was to replace is released.
     RerunOutlivesRelease,
     /// A callback is ordered without asking whether its job still exists.

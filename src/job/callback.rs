@@ -54,7 +54,8 @@ impl Endpoint {
 }
 
 impl Spec {
-    pub(crate) fn is_callback(&self) -> bool {
+    /// Whether it is an HTTP job with a one-off time.
+    pub fn is_callback(&self) -> bool {
         self.executor == Executor::Http && one_off_time(&self.schedule).is_some()
     }
 }

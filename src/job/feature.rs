@@ -118,6 +118,11 @@ pub enum Feature {
     Origins,
     /// The standing problems of a job whose runs get no file in `log_dir`, or that is now refused.
     JobProblems,
+    /// A call that has sent nothing is tried on other nodes, and a node that cannot reach a
+    /// receiver is a standing problem.
+    UnsentCalls,
+    /// A rerun can have the condition that its work is still undone.
+    UndoneReruns,
 }
 
 impl Feature {
@@ -162,7 +167,11 @@ impl Feature {
             | Self::UndoneWork
             | Self::LineSkips
             | Self::SplitBackfills => 13,
-            Self::Bash | Self::Origins | Self::JobProblems => 14,
+            Self::Bash
+            | Self::Origins
+            | Self::JobProblems
+            | Self::UnsentCalls
+            | Self::UndoneReruns => 14,
         }
     }
 

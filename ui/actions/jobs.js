@@ -206,16 +206,19 @@ export function runButton(job, attributes) {
  * @param {string} [label]
  * @returns {Element | false}
  */
-export const rerunButton = (job, { id }, attributes, label) =>
-  may("run", job) && button(rerunOfRun(job, id), attributes, label);
+export function rerunButton(job, run, attributes, label) {
+  const isOnPurpose = run.state === "succeeded" || Boolean(run.resolution);
+  return may("run", job) && button(rerunOfRun(job, run.id, isOnPurpose), attributes, label);
+}
 
 /**
  * The action of that button.
  * @param {object} job
  * @param {string} id
+ * @param {boolean} [isOnPurpose] whether work that is done is to be repeated
  * @returns {import("./dialog.js").Action}
  */
-export const rerunOfRun = (job, id) => ({
+export const rerunOfRun = (job, id, isOnPurpose = false) => ({
   verb: "Rerun",
   title: `Rerun ${job.name}`,
   text: `This repeats the due time of run ${id}, with the definition that the job has now.`,
@@ -223,8 +226,10 @@ export const rerunOfRun = (job, id) => ({
   command: () => `bellwether rerun ${id}`,
   changes: () => [{
     path: path("jobs", job.name, "executions", id, "rerun"),
+    parameters: { if_undone: !isOnPurpose },
     startsRun: true,
     done: `A rerun of ${job.name} was requested.`,
+    unchanged: `${job.name} needs no rerun.`,
     then: (response) => openStartedRun(job.name, response),
   }],
 });

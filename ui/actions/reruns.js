@@ -99,8 +99,14 @@ async function changesOf(name, withEarlier) {
 
 function rerun(job, due) {
   const subject = `${job} for ${nameOf(due)}`;
-  const target = due.execution_id
-    ? { path: path("jobs", job, "executions", due.execution_id, "rerun") }
-    : { path: path("jobs", job, "rerun"), parameters: { at: due.scheduled_for } };
-  return { job, subject, ...target, startsRun: true, done: `A rerun of ${subject} was requested.` };
+  const { execution_id: id, scheduled_for: at } = due;
+  return {
+    job,
+    subject,
+    path: id ? path("jobs", job, "executions", id, "rerun") : path("jobs", job, "rerun"),
+    parameters: id ? { if_undone: true } : { if_undone: true, at },
+    startsRun: true,
+    done: `A rerun of ${subject} was requested.`,
+    unchanged: `${subject} needs no rerun.`,
+  };
 }

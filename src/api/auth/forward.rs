@@ -4,9 +4,10 @@
 use std::borrow::Cow;
 
 use bellwether_http::{Headers, Request};
+use bellwether_job::Feature;
 
 use super::caller::{Caller, CallerOrigin};
-use crate::router::params::{DRY_RUN, RouteParam, SET};
+use crate::router::params::{DRY_RUN, IF_UNDONE, RouteParam, SET};
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
 /// position in this list, so new fields must be added at the end.
@@ -54,6 +55,11 @@ pub fn forwarded(mut caller: Caller, mut request: Request) -> (Caller, Request) 
         request.path.insert_str(0, LIMITED_PATH);
     }
     (caller, request)
+}
+
+/// Whether a leader with this `schema` knows all conditions of `request`. It would ignore others.
+pub fn knows_conditions(request: &Request, schema: u16) -> bool {
+    Feature::UndoneReruns.is_in(schema) || request.query.iter().all(|(key, _)| key != IF_UNDONE.key)
 }
 
 /// The request with the path that the client has sent, which [`forwarded`] may have changed.

@@ -336,6 +336,8 @@ pub(crate) const WITHDRAW: RouteParam =
 pub(crate) const FORCE: RouteParam = flag("force", "Run the job even if the cluster is paused");
 pub(crate) const FORCE_RERUN: RouteParam =
     flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");
+pub(crate) const IF_UNDONE: RouteParam =
+    flag("if_undone", "Start nothing if the work is done or under way; X-Unchanged then says so");
 pub(crate) const DUE_AT: RouteParam =
     time("at", "The due time to repeat, or its day; a callback needs none");
 pub(crate) const ALL_DUE: RouteParam =

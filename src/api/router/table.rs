@@ -14,8 +14,8 @@ use super::params::{
     ACK_NODE, ACK_REASON, ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE,
     BEFORE_ENTRY, CALLBACK_FILTERS, CLUSTER, COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE,
     DUE_SINCE, DUE_UNTIL, END, ENDED_SINCE, ENDS_AFTER, ENDS_AT, ENTRIES, EXECUTION, EXPLAIN,
-    EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, INCIDENT_STATE, JOB,
-    JOB_AGAIN, JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE,
+    EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, IF_UNDONE, INCIDENT_STATE,
+    JOB, JOB_AGAIN, JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LOCAL_ZONE, LOGGED_SINCE,
     LOGGED_UNTIL, MASKED, MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, ON_NODE,
     OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS, PARTIAL, PLAN, PRUNE, REACHES,
     READER_ZONE, REASON, RECEIVER_STEP, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA,
@@ -270,7 +270,11 @@ fn overview_routes() -> Vec<Route> {
 fn control_routes() -> Vec<Route> {
     use Method::{Delete, Post};
     let reruns = |path, handler| {
-        changes(Post, path, Role::Run, ReplyBody::Run, handler).takes(&[FORCE_RERUN, WAIT])
+        changes(Post, path, Role::Run, ReplyBody::Run, handler).takes(&[
+            FORCE_RERUN,
+            IF_UNDONE,
+            WAIT,
+        ])
     };
     let kept = json::<Vec<JobVersion>>("the versions that are kept");
     let suspended = json::<Vec<Suspension<'_>>>("the jobs that are silenced or disabled");

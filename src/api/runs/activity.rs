@@ -158,6 +158,15 @@ impl OpenRun {
         }
     }
 
+    /// Whether it has no process, and is not about to get one.
+    pub(crate) fn is_waiting(&self) -> bool {
+        match self.activity {
+            _ if self.execution.run.is_queued() => true,
+            Activity::Queued(wait) => !matches!(wait, Wait::Acceptance | Wait::Process),
+            Activity::Running | Activity::Unknown(_) | Activity::Lost => false,
+        }
+    }
+
     /// Whether it waits for a node that does not work, and no user has asked to end it.
     pub(crate) fn is_held_up(&self) -> bool {
         self.obstacle.is_some() && !self.awaits_kill()

@@ -99,6 +99,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             still_running: run.still_running,
             nothing_to_do: run.ending.is_some_and(|ending| ending.is_idle()),
             final_status: run.ending.is_some_and(|it| it.reason == Some(Reason::FinalStatus)),
+            unsent: run.ending.is_some_and(|it| it.reason == Some(Reason::Unsent)),
             job_deleted: run.job_deleted,
             reachable: run.contact.map(|contact| contact.0),
             last_seen: run.contact.map(|contact| contact.1),

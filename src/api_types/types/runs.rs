@@ -143,6 +143,9 @@ json_struct! {
         /// Whether the run gets no retry, because finalCode lists the status of its response.
         #[serde(skip_serializing_if = "is_default")]
         pub final_status: bool,
+        /// Whether its node has got no connection, so that the next attempt uses up no retry.
+        #[serde(skip_serializing_if = "is_default")]
+        pub unsent: bool,
         /// Whether the job was deleted while the run was open.
         #[serde(skip_serializing_if = "is_default")]
         pub job_deleted: bool,

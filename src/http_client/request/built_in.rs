@@ -60,7 +60,8 @@ pub(super) fn exchange(
 
 /// The end of a hop that has got no connection.
 pub(super) fn unsent(hop: &Hop<'_>, failure: RequestFailure) -> HopEnd {
-    HopEnd { status_line: HopProgress::default().status_line(hop), ..failure.into() }
+    let status_line = HopProgress::default().status_line(hop);
+    HopEnd { status_line, is_unsent: true, ..failure.into() }
 }
 
 impl HopProgress {

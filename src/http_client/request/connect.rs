@@ -46,7 +46,7 @@ pub(super) fn open(hop: &Hop<'_>) -> Result<Prepared, RequestFailure> {
         hop.context.canceller.register_socket(&connection.transport.socket);
         return Ok(Prepared { connection, message });
     }
-    let transport = TimedStream::new(connect(hop, &target)?, hop.deadline());
+    let transport = TimedStream::new(connect(hop, &target)?, hop.connect_deadline());
     hop.context.canceller.register_socket(&transport.socket);
     // The request works without it.
     let _ = bellwether_sys::tcp::keep_alive(&transport.socket, KEEPALIVE);
@@ -54,6 +54,7 @@ pub(super) fn open(hop: &Hop<'_>) -> Result<Prepared, RequestFailure> {
     if route.is_https {
         stream = handshake(hop, &route, stream)?;
     }
+    transport.set_deadline(hop.deadline());
     let connection = PooledConnection { stream, transport, route, since: hop.context.started };
     Ok(Prepared { connection, message })
 }
@@ -67,14 +68,14 @@ fn connect(hop: &Hop<'_>, target: &Destination) -> Result<TcpStream, RequestFail
         shown_port = hop.mask.masked(&shown_port);
     }
     let is_timeout = |error: &io::Error| error.kind() == ErrorKind::TimedOut;
-    let addresses = tcp::resolve(host, *port, hop.deadline()).map_err(|error| {
+    let addresses = tcp::resolve(host, *port, hop.connect_deadline()).map_err(|error| {
         if is_timeout(&error) {
             let why = format!("Resolving timed out after {} milliseconds", hop.elapsed_ms());
             return RequestFailure::new(Code::TimedOut, why);
         }
         RequestFailure::new(Code::UnknownHost, format!("Could not resolve host: {shown_host}"))
     })?;
-    tcp::connect(&addresses, hop.deadline()).map_err(|error| {
+    tcp::connect(&addresses, hop.connect_deadline()).map_err(|error| {
         let ms = hop.elapsed_ms();
         let what = format!("Failed to connect to {shown_host} port {shown_port} after {ms} ms");
         if is_timeout(&error) {
@@ -95,7 +96,7 @@ fn handshake(
     let identity = identity(hop).map_err(|why| failure(Code::OwnCertificate, why))?;
     let stream = tls::shared_handshake(&route.host, socket, trusted, identity.as_ref());
     stream.map_err(|error| match error {
-        _ if hop.deadline().left().is_err() => {
+        _ if hop.connect_deadline().left().is_err() => {
             let why = format!("Connection timed out after {} milliseconds", hop.elapsed_ms());
             RequestFailure::new(Code::TimedOut, why)
         }

@@ -9,6 +9,7 @@ use bellwether_base::mask::OutputMask;
 use bellwether_job::fields::http::{CURL, SIGNING_KEY, config, trust_only};
 use bellwether_job::fields::request::CurlReport;
 use bellwether_job::fields::response::{STATUS, UNKNOWN_ENCODING, error_start};
+use bellwether_job::fields::url::Url;
 
 use super::hop::{Hop, HopEnd, LastBytes, RunOutput};
 use crate::head::{ResponseHead, is_interim};
@@ -59,7 +60,10 @@ pub(super) fn finish(hop: &Hop<'_>, curl: Curl, output: &mut RunOutput<'_>) -> i
     let exit = process.wait()?;
     let code = exit.code().or(exit.signal().map(|signal| 128 + signal)).unwrap_or(1);
     let (head, report) = received?;
-    let CurlReport { error, location, status_line } = CurlReport::read(&report);
+    let report = CurlReport::read(&report);
+    let CurlReport { error, location, status_line, .. } = report;
+    let is_https = Url::parse(hop.url()).is_ok_and(|url| url.is_https());
+    let is_unsent = head.is_none() && report.is_unconnected(code, is_https);
     let mut redirect = None;
     if code == 0
         && !location.is_empty()
@@ -70,7 +74,8 @@ pub(super) fn finish(hop: &Hop<'_>, curl: Curl, output: &mut RunOutput<'_>) -> i
     }
     let status_line =
         status_line.replace(&format!("{STATUS}000"), &format!("{STATUS}{:03}", hop.last_status));
-    Ok(HopEnd { code, error: masked_error(error, code, hop.mask), redirect, head, status_line })
+    let error = masked_error(error, code, hop.mask);
+    Ok(HopEnd { code, error, redirect, head, status_line, is_unsent })
 }
 
 /// The `error` of a curl that has exited with `code`, without secrets. curl may quote them

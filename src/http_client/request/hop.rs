@@ -54,6 +54,13 @@ impl Hop<'_> {
         Deadline(limit.and_then(|limit| self.context.started.checked_add(limit)))
     }
 
+    /// When to give up without a connection.
+    pub(super) fn connect_deadline(&self) -> Deadline {
+        let limit =
+            self.request.connect_limit().and_then(|it| self.context.started.checked_add(it));
+        Deadline([limit, self.deadline().0].into_iter().flatten().min())
+    }
+
     /// The CAs that either client trusts.
     pub(super) fn trust_store(&self) -> TrustStore {
         let environment = self.context.environment;
@@ -93,6 +100,8 @@ pub(super) struct HopEnd {
     pub(super) head: Option<ResponseHead>,
     /// The option `write-out` with its values.
     pub(super) status_line: String,
+    /// Whether there has never been a connection for it.
+    pub(super) is_unsent: bool,
 }
 
 impl From<RequestFailure> for HopEnd {

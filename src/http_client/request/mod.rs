@@ -36,7 +36,7 @@ use bellwether_job::fields::http::{
 };
 use bellwether_job::fields::request::HttpRequest;
 use bellwether_job::fields::response::{
-    self, BODY_DIFFERS, BODY_END_BYTES, BODY_MATCHES, EmptyingRedirect,
+    self, BODY_DIFFERS, BODY_END_BYTES, BODY_MATCHES, EmptyingRedirect, NOTHING_SENT,
 };
 use bellwether_job::fields::url::Url;
 use bellwether_job::{masked_url, response_mask};
@@ -89,7 +89,8 @@ fn send(input: &str, context: RequestContext<'_>, out: &mut dyn Write) -> io::Re
         Err(why) => RequestFailure::new(Code::BadArgument, why).into(),
     };
     output.end_body()?;
-    let match_line = match expression {
+    let last_line = match expression {
+        _ if end.is_unsent => NOTHING_SENT,
         Some(_) if end.code != 0 => "",
         Some(expression) if expression.is_match(&output.body.text()) => BODY_MATCHES,
         Some(_) => BODY_DIFFERS,
@@ -102,7 +103,7 @@ fn send(input: &str, context: RequestContext<'_>, out: &mut dyn Write) -> io::Re
         None => response::lines(&printed, output.redirect.as_ref(), wait_seconds),
     };
     // In one piece: with the status, the output counts as complete.
-    output.print([&end.error, &lines, &end.status_line, match_line].concat().as_bytes())?;
+    output.print([&end.error, &lines, &end.status_line, last_line].concat().as_bytes())?;
     Ok(end.code)
 }
 
@@ -150,7 +151,8 @@ fn send_hops(
             if output.redirect.is_none() && !hop.prints_heads() {
                 output.location = end.head.as_ref().and_then(|head| location_in(head, &hop));
             }
-            return Ok(end);
+            let is_unsent = end.is_unsent && request.connect_limit().is_some();
+            return Ok(HopEnd { is_unsent, ..end });
         };
         if is_like_curl {
             last_status = *status;

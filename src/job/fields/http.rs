@@ -40,6 +40,8 @@ pub const STATUSES: RangeInclusive<u16> = 100..=999;
 pub const WRITE_FAILED: i32 = 23;
 /// The exit code of a request that has timed out.
 pub const TIMED_OUT: i32 = 28;
+/// Higher exit codes stand for the signal that has ended curl.
+const SIGNALLED: i32 = 128;
 /// The exit code of a run whose body nobody has searched. curl has it for a missing feature.
 const NOT_SEARCHED: i32 = 4;
 const OLD_LAUNCHER: &str = "the response is too long for a search for expectBody without the \
@@ -356,6 +358,13 @@ pub(super) fn stops_at_redirect(spec: &Spec) -> bool {
 /// Whether nobody has read the whole output of a client that has exited with `code`.
 pub fn is_incomplete(code: i32, result: &CallResult<'_>) -> bool {
     matches!(code, 0 | WRITE_FAILED) && result.status.is_none()
+}
+
+/// Whether a client that has exited with `code` has certainly sent nothing. One that was cut short
+/// has not printed its own last lines, so these may be those of a body.
+pub fn is_unsent(code: i32, result: &CallResult<'_>) -> bool {
+    let is_own_end = (1..SIGNALLED).contains(&code) && code != WRITE_FAILED;
+    is_own_end && result.says_unsent && result.status == Some(0)
 }
 
 /// The end of `output` that explains the exit code `code`.

@@ -21,6 +21,11 @@ use crate::spec::Spec;
 
 /// What curl prints before the URL of a redirect.
 const LOCATION: &str = "\nHTTP location ";
+/// What curl prints before the bytes that it has sent, and the times of its two handshakes.
+const PROGRESS: &str = "\nHTTP progress ";
+/// The option with the milliseconds within which the first server must be connected. With it, the
+/// client also says if it has sent nothing.
+const CONNECT_LIMIT: &str = "#connect-limit";
 /// The option that names a secret, its variable, and the text of its header before the value.
 const SECRET_HEADER: &str = "#secret-header";
 /// The option that names the secret which signs the request.
@@ -47,6 +52,9 @@ const BODY_HEADERS: [&str; 4] =
 /// request for the beginning of the next.
 const STALE_STATUSES: [u16; 4] = [400, 405, 408, 501];
 
+/// The exit codes with which curl gives up on a connection, see curl(1).
+const CONNECTION_ERRORS: [i32; 7] = [5, 6, 7, 28, 35, 60, 77];
+
 /// A request, as the options of curl.
 pub struct HttpRequest {
     options: Vec<(String, Option<String>)>,
@@ -65,6 +73,8 @@ pub struct CurlReport<'a> {
     pub error: &'a str,
     /// The URL in the header `Location`, made absolute; may be empty.
     pub location: &'a str,
+    /// What follows [`PROGRESS`]; may be empty.
+    progress: &'a str,
     /// What the job's own `write-out` has made.
     pub status_line: &'a str,
 }
@@ -157,6 +167,12 @@ impl HttpRequest {
         self.get(EXPECT_BODY)
     }
 
+    /// How long connecting may take. `None` after a redirect, because the request has arrived.
+    pub fn connect_limit(&self) -> Option<Duration> {
+        let ms = self.get(CONNECT_LIMIT)?.parse().ok()?;
+        if self.redirects == 0 { Some(Duration::from_millis(ms)) } else { None }
+    }
+
     /// Whether the caller must follow redirects. curl then prints each head on its standard error.
     pub fn needs_heads(&self) -> bool {
         !self.has("location")
@@ -194,7 +210,12 @@ impl HttpRequest {
             ("write-out", Some(text)) => {
                 let own = if self.needs_heads() { &self.redirects.to_string() } else { REDIRECTS };
                 let text = text.replace(REDIRECTS, own);
-                (&**name, Some(format!("%{{stderr}}{LOCATION}%{{redirect_url}}{text}")))
+                let progress = "%{size_request} %{time_connect} %{time_appconnect}";
+                let location = "%{redirect_url}";
+                (
+                    &**name,
+                    Some(format!("%{{stderr}}{PROGRESS}{progress}{LOCATION}{location}{text}")),
+                )
             }
             ("max-time", Some(seconds)) => {
                 let seconds: u64 = seconds.parse().unwrap_or_default();
@@ -203,13 +224,17 @@ impl HttpRequest {
             }
             (name, value) => (name, value.clone()),
         });
-        let mut heads = Vec::new();
+        let mut added = Vec::new();
         if self.needs_heads() {
-            heads.push(("dump-header", Some("/dev/stderr".into())));
-            heads.push(("suppress-connect-headers", None));
+            added.push(("dump-header", Some("/dev/stderr".into())));
+            added.push(("suppress-connect-headers", None));
+        }
+        if let Some(limit) = self.connect_limit() {
+            let seconds = limit.saturating_sub(spent).as_secs_f64().max(0.001);
+            added.push(("connect-timeout", Some(format!("{seconds:.3}"))));
         }
         let secrets = self.secret_headers.iter().map(|line| ("header", Some(line.clone())));
-        config(options.chain(secrets).chain(heads))
+        config(options.chain(secrets).chain(added))
     }
 
     /// Becomes the request that follows a redirect. Returns false if there were too many.
@@ -309,10 +334,21 @@ impl<'a> CurlReport<'a> {
     pub fn read(text: &'a str) -> Self {
         let (before, status_line) = text.split_at(text.rfind(STATUS).unwrap_or(text.len()));
         let (messages, location) = before.rsplit_once(LOCATION).unwrap_or((before, ""));
+        let (messages, progress) = messages.rsplit_once(PROGRESS).unwrap_or((messages, ""));
         let error = messages.find("curl: ").map_or("", |at| &messages[at..]);
         // Otherwise this advice would be quoted as the cause, being the last line.
         let error = error.split_once("More details here: ").map_or(error, |(cause, _)| cause);
-        Self { error, location, status_line }
+        Self { error, location, progress, status_line }
+    }
+
+    /// Whether curl, which has exited with `code`, has never had a connection to the server.
+    pub fn is_unconnected(&self, code: i32, is_https: bool) -> bool {
+        let is_zero = |number: &str| number.bytes().all(|byte| b"0.,".contains(&byte));
+        let numbers = Vec::from_iter(self.progress.split_whitespace().map(is_zero));
+        let [has_no_bytes, has_no_tcp, has_no_tls] = numbers[..] else { return false };
+        // The bytes include the request for a tunnel, and some versions of curl do not count them.
+        let has_no_connection = if is_https { has_no_tls } else { has_no_tcp && has_no_bytes };
+        has_no_connection && CONNECTION_ERRORS.contains(&code)
     }
 }
 
@@ -350,6 +386,14 @@ pub fn input(spec: &Spec, id: u128, attempt: u32) -> Result<String, DefinitionEr
         return Err(DefinitionError::new("executor_config", why));
     }
     Ok(own)
+}
+
+/// Lets the request in `input` connect only within `limit`, if there is room for that option.
+pub fn limit_connecting(input: &mut String, limit: Duration) {
+    let option = config([(CONNECT_LIMIT, Some(limit.as_millis().to_string()))]);
+    if input.len() + option.len() <= OPTIONS_MAX_BYTES {
+        *input += &option;
+    }
 }
 
 /// Whether the request needs nothing that only a process of its own has.

@@ -2,7 +2,7 @@
 //!
 //! After the body and the error of the client come an [`EmptyingRedirect`] or the target of a
 //! redirect that was not followed, the wait of `Retry-After`, the status, and whether `expectBody`
-//! matches.
+//! matches or that nothing was sent.
 //!
 //! Each line before the status begins with a line end and has none of its own. A body that ends
 //! like one of them gets a line end, so that it cannot pass for it.
@@ -20,6 +20,8 @@ pub const STATUS: &str = "\nHTTP status ";
 pub const BODY_MATCHES: &str = "expectBody matches\n";
 /// The line after the status if the node has searched the body in vain.
 pub const BODY_DIFFERS: &str = "expectBody does not match\n";
+/// The line after the status if the node has got no connection for a callback.
+pub const NOTHING_SENT: &str = "nothing was sent\n";
 /// How the error begins with which curl gives up a body because of its `Content-Encoding`, and not
 /// for damage.
 pub const UNKNOWN_ENCODING: &str = "curl: (61) Unrecognized content encoding";
@@ -73,7 +75,7 @@ impl fmt::Display for EmptyingRedirect {
 /// What the output of a call says: as the client has printed it, or as the leader has recorded it.
 #[derive(Default)]
 pub struct CallResult<'a> {
-    /// The output without the line about `expectBody`.
+    /// The output without the line after the status.
     pub output: &'a [u8],
     /// The same without the lines of the location, the wait and the status.
     pub without_status: &'a [u8],
@@ -95,6 +97,8 @@ pub struct CallResult<'a> {
     pub redirect: Option<EmptyingRedirect>,
     /// Whether the client has found `expectBody` in the body; `None` if it has not searched.
     pub matches: Option<bool>,
+    /// Whether the last line is [`NOTHING_SENT`].
+    pub says_unsent: bool,
 }
 
 impl<'a> CallResult<'a> {
@@ -110,6 +114,10 @@ impl<'a> CallResult<'a> {
                     result.output = rest;
                     result.matches = Some(matches);
                 }
+            }
+            if let Some(rest) = output.strip_suffix(NOTHING_SENT.as_bytes()) {
+                result.output = rest;
+                result.says_unsent = true;
             }
             let (rest, wait) = split_wait(before);
             let (rest, location) = split_location(rest, status);

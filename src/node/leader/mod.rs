@@ -347,6 +347,9 @@ impl Leader {
         for (job, node, lacks_file) in self.dispatch.take_log_files() {
             self.problems.note_log_file(job, node, lacks_file, cx.now.mono);
         }
+        if self.dispatch.take_reach_change() {
+            self.problems.begin_soon(cx.now.mono);
+        }
         self.problems.applied(cx.replica.state(), &change, cx.now.mono);
         if let StateChange::Completed(_, run, name) = &change {
             let fields =

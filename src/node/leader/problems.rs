@@ -30,7 +30,8 @@ impl Leader {
         if self.problems_timeout(cx.view()).is_none_or(|at| cx.now.mono < at) {
             return;
         }
-        for record in self.problems.step(cx.replica.state(), cx.scheduler, cx.now) {
+        let reach = self.dispatch.reach();
+        for record in self.problems.step(cx.replica.state(), cx.scheduler, reach, cx.now) {
             log_change(cx, &record);
             self.last_problem = cx.append(record, BY_NODE);
         }

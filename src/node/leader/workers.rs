@@ -42,6 +42,9 @@ impl Leader {
                     vec![("node", node.to_string())],
                 );
                 self.end_session(cx, node, None);
+                if let Some(at) = self.sessions.last_received(node) {
+                    self.dispatch.fell_silent(node, at);
+                }
             }
         }
         self.dispatch.tick(cx.replica.state(), cx.now);

@@ -66,7 +66,8 @@ impl RunCounts {
         for EndedRun { job, execution, ending, .. } in state.ended() {
             self.count(ending.end, 1, ending.finished);
             let has_times =
-                matches!(ending.reason, None | Some(Reason::FinalStatus)) || ending.is_replaced();
+                matches!(ending.reason, None | Some(Reason::FinalStatus | Reason::Unsent))
+                    || ending.is_replaced();
             if !ending.end.may_have_started() || !has_times {
                 continue;
             }

@@ -4,6 +4,10 @@
 //! `ms` is the time of a response. Until the second `until` of the simulation, the response has
 //! the `status`, by default 500, and perhaps `retry-after`. Later, it has 200. The status 0 stands
 //! for no response. The node with the number `broken` always gets 500.
+//!
+//! `dropped`, `rejected` and `mute` have a digit for each node that they concern. A firewall drops
+//! or rejects the packets of that node, until the second `mended`; or its requests arrive, but get
+//! no response.
 
 use std::time::Duration;
 
@@ -15,7 +19,7 @@ use bellwether_job::fields::request::HttpRequest;
 
 use super::world::BEGIN;
 
-/// A request that has arrived.
+/// A request that has arrived, or has been tried.
 #[derive(Clone, Debug)]
 pub(super) struct Call {
     pub(super) run: RunId,
@@ -29,6 +33,8 @@ pub(super) struct Call {
     /// Whether it may have come on a used connection.
     pub(super) is_shared: bool,
     retry_after: Option<u64>,
+    /// The exit code of the client, if it has got no connection.
+    pub(super) unsent: Option<i32>,
 }
 
 impl Call {
@@ -42,14 +48,30 @@ impl Call {
         let at_ms = u64::try_from(now.0 - BEGIN).ok()?;
         let is_broken = number("broken=") == Some(order.run.node.get().into());
         let is_down = is_broken || at_ms < 1_000 * number("until=").unwrap_or(0);
+        let node = order.run.node.get().to_string();
+        let concerns = |key| number(key).is_some_and(|nodes| nodes.to_string().contains(&node));
+        let has_firewall = number("mended=").is_none_or(|second| at_ms < 1_000 * second);
+        let mut lasts = Duration::from_millis(number("ms=")?);
+        let mut status = if is_down { number("status=").unwrap_or(500) } else { 200 };
+        let mut unsent = None;
+        if has_firewall && concerns("dropped=") {
+            lasts = request.connect_limit().expect("a callback has one");
+            unsent = Some(28);
+        } else if has_firewall && concerns("rejected=") {
+            lasts = Duration::from_millis(1);
+            unsent = Some(7);
+        } else if concerns("mute=") {
+            status = 0;
+        }
         let id = request.headers().find_map(|line| line.strip_prefix("webhook-id: "));
         Some(Self {
             run: order.run,
             target: target.into(),
             id: id.map(String::from),
             at_ms,
-            lasts: Duration::from_millis(number("ms=")?),
-            status: if is_down { number("status=").unwrap_or(500) } else { 200 },
+            lasts,
+            status,
+            unsent,
             is_shared: order.env.contains(&(CALL_MARK.into(), KEEP_ALIVE.into())),
             retry_after: if is_down { number("retry-after=") } else { None },
         })
@@ -61,11 +83,15 @@ impl Call {
 
     /// The exit code of the client.
     pub(super) fn exit_code(&self) -> i32 {
-        if self.status == 0 { 52 } else { 0 }
+        self.unsent.unwrap_or(if self.status == 0 { 52 } else { 0 })
     }
 
     /// What the client prints.
     pub(super) fn output(&self) -> Vec<u8> {
+        if let Some(code) = self.unsent {
+            let error = format!("curl: ({code}) Failed to connect");
+            return format!("{error}\n\nHTTP status 000\nnothing was sent\n").into();
+        }
         if self.status == 0 {
             return b"curl: (52) Empty reply from server\n".into();
         }

@@ -213,6 +213,7 @@ impl HostFacts {
             | ProblemSubject::SeveralNodes
             | ProblemSubject::NodeCount(_)
             | ProblemSubject::Lock(_)
+            | ProblemSubject::Receiver(_)
             | ProblemSubject::Crontab(_)
             | ProblemSubject::Tags
             | ProblemSubject::Zone(_) => return None,

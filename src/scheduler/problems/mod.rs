@@ -11,6 +11,7 @@ mod left_out;
 mod log_files;
 mod namesakes;
 mod needs;
+mod reach;
 mod rebuilt;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ pub use host::{
     UnitFiles, cron_line, cron_line_of, original_command, subjects_of,
 };
 pub(crate) use log_files::lacks_log_file;
+pub use reach::{CallEnd, Reach};
 pub use rebuilt::old_entry;
 pub use tracker::{PROBLEMS_MAX, ProblemTracker};
 pub use words::{describe, node_names, problems_of, title, warning};

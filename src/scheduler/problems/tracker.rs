@@ -18,6 +18,7 @@ use super::left_out::LeftOut;
 use super::log_files::LogFiles;
 use super::namesakes::{check_namesake, shares_name};
 use super::needs::{LiveName, NeedIndex, with_jobs};
+use super::reach::Reach;
 use super::rebuilt::RebuiltHosts;
 use super::words::{is_about, zone_of};
 use crate::schedule::Scheduler;
@@ -162,7 +163,13 @@ impl ProblemTracker {
     }
 
     /// Continues for a short time. The records of the last step must be applied.
-    pub fn step(&mut self, state: &State, scheduler: &Scheduler, now: Now) -> Vec<Record> {
+    pub fn step(
+        &mut self,
+        state: &State,
+        scheduler: &Scheduler,
+        reach: &Reach,
+        now: Now,
+    ) -> Vec<Record> {
         if !self.unread.is_done() {
             self.read_jobs(state);
             return Vec::new();
@@ -184,7 +191,8 @@ impl ProblemTracker {
         self.compared_at = Some(now.mono);
         self.left_out.prune(state, &live_name);
         self.rebuilt.update(state, now.mono);
-        let of_runs = self.log_files.findings(state, &live_name);
+        let mut of_runs = self.log_files.findings(state, &live_name);
+        of_runs.extend(reach.findings(state, now.mono));
         let wanted = self.wanted(state, scheduler, &live_name, of_runs, now.mono);
         let review = if !wanted.is_empty() || self.index.has_moved_jobs() {
             Some(now.mono + REVIEW_EVERY)
@@ -306,7 +314,12 @@ impl ProblemTracker {
                 | ProblemCause::TimerActive
                 | ProblemCause::CrontabChanged
         );
-        if matches!(cause, ProblemCause::NodeLeftOut | ProblemCause::LogFileMissing) {
+        if matches!(
+            cause,
+            ProblemCause::NodeLeftOut
+                | ProblemCause::LogFileMissing
+                | ProblemCause::ReceiverUnreachable
+        ) {
             return true;
         }
         let has_policy = self.facts(node).is_some_and(|facts| facts.policy.is_some());

@@ -3,6 +3,7 @@
 use bellwether_base::text::abridged;
 use bellwether_cron as cron;
 use bellwether_job::Spec;
+use bellwether_job::callback::short_receiver;
 use bellwether_job::fields::process::BASH;
 
 use super::host::subjects_of;
@@ -43,7 +44,7 @@ pub fn problems_of<'s>(state: &'s State, spec: &Spec) -> Vec<(ProblemId, &'s Sta
 /// Whether the job `spec`, which has these `subjects`, has the problem on a node with `finding`.
 pub(super) fn is_about(finding: &Finding, spec: &Spec, subjects: &[ProblemSubject]) -> bool {
     match &finding.subject {
-        ProblemSubject::Settings | ProblemSubject::Job(_) => false,
+        ProblemSubject::Settings | ProblemSubject::Job(_) | ProblemSubject::Receiver(_) => false,
         ProblemSubject::File(path) if path != BASH => {
             let directory = spec.source_file.rsplit_once('/').map(|(directory, _)| directory);
             *path == spec.source_file || Some(&**path) == directory
@@ -80,6 +81,10 @@ pub fn describe(state: &State, problem: &StandingProblem, job: Option<&str>) -> 
         None if finding.has_other_jobs => format!("{} and other jobs", finding.job),
         None => finding.job.clone(),
     };
+    if let ProblemSubject::Receiver(name) = &finding.subject {
+        let place = place(state, problem);
+        return format!("{place} cannot connect to {name}, although {}", finding.message);
+    }
     if old_entry(state, problem).is_some() {
         return format!("{jobs} will not run on {}: {}", place(state, problem), finding.message);
     }
@@ -145,6 +150,7 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
         ProblemSubject::NodeCount(count) => format!("jobs for {count} nodes"),
         ProblemSubject::Tags => "jobs without a node".to_owned(),
         ProblemSubject::Lock(name) => format!("lock {name}"),
+        ProblemSubject::Receiver(name) => format!("receiver {}", short_receiver(name)),
         ProblemSubject::Zone(name) => format!("time zone {name}"),
         ProblemSubject::File(name) | ProblemSubject::Job(name) | ProblemSubject::Unit(name) => {
             name.clone()

@@ -15,6 +15,8 @@ use bellwether_job::{Executor, Spec};
 pub(super) const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);
 /// How long after the timeout of a run the leader still waits for the session of its node.
 pub(super) const LOST_GRACE: Duration = Duration::from_secs(60);
+/// The same for a callback.
+const CALL_GRACE: Duration = Duration::from_secs(10);
 
 /// An order is valid for at most this time after the last message of its node. The leader repeats
 /// it while the node responds.
@@ -46,6 +48,21 @@ pub(super) fn slot_ends_wait() -> bool {
     !is_injected(InjectedFault::WaitOutlivesRelease)
 }
 
+/// Whether a free slot goes to a node with few open calls.
+pub(super) fn calls_avoid_busy_nodes() -> bool {
+    !is_injected(InjectedFault::CallsFollowBusyNode)
+}
+
+/// Whether a call that has sent nothing is tried on another node.
+pub(super) fn unsent_call_is_tried_again() -> bool {
+    !is_injected(InjectedFault::UnsentCallFails)
+}
+
+/// Whether such a try needs the word of the node that nothing was sent.
+pub(super) fn only_unsent_call_is_tried_again() -> bool {
+    !is_injected(InjectedFault::SentCallIsRepeated)
+}
+
 /// Whether a new leader asks about the state of `run`, which is open in the journal.
 pub(super) fn is_queried(run: RunId) -> bool {
     run.attempt == 1 || retries_are_owed()
@@ -71,6 +88,11 @@ pub(super) fn started_run_is_lost() -> bool {
 pub(super) fn lost_after(spec: Option<&Spec>) -> Duration {
     let Some(spec) = spec else { return LOST_AFTER };
     match spec.executor {
+        // A call must not keep its receiver waiting for a long start deadline.
+        Executor::Http if spec.is_callback() && !is_injected(InjectedFault::CallAwaitsDeadline) => {
+            let timeout = spec.timeout.unwrap_or(DEFAULT_TIMEOUT);
+            LOST_AFTER.min(ORDERS_END_AFTER + timeout + spec.kill_grace + CALL_GRACE)
+        }
         Executor::Http => ended_after(spec, spec.timeout.or(Some(DEFAULT_TIMEOUT))),
         Executor::Shell => ended_after(spec, spec.timeout),
     }

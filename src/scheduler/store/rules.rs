@@ -34,8 +34,7 @@ impl State {
             || claim.parent.is_some() && self.supports(Feature::OwedWork) && job.runs_on_parent();
         let is_drained = drained > 0 && !is_partial && !is_bound_child();
         let is_stale = !is_current || !is_due || !is_owed || is_paused || is_drained;
-        let is_overtaken =
-            self.repeats_released_retry(claim) && !is_injected(InjectedFault::RerunOutlivesRelease);
+        let is_overtaken = self.repeats_released_retry(claim) && rerun_awaits_release();
         !is_stale && !is_overtaken
     }
 
@@ -91,6 +90,11 @@ pub(super) fn needs_lock(run: RunId) -> bool {
 /// Whether a retry or a callback needs a release after its move.
 pub(super) fn moved_run_keeps_waiting() -> bool {
     !is_injected(InjectedFault::MoveReleases)
+}
+
+/// Whether a rerun leaves a retry alone whose release is in the journal.
+pub(super) fn rerun_awaits_release() -> bool {
+    !is_injected(InjectedFault::RerunOutlivesRelease)
 }
 
 /// Whether a released retry or callback that has not started ends with its job.

@@ -9,8 +9,8 @@ use std::ops::RangeInclusive;
 
 use bellwether_base::ident::{Index, JobId, NodeId};
 
-use super::record::{Entry, Finished, Member, Record, RestoreCommit};
-use super::{Operation, State};
+use super::record::{Claim, Entry, Finished, FireTrigger, Member, Record, RestoreCommit};
+use super::{Operation, State, rules};
 
 /// What a record changes that decisions depend on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -231,7 +231,23 @@ impl Unapplied {
         let Some(job) = job_affected(record, state) else { return false };
         let is_ephemeral = state.job(job).is_some_and(|job| job.facts.ends.is_ephemeral());
         let has_success = self.completed.get(&job).is_some_and(|&at| at > state.applied());
-        !self.is_settled(job, state) || (is_ephemeral && has_success)
+        !self.is_settled(job, state)
+            || (is_ephemeral && has_success)
+            || self.outdates(record, state)
+    }
+
+    /// Whether `record` is a rerun, and an unapplied record releases a retry of its job, or reports
+    /// a lost run. The work may then be under way, or done.
+    fn outdates(&self, record: &Record, state: &State) -> bool {
+        let Record::Claim(Claim { job, trigger: FireTrigger::Rerun, .. }) = record else {
+            return false;
+        };
+        rules::rerun_awaits_release()
+            && self.records.iter().any(|entry| match &entry.record {
+                Record::Release(run) => run.attempt > 1 && state.open_run(*run) == Some(*job),
+                Record::Finished(finished) => state.lost_run(finished.run) == Some(*job),
+                _ => false,
+            })
     }
 
     /// Whether an unapplied record affects all jobs, so that no job can be decided on.

@@ -13,6 +13,7 @@ pub(crate) mod recipe;
 mod reuse;
 mod selection;
 mod threads;
+mod unsent;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -339,6 +339,22 @@ fn a_restore_is_passed_on_to_a_leader_of_the_other_version() {
 /// A released version may not read what this one keeps of the past. To go back, restore a backup.
 #[test]
 #[ignore = "needs the released program: make compat"]
+fn a_condition_is_not_passed_on_to_a_leader_that_would_ignore_it() {
+    let mut cluster = Cluster::found();
+    cluster.replace(0, Version::This, false);
+    cluster.transfer_to(2);
+    let client = cluster.agents[0].unix();
+    wait_until(AGAIN_WITHIN, "it knows the leader", || {
+        let reply = client.get("/v1/leader");
+        (reply.status == 200 && reply.json()["Name"] == "n3").then_some(())
+    });
+    let refusal = client.post("/v1/jobs/none/rerun?if_undone", "").expect(503);
+    assert_eq!(refusal.json()["code"], "not_upgraded");
+    client.post("/v1/jobs/none/rerun", "").expect(404);
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
 fn the_released_version_takes_a_backup_of_this_one() {
     let run = |client: &Client, count: u64| {
         client.post("/v1/jobs/job/run", "").expect(200);

@@ -13,8 +13,8 @@ use bellwether_scheduler::audit::changes;
 use bellwether_scheduler::run::launch::node_name;
 use bellwether_scheduler::schedule::is_node_of;
 use bellwether_scheduler::store::{
-    Claim, DELETED_KEEP, DueTime, FinalState, FireTrigger, Job, Member, MemberState, Operation,
-    Overlap, Queue, Record, Servers, State,
+    Claim, DELETED_KEEP, DueTime, Execution, FinalState, Fire, FireTrigger, Job, Member,
+    MemberState, Operation, Overlap, Queue, Record, Servers, State,
 };
 
 use crate::cluster::voters::name_of;
@@ -190,9 +190,11 @@ impl Consequences {
     }
 
     fn delete(&mut self, view: &ApiView<'_>, job: &Job, kill: bool) {
-        let is_queued =
-            |run: &RunId| view.state.is_queued(*run) || view.awaited_receiver(*run).is_some();
-        let queued = job.open_runs().filter(is_queued).count();
+        let is_cancelled = |execution: &Execution| {
+            let is_waiting = OpenRun::of(view, execution).is_some_and(|open| open.is_waiting());
+            is_waiting && (kill || view.state.ends_with_job(execution.id()))
+        };
+        let queued = job.open_fires().flat_map(Fire::executions).filter(is_cancelled).count();
         let fate = if kill { "will be killed" } else { "will continue" };
         self.count_runs(job.open_runs().count() - queued, "open run", fate);
         self.count_runs(queued + job.owed_retries().count(), "queued run", "will not start");

@@ -1,8 +1,8 @@
 //! Decides how far a job with a one-off time has come, and says it in words.
 //!
 //! Lists, `why` and the dashboard all show what [`OneOff::of`] returns. The stage is derived from
-//! the state and the time, so every server gives the same one, also to the jobs of older versions.
-//! It raises no alert: only an incident does.
+//! the state and the time; only the leader also knows that a released run still waits. It raises no
+//! alert: only an incident does.
 
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::civil::{FIRST, LAST};
@@ -14,6 +14,7 @@ use bellwether_scheduler::store::{
 };
 
 use crate::ApiView;
+use crate::runs::activity::OpenRun;
 use crate::runs::outcomes::{decisive, reason_of};
 use crate::runs::render::HistoryEntry;
 use crate::types::Stage;
@@ -73,9 +74,9 @@ pub(crate) fn lasts_until(view: &ApiView<'_>, job: &Job) -> Option<Second> {
     }
     let change = match OneOff::of(view, job)?.basis {
         Basis::Coming => coming_time(view, job)?,
-        // Before schema 13, a retry was open during its backoff.
-        Basis::Open(_, it) if it.run.state == RunState::Open => {
-            it.run.not_before?.second_rounded_up()
+        // No record says when its process starts.
+        Basis::Open(Stage::Waiting | Stage::Retrying, it) if it.run.state == RunState::Open => {
+            view.now.wall.second().plus(1)
         }
         _ => return None,
     };
@@ -92,7 +93,7 @@ impl<'a> OneOff<'a> {
             due = view.past().scheduled(job, &(FIRST..=LAST)).next();
         }
         let time = due.unwrap_or(at);
-        let basis = open(job, view.now.wall)
+        let basis = open(view, job)
             .or_else(|| result(view, job, time).map(Basis::Result))
             .or_else(|| counted(job, time))
             .unwrap_or_else(|| match due {
@@ -202,11 +203,11 @@ fn result_text(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> String {
 }
 
 /// The unfinished run that has come furthest.
-fn open(job: &Job, now: Wall) -> Option<Basis<'static>> {
+fn open(view: &ApiView<'_>, job: &Job) -> Option<Basis<'static>> {
     let mut found = None;
     for execution in job.open_fires().flat_map(Fire::executions) {
         let run = execution.run;
-        if run.state == RunState::Open && run.not_before.is_none_or(|start| start <= now) {
+        if run.is_open() && OpenRun::of(view, &execution).is_some_and(|it| !it.is_waiting()) {
             return Some(Basis::Open(Stage::Running, execution));
         }
         if run.is_open() && run.is_retry() {
@@ -274,15 +275,18 @@ fn was_paused(view: &ApiView<'_>, job: &Job, due: Second) -> bool {
 
 /// Why `job` has had no run for `time`. `at` is the time in its schedule.
 fn without_result(view: &ApiView<'_>, job: &Job, at: Second, time: Second) -> Basis<'static> {
-    let revision = job.revisions().iter().find(|revision| time <= revision.until.second());
+    let revision = job.revision_at(time);
     if job.anchor >= time {
         earlier_job(view, job, at, time).unwrap_or(Basis::StoredLate)
     } else if job.deletion().is_some() && revision.is_none() {
         Basis::Deleted
-    } else if revision.map_or(job.facts.disabled, |revision| revision.disabled) {
+    } else if job.was_disabled_at(time) == Some(true) {
         Basis::Disabled
     } else if was_paused(view, job, time) {
         Basis::Paused
+    } else if job.was_disabled_at(time).is_none() {
+        // Each other way to pass a due time without a run leaves a record.
+        Basis::Disabled
     } else {
         // A backup may have been restored into the cluster that has done the work since.
         earlier_job(view, job, at, time).unwrap_or(Basis::Unrecorded)

@@ -344,12 +344,9 @@ impl WhyQuestion<'_> {
         };
         let revision = &revisions[at];
         let since = at.checked_sub(1).map(|before| &revisions[before]);
-        if since.is_none() && revisions.len() >= bellwether_scheduler::store::REVISIONS_MAX {
-            return None;
-        }
         Some(InForce {
             timing: &revision.timing,
-            disabled: revision.disabled,
+            disabled: job.was_disabled_at(self.from)?,
             note: revision.note.clone(),
             since,
             ended: Some(revision),

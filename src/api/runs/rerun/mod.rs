@@ -11,6 +11,7 @@ mod undone;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::civil::{FIRST, LAST};
 use bellwether_cron::moment::{Direction, Form};
@@ -25,16 +26,20 @@ use super::render::HistoryEntry;
 use super::{existing_job, find_named};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::trigger::lacks_node;
-use crate::jobs::read::stage;
+use crate::jobs::read::{render, stage};
 use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
-use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN};
+use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN, IF_UNDONE};
 use crate::types::{Backfill, PastDueTime, RerunPreview, UndoneWork};
 use crate::{ApiAction, ApiView, Call, Handled, conflict};
-use planner::{Work, add_left_out, at_rerun, candidates, listed, shown};
+use planner::{Work, add_left_out, at_rerun, candidates, listed, shown, still_open};
 
 /// The end of a message that refuses what `all` allows.
 const USE_ALL: &str = "rerun --all runs it anyway";
+
+/// The warnings with which a rerun of undone work starts nothing.
+const ALREADY_DONE: &str = "already done";
+const UNDER_WAY: &str = "already under way";
 
 /// Lists the due times that lack a success or with `all` each one, oldest first; or the one that
 /// `at` names.
@@ -56,21 +61,27 @@ pub(crate) fn plan(call: &Call<'_>) -> Handled {
 
 /// Repeats the due time in the query where it has not succeeded, or with `all` on all its nodes.
 pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
+    if let Some(job) = completed_job(call) {
+        return Ok(needless(call, job, ALREADY_DONE));
+    }
     let job = existing_job(call, call.segment(0))?;
     let due = at_rerun(call.view, job, named_due_time(call, job)?);
     if call.has(&ALL_DUE) {
-        return start(call, job, &due, &Work::whole(&due));
+        return start(call, job, &due, Work::whole(&due));
     }
     let repeated = Repeated::named(job, &due);
-    if repeated.is_empty() && !due.is_open() {
+    if repeated.is_empty() && !due.is_open() && !call.has(&IF_UNDONE) {
         let message = format!("the due time {} has succeeded; {USE_ALL}", shown(due.at));
         return Err(conflict(&message).of_job(&*job.name));
     }
-    start(call, job, &due, &Work::only(repeated))
+    start(call, job, &due, Work::only(repeated))
 }
 
 /// Repeats the due time of an execution: on its node, and wherever else it lacks a success.
 pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
+    if let Some(job) = completed_job(call) {
+        return Ok(needless(call, job, ALREADY_DONE));
+    }
     let (owner, original) = find_named(call, call.segment(0), call.segment(1))?;
     let job = existing_job(call, call.segment(0))?;
     if let HistoryEntry::Skip(_, _, skip) = original
@@ -83,7 +94,7 @@ pub(crate) fn of_execution(call: &Call<'_>) -> Handled {
         return Err(conflict(&format!("{message}; rerun them by time")).of_job(&*job.name));
     }
     let (due, work) = Work::of_execution(call.view, job, owner, original);
-    start(call, job, &due, &work)
+    start(call, job, &due, work)
 }
 
 /// Lists the due time that `at` names; nothing if the job has none.
@@ -331,11 +342,51 @@ fn last_second(at: Wall, form: Form) -> Second {
 }
 
 /// Claims a rerun that takes the place of the `repeated` executions.
-fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, work: &Work) -> Handled {
+fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, mut work: Work) -> Handled {
     check_version(call, Some(job))?;
+    if call.has(&IF_UNDONE) && !is_injected(InjectedFault::RerunRepeatsDoneWork) {
+        if is_open(job, due) {
+            return under_way(call, job, due);
+        }
+        if !work.keep_undone(due) {
+            return Ok(needless(call, job, ALREADY_DONE));
+        }
+    }
     let claim = work.claim(call.view, job, due, call.has(&FORCE_RERUN))?;
     let warnings = Vec::from_iter(moved_warning(call.view, job));
     Ok(call.claim(job, claim, warnings))
+}
+
+/// For a request with [`IF_UNDONE`]: its ephemeral job, if a success has deleted that.
+fn completed_job<'a>(call: &Call<'a>) -> Option<&'a Job> {
+    let name = call.segment(0);
+    if !call.has(&IF_UNDONE) || call.view.job_named(name).is_some() {
+        return None;
+    }
+    let job = call.view.deleted_named(name).last()?;
+    let is_done = job.due_times().next().is_some_and(|due| !due.is_open() && due.is_done());
+    if is_done && job.facts.ends.is_ephemeral() { Some(job) } else { None }
+}
+
+/// The response to such a request while `due` is open. It is an error if work is left that no open
+/// run does.
+fn under_way(call: &Call<'_>, job: &Job, due: &DueTime<'_>) -> Handled {
+    let mut last_attempts = due.executions().filter(|it| !it.run.retried);
+    let has_failed_elsewhere = last_attempts.any(|it| {
+        call.view.state.fire(job.id, it.group).is_some()
+            && call.view.state.owed_retry(it.id()).is_none()
+            && it.run.outcome().is_some_and(|ending| job.needs_rerun(&ending))
+    });
+    if has_failed_elsewhere {
+        return Err(still_open(job, due));
+    }
+    Ok(needless(call, job, UNDER_WAY))
+}
+
+/// The response to such a request that starts nothing, and says `why`.
+fn needless(call: &Call<'_>, job: &Job, why: &str) -> ApiAction {
+    let body = render::job(call.view, job, vec![why.to_owned()], call.job_style());
+    ApiAction::Now(Response::json(200, body).header("X-Unchanged", "true"))
 }
 
 /// The oldest due time in the history, if that has dropped runs that have failed or were missed.

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use bellwether_base::fault::{InjectedFault, is_injected};
+use bellwether_base::ident::RunId;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_utc;
@@ -12,13 +14,13 @@ use bellwether_job::Executor;
 use bellwether_job::fields::http::DEFAULT_TIMEOUT;
 use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::{
-    RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open,
+    RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open, wanted_nodes,
 };
 use bellwether_scheduler::store::{Claim, DueTime, Execution, FireTrigger, Job};
 
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode, Remedy};
-use crate::jobs::control::trigger::claim_rerun;
+use crate::jobs::control::trigger::{claim_rerun, is_reachable};
 use crate::jobs::read::state::last_entry;
 use crate::jobs::stored::stored_spec;
 use crate::runs::dropped;
@@ -99,7 +101,7 @@ impl Work {
         let refused =
             |message: String| ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name);
         if is_open(job, due) {
-            return Err(refused(format!("a run for the due time {} is still open", shown(due.at))));
+            return Err(still_open(job, due));
         }
         if job.open_reruns().count() >= RERUNS_MAX {
             return Err(refused(format!("{RERUNS_MAX} reruns are open, which is the limit")));
@@ -126,8 +128,45 @@ impl Work {
                 return Err(ApiError::new(ErrorCode::NoNode, message).of_job(&*job.name));
             }
         }
+        if let Some(retry) = self.stranded_retry(view, job, &claim) {
+            let message = format!(
+                "a rerun would replace the retry {}, but cannot start all its work now, because a \
+                 node is drained or does not work; the retry goes on by itself",
+                execution_id(view.state, retry)
+            );
+            return Err(ApiError::new(ErrorCode::NoNode, message).of_job(&*job.name));
+        }
         Ok(claim)
     }
+
+    /// A waiting retry that `claim` would end without taking over its work.
+    fn stranded_retry(&self, view: &ApiView<'_>, job: &Job, claim: &Claim) -> Option<RunId> {
+        if is_injected(InjectedFault::RerunHidesRetry) {
+            return None;
+        }
+        let state = view.state;
+        let mut ready = claim.targets.clone();
+        ready.retain(|&it| is_reachable(view, it) && !state.is_drained(it) && !state.is_unable(it));
+        let mut retries = job.retries_replaced_by(claim).into_iter();
+        if job.facts.per_node {
+            return retries.find(|retry| !ready.contains(&state.successor(retry.node)));
+        }
+        // Any node may do the work of a retry, so only the number tells.
+        let wanted = self.repeated.runs.len().min(wanted_nodes(&stored_spec(job).ok()?));
+        if ready.len() < wanted { retries.min_by_key(|it| ready.contains(&it.node)) } else { None }
+    }
+
+    /// Leaves out the nodes on which `due` is done by now. Returns whether any work is left.
+    pub(super) fn keep_undone(&mut self, due: &DueTime<'_>) -> bool {
+        let is_done_on = |node| due.results().any(|(it, end)| it.run.node == node && end.is_done());
+        self.repeated.runs.retain(|execution| !is_done_on(execution.run.node));
+        !due.is_done() && !self.repeated.is_empty()
+    }
+}
+
+pub(super) fn still_open(job: &Job, due: &DueTime<'_>) -> ApiError {
+    let message = format!("a run for the due time {} is still open", shown(due.at));
+    ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name)
 }
 
 /// `due` as a rerun that names it finds it: the rerun takes the place of its waiting retries.

@@ -70,13 +70,13 @@ pub(super) fn follow_group(
             shown.push(run.id.to_string());
             cx.end_line();
             let user = if run.state.is(Ended(Failed)) { job_user.as_deref() } else { None };
-            let next = if may_be_retried(&run, job) { "; it is retried" } else { "" };
+            let next = if may_be_retried(&run, &runs, job) { "; it is retried" } else { "" };
             log::info!("{}{next}", outcome(cx, &run, user));
             continue;
         }
         let last = last_attempts(&runs);
         // A retry appears a moment after the run has failed.
-        if runs.is_empty() || last.iter().any(|run| may_be_retried(run, job)) {
+        if runs.is_empty() || last.iter().any(|run| may_be_retried(run, &runs, job)) {
             tries_left = tries_left.saturating_sub(1);
             if tries_left > 0 {
                 pause();
@@ -92,10 +92,12 @@ pub(super) fn follow_group(
 }
 
 /// Whether another attempt follows a run that has ended.
-fn may_be_retried(run: &Execution, job: &Job) -> bool {
+fn may_be_retried(run: &Execution, all: &[Execution], job: &Job) -> bool {
+    let unsent = all.iter().filter(|it| it.unsent && it.attempt < run.attempt).count();
+    let has_retry = run.unsent || run.attempt <= job.retries + unsent as u32;
     let is_known = matches!(run.state.known(), Some(Ended(Failed | TimedOut)));
     let is_lost = run.state.is(Ended(Lost)) && job.idempotent;
-    (is_known || is_lost) && run.attempt <= job.retries && !run.final_status
+    (is_known || is_lost) && has_retry && !run.final_status
 }
 
 /// Says how the job ended on each node if there are several. Returns the first exit code that is

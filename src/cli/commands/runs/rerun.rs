@@ -27,6 +27,9 @@ use crate::context::{CliContext, confirm};
 const SUCCEEDED: ExecutionState = ExecutionState::Ended(FinalState::Succeeded);
 const MISSED: ExecutionState = ExecutionState::Ended(FinalState::Missed);
 
+/// The parameter with which a rerun does not repeat what has succeeded since it was listed.
+const IF_UNDONE: &str = "if_undone&";
+
 /// One rerun that is to be requested.
 struct Planned {
     at: Wall,
@@ -46,6 +49,7 @@ impl Planned {
         if !due.execution_id.is_empty() {
             planned.target = run_path(name, due.execution_id.raw());
         }
+        planned.target += IF_UNDONE;
         if !due.state.is(MISSED) {
             planned.remark.clear();
         }
@@ -153,7 +157,9 @@ fn repeat_undone(cx: &CliContext<'_>, name: &str) -> Result<Option<u8>, Failure>
             }
             return Err(Failure::usage(doubtful.join("\n")));
         }
-        if undone.open + undone.without_node == 0 && !undone.more && !undone.incomplete {
+        // A retry that has begun meanwhile is no reason to fail a whole selection.
+        let open = if selection::is_selecting(cx) { 0 } else { undone.open };
+        if open + undone.without_node == 0 && !undone.more && !undone.incomplete {
             return Ok(None);
         }
         return Err(Failure::refused(format!(
@@ -270,7 +276,11 @@ fn by_time(cx: &CliContext<'_>, name: &str) -> Result<u8, Failure> {
     let RerunPreview { plan, backfill, .. } = &preview;
     let mut due_times = Vec::new();
     for due in &plan.due_times {
-        due_times.push(Planned::by_time(name, due.scheduled_for, &due.state));
+        let mut planned = Planned::by_time(name, due.scheduled_for, &due.state);
+        if cx.line.has("since") {
+            planned.target += IF_UNDONE;
+        }
+        due_times.push(planned);
     }
     for due in backfill.iter().flat_map(|backfill| &backfill.due_times) {
         due_times.push(Planned::by_time(name, due.scheduled_for, &due.outcome));

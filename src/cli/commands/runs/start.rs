@@ -95,7 +95,13 @@ pub(super) fn conclude_start(
 ) -> Result<u8, Failure> {
     let path = job_path(name);
     let group = response.group;
+    let is_needless = response.field("X-Unchanged").is_some();
     let job: Job = read_json(response)?;
+    if is_needless {
+        let why = job.totals.warnings.first().map(ToString::to_string).unwrap_or_default();
+        let message = format!("{name}{due}: {why}");
+        return cx.report(&message, &format!("start nothing: {message}")).map(|()| 0);
+    }
     // A dry run shows this among its consequences.
     for warning in job.totals.warnings.iter().filter(|_| !cx.line.is_dry_run()) {
         if let Some(clause) = warning.to_string().strip_prefix(EPHEMERAL_WARNING) {

@@ -109,6 +109,12 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::OrderBeforeRelease
         | InjectedFault::MoveReleases
         | InjectedFault::WaitOutlivesRelease
+        | InjectedFault::CallsFollowBusyNode
+        | InjectedFault::UnsentCallFails
+        | InjectedFault::SentCallIsRepeated
+        | InjectedFault::CallAwaitsDeadline
+        | InjectedFault::RerunHidesRetry
+        | InjectedFault::RerunRepeatsDoneWork
         | InjectedFault::RerunOutlivesRelease
         | InjectedFault::DeletedCallIsOrdered
         | InjectedFault::RemedyIsUnchecked

@@ -29,6 +29,8 @@ pub(super) enum Step {
     /// Let it wait for a slot at its receiver.
     AwaitSlot,
     Move(NodeId),
+    /// Move it together with its slot.
+    Place(NodeId),
     Release,
     Order,
     /// Ask its node to give the order back.
@@ -102,7 +104,7 @@ impl Dispatch {
             // Calls would pile up at an impaired node, and start together when it works again.
             Step::Wait(window.deadline)
         } else if needs_release {
-            Step::Release
+            self.less_busy_node(state, job, run, now).map_or(Step::Release, Step::Place)
         } else {
             Step::Order
         }
@@ -220,6 +222,11 @@ impl Dispatch {
             Step::Wait(until) => self.checks.arm(until, run),
             Step::AwaitSlot => self.queue_call(state, run, now),
             Step::Move(node) => self.leave(state, run, node),
+            Step::Place(node) => {
+                let slot = self.receivers.slot(run).unwrap_or(Slot::Unneeded);
+                self.leave(state, run, node);
+                self.receivers.place(run, node, slot);
+            }
             Step::Release => {
                 self.set_phase(run, Phase::Releasing);
                 self.append(Record::Release(run));
@@ -262,6 +269,7 @@ impl Dispatch {
             spawn.tail_max_bytes = launch::TAIL_MIN_BYTES as u32;
         }
         launch::mark_call(&mut spawn, fire, &spec, self.receivers.may_share_connection(run));
+        self.limit_connecting(state, job, &spec, &mut spawn, now);
         let deadline = window.expiry(now).map_or(window.deadline, |at| at.min(window.deadline));
         let order = Order { epoch: self.epoch, deadline, spawn };
         self.tasks.push_back(DispatchTask::Send(run.node, SessionBody::Order(Box::new(order))));

@@ -10,7 +10,7 @@ use bellwether_job::callback::is_callback;
 use super::tracking::is_manual;
 use super::{Dispatch, Phase, StartWindow, Tracked, not_before};
 use crate::run::launch;
-use crate::run::rules::{self, LOST_GRACE};
+use crate::run::rules::{self, ORDERS_END_AFTER};
 use crate::schedule::Scheduler;
 use crate::store::{Run, State};
 
@@ -78,7 +78,7 @@ impl Dispatch {
 
     /// Waiting for the session of `node` spreads the questions to it over the steps, too.
     fn adoption_time(&self, node: NodeId) -> Mono {
-        if self.is_reachable(node) { self.began } else { self.began + LOST_GRACE }
+        if self.is_reachable(node) { self.began } else { self.began + ORDERS_END_AFTER }
     }
 
     /// Begins to track `run`, unless it is over.
@@ -104,7 +104,7 @@ impl Dispatch {
         if self.is_reachable(run.node) {
             self.ask(state, run);
         } else {
-            self.checks.arm(self.began + LOST_GRACE, run);
+            self.checks.arm(self.began + ORDERS_END_AFTER, run);
         }
     }
 }

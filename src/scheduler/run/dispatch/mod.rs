@@ -31,6 +31,7 @@ mod receivers;
 mod releases;
 mod results;
 mod retries;
+mod routes;
 mod start;
 mod tracking;
 mod unwanted;
@@ -55,9 +56,10 @@ use bellwether_base::time::{Mono, Now};
 use bellwether_base::timer::TimerQueue;
 use bellwether_job::Spec;
 
-use super::rules::{self, LOST_GRACE};
+use super::rules::{self, LOST_GRACE, ORDERS_END_AFTER};
 use super::session::{RunReport, SessionBody};
 use super::{launch, running_max};
+use crate::problems::Reach;
 use crate::schedule::Scheduler;
 use crate::store::{
     Ending, FinalState, Finished, Fire, Reason, Record, Restored, Run, State, StateChange,
@@ -111,6 +113,7 @@ pub struct Dispatch {
     retries: PendingRetries,
     moves: PendingMoves,
     receivers: Receivers,
+    reach: Reach,
     files: FileChecks,
     /// The runs in `runs` that were given up as lost.
     lost: BTreeSet<RunId>,
@@ -137,6 +140,7 @@ impl Dispatch {
         let mut new =
             Self { epoch, began: now.mono, inherited: state.applied(), ..Self::default() };
         new.receivers.limit = limit;
+        new.reach = Reach::new(state, now.mono);
         new.nodes.inherit_conditions(state);
         new.inherit_runs(state, scheduler, now);
         if rules::retries_are_owed() {
@@ -241,11 +245,20 @@ impl Dispatch {
         self.moves.want_search();
         self.receivers.node_changed(node);
         for run in self.runs_of(node) {
-            self.checks.arm(now.mono + LOST_GRACE, run);
+            self.checks.arm(now.mono + ORDERS_END_AFTER, run);
             // A run that waits for a node without a session must not delay runs of others.
             if self.phase(run).progress() == Some(Progress::Ordered) {
                 self.set_progress(run, Progress::Unknown);
             }
+        }
+    }
+
+    /// Notes that the session of `node`, which has just ended, had its last message `at` that time.
+    /// Its orders have lived only so long after that.
+    pub fn fell_silent(&mut self, node: NodeId, at: Mono) {
+        self.nodes.get_mut(node).last_heard = Some(at);
+        for run in self.runs_of(node) {
+            self.checks.arm(at + ORDERS_END_AFTER, run);
         }
     }
 

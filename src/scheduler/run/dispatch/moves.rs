@@ -10,6 +10,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::SpecReader;
 
+use super::receivers::Slot;
 use super::{Dispatch, Link, ORDERS_PER_TURN, Phase, Progress, StartWindow, Tracked, find};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
@@ -221,6 +222,7 @@ impl Dispatch {
         let is_awaited = self.forget_move(from);
         if from != to {
             let before = self.runs.remove(&(from.node, from));
+            let slot = self.receivers.slot(from).filter(|slot| *slot != Slot::Unneeded);
             self.receivers.remove(from);
             self.limit_wait(state, job, from, now);
             self.limit_wait(state, job, to, now);
@@ -232,6 +234,9 @@ impl Dispatch {
             {
                 let window = StartWindow::new(window.not_before, window.deadline);
                 self.track(state, to, Tracked::new(Phase::Unsent, is_manual, window), now);
+                if let Some(slot) = slot {
+                    self.receivers.place(to, to.node, slot);
+                }
             }
         } else if is_awaited {
             self.set_phase(to, Phase::Unsent);
@@ -253,7 +258,7 @@ impl Dispatch {
     }
 
     /// Whether `run` may have no process yet, and is not bound to its node.
-    fn may_leave(&self, state: &State, run: RunId, now: Now) -> bool {
+    pub(super) fn may_leave(&self, state: &State, run: RunId, now: Now) -> bool {
         let may_wait = match self.runs.get(&(run.node, run)) {
             Some(tracked) => self.may_be_taken_back(run) && now.mono < tracked.window.deadline,
             None => state.is_queued(run) && !self.is_untracked(run),
@@ -293,7 +298,7 @@ impl Dispatch {
     }
 
     /// A node that can start `run` now, and for which `is_wanted` returns true.
-    fn other_node(
+    pub(super) fn other_node(
         &self,
         state: &State,
         job: JobId,

@@ -24,6 +24,8 @@ pub(super) struct NodeState {
     pub(super) is_removed: bool,
     /// When it has last responded after a silence, or begun its session.
     pub(super) returned: Option<Mono>,
+    /// When its last message came, if its session has ended since.
+    pub(super) last_heard: Option<Mono>,
     pub(super) load: Load,
 }
 
@@ -71,6 +73,7 @@ impl Nodes {
     pub(super) fn set_link(&mut self, node: NodeId, link: Link) {
         self.session_count -= usize::from(self.get(node).has_session());
         self.get_mut(node).link = link;
+        self.get_mut(node).last_heard = None;
         self.session_count += usize::from(self.get(node).has_session());
     }
 

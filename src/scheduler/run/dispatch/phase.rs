@@ -85,11 +85,13 @@ pub(super) struct Tracked {
     pub(super) is_manual: bool,
     /// Whether its node has reported a process.
     pub(super) has_started: bool,
+    /// Whether its order has cut connecting short, in favour of a try on another node.
+    pub(super) has_further_try: bool,
 }
 
 impl Tracked {
     pub(super) fn new(phase: Phase, is_manual: bool, window: StartWindow) -> Self {
-        Self { phase, window, is_manual, has_started: false }
+        Self { phase, window, is_manual, has_started: false, has_further_try: false }
     }
 
     /// Whether its node may have an order for it, and has reported no process.

@@ -46,6 +46,8 @@ struct QueuedCall {
     /// Its earliest start, by which it is queued. So a retry goes to the end of the queue.
     since: Wall,
     slot: Slot,
+    /// The node that was chosen for its slot, if that is not the first one.
+    placed_on: Option<NodeId>,
     /// Whether it has found all slots held or awaited.
     has_waited: bool,
     start_deadline: Duration,
@@ -77,6 +79,8 @@ struct ReceiverQueue {
     ahead: BTreeSet<(Wall, RunId)>,
     /// How many slots the runs of each node hold.
     held: BTreeMap<NodeId, usize>,
+    /// How many of the calls in `ahead` each node has.
+    ahead_on: BTreeMap<NodeId, usize>,
     /// How many slots failed calls keep.
     paused: usize,
     last_success: Option<Mono>,
@@ -168,6 +172,7 @@ impl Receivers {
             path: Path(stable_hash(endpoint.path.as_bytes())),
             since,
             slot: Slot::Unneeded,
+            placed_on: None,
             has_waited: false,
             start_deadline,
         };
@@ -208,20 +213,22 @@ impl Receivers {
     pub(super) fn set_slot(&mut self, run: RunId, slot: Slot) {
         let Some(call) = self.calls.get_mut(&run).filter(|call| call.slot != slot) else { return };
         let Some(receiver) = self.by_name.get_mut(&call.receiver) else { return };
+        let node = call.placed_on.unwrap_or(run.node);
         match call.slot {
             Slot::Unneeded => {}
             Slot::Awaited => receiver.queue.remove(run, call),
             Slot::Ahead => {
                 receiver.ahead.remove(&(call.since, run));
+                count_down(&mut receiver.ahead_on, node);
                 receiver.queue.free_slot(call.path);
             }
             Slot::Held => {
-                count_down(&mut receiver.held, run.node);
+                count_down(&mut receiver.held, node);
                 receiver.queue.free_slot(call.path);
             }
         }
         match slot {
-            Slot::Unneeded => {}
+            Slot::Unneeded => call.placed_on = None,
             Slot::Awaited => {
                 let held: usize = receiver.held.values().sum();
                 let waiting = receiver.ahead.len() + receiver.queue.by_path.len();
@@ -230,10 +237,11 @@ impl Receivers {
             }
             Slot::Ahead => {
                 receiver.ahead.insert((call.since, run));
+                *receiver.ahead_on.entry(node).or_default() += 1;
                 receiver.queue.take_slot(call.path);
             }
             Slot::Held => {
-                *receiver.held.entry(run.node).or_default() += 1;
+                *receiver.held.entry(node).or_default() += 1;
                 receiver.queue.take_slot(call.path);
             }
         }
@@ -241,6 +249,33 @@ impl Receivers {
         if receiver.next().is_some() {
             self.changed.insert(Rc::clone(&call.receiver));
         }
+    }
+
+    /// Gives `run`, which has no slot, this one on `node`.
+    pub(super) fn place(&mut self, run: RunId, node: NodeId, slot: Slot) {
+        if let Some(call) = self.calls.get_mut(&run) {
+            call.placed_on = Some(node);
+            self.set_slot(run, slot);
+        }
+    }
+
+    pub(super) fn has_waited(&self, run: RunId) -> bool {
+        self.calls.get(&run).is_some_and(|call| call.has_waited)
+    }
+
+    pub(super) fn is_placed(&self, run: RunId) -> bool {
+        self.calls.get(&run).is_some_and(|call| call.placed_on.is_some())
+    }
+
+    /// How many calls to the receiver of `run` hold a slot on `node` or are ahead there, without
+    /// `run`, which is one of these on its own node.
+    pub(super) fn other_open_calls(&self, run: RunId, node: NodeId) -> usize {
+        let Some(receiver) = self.name(run).and_then(|name| self.by_name.get(name)) else {
+            return 0;
+        };
+        let count = |counts: &BTreeMap<NodeId, usize>| counts.get(&node).copied().unwrap_or(0);
+        (count(&receiver.held) + count(&receiver.ahead_on))
+            .saturating_sub((node == run.node).into())
     }
 
     /// Notes that the slots which `node` holds may no longer count.

@@ -12,7 +12,7 @@ use crate::problems::lacks_log_file;
 use crate::run::judge::judge;
 use crate::run::launch::execution_id;
 use crate::run::session::SessionBody;
-use crate::store::{FinalState, Finished, State};
+use crate::store::{Finished, State};
 
 impl Dispatch {
     /// Records the end of a run, which its node has reported.
@@ -24,6 +24,12 @@ impl Dispatch {
         now: Now,
     ) {
         let run = report.run;
+        let code = report.ending.own_exit_code();
+        // Judging removes that line from the output.
+        let is_unsent = report.ending.reason.is_none()
+            && code.is_some_and(|code| {
+                code != 0 && http::is_unsent(code, &CallResult::read(&report.tail))
+            });
         let spec = judge(state, state.fire(job, run.group), &mut report);
         if let Some(spec) = &spec
             && !spec.processors.files.is_empty()
@@ -44,10 +50,7 @@ impl Dispatch {
                 self.retries.retry_after.insert(run, wait);
             }
         }
-        if matches!(report.ending.end, FinalState::Failed | FinalState::TimedOut) {
-            let has_response = report.ending.exit_code == Some(http::UNEXPECTED);
-            self.receivers.note_failure(run, has_response, now.mono);
-        }
+        self.call_ended(state, (job, run), &mut report.ending, is_unsent, now);
         self.finish(run, report.ending, report.tail);
     }
 

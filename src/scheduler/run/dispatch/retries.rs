@@ -11,7 +11,7 @@ use super::tracking::is_manual;
 use super::{Dispatch, Phase, SESSIONS_WITHIN, StartWindow, Tracked, not_before};
 use crate::run::{backoff, launch};
 use crate::schedule::Scheduler;
-use crate::store::{Queue, Record, Retry, State};
+use crate::store::{Queue, Record, Retry, Run, State};
 
 /// The retries that are not applied yet. Thousands of runs may fail together.
 #[derive(Debug, Default)]
@@ -127,7 +127,13 @@ impl Dispatch {
             node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
         }
         let retry_after = self.retries.retry_after.remove(&run);
-        let not_before = now.wall + backoff::wait(&spec, run, retry_after);
+        let unsent = fire.runs.iter().filter(|it| it.is_unsent_call()).count() as u32;
+        let counted = RunId { attempt: run.attempt.saturating_sub(unsent), ..run };
+        let mut not_before = now.wall + backoff::wait(&spec, counted, retry_after);
+        if fire.run(run).is_some_and(Run::is_unsent_call) {
+            not_before = now.wall;
+            node = self.spare_node(state, job, &spec, run, now).unwrap_or(node);
+        }
         self.retries.decide(job, run, node);
         self.append(Record::Retry(Retry { run, node, not_before }));
     }

@@ -3,6 +3,7 @@
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
+use bellwether_job::Spec;
 
 use super::{Dispatch, Phase, Progress};
 use crate::run::session::SessionBody;
@@ -121,9 +122,12 @@ impl Dispatch {
 
     /// The time at which `run` counts as lost if its node has no session until then.
     pub(super) fn lost_at(&self, state: &State, run: RunId) -> Mono {
-        let since = self.away_since(run.node);
         let job = state.open_run(run);
         let spec = job.and_then(|job| state.fire(job, run.group)).and_then(launch::claimed_spec);
+        let mut since = self.away_since(run.node);
+        if spec.as_ref().is_some_and(Spec::is_callback) {
+            since = self.nodes.get(run.node).last_heard.unwrap_or(since);
+        }
         since + rules::lost_after(spec.as_ref())
     }
 }

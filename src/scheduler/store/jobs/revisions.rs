@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::facts::JobTiming;
-use super::{Job, Revision};
+use super::{Job, REVISIONS_MAX, Revision};
 use crate::store::State;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::text::shortened;
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
 use bellwether_job::{Feature, SpecReader};
 
 use bellwether_job::format::canonical::disabled_reason;
@@ -77,6 +77,22 @@ pub(in crate::store) fn note_of(spec: &[u8], takes_note: bool) -> String {
         reason = SpecReader::new(spec).note().get();
     }
     shortened(&reason, NOTE_MAX_BYTES).to_owned()
+}
+
+impl Job {
+    /// The revision that was in force at `at`; `None` if the job has not been revised since.
+    pub fn revision_at(&self, at: Second) -> Option<&Revision> {
+        self.revisions().iter().find(|revision| at <= revision.until.second())
+    }
+
+    /// `None` if the revision of that time may be forgotten.
+    pub fn was_disabled_at(&self, at: Second) -> Option<bool> {
+        let revisions = self.revisions();
+        if revisions.len() >= REVISIONS_MAX && at <= revisions[0].until.second() {
+            return None;
+        }
+        Some(self.revision_at(at).map_or(self.facts.disabled, |revision| revision.disabled))
+    }
 }
 
 impl State {

@@ -49,7 +49,8 @@ use crate::store::runs::lost::Lost;
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
 /// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Feature::NodeIncidents`] and
 /// [`Feature::Callbacks`]. Schema 13 is [`Feature::WaitingRuns`] and [`Feature::Endings`].
-/// Schema 14 is [`Feature::Bash`], [`Feature::Origins`] and [`Feature::JobProblems`].
+/// Schema 14 is [`Feature::Bash`], [`Feature::Origins`], [`Feature::JobProblems`] and
+/// [`Feature::UnsentCalls`].
 pub const SCHEMA: u16 = 14;
 /// The oldest schema with which a node may be in a cluster: that of version 0.7.0. A leader decides
 /// nothing while [`State::schema`] is lower.
@@ -197,6 +198,7 @@ impl Ending {
     /// The oldest schema in which it can be written.
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
+            Some(Reason::Unsent) => Feature::UnsentCalls.schema(),
             _ if self.http_status.is_some() => Feature::Endings.schema(),
             Some(Reason::Expired | Reason::Rerun) => Feature::WaitingRuns.schema(),
             Some(Reason::FinalStatus | Reason::FullReceiver) => Feature::Callbacks.schema(),
@@ -418,6 +420,7 @@ variants!(Reason "reason" {
     FullReceiver = 27 "full_receiver",
     Expired = 28 "expired",
     Rerun = 29 "rerun",
+    Unsent = 30 "unsent",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });

@@ -588,6 +588,9 @@ pub enum Reason {
     Expired,
     /// A rerun has taken the place of this retry. Only the state has this reason.
     Rerun,
+    /// The node has got no connection for this call, so a further attempt follows at once, and uses
+    /// up none of the `retries`.
+    Unsent,
 }
 
 /// Why a run did not get its lock.
@@ -608,7 +611,7 @@ impl Reason {
     /// Whether a run with this reason also has an exit status and output, which the reason
     /// explains.
     pub(crate) fn explains_status(self) -> bool {
-        self.is_memory() || matches!(self, Self::Unit(_) | Self::FinalStatus)
+        self.is_memory() || matches!(self, Self::Unit(_) | Self::FinalStatus | Self::Unsent)
     }
 
     /// The reason of a run whose start has failed at `stage`, with this errno(3).

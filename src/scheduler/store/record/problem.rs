@@ -69,6 +69,8 @@ pub enum ProblemCause {
     LogFileMissing,
     /// An earlier version has stored a job that is now refused, and has a shell if it needs one.
     JobInvalid,
+    /// A node gets no connection to a receiver of callbacks that other nodes reach.
+    ReceiverUnreachable,
 }
 
 /// What a problem is about, and so which jobs it concerns.
@@ -100,6 +102,8 @@ pub enum ProblemSubject {
     Crontab(String),
     /// The jobs whose tags no node has.
     Tags,
+    /// The callbacks to this receiver.
+    Receiver(String),
 }
 
 /// A problem as it is found on one node.
@@ -168,6 +172,7 @@ impl Finding {
             | ProblemSubject::Unit(name)
             | ProblemSubject::Lock(name)
             | ProblemSubject::Crontab(name)
+            | ProblemSubject::Receiver(name)
             | ProblemSubject::Zone(name) => is_name(name),
             ProblemSubject::Secret(name, user) => is_name(name) && is_name(user),
         };
@@ -183,6 +188,7 @@ impl ProblemCause {
     pub(crate) fn schema(self) -> u16 {
         match self {
             Self::LogFileMissing | Self::JobInvalid => Feature::JobProblems.schema(),
+            Self::ReceiverUnreachable => Feature::UnsentCalls.schema(),
             _ => Feature::Problems.schema(),
         }
     }
@@ -197,6 +203,11 @@ impl ProblemSubject {
     /// The crontab `origin`, which any client may have written.
     pub fn crontab(origin: &str) -> Self {
         Self::Crontab(valid_name(origin))
+    }
+
+    /// The receiver `name`, which any client may have written.
+    pub fn receiver(name: &str) -> Self {
+        Self::Receiver(valid_name(name))
     }
 }
 
@@ -235,6 +246,7 @@ impl Word for ProblemCause {
         (Self::CrontabChanged, "crontab_changed"),
         (Self::LogFileMissing, "log_file_missing"),
         (Self::JobInvalid, "job_invalid"),
+        (Self::ReceiverUnreachable, "receiver_unreachable"),
     ];
 }
 
@@ -262,6 +274,7 @@ variants!(ProblemCause "cause of a problem" {
     CrontabChanged = 20 "crontab_changed",
     LogFileMissing = 21 "log_file_missing",
     JobInvalid = 22 "job_invalid",
+    ReceiverUnreachable = 23 "receiver_unreachable",
 });
 
 variants!(ProblemSubject "subject of a problem" {
@@ -278,6 +291,7 @@ variants!(ProblemSubject "subject of a problem" {
     Zone = 10 "zone" (name),
     Crontab = 11 "crontab" (origin),
     Tags = 12 "tags",
+    Receiver = 13 "receiver" (name),
 });
 
 fields!(Finding { cause, subject, message, job, has_other_jobs });

@@ -30,7 +30,7 @@ pub struct Fire {
     pub claimed: Wall,
     /// The job's definition at the time of the claim: a later edit only affects later fires.
     pub spec: Rc<[u8]>,
-    /// Maximum number of retries for each target.
+    /// Maximum number of retries for each target. Each [`Reason::Unsent`] adds one.
     pub retries: u8,
     /// Whether a lost run counts as failed and may be retried.
     pub idempotent: bool,
@@ -212,6 +212,11 @@ impl Run {
     /// Whether the run is a retry after a failed attempt.
     pub fn is_retry(&self) -> bool {
         self.attempt > 1
+    }
+
+    /// Whether the run has ended with [`Reason::Unsent`].
+    pub fn is_unsent_call(&self) -> bool {
+        matches!(self.state, RunState::Ended(ending) if ending.reason == Some(Reason::Unsent))
     }
 
     /// Whether the run is a retry that has ended without a process.

@@ -188,7 +188,11 @@ impl State {
         let name = Rc::clone(&job.name);
         let is_ephemeral = self.job(id).is_some_and(|job| job.facts.ends.is_ephemeral());
         let has_outcomes = self.supports(Feature::Outcomes);
+        let is_deleted = self.job(id).is_none();
         let (fire, at) = self.fire_of(id, run);
+        if ending.reason == Some(Reason::Unsent) && !is_deleted {
+            fire.retries = fire.retries.saturating_add(1);
+        }
         assert!(fire.runs[at].is_open(), "invariant: a run ends once");
         // The start of this lost run is unknown, so assume the earliest possible one.
         if has_outcomes && ending.end == FinalState::Lost && ending.started == ending.finished {
@@ -360,10 +364,12 @@ fn retries_left(job: &Job, claim: &Claim) -> u8 {
         return job.facts.retries;
     };
     let mut used = None;
+    let of_fire = job.executions().filter(|it| it.group == group);
+    let unsent = of_fire.filter(|it| it.run.is_unsent_call()).count() as u32;
     for Execution { run, .. } in job.executions().filter(|it| it.group == group) {
         let is_missed = matches!(run.state, RunState::Ended(it) if it.end == FinalState::Missed);
         if is_missed && (!job.facts.per_node || claim.targets.contains(&run.node)) {
-            let attempts = u8::try_from(run.attempt - 1).unwrap_or(u8::MAX);
+            let attempts = u8::try_from(run.attempt.saturating_sub(1 + unsent)).unwrap_or(u8::MAX);
             used = Some(used.map_or(attempts, |used: u8| used.min(attempts)));
         }
     }

@@ -53,18 +53,24 @@ impl State {
         self.queue_of(run) == Some(Queue::Start) && self.is_movable(run)
     }
 
-    /// Why the open `run` must not start any more; `None` if it is still wanted. The first attempt
-    /// of a command outlasts the deletion of its job.
+    /// Why the open `run` must not start any more; `None` if it is still wanted.
     pub(crate) fn why_unwanted(&self, run: RunId) -> Option<Reason> {
         let id = self.open_run(run)?;
         let fire = self.fire(id, run.group)?;
         if fire.run(run)?.killed != Killed::No {
             Some(Reason::Killed)
-        } else if self.job(id).is_none() && is_retry_or_callback(run, &fire.spec) {
+        } else if self.job(id).is_none() && self.ends_with_job(run) {
             rules::deletion_cancels_calls().then_some(Reason::JobDeleted)
         } else {
             None
         }
+    }
+
+    /// Whether the deletion of its job ends the open `run`, unless that has a process. The first
+    /// attempt of a command that has its place and its lock outlasts its job.
+    pub fn ends_with_job(&self, run: RunId) -> bool {
+        let fire = self.open_run(run).and_then(|id| self.fire(id, run.group));
+        self.is_queued(run) || fire.is_some_and(|fire| is_retry_or_callback(run, &fire.spec))
     }
 
     /// Whether the retry that the rerun `claim` was to replace has been released meanwhile.
@@ -77,16 +83,21 @@ impl State {
     /// Skips the waiting retries whose place the rerun `claim` takes.
     pub(super) fn replace_retries(&mut self, claim: &Claim, index: Index, wall: Wall) {
         let Some(job) = self.job(claim.job) else { return };
-        let mut retries = Vec::new();
-        for fire in job.fires_repeated_by(claim) {
-            let waiting = fire.runs.iter().filter(|run| run.is_waiting_retry());
-            retries.extend(waiting.map(|run| fire.run_id(run)));
-        }
-        self.end_queued(retries, replaced_retry(wall), index, wall);
+        self.end_queued(job.retries_replaced_by(claim), replaced_retry(wall), index, wall);
     }
 }
 
 impl Job {
+    /// The waiting retries whose place the rerun `claim` takes.
+    pub fn retries_replaced_by(&self, claim: &Claim) -> Vec<RunId> {
+        let mut retries = Vec::new();
+        for fire in self.fires_repeated_by(claim) {
+            let waiting = fire.runs.iter().filter(|run| run.is_waiting_retry());
+            retries.extend(waiting.map(|run| fire.run_id(run)));
+        }
+        retries
+    }
+
     /// The open fires of the due time that a user repeats with `claim`.
     fn fires_repeated_by(&self, claim: &Claim) -> Vec<&Fire> {
         let mut fires = Vec::new();

@@ -5,6 +5,8 @@ mod endings;
 mod founders;
 mod histories;
 mod limit;
+mod reruns;
+mod routes;
 mod stages;
 mod views;
 mod waiting;
@@ -101,6 +103,13 @@ fn add_many(fleet: &mut Fleet, count: usize, host: &str, query: &str, keys: &Val
 
 /// The calls whose target begins with `start`, in the order of their arrival.
 fn calls(fleet: &Fleet, start: &str) -> Vec<Call> {
+    let mut calls = tries(fleet, start);
+    calls.retain(|call| call.unsent.is_none());
+    calls
+}
+
+/// The same with the calls that have got no connection.
+fn tries(fleet: &Fleet, start: &str) -> Vec<Call> {
     let all = fleet.world.machines.iter().flat_map(|machine| machine.launcher.calls.values());
     let mut calls = Vec::from_iter(all.filter(|call| call.target.starts_with(start)).cloned());
     calls.sort_by_key(|call| call.at_ms);

@@ -264,7 +264,7 @@ fn a_new_leader_asks_about_many_callbacks_in_steps_and_about_each_once() {
     }
     let mut dispatch = Dispatch::new(Epoch(2), &state, &Scheduler::default(), 0, at(20));
     assert!(dispatch.may_have_process(&state, run.node) && dispatch.may_start_later(run));
-    assert_eq!(dispatch.poll_timeout(), Some(at(20).mono + LOST_GRACE));
+    assert_eq!(dispatch.poll_timeout(), Some(at(20).mono + ORDERS_END_AFTER));
     dispatch.session_began(&state, run.node, at(21));
     let mut asked = vec![polled(&mut dispatch).matches("ask").count()];
     while dispatch.poll_timeout().is_some_and(|next| next <= at(21).mono) {
