@@ -142,6 +142,7 @@ sim:
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
 	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) FILE_SEEDS=$(VIEWS) \
 		PROBLEM_SEEDS=$(VIEWS) CALLBACK_SEEDS=$(VIEWS) WAITING_SEEDS=$(LEDGERS) \
+		TROUBLE_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node tests::cluster
 	LEDGER_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node ledger::each_due_time -- --nocapture

@@ -238,14 +238,13 @@ impl Cause {
 
     /// The keys that help if a request has timed out.
     fn timeout_advice(&self, result: &CallResult<'_>) -> Option<String> {
-        let has_timed_out = self.ending.end == FinalState::TimedOut
-            || (self.has_failed() && self.ending.exit_code == Some(http::TIMED_OUT));
         // More time does not help against a firewall.
-        let has_no_connection = self.ending.reason == Some(Reason::Unsent)
-            || result
-                .error(http::TIMED_OUT)
-                .is_some_and(|it| it.contains("onnect") || it.contains("Resolving"));
-        if !has_timed_out || has_no_connection || !http::is_request(&self.spec) {
+        let is_slow = |error: &str| !error.contains("onnect") && !error.contains("Resolving");
+        let has_timed_out = self.ending.end == FinalState::TimedOut
+            || (self.has_failed()
+                && self.ending.exit_code == Some(http::TIMED_OUT)
+                && result.error(http::TIMED_OUT).is_some_and(|error| is_slow(&error)));
+        if !has_timed_out || !http::is_request(&self.spec) {
             return None;
         }
         let mut key = "timeout".to_owned();
@@ -376,6 +375,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
             "its lock_timeout passed while max-callbacks was reached for its receiver".into()
         }
         Some(Reason::Expired) => "its expires_at had passed".into(),
+        Some(Reason::Edited) => "the job was changed, and no longer allows it".into(),
         Some(Reason::Rerun) => "a rerun has taken its place".into(),
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),
@@ -401,7 +401,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
             let code = ending.exit_code.unwrap_or_default();
             format!("it exited with status {code}, which is among its skip_codes").into()
         }
-        Some(Reason::Suspended) if ending.end == FinalState::Missed => {
+        Some(Reason::Suspended) if ending.end != FinalState::Skipped => {
             "the job was disabled, or the cluster paused, before it could start".into()
         }
         Some(Reason::Suspended) => {

@@ -180,6 +180,16 @@ pub enum InjectedFault {
     RerunHidesRetry,
     /// A rerun of undone work repeats what was done meanwhile.
     RerunRepeatsDoneWork,
+    /// A retry keeps the definition of its first attempt.
+    RetryIgnoresEdit,
+    /// The waiting runs of a disabled job start.
+    DisabledJobGoesOn,
+    /// A waiting retry stays, whichever run is claimed.
+    RetryKeepsPlace,
+    /// A newer run cancels a retry that is released already.
+    CancelAfterRelease,
+    /// A one-off job keeps its retry when it is moved.
+    MoveKeepsRetry,
     /// A rerun applies although the retry that it was to replace is released.
     RerunOutlivesRelease,
     /// A callback is ordered without asking whether its job still exists.

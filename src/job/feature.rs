@@ -123,6 +123,9 @@ pub enum Feature {
     UnsentCalls,
     /// A rerun can have the condition that its work is still undone.
     UndoneReruns,
+    /// A waiting retry follows an edit of its job, gives way to a newer run, and is held together
+    /// with the queued runs while the job is disabled.
+    YieldingRetries,
 }
 
 impl Feature {
@@ -171,7 +174,8 @@ impl Feature {
             | Self::Origins
             | Self::JobProblems
             | Self::UnsentCalls
-            | Self::UndoneReruns => 14,
+            | Self::UndoneReruns
+            | Self::YieldingRetries => 14,
         }
     }
 

@@ -242,18 +242,10 @@ pub(super) fn about_values(spec: &Spec, nodes: usize) -> Vec<String> {
 
 /// Warns of retries that can hold up other runs for hours.
 fn about_retries(spec: &Spec) -> Option<&'static str> {
-    if spec.retries <= FEW_RETRIES_MAX {
-        None
-    } else if !spec.lock.is_empty() {
-        Some("retries: more than 10 can take hours, and the run keeps its lock meanwhile")
-    } else if spec.concurrency == Concurrency::Forbid {
-        Some(
-            "retries: more than 10 can take hours, and \"concurrency\": \"forbid\" skips all due \
-             times meanwhile",
-        )
-    } else {
-        None
+    if spec.retries <= FEW_RETRIES_MAX || spec.lock.is_empty() {
+        return None;
     }
+    Some("retries: more than 10 can take hours, and the run keeps its lock meanwhile")
 }
 
 /// The warnings about a request that its receiver will probably misread.
@@ -437,7 +429,7 @@ mod tests {
             (10, "a", Concurrency::Forbid, 0),
             (11, "", Concurrency::Allow, 0),
             (11, "a", Concurrency::Allow, 1),
-            (11, "", Concurrency::Forbid, 1),
+            (11, "", Concurrency::Forbid, 0),
         ] {
             let spec = Spec { retries, lock: lock.into(), concurrency, ..NEW_JOB.clone() };
             assert_eq!(about_values(&spec, 1).len(), wanted, "{retries} {lock} {concurrency:?}");

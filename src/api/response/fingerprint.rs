@@ -119,7 +119,7 @@ pub(crate) fn of_runs(
             HistoryEntry::Run(execution) if !execution.run.is_open() && !style.contact => {
                 out.put(&execution.id()).u64(execution.run.record.0);
                 out.bool(view.state.job(id).is_none());
-                out.put(&view.state.version_at(job, execution.group));
+                out.put(&view.state.version_of(job, execution.id()));
                 if style.usual {
                     out.u64(usual_duration(job).map_or(u64::MAX, |usual| usual.as_millis() as u64));
                 }

@@ -332,7 +332,7 @@ pub(crate) const EXTEND: RouteParam =
 pub(crate) const KILL: RouteParam =
     flag("kill", "Also kill the open runs and leftover processes of the job");
 pub(crate) const WITHDRAW: RouteParam =
-    flag("kill", "Withdraw the call or retry that a callback still waits to send");
+    flag("kill", "Withdraw the waiting call of a callback, even if its time stays");
 pub(crate) const FORCE: RouteParam = flag("force", "Run the job even if the cluster is paused");
 pub(crate) const FORCE_RERUN: RouteParam =
     flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");

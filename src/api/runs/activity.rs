@@ -35,6 +35,8 @@ pub(crate) enum Wait {
     Offset,
     /// Its lock, a slot at its receiver, or the end of another run of its job.
     Turn,
+    /// The enabling of its job.
+    Enabling,
     /// The time of its retry.
     Retry(Wall),
     /// Its node, which has not been sent the order, or has not said what became of it.
@@ -81,6 +83,10 @@ impl OpenRun {
             RunState::Ended(_) => return None,
             RunState::Queued(Queue::Offset) => {
                 run.activity = Activity::Queued(Wait::Offset);
+                run.state = ExecutionState::Queued;
+            }
+            RunState::Queued(Queue::Held) => {
+                run.activity = Activity::Queued(Wait::Enabling);
                 run.state = ExecutionState::Queued;
             }
             _ if view.awaits_turn(execution) => {
@@ -205,6 +211,7 @@ impl OpenRun {
             }
             Wait::Turn => holders::awaited(view, self.execution.id())
                 .unwrap_or_else(|| "it waits until another run of the job has ended".into()),
+            Wait::Enabling => "it is held until the job is enabled".into(),
             Wait::Retry(at) => format!("it is retried at {}", format_utc(at)),
             Wait::Confirmation => "its node has not confirmed the start yet".into(),
             Wait::Acceptance => awaited_acceptance(view),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_base::ident::{NodeId, RunId};
 use bellwether_base::time::{Now, Wall};
 use bellwether_scheduler::schedule::PastTimes;
-use bellwether_scheduler::store::{Condition, Execution, Fire, Impairment, Job, Queue, RunState};
+use bellwether_scheduler::store::{Condition, Execution, Impairment, Job, Queue, RunState};
 
 use crate::{ApiView, LeaderView};
 
@@ -53,11 +53,6 @@ impl<'a> ApiView<'a> {
     pub(crate) fn awaits_turn(&self, execution: &Execution) -> bool {
         matches!(execution.run.state, RunState::Queued(Queue::Job | Queue::Lock))
             || self.awaited_receiver(execution.id()).is_some()
-    }
-
-    /// How many runs of `job` do.
-    pub(crate) fn count_awaiting_turn(&self, job: &Job) -> usize {
-        job.open_fires().flat_map(Fire::executions).filter(|it| self.awaits_turn(it)).count()
     }
 
     /// Since when an open run has been running; `None` if this node does not know that it is.

@@ -7,7 +7,7 @@ use bellwether_api_types::execution::{RunProgress, run_object, skip_object};
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
 use bellwether_json::object::ToJson;
-use bellwether_scheduler::run::launch::{claimed_spec, node_name, skip_node_name};
+use bellwether_scheduler::run::launch::{node_name, run_spec, skip_node_name};
 use bellwether_scheduler::store::{Execution, Job, Killed, RunState, Skip, State};
 
 use super::activity::{Activity, OpenRun};
@@ -194,6 +194,6 @@ fn kill_at(view: &ApiView<'_>, job: &Job, execution: &Execution) -> Option<Wall>
     }
     // The response to the request is made before the state changes.
     let killed = if view.state.is_to_end(run) { view.state.killed_at(run)? } else { view.now.wall };
-    let spec = claimed_spec(view.state.fire(job.id, run.group)?)?;
+    let spec = run_spec(view.state.fire(job.id, run.group)?, run)?;
     Some(killed + spec.kill_grace)
 }

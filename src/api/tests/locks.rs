@@ -68,7 +68,7 @@ fn a_waiting_run_names_the_holder_also_after_its_timeout() {
 }
 
 #[test]
-fn the_first_waiters_are_listed_in_order_and_no_change_hides_that_they_start() {
+fn the_first_waiters_are_listed_in_order_and_a_change_says_which_still_start() {
     let mut world = world();
     world.talk(&[(&put("a", r#""lock":"db""#), "201"), (&put("b", r#""lock":"db""#), "201")]);
     world.talk(&[("POST /v1/jobs/a", "200"), ("POST /v1/jobs/b", "200")]);
@@ -82,8 +82,10 @@ fn the_first_waiters_are_listed_in_order_and_no_change_hides_that_they_start() {
         ("GET /v1/locks", &listed),
         (&put("b", r#""lock":"db""#), "201 | ! queued run"),
         ("PATCH /v1/jobs/b\n\n{\"command\":\"new\"}", "201 | ~ 1 queued run will still start"),
-        ("POST /v1/jobs/a/disable", "200 | ~ 20 queued runs | ~ kill | ~ runs a --state queued"),
-        ("POST /v1/jobs/a/enable", "200 | ! queued run"),
+        ("POST /v1/jobs/a/disable", "200 | ! queued run"),
+        ("GET /v1/locks", "200 | ~ \"waiting\":1,"),
+        ("GET /v1/jobs/a/executions/8-n1-1", "200 | ~ it is held until the job is enabled"),
+        ("POST /v1/jobs/a/enable", "200 | ~ 20 held runs will now start"),
         ("POST /v1/pause", "200 | ~ 21 queued runs | ~ kill | ~ runs --state queued"),
         ("POST /v1/pause", "200 | ~ 21 queued runs"),
     ]);

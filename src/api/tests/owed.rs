@@ -280,23 +280,20 @@ fn a_command_names_the_work_that_it_holds_back() {
 }
 
 #[test]
-fn a_command_names_the_retry_that_will_start_all_the_same() {
-    for (request, status) in [
-        ("POST /v1/jobs/a/run?dry-run=effect", 200),
-        ("POST /v1/jobs/a/disable", 200),
-        ("PATCH /v1/jobs/a\n\n{\"command\":\"other\"}", 201),
-    ] {
-        for (minute, is_named) in [(61, true), (66, false)] {
-            let mut world = family(r#","retries":1"#);
+fn a_manual_run_names_only_the_retry_that_will_start_all_the_same() {
+    for (is_scheduled, consequence) in [(true, "1 open run will be replaced"), (false, "kill")] {
+        let mut world = family(r#","retries":1"#);
+        if is_scheduled {
             open_fire(&mut world);
-            let run = RunId { group: world.state.applied(), node: node(1), attempt: 1 };
-            world.end(run.group.0, 1, Failed, b"");
-            world.apply(Record::Retry(Retry { run, node: node(1), not_before: at(65) }));
-            pass(&mut world, minute);
-            let body = world.body(request, status).to_string();
-            let remedy = format!("to cancel it: bellwether kill {}-n1-2", run.group);
-            assert_eq!(body.contains(&remedy), is_named, "{request}: {body}");
+        } else {
+            world.talk(&[("POST /v1/jobs/a/run", "200")]);
         }
+        let run = RunId { group: world.state.applied(), node: node(1), attempt: 1 };
+        world.end(run.group.0, 1, Failed, b"");
+        world.apply(Record::Retry(Retry { run, node: node(1), not_before: at(65) }));
+        let body = world.body("POST /v1/jobs/a/run?dry-run=effect", 200).to_string();
+        assert!(body.contains(consequence), "{body}");
+        assert_eq!(body.contains("to cancel it"), !is_scheduled, "{body}");
     }
 }
 

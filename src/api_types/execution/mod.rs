@@ -133,7 +133,7 @@ pub fn run_object<'a>(
         usual: if shows_usual { usual_duration(job) } else { None },
         output,
         reason: progress.reason.into(),
-        job_version: state.version_at(job, execution.group),
+        job_version: state.version_of(job, execution.id()),
         inputs: job.inputs(execution.group),
         skipped: None,
         held_up: progress.held_up,

@@ -262,7 +262,8 @@ pub(super) const CONTROL: &[CommandRow] = &[
   bellwether run migrate -f && deploy
   bellwether run report -p DAY=2030-01-31
 
-At a terminal, it asks for confirmation while a retry of the job waits.
+With the default parameters, it cancels the waiting retry of a scheduled run.
+At a terminal, it asks for confirmation while another retry of the job waits.
 
 With -f, Ctrl-C ends only the command, not the run. The exit code is that of the job, or else:
   124       it timed out

@@ -20,7 +20,7 @@ use bellwether_job::fields::exit_codes::{ExitCodes, ExitMeanings};
 use bellwether_job::fields::http;
 use bellwether_job::fields::response::CallResult;
 use bellwether_scheduler::run::judge::judge_exit;
-use bellwether_scheduler::run::launch::{SKIP_CODES, SUCCESS_CODES, claimed_spec, execution_id};
+use bellwether_scheduler::run::launch::{SKIP_CODES, SUCCESS_CODES, execution_id, run_spec};
 use bellwether_scheduler::run::runs_log::RunsRecord;
 use bellwether_scheduler::run::table::WorkerTask;
 use bellwether_scheduler::store::{Ending, FinalState};
@@ -116,7 +116,7 @@ impl Background<'_> {
             let execution = format!("{}-{}-{}", run.group, self.local.settings.name, run.attempt);
             return RunLabels { execution, is_request, ..RunLabels::default() };
         };
-        let spec = state.fire(id, run.group).and_then(claimed_spec);
+        let spec = state.fire(id, run.group).and_then(|fire| run_spec(fire, run));
         RunLabels {
             job: state.job_or_deleted(id).map(|job| job.name.to_string()),
             execution: execution_id(state, run),
@@ -219,8 +219,8 @@ impl RunEndLog {
         let state = background.replica.state();
         let job = state.open_run(run).and_then(|job| state.job_or_deleted(job));
         let fire = job.and_then(|job| state.fire(job.id, run.group));
-        let judged = if fire.map_or(labels.is_request, |fire| http::is_request(&fire.spec)) {
-            judge_request(fire.and_then(claimed_spec).as_ref(), ending, tail)
+        let judged = if fire.map_or(labels.is_request, |fire| http::is_request(fire.spec_of(run))) {
+            judge_request(fire.and_then(|fire| run_spec(fire, run)).as_ref(), ending, tail)
         } else {
             judge_command(labels.codes, *ending).map(|ending| (ending, tail))
         };

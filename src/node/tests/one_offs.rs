@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use bellwether_base::exec::order::{LauncherEvent, ListedRun, Process};
+use bellwether_base::ident::{BootId, Instance};
 use bellwether_cron::civil::format_utc;
 use bellwether_http::{Body, Method};
 use bellwether_job::Spec;
@@ -27,6 +29,8 @@ impl Story {
         let Record::Node(member) = &mut records[2] else { panic!("a registration") };
         member.schema = 1;
         let mut story = Self { node: node_after(records, 0), runs: Vec::new() };
+        let welcome = LauncherEvent::Welcome { instance: Instance(1), table: Vec::new() };
+        story.node.handle(Input::Launcher(welcome), story.node.now);
         sync(&mut story.node);
         for step in ["time 100"].into_iter().chain(script.split("; ")) {
             let before = story.node.state().applied();
@@ -34,6 +38,7 @@ impl Story {
             sync(&mut story.node);
             story.node.handle(Input::Tick, story.node.now);
             sync(&mut story.node);
+            story.start_processes();
             let runs = story.node.state().job_named("x").into_iter().flat_map(|it| it.executions());
             for run in runs.filter(|run| run.group > before) {
                 let due = run.due.map(|due| (due - at(0).wall.second()).to_string());
@@ -87,6 +92,18 @@ impl Story {
             responses.extend(sync(&mut self.node));
         }
         assert!(matches!(&responses[..], [only] if only.status < 300), "{path}: {responses:?}");
+    }
+
+    /// A move would withdraw a run that has no process.
+    fn start_processes(&mut self) {
+        for run in Vec::from_iter(self.node.state().open_runs().map(|(run, _)| run)) {
+            let running = ListedRun::Running(
+                Process { pid: 9, start_ticks: 1, boot: BootId(1) },
+                self.node.now.wall,
+            );
+            self.node.handle(Input::Launcher(LauncherEvent::Run(run, running)), self.node.now);
+            sync(&mut self.node);
+        }
     }
 
     /// Ends the oldest open run.

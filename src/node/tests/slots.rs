@@ -2,16 +2,18 @@
 //! overtaken. It compares each open run with every other one, without the table of locks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
-use bellwether_base::ident::{Index, RunId};
+use bellwether_base::ident::RunId;
 use bellwether_base::time::Wall;
 use bellwether_job::{Lock, LockScope, Spec};
 use bellwether_scheduler::store::{Queue, State};
 
 #[derive(Default)]
 pub(super) struct Slots {
-    /// The lock that each fire was claimed with.
-    locks: BTreeMap<Index, Option<Lock>>,
+    /// The lock of each run, with the definition that it is read from.
+    locks: BTreeMap<RunId, (Rc<[u8]>, Option<Lock>)>,
+    held: BTreeSet<RunId>,
     holders: BTreeSet<RunId>,
     waiters: BTreeSet<RunId>,
     /// The waiters before the last record.
@@ -23,14 +25,16 @@ pub(super) struct Slots {
 impl Slots {
     /// Checks the state after a record with the time `wall`.
     pub(super) fn check(&mut self, state: &State, wall: Wall) {
-        let former_holders = std::mem::take(&mut self.holders);
+        let mut former_holders = std::mem::take(&mut self.holders);
         self.former_waiters = std::mem::take(&mut self.waiters);
-        self.read(state);
+        let with_new_lock = self.read(state);
+        former_holders.retain(|run| !with_new_lock.contains(run));
         let mut holders: Vec<RunId> = self.holders.intersection(&former_holders).copied().collect();
         for &run in self.holders.difference(&former_holders) {
             assert!(self.has_room(run, &holders), "{run} is one holder too many: {holders:?}");
             let mut waiting = self.waiters.intersection(&self.former_waiters);
-            let overtaken = waiting.find(|&&other| self.is_ahead(other, run));
+            let overtaken =
+                waiting.find(|&it| !with_new_lock.contains(it) && self.is_ahead(*it, run));
             assert_eq!(overtaken, None, "{run} overtakes a waiter");
             holders.push(run);
             self.granted.extend(self.former_waiters.contains(&run).then_some((run, wall)));
@@ -47,26 +51,50 @@ impl Slots {
         if self.waiters.remove(&from) {
             self.waiters.insert(to);
         }
+        if self.held.remove(&from) {
+            self.held.insert(to);
+        }
+        let lock = self.locks.remove(&from);
+        self.locks.extend(lock.map(|lock| (to, lock)));
         let granted = self.granted.remove(&from);
         self.granted.extend(granted.map(|wall| (to, wall)));
     }
 
-    fn read(&mut self, state: &State) {
-        for (run, job) in state.open_runs() {
-            let fire = || state.fire(job, run.group).expect("it is open");
-            let lock = || Spec::from_bytes(&fire().spec).unwrap().lock();
-            if self.locks.entry(run.group).or_insert_with(lock).is_some() {
+    /// Returns the runs that have got another lock. Held runs and queued retries follow their job.
+    fn read(&mut self, state: &State) -> BTreeSet<RunId> {
+        let mut with_new_lock = BTreeSet::new();
+        for (run, id) in state.open_runs() {
+            let former = self.locks.get(&run);
+            let was_held = self.held.remove(&run);
+            if state.queue_of(run) == Some(Queue::Held) {
+                self.held.insert(run);
+            }
+            let spec = match (state.job(id), former) {
+                (Some(job), _) if was_held => &job.spec,
+                (Some(job), _) if run.attempt > 1 && state.is_queued(run) => &job.spec,
+                (_, Some((spec, _))) => spec,
+                _ => &state.fire(id, run.group).expect("it is open").spec,
+            };
+            if former.is_none_or(|(former, _)| former != spec) {
+                let lock = Spec::from_bytes(spec).unwrap().lock();
+                if former.is_some_and(|(_, former)| *former != lock) {
+                    with_new_lock.insert(run);
+                }
+                self.locks.insert(run, (Rc::clone(spec), lock));
+            }
+            if self.lock(run).is_some() {
                 match state.queue_of(run) {
                     None | Some(Queue::Start) => self.holders.insert(run),
                     Some(Queue::Lock) => self.waiters.insert(run),
-                    Some(Queue::Offset | Queue::Job) => continue,
+                    Some(Queue::Offset | Queue::Job | Queue::Held) => continue,
                 };
             }
         }
+        with_new_lock
     }
 
     fn lock(&self, run: RunId) -> Option<&Lock> {
-        self.locks.get(&run.group)?.as_ref()
+        self.locks.get(&run)?.1.as_ref()
     }
 
     /// The lock of `other`, if that run competes with `run`.

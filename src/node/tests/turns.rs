@@ -1,12 +1,13 @@
 //! A second implementation of the rules for overlapping runs. It compares each run with every other
 //! one of its job.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::fields::value::Texts;
 use bellwether_job::{Concurrency, Spec};
-use bellwether_scheduler::store::Claim;
+use bellwether_scheduler::store::{Claim, FireTrigger};
 
 /// The unfinished targets of a job's fires, in order of claim.
 type Targets = Vec<Target>;
@@ -65,6 +66,14 @@ pub(super) struct Admission {
 #[derive(Default)]
 pub(super) struct Turns {
     jobs: BTreeMap<JobId, Targets>,
+    /// The targets that wait until their job is enabled.
+    held: BTreeMap<JobId, Targets>,
+    /// The fires that were claimed while their job was disabled.
+    unheld: BTreeSet<Index>,
+    /// The nodes that are known to be down or unable.
+    pub(super) broken: BTreeSet<NodeId>,
+    /// The values of the parameters of each fire that nobody has requested.
+    scheduled: BTreeMap<Index, Texts>,
     /// When the runs that were queued could start.
     started: BTreeMap<RunId, Wall>,
 }
@@ -82,10 +91,19 @@ impl Turns {
         owes: &dyn Fn(RunId) -> bool,
         waits: &dyn Fn(RunId) -> bool,
     ) -> Admission {
+        if spec.disabled {
+            self.unheld.insert(group);
+        }
+        if !claim.trigger.is_requested() {
+            self.scheduled.insert(group, claim.inputs.params().clone());
+        }
+        let mut admission = Admission::default();
+        if turn == Turn::Ordinary && spec.concurrency != Concurrency::Replace {
+            admission = self.cancel_retries((claim, group, wall), spec, owes, waits);
+        }
         let targets = self.jobs.entry(claim.job).or_default();
         let nodes = &claim.targets;
         let mut new = Vec::new();
-        let mut admission = Admission::default();
         let is_apart = matches!(turn, Turn::Rerun | Turn::OfNode | Turn::Other);
         let is_held = |&node: &NodeId| {
             let run = RunId { group, node, attempt: 1 };
@@ -112,6 +130,16 @@ impl Turns {
             };
             list.push(other.run);
             targets.retain(|target| target.run != other.run);
+        }
+        if spec.concurrency == Concurrency::Replace && !is_apart && !is_placed {
+            let is_replaced = |other: &mut Target| {
+                !other.is_apart()
+                    && nodes
+                        .iter()
+                        .any(|&node| overlap(spec, RunId { node, ..other.run }, other.run))
+            };
+            let held = self.held.entry(claim.job).or_default();
+            admission.dropped.extend(held.extract_if(.., is_replaced).map(|it| it.run));
         }
         // A queued rerun gets the place of what was replaced.
         self.started.extend(start_next(targets, spec, wall));
@@ -143,6 +171,98 @@ impl Turns {
         admission
     }
 
+    /// A manual run ends the waiting retries of scheduled runs with the same values. Under
+    /// `forbid`, any other run ends those that keep it from starting, unless something else does.
+    fn cancel_retries(
+        &mut self,
+        (claim, group, wall): (&Claim, Index, Wall),
+        spec: &Spec,
+        owes: &dyn Fn(RunId) -> bool,
+        waits: &dyn Fn(RunId) -> bool,
+    ) -> Admission {
+        let forbids = spec.concurrency == Concurrency::Forbid;
+        let targets = self.jobs.entry(claim.job).or_default();
+        let held = self.held.entry(claim.job).or_default();
+        let may_end = |it: &Target| {
+            let is_same_work = match claim.trigger {
+                FireTrigger::Manual => {
+                    self.scheduled.get(&it.run.group) == Some(claim.inputs.params())
+                }
+                _ => forbids,
+            };
+            let is_waiting = owes(it.run) || it.run.attempt > 1 && (it.is_queued || waits(it.run));
+            let is_covered = !spec.runs_on_each()
+                || (claim.targets.contains(&it.run.node) && !self.broken.contains(&it.run.node));
+            is_same_work && !it.is_apart() && is_waiting && is_covered && it.run.group != group
+        };
+        let mut staying = targets.clone();
+        staying.retain(|it| forbids && !may_end(it) && it.run.group != group);
+        let mut admission = Admission::default();
+        for list in [&mut *targets, held] {
+            let ends = |it: &mut Target| {
+                may_end(it) && !staying.iter().any(|other| overlap(spec, it.run, other.run))
+            };
+            for Target { run, .. } in list.extract_if(.., ends) {
+                if owes(run) { admission.given_up.push(run) } else { admission.dropped.push(run) }
+            }
+        }
+        self.started.extend(start_next(targets, spec, wall));
+        admission
+    }
+
+    /// Sets the runs of a disabled job aside that have not been released, or lets those of an
+    /// enabled one take their turn again. Returns the runs that `forbid` refuses then.
+    pub(super) fn hold(
+        &mut self,
+        job: JobId,
+        spec: Option<&Spec>,
+        newest: &dyn Fn(RunId) -> Option<RunId>,
+        is_unreleased: &dyn Fn(RunId) -> bool,
+        wall: Wall,
+    ) -> Vec<RunId> {
+        let targets = self.jobs.entry(job).or_default();
+        let held = self.held.entry(job).or_default();
+        follow_attempts(targets, newest);
+        follow_attempts(held, newest);
+        let Some(spec) = spec else { return held.drain(..).map(|it| it.run).collect() };
+        if spec.disabled {
+            let waits =
+                |it: &mut Target| is_unreleased(it.run) && !self.unheld.contains(&it.run.group);
+            held.extend(targets.extract_if(.., waits).map(|it| Target { is_queued: true, ..it }));
+            held.sort_by_key(|it| it.run);
+            return Vec::new();
+        }
+        let mut refused = Vec::new();
+        let takes_free_place =
+            |it: &mut Target| spec.concurrency == Concurrency::Forbid && it.turn == Turn::Ordinary;
+        for own in held.extract_if(.., takes_free_place) {
+            let hinders = |it: &Target| {
+                let has_claim = !it.is_queued || !it.is_apart();
+                it.run.group != own.run.group && has_claim && overlap(spec, own.run, it.run)
+            };
+            if targets.iter().any(hinders) && !has_place(targets, spec, own.run.group) {
+                refused.push(own.run);
+            } else {
+                self.started.insert(own.run, wall);
+                targets.push(Target { is_queued: false, ..own });
+            }
+        }
+        targets.append(held);
+        targets.sort_by_key(|target| target.run.group);
+        refused
+    }
+
+    /// The held runs of a job, in order of id.
+    pub(super) fn held(&self, job: JobId) -> Vec<RunId> {
+        let mut held = Vec::from_iter(self.held.get(&job).into_iter().flatten().map(|it| it.run));
+        held.sort_unstable();
+        held
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Target> {
+        self.jobs.values().chain(self.held.values()).flatten()
+    }
+
     /// Notes what a record has changed. `newest` returns the newest attempt after a run; `None` if
     /// its target has ended. `spec` is the job's definition; `None` if the job was deleted. Returns
     /// the runs that are skipped now.
@@ -155,13 +275,7 @@ impl Turns {
         wall: Wall,
     ) -> Vec<RunId> {
         let Some(mut targets) = self.jobs.remove(&job) else { return Vec::new() };
-        targets.retain_mut(|target| match newest(target.run) {
-            Some(run) => {
-                target.run = run;
-                true
-            }
-            None => false,
-        });
+        follow_attempts(&mut targets, newest);
         let is_skipped = |target: &mut Target| match spec.map(|spec| spec.concurrency) {
             None => target.is_queued || waits(target.run),
             Some(policy) => {
@@ -180,7 +294,8 @@ impl Turns {
 
     /// Follows a run to its next node.
     pub(super) fn rename(&mut self, from: RunId, to: RunId) {
-        for target in self.jobs.values_mut().flatten().filter(|target| target.run == from) {
+        let all = self.jobs.values_mut().chain(self.held.values_mut()).flatten();
+        for target in all.filter(|target| target.run == from) {
             target.run = to;
         }
         let started = self.started.remove(&from);
@@ -189,11 +304,12 @@ impl Turns {
 
     /// The jobs with unfinished runs.
     pub(super) fn jobs(&self) -> Vec<JobId> {
-        self.jobs.keys().copied().collect()
+        let held = self.held.iter().filter(|(_, held)| !held.is_empty()).map(|(job, _)| job);
+        self.jobs.keys().chain(held).copied().collect()
     }
 
     pub(super) fn is_queued(&self, run: RunId) -> bool {
-        self.jobs.values().flatten().any(|target| target.run == run && target.is_queued)
+        self.all().any(|target| target.run == run && target.is_queued)
     }
 
     /// The queued runs of a job, in order of id.
@@ -204,16 +320,21 @@ impl Turns {
         queued
     }
 
-    /// How many runs of a job `concurrency` would skip if it forbade overlaps.
-    pub(super) fn skippable(&self, job: JobId) -> usize {
-        let targets = self.jobs.get(&job).into_iter().flatten();
-        targets.filter(|target| target.is_queued && target.turn == Turn::Ordinary).count()
-    }
-
     /// When a run that was queued could start.
     pub(super) fn started(&self, run: RunId) -> Option<Wall> {
         self.started.get(&run).copied()
     }
+}
+
+/// Gives each target its newest attempt, and drops those that have ended.
+fn follow_attempts(targets: &mut Targets, newest: &dyn Fn(RunId) -> Option<RunId>) {
+    targets.retain_mut(|target| match newest(target.run) {
+        Some(run) => {
+            target.run = run;
+            true
+        }
+        None => false,
+    });
 }
 
 /// Whether two runs of a job must not be open at the same time.

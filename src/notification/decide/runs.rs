@@ -405,6 +405,7 @@ mod tests {
             attempt: 1,
             state: RunState::Open,
             record: Index(0),
+            version: 0,
             retried: false,
             not_before: None,
             killed: Killed::No,

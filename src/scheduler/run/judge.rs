@@ -25,7 +25,7 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
         ending.end = FinalState::Failed;
     }
     let definition = match fire {
-        Some(fire) => Rc::clone(&fire.spec),
+        Some(fire) => Rc::clone(fire.spec_of(*run)),
         None => definition_of_lost(state, *run)?,
     };
     if !has_run || !has_keys_about_result(&definition) {
@@ -39,11 +39,12 @@ pub fn judge(state: &State, fire: Option<&Fire>, report: &mut Finished) -> Optio
     Some(spec)
 }
 
-/// The definition with which a lost run was claimed, or else the current one.
+/// The definition of a lost run, or else the current one.
 fn definition_of_lost(state: &State, run: RunId) -> Option<Rc<[u8]>> {
     let job = state.job_or_deleted(state.lost_run(run)?)?;
-    let claimed = state.versions(job).into_iter().rfind(|version| version.number <= run.group.0);
-    Some(claimed.map_or(Rc::clone(&job.spec), |version| version.spec))
+    let number = state.version_of(job, run);
+    let own = state.versions(job).into_iter().find(|version| Some(version.number) == number);
+    Some(own.map_or(Rc::clone(&job.spec), |version| version.spec))
 }
 
 /// Few jobs have such keys, and parsing a whole definition takes longer than all else here.

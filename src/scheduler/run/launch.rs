@@ -42,9 +42,9 @@ pub const SKIP_CODES: &str = "BELLWETHER_SKIP_CODES";
 /// The variable with the due time of the parent job.
 const PARENT_DUE: &str = "BELLWETHER_PARENT_SCHEDULED_FOR";
 
-/// The definition that `fire` runs; `None` when it cannot be read.
-pub fn claimed_spec(fire: &Fire) -> Option<Spec> {
-    Spec::from_bytes(&fire.spec).ok()
+/// The definition of `run`, which belongs to `fire`; `None` when it cannot be read.
+pub fn run_spec(fire: &Fire, run: RunId) -> Option<Spec> {
+    Spec::from_bytes(fire.spec_of(run)).ok()
 }
 
 /// How long after `now` a run of `fire` may start, if the leader that claimed it still leads. At
@@ -72,8 +72,8 @@ fn start_within(fire: &Fire, run: &Run, spec: &Spec) -> Duration {
     }
 }
 
-/// How long after `now` a run of `fire` waits for its offset, or may wait for its lock or for the
-/// end of the run that it replaces; `None` if it waits for none of these.
+/// How long after `now` a run of `fire` waits for its offset, or may wait for its lock, for the
+/// enabling of its job or for the end of the run that it replaces; otherwise `None`.
 pub(crate) fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
     let since = run.not_before.unwrap_or(fire.claimed);
     match run.state {
@@ -84,9 +84,9 @@ pub(crate) fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Durat
             };
             Some(time_until(since, now).min(longest))
         }
-        RunState::Queued(Queue::Lock) => lock_time_left(fire, run, now),
+        RunState::Queued(Queue::Lock | Queue::Held) => lock_time_left(fire, run, now),
         RunState::Queued(Queue::Job) if fire.kind.is_current() => {
-            let spec = claimed_spec(fire)?;
+            let spec = run_spec(fire, fire.run_id(run))?;
             if spec.concurrency != Concurrency::Replace {
                 return None;
             }
@@ -99,14 +99,14 @@ pub(crate) fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Durat
 /// How long after `now` the `lock_timeout` of a run of `fire` ends.
 pub(super) fn lock_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
     let since = run.not_before.unwrap_or(fire.claimed);
-    let timeout = Lock::timeout_of(&fire.spec)?;
+    let timeout = Lock::timeout_of(fire.spec_of(fire.run_id(run)))?;
     Some(backoff_left(fire, run, now) + remaining(since, timeout, now))
 }
 
 /// How long after `now` a retry may start, if the leader that decided it still leads.
 pub(crate) fn retry_time_left(state: &State, job: JobId, run: RunId, now: Wall) -> Duration {
     let Some(fire) = state.fire(job, run.group) else { return Duration::ZERO };
-    let Some(spec) = claimed_spec(fire) else { return Duration::ZERO };
+    let Some(spec) = run_spec(fire, run) else { return Duration::ZERO };
     let Some(run) = fire.run(run) else { return Duration::ZERO };
     run_time_left(fire, run, &spec, now)
 }
@@ -144,7 +144,7 @@ pub(crate) fn late_time_left(
     now: Wall,
 ) -> Duration {
     let Some(fire) = state.fire(job, run.group) else { return Duration::ZERO };
-    let Some(spec) = claimed_spec(fire) else { return Duration::ZERO };
+    let Some(spec) = run_spec(fire, run) else { return Duration::ZERO };
     let Some(run) = fire.run(run) else { return Duration::ZERO };
     let usual = run_time_left(fire, run, &spec, now);
     if let Some(job) = state.job(job)
@@ -367,13 +367,17 @@ fn environment(
     if spec.skip_codes != ExitCodes::NONE {
         all.push((SKIP_CODES.to_owned(), spec.skip_codes.to_string()));
     }
-    if let Some(inputs) = job.inputs(run.group) {
-        for (name, value) in inputs.params() {
-            all.push((format!("{VARIABLE_PREFIX}{name}"), value.clone()));
-        }
-        if let Some(due) = inputs.parent_due {
-            all.push((PARENT_DUE.to_owned(), civil::format_utc(due)));
-        }
+    let inputs = job.inputs(run.group).cloned().unwrap_or_default();
+    let mut params = inputs.params().clone();
+    if fire.run(run).is_some_and(|it| it.version != 0) {
+        // An edit may have added parameters.
+        params = spec.params.defaults().into_iter().chain(params).collect();
+    }
+    for (name, value) in params {
+        all.push((format!("{VARIABLE_PREFIX}{name}"), value));
+    }
+    if let Some(due) = inputs.parent_due {
+        all.push((PARENT_DUE.to_owned(), civil::format_utc(due)));
     }
     all
 }

@@ -62,8 +62,8 @@ pub struct RecentRuns {
     /// The first decided due time that the last success does not cover: it has failed, was missed,
     /// or its runs are open.
     uncovered: Option<Second>,
-    /// When the `uncovered` due time was claimed, if it is being caught up.
-    caught_up: Option<Second>,
+    /// When the `uncovered` due time could start, if it is being caught up or was held.
+    may_start: Option<Second>,
     /// The earliest start, since the last success, of a run that has ended without doing its work.
     first_start: Option<Wall>,
     /// Whether the history is full and has no success. It may then have dropped a run that started
@@ -141,10 +141,14 @@ impl RecentRuns {
         let killed = killed.filter(|at| Some(at.wall()) > recent.last_success);
         recent.has_kill |= killed.is_some();
         recent.uncovered = earliest(recent.first_uncovered(&uncovered, success_is_rerun), killed);
-        for fire in job.open_fires() {
-            if fire.kind == FireKind::CaughtUp && fire.due == recent.uncovered {
-                recent.caught_up = Some(fire.claimed.second());
-                break;
+        for fire in job.open_fires().filter(|fire| fire.due == recent.uncovered) {
+            if fire.kind == FireKind::CaughtUp {
+                recent.may_start = recent.may_start.or(Some(fire.claimed.second()));
+            }
+            // The time for which its runs were held does not count.
+            let enabled = job.revisions().iter().filter(|it| it.disabled).map(|it| it.until).max();
+            if enabled > Some(fire.claimed) {
+                recent.may_start = recent.may_start.max(enabled.map(Wall::second));
             }
         }
         recent
@@ -553,7 +557,7 @@ impl Scheduler {
         let start_deadline = SpecReader::new(&job.spec).start_deadline().try_get()?;
         let spread = Spread::of(&job.spec).map_or(Duration::ZERO, |spread| spread.0);
         let spare = spread + start_deadline + (2 * recent.longest).max(SPARE_MIN);
-        let may_start = recent.caught_up.map_or(due, |claimed| claimed.max(due));
+        let may_start = recent.may_start.map_or(due, |at| at.max(due));
         Some(may_start.plus(whole_seconds(spare)))
     }
 }

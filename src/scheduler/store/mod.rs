@@ -84,6 +84,7 @@ pub use runs::fires::{Execution, Fire, FireKind, Killed, Queue, Run, RunState};
 pub use runs::locks::{LockRequest, LockUse};
 pub(crate) use runs::lost::LOST_MAX;
 pub use runs::verdicts::JudgedDueTime;
+pub use runs::yields::Newcomer;
 pub use snapshot::Piece;
 pub use snapshot::load::{SnapshotError, SnapshotLoader};
 pub use snapshot::walk::{BACKUPS_MAX, Backup, BackupStep};
@@ -505,10 +506,15 @@ impl State {
         &self.events.dequeued
     }
 
-    /// The runs that the newest record has made wait for their lock, with their jobs. The same
-    /// record may have ended that wait.
+    /// The runs that the newest record has put into a queue, with their jobs: to wait for their
+    /// lock, or because their job was changed. The same record may have ended that wait.
     pub(crate) fn enqueued(&self) -> &[(JobId, RunId)] {
         &self.events.enqueued
+    }
+
+    /// The failed runs that needed a retry until the newest record.
+    pub(crate) fn unretried(&self) -> &[RunId] {
+        &self.events.unretried
     }
 
     /// The jobs to which the newest record has given a pending fire after their parent job.

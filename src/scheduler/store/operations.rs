@@ -208,6 +208,7 @@ impl State {
         fire.runs[at].killed = Killed::OnRequest;
         let owed_retry = self.owed.remove(&run);
         if owed_retry.is_some() {
+            self.events.unretried.push(run);
             self.end_target(id, run, index, wall);
         }
     }

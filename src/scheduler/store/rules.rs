@@ -9,7 +9,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::Feature;
 
 use super::State;
-use super::record::{Claim, Entry, Finished, FireTrigger, Reason, Retry, Skip};
+use super::record::{Claim, Entry, FinalState, Finished, FireTrigger, Reason, Retry, Skip};
 use super::runs::fires::Queue;
 
 impl State {
@@ -54,6 +54,9 @@ impl State {
         match ending.reason {
             Some(Reason::Overlap | Reason::Hindered(_)) => self.queue_of(*run) == Some(Queue::Job),
             Some(Reason::Lock(_)) => self.queue_of(*run) == Some(Queue::Lock),
+            Some(Reason::Suspended) if ending.end == FinalState::Missed => {
+                self.queue_of(*run) == Some(Queue::Held)
+            }
             _ => true,
         }
     }
@@ -95,6 +98,31 @@ pub(super) fn moved_run_keeps_waiting() -> bool {
 /// Whether a rerun leaves a retry alone whose release is in the journal.
 pub(super) fn rerun_awaits_release() -> bool {
     !is_injected(InjectedFault::RerunOutlivesRelease)
+}
+
+/// Whether a retry gets the current definition of its job.
+pub(super) fn retry_follows_edit() -> bool {
+    !is_injected(InjectedFault::RetryIgnoresEdit)
+}
+
+/// Whether the waiting runs of a disabled job are held.
+pub(super) fn disabling_holds_runs() -> bool {
+    !is_injected(InjectedFault::DisabledJobGoesOn)
+}
+
+/// Whether a waiting retry gives way to a newer run.
+pub(super) fn retry_gives_way() -> bool {
+    !is_injected(InjectedFault::RetryKeepsPlace)
+}
+
+/// Whether a released retry stays, because it may have started.
+pub(super) fn released_retry_stays() -> bool {
+    !is_injected(InjectedFault::CancelAfterRelease)
+}
+
+/// Whether a one-off job that is moved loses the runs for its former time.
+pub(super) fn move_withdraws_runs() -> bool {
+    !is_injected(InjectedFault::MoveKeepsRetry)
 }
 
 /// Whether a released retry or callback that has not started ends with its job.

@@ -168,16 +168,15 @@ fn the_cluster_shows_who_holds_a_lock_and_what_is_suspended() {
         add_job(&agent, name, json!({"command": "sleep 600", "lock": "database"}));
         agent.post(&format!("/v1/jobs/{name}/run"), "").expect(200);
     }
-    let tab = open(&browser, &agent, "#/jobs/vacuum");
+    let tab = open(&browser, &agent, "#/jobs/dump");
     tab.click(".heading", "Disable");
     tab.wait("document.activeElement.name === 'for'");
     tab.press("ArrowDown");
     tab.focus("dialog [name=reason]");
     tab.write("migration");
     tab.press("Enter");
-    tab.sees("1 queued run will still start");
     tab.sees("Migration.");
-    let banner = &tab.texts(".banner.off")[1];
+    let banner = &tab.texts(".banner.off")[0];
     assert!(banner.starts_with("Disabled: ") && banner.contains(", until "), "{banner}");
     tab.go("#/nodes", "migration");
     let cells = tab.texts("td:is([data-label=Lock], [data-label='Held by'], [data-label=Waiting])");

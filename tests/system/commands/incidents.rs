@@ -290,7 +290,9 @@ fn two_jobs_with_one_lock_run_one_after_the_other() {
     check(&agent, &["run", "full", "--force"], 0, &[], &[]);
     check(&agent, &["run", "incremental", "--force"], 0, &["is queued"], &[]);
     follow(&agent, locks, &["database", "full (", "incremental ("]);
-    check(&agent, &["job", "disable", "incremental"], 0, &[], &["1 queued run will", "kill"]);
+    check(&agent, &["job", "disable", "incremental"], 0, &[], &[]);
+    check(&agent, &["why", "incremental"], 0, &["held until"], &[]);
+    check(&agent, &["job", "enable", "incremental"], 0, &[], &[]);
     follow(&agent, why, &["waits for the lock database, held by full"]);
     for (name, has_output) in [("full", true), ("incremental", false)] {
         let mut why = Command::new(env!("CARGO_BIN_EXE_bellwether"));

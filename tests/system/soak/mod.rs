@@ -14,6 +14,8 @@ mod locks;
 mod network;
 mod work;
 
+use serde_json::json;
+
 use crate::common::{
     Agent, Client, Pid, Seed, alive, leader_of, make_key, pass, say, send, wait_until,
 };
@@ -261,9 +263,11 @@ impl<'a> Soak<'a> {
     fn end(mut self) {
         let jobs = self.ledger.scheduled().map(|job| job.definition.clone());
         for job in jobs.chain(self.locks.iter().flat_map(SharedLock::jobs)) {
-            let path = format!("/v1/jobs/{}/disable", job["name"].as_str().expect("a name"));
-            wait_until(RECOVERS_WITHIN, "a job is disabled", || {
-                (self.servers[0].post(&path, "").status == 200).then_some(())
+            // A disabled job would hold its queued runs.
+            let path = format!("/v1/jobs/{}", job["name"].as_str().expect("a name"));
+            wait_until(RECOVERS_WITHIN, "a schedule is ended", || {
+                let reply = self.servers[0].patch(&path, json!({"schedule": "@manually"}));
+                (reply.status == 201).then_some(())
             });
         }
         let is_idle = || (!is_busy(&self.servers[0])).then_some(());

@@ -8,7 +8,7 @@ use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Spec;
 use bellwether_scheduler::run::launch::{execution_id, node_name};
-use bellwether_scheduler::store::{Fire, Job, Queue, Run};
+use bellwether_scheduler::store::{Job, Queue};
 
 use crate::router::params::EXTEND;
 use crate::runs::activity::{Activity, OpenRun, Wait};
@@ -113,22 +113,6 @@ pub(crate) fn about_queued(count: usize, job: Option<&str>) -> Option<String> {
     ))
 }
 
-/// The warning that a change does not affect the retries for which `job` waits. It may be a
-/// correction, unless it disables the job.
-pub(in crate::jobs) fn about_retries(
-    view: &ApiView<'_>,
-    job: &Job,
-    may_be_correction: bool,
-) -> Option<String> {
-    let runs = waiting_retries(view, job)?;
-    let mut text =
-        format!("a retry will still start unchanged; to cancel it: bellwether kill {runs}");
-    if may_be_correction && job.open_fires().any(Fire::has_only_waiting_retries) {
-        text += &format!("; to start it now with this change: bellwether rerun {}", job.name);
-    }
-    Some(text)
-}
-
 /// The warning that a change does not affect a run of `job` that waits at a full node.
 pub(in crate::jobs) fn about_full_nodes(view: &ApiView<'_>, job: &Job) -> Option<String> {
     let run = job.open_runs().find(|run| {
@@ -137,16 +121,4 @@ pub(in crate::jobs) fn about_full_nodes(view: &ApiView<'_>, job: &Job) -> Option
     })?;
     let id = execution_id(view.state, run);
     Some(format!("a waiting run will still start unchanged; to cancel it: bellwether kill {id}"))
-}
-
-/// The IDs of the runs of `job` that wait for the backoff of a retry; `None` if there are none.
-pub(in crate::jobs) fn waiting_retries(view: &ApiView<'_>, job: &Job) -> Option<String> {
-    let mut runs: Vec<RunId> = job.owed_retries().collect();
-    for fire in job.open_fires() {
-        let waits = |run: &&Run| run.is_retry() && run.not_before > Some(view.now.wall);
-        let open = fire.runs.iter().filter(|run| run.state.is_admitted());
-        runs.extend(open.filter(waits).map(|run| fire.run_id(run)));
-    }
-    let ids = Vec::from_iter(runs.iter().take(NAMED_MAX).map(|run| execution_id(view.state, *run)));
-    if ids.is_empty() { None } else { Some(ids.join(" ")) }
 }

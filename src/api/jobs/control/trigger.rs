@@ -20,8 +20,8 @@ use bellwether_scheduler::schedule::{
     why_no_node,
 };
 use bellwether_scheduler::store::{
-    Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, JobTiming, OWED_WAITING_MAX,
-    Overlap, Queue, Reason, Repeat, RunState, State, WorkValues,
+    Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, JobTiming, Newcomer,
+    OWED_WAITING_MAX, Overlap, Queue, Reason, Repeat, RunState, State, WorkValues,
 };
 
 use crate::error::{ApiError, ErrorCode, Remedy};
@@ -133,8 +133,8 @@ pub fn runs_of_group(
 /// last success of its parent.
 ///
 /// # Errors
-/// Those of [`claim_rerun`]; and if the job forbids overlapping runs and a run is open or will be
-/// retried, or if the queue of the job is full.
+/// Those of [`claim_rerun`]; and if the job forbids overlapping runs and a run is open that it does
+/// not cancel, or if the queue of the job is full.
 pub(crate) fn claim_manually(
     view: &ApiView<'_>,
     job: &Job,
@@ -145,10 +145,10 @@ pub(crate) fn claim_manually(
         let spec = stored_spec(job)?;
         let params = spec.params.values(given)?;
         check_not_paused(view, force)?;
-        check_alone(view, job)?;
         let parent_due = view.state.last_origin(job, None).map(|origin| origin.due);
         let mut inputs = Inputs::new(params, parent_due);
         inputs.is_other_work = is_other_work(job, &spec, &inputs);
+        check_alone(view, job, &inputs)?;
         if inputs.is_other_work {
             check_queue(job)?;
         }
@@ -227,16 +227,24 @@ fn check_not_paused(view: &ApiView<'_>, force: bool) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::Paused, "the cluster is paused").with_remedy(Remedy::Force))
 }
 
-fn check_alone(view: &ApiView<'_>, job: &Job) -> Result<(), ApiError> {
+/// The retries that a manual run with these `inputs` cancels.
+fn cancelled_retries(view: &ApiView<'_>, job: &Job, inputs: &Inputs) -> Vec<RunId> {
+    view.state.yielding_retries(job, &Newcomer::of(FireTrigger::Manual, inputs), &|_| true)
+}
+
+fn check_alone(view: &ApiView<'_>, job: &Job, inputs: &Inputs) -> Result<(), ApiError> {
     if job.facts.overlap != Overlap::Forbid {
         return Ok(());
     }
-    let hinders = |run: &RunId| view.state.queue_of(*run) != Some(Queue::Offset);
+    let cancelled = cancelled_retries(view, job, inputs);
+    let hinders = |run: &RunId| {
+        !cancelled.contains(run) && job.execution(*run).is_some_and(|it| !it.run.stands_aside())
+    };
     let what = if let Some(run) = job.open_runs().find(hinders) {
         format!("the run {} is open", execution_id(view.state, run))
     } else if let Some(run) = view.still_running(job).next() {
         format!("the lost run {} is still running", execution_id(view.state, run))
-    } else if let Some(run) = job.owed_retries().next() {
+    } else if let Some(run) = job.owed_retries().find(hinders) {
         format!("the run {} is retried", execution_id(view.state, run))
     } else {
         return Ok(());
@@ -280,6 +288,12 @@ fn claim(
         parent: None,
         inputs,
     };
+    if rerun.is_none()
+        && job.facts.overlap == Overlap::Forbid
+        && !cancelled_retries(view, job, &claim.inputs).is_empty()
+    {
+        return Ok(claim);
+    }
     let refusal = |run| match run {
         RunState::Ended(ending) => Some(ending.reason),
         RunState::Open | RunState::Queued(_) => None,

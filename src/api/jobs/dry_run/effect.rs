@@ -10,15 +10,14 @@ use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
 use bellwether_scheduler::audit::changes;
-use bellwether_scheduler::run::launch::node_name;
+use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::is_node_of;
 use bellwether_scheduler::store::{
     Claim, DELETED_KEEP, DueTime, Execution, FinalState, Fire, FireTrigger, Job, Member,
-    MemberState, Operation, Overlap, Queue, Record, Servers, State,
+    MemberState, Newcomer, Operation, Overlap, Queue, Record, Servers, State,
 };
 
 use crate::cluster::voters::name_of;
-use crate::jobs::control::suspension::waiting_retries;
 use crate::jobs::control::trigger::replaced_time;
 use crate::jobs::read::placement::{DrainEffect, Placement};
 use crate::jobs::read::stage::{Basis, OneOff};
@@ -101,19 +100,21 @@ impl Consequences {
             self.repeat(view, job, claim);
         } else if view.state.kind_of(claim).is_current() || job.facts.overlap == Overlap::Allow {
             let runs = view.state.replaced_runs(job, None, &claim.targets);
-            let replaced = runs.queued.len() + runs.active.len();
-            self.count_runs(replaced, "open run", "will be replaced");
-            let others = job.open_runs().count().saturating_sub(replaced);
+            let mut replaced = BTreeSet::from_iter(runs.queued.into_iter().chain(runs.active));
+            let newcomer = Newcomer::of(claim.trigger, &claim.inputs);
+            let is_target = |node| claim.targets.contains(&node);
+            replaced.extend(view.state.yielding_retries(job, &newcomer, &is_target));
+            self.count_runs(replaced.len(), "open run", "will be replaced");
+            let others = job.open_runs().filter(|run| !replaced.contains(run)).count();
             self.count_runs(others, "earlier run", "will go on as well");
-            if job.facts.overlap != Overlap::Replace
+            let mut retries =
+                job.owed_retries().chain(job.queued_runs().filter(|it| it.attempt > 1));
+            if let Some(run) = retries.find(|run| !replaced.contains(run))
                 && !claim.inputs.is_other_work
-                && let Some(runs) = waiting_retries(view, job)
             {
-                let text = format!(
-                    "a retry that waits may do this work again; to cancel it: bellwether kill \
-                     {runs}"
-                );
-                self.add(Kind::Repeat, text);
+                let id = execution_id(view.state, run);
+                let text = "a retry that waits may do this work again; to cancel it";
+                self.add(Kind::Repeat, format!("{text}: bellwether kill {id}"));
             }
         }
         if let Some(text) = replaced_time(view, job, claim) {
@@ -218,7 +219,7 @@ impl Consequences {
         let open = execution.and_then(|execution| OpenRun::of(view, &execution));
         let text = match open.map(|open| open.activity) {
             _ if view.state.is_queued(run) => "the run will not start".into(),
-            Some(Activity::Queued(Wait::Turn)) => "the run will not start".into(),
+            Some(Activity::Queued(Wait::Turn | Wait::Enabling)) => "the run will not start".into(),
             Some(Activity::Unknown(_)) => {
                 format!("the run stays open until {node} responds again, or it is given up")
             }

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Map;
 
+use bellwether_base::english::counted;
 use bellwether_base::ident::{Index, check_job_name};
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::{self as cron, civil, moment::Direction};
@@ -31,9 +32,7 @@ use bellwether_scheduler::store::{
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::expiry;
-use crate::jobs::control::suspension::{
-    Terms, about_full_nodes, about_offsets, about_queued, about_retries, waiting_retries,
-};
+use crate::jobs::control::suspension::{Terms, about_full_nodes, about_offsets, about_queued};
 use crate::jobs::control::trigger::{EPHEMERAL_WARNING, claim_manually, instead_of};
 use crate::jobs::definition::{
     self, FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
@@ -217,6 +216,11 @@ fn store_with_time(
 ) -> Handled {
     let view = call.view;
     let stored = view.job_named(&job.spec().name);
+    // A correction of a call that is still retried, and so gets the new definition.
+    let is_correction = is_retried_correction(stored, job.spec(), kind);
+    if is_correction {
+        job.warnings.retain(|warning| warning != NEVER_FIRES);
+    }
     match overdue::of(view, stored, job.spec()) {
         Some(Overdue::Runs(at)) => {
             job.warnings.retain(|warning| warning != NEVER_FIRES);
@@ -227,10 +231,7 @@ fn store_with_time(
             }
         }
         Some(_) if then.run_once == RunOnce::Wanted => {}
-        // A correction of a call that is still retried. The warning about the retry says it all.
-        Some(Overdue::Repeated(_)) if is_retried_correction(view, stored, job.spec(), kind) => {
-            job.warnings.retain(|warning| warning != NEVER_FIRES);
-        }
+        Some(Overdue::Repeated(_)) if is_correction => {}
         Some(Overdue::Repeated(warning)) => job.warnings.push(warning.into()),
         Some(Overdue::TooLate) => job.warnings.push(overdue::TOO_LATE.into()),
         Some(Overdue::Missed(why)) => {
@@ -257,16 +258,13 @@ fn already_done(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobRes
     Ok(without_record(call, put, response))
 }
 
-fn is_retried_correction(
-    view: &ApiView<'_>,
-    stored: Option<&Job>,
-    new: &Spec,
-    kind: PutKind,
-) -> bool {
+fn is_retried_correction(stored: Option<&Job>, new: &Spec, kind: PutKind) -> bool {
     let Some(stored) = stored.filter(|job| job.timing.schedule == new.schedule) else {
         return false;
     };
-    kind == PutKind::Plain && waiting_retries(view, stored).is_some()
+    let is_retried =
+        stored.owed_retries().next().is_some() || stored.queued_runs().any(|run| run.attempt > 1);
+    kind == PutKind::Plain && is_retried
 }
 
 /// Whether `draft` says both when and what to run, as a new job must.
@@ -399,10 +397,17 @@ fn about_effects(
             warnings.push(format!("it will never run again unless it is enabled before {last}"));
         }
     }
+    let held = stored.open_fires().flat_map(|fire| fire.runs_in(Queue::Held)).count();
+    if held > 0 && !new.disabled {
+        warnings.push(format!("{} will now start", counted(held, "held run")));
+    }
     let is_edited = !stored.facts.disabled && *stored.spec != *put.spec;
+    let former_time = cron::one_off_time(&stored.timing.schedule);
+    let new_time = cron::one_off_time(&new.schedule);
+    let is_moved = former_time.zip(new_time).is_some_and(|(former, new)| former != new);
     if kind.withdraws() {
-        if let Some(at) = cron::one_off_time(&new.schedule)
-            && cron::one_off_time(&stored.timing.schedule) == Some(at)
+        if let Some(at) = new_time
+            && former_time == Some(at)
             && at <= stored.decided_until
             && !stored.runs_to_withdraw(&put.spec).is_empty()
         {
@@ -413,16 +418,16 @@ fn about_effects(
                  {name} --at {at}"
             ));
         }
-    } else if new.disabled || is_edited {
-        let mut queued = view.count_awaiting_turn(stored);
+    } else if new.disabled || (is_edited && !is_moved) {
         if !new.disabled {
-            queued += stored.open_fires().flat_map(|fire| fire.runs_in(Queue::Offset)).count();
+            let mut runs = Vec::from_iter(stored.open_fires().flat_map(Fire::executions));
+            runs.retain(|it| it.run.awaits_offset() || view.awaits_turn(it));
+            runs.retain(|it| !it.run.is_retry());
+            warnings.extend(about_queued(runs.len(), Some(&stored.name)));
         }
-        warnings.extend(about_queued(queued, Some(&stored.name)));
-        warnings.extend(about_retries(view, stored, !new.disabled));
         warnings.extend(about_full_nodes(view, stored));
-        let mut admitted = stored.open_fires().flat_map(Fire::admitted_runs);
-        if new.disabled && admitted.any(|run| view.has_failed(run.node)) {
+        let mut released = stored.open_runs().filter(|run| !view.state.is_queued(*run));
+        if new.disabled && released.any(|run| view.has_failed(run.node)) {
             warnings.push(format!(
                 "an open run may still start when its node responds again; to end it: bellwether \
                  kill {}",

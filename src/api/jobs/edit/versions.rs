@@ -76,7 +76,7 @@ pub(in crate::jobs) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<Ch
     // A run keeps its version if the job is changed before it ends.
     let position = match job.newest_executions().find(has_succeeded) {
         Some(run) => {
-            let number = view.state.version_at(job, run.group)?;
+            let number = view.state.version_of(job, run.id())?;
             versions.iter().position(|version| version.number == number)?
         }
         None => {

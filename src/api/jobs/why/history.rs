@@ -314,7 +314,7 @@ impl<'a> WhyQuestion<'a> {
         if run.trigger == FireTrigger::Rerun {
             account.notes.extend(run.due.map(Note::RerunOf));
         }
-        if let Some(version) = self.view.state.version_at(self.job, run.group)
+        if let Some(version) = self.view.state.version_of(self.job, run.id())
             && self.was_changed_since(version)
         {
             account.notes.push(Note::OlderVersion(version));

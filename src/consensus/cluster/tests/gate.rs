@@ -114,6 +114,11 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::SentCallIsRepeated
         | InjectedFault::CallAwaitsDeadline
         | InjectedFault::RerunHidesRetry
+        | InjectedFault::RetryIgnoresEdit
+        | InjectedFault::DisabledJobGoesOn
+        | InjectedFault::RetryKeepsPlace
+        | InjectedFault::CancelAfterRelease
+        | InjectedFault::MoveKeepsRetry
         | InjectedFault::RerunRepeatsDoneWork
         | InjectedFault::RerunOutlivesRelease
         | InjectedFault::DeletedCallIsOrdered

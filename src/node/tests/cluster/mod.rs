@@ -40,6 +40,7 @@ mod unsynced_ends;
 mod views;
 mod watch;
 mod world;
+mod yields;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 

@@ -37,11 +37,6 @@ struct Claimed {
     /// Whether runs of the job must not overlap, and if so, whether only on the same node.
     forbids: bool,
     per_node: bool,
-    start_deadline: Duration,
-    timeout: Duration,
-    kill_grace: Duration,
-    has_lock: bool,
-    lock_timeout: Duration,
     /// The definition, if it is from a file.
     of_file: Option<Spec>,
 }
@@ -211,11 +206,6 @@ impl Watch {
                     job: *job,
                     forbids: stored.facts.overlap != Overlap::Allow,
                     per_node: stored.facts.per_node,
-                    start_deadline: spec.start_deadline,
-                    timeout: spec.timeout.unwrap_or_default(),
-                    kill_grace: spec.kill_grace,
-                    has_lock: spec.lock().is_some(),
-                    lock_timeout: spec.lock_timeout,
                     of_file: (!spec.source_file.is_empty()).then_some(spec),
                 };
                 self.claims.insert(*group, claimed);
@@ -251,6 +241,11 @@ impl Watch {
     /// reachable nodes.
     fn ended(&self, run: RunId, entry: &Entry, machines: &[Machine], t: u64) {
         let claimed = &self.claims[&run.group];
+        let spec = self.oracle.spec_of(run);
+        let timeout = spec.timeout.unwrap_or_default();
+        let shortest_ms = |limit: fn(&Spec) -> Duration| {
+            self.oracle.specs_of(run).map(limit).min().unwrap_or_default().as_millis() as i64
+        };
         let ending = self.oracle.ending(run).expect("it has ended");
         let machine = machines.iter().find(|machine| machine.id == run.node).unwrap();
         let retry = self.retries.get(&run).copied();
@@ -258,8 +253,8 @@ impl Watch {
         let (seen, since) = retry.unwrap_or((claimed.seen, begun));
         match (ending.end, ending.reason) {
             (FinalState::Lost, Some(Reason::Unreachable)) => {
-                let bounds = claimed.start_deadline + claimed.timeout + claimed.kill_grace;
-                let limit = if claimed.timeout.is_zero() {
+                let bounds = spec.start_deadline + timeout + spec.kill_grace;
+                let limit = if timeout.is_zero() {
                     LOST_AFTER
                 } else {
                     (bounds + LOST_GRACE).min(LOST_AFTER)
@@ -267,17 +262,20 @@ impl Watch {
                 let waited = Duration::from_nanos(t - seen);
                 assert!(waited + LOST_GRACE / 60 >= limit, "{run} is given up after {waited:?}");
                 let runs = machine.launcher.running().any(|other| other == run);
-                assert!(!runs || claimed.timeout.is_zero(), "{run} has outlived its timeout");
+                assert!(!runs || timeout.is_zero(), "{run} has outlived its timeout");
             }
             (FinalState::Skipped, Some(Reason::Overlap)) if !self.steps => {
                 let waited = entry.wall.ms_since(claimed.wall);
-                let least = (claimed.start_deadline + claimed.kill_grace).as_millis() as i64;
+                let least = shortest_ms(|it| it.start_deadline + it.kill_grace);
                 assert!(waited >= least - SKEW_MS, "{run} has waited for {waited} ms only");
             }
-            (FinalState::Missed, Some(Reason::Lock(_))) if !self.steps => {
+            (FinalState::Missed, Some(Reason::Lock(_) | Reason::Suspended)) if !self.steps => {
                 let waited = entry.wall.ms_since(since);
-                let least = claimed.lock_timeout.as_millis();
-                assert!(waited >= least as i64 - SKEW_MS, "{run} has waited for {waited} ms only");
+                let least = shortest_ms(|it| it.lock_timeout);
+                assert!(waited >= least - SKEW_MS, "{run} has waited for {waited} ms only");
+            }
+            (FinalState::Missed, Some(Reason::Edited)) => {
+                assert!(self.oracle.may_be_refused(run), "{run} is allowed");
             }
             // An operator need not wait for the deadline.
             (FinalState::Missed, Some(Reason::Forgotten | Reason::NodeRemoved)) => {}
@@ -285,7 +283,7 @@ impl Watch {
             (FinalState::Missed, Some(Reason::StoreReplaced)) => {}
             // The time for which the node was unreachable or unable counts towards the deadline.
             (FinalState::Missed, Some(Reason::Unreachable | Reason::Unable(_)))
-                if claimed.has_lock && since != claimed.wall
+                if spec.lock().is_some() && since != claimed.wall
                     || self.oracle.slots.granted(run).is_some() => {}
             (FinalState::Missed, Some(Reason::Unreachable))
                 if run.attempt == 1 && self.is_withdrawn_by_file(claimed) => {}
@@ -296,7 +294,7 @@ impl Watch {
                 let waited = entry.wall.ms_since(since);
                 let same = entry.epoch == claimed.epoch && retry.is_none();
                 let skew = if same { 2 } else { SKEW_MS };
-                let least = claimed.start_deadline.as_millis() as i64 - skew;
+                let least = shortest_ms(|it| it.start_deadline) - skew;
                 assert!(waited >= least, "{run} is recorded as missed after {waited} ms");
             }
             _ => {}

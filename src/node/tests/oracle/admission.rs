@@ -1,6 +1,6 @@
 //! Checks which runs may start, must wait, or are skipped.
 
-use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::{Concurrency, Spec};
 use bellwether_scheduler::store::{
@@ -38,7 +38,9 @@ impl Oracle {
         let mut has_replaced = false;
         for ended in self.state.ended().iter().filter(|it| it.execution.run.is_retry()) {
             let run = ended.execution.id();
-            assert!(self.were_waiting.contains(&run) && !claim.is_node_catchup(), "{run} is ended");
+            let has_waited =
+                self.were_waiting.contains(&run) || self.turns.held(claim.job).contains(&run);
+            assert!(has_waited && !claim.is_node_catchup(), "{run} is ended");
             assert_eq!(Some(ended.execution.due_second()), claim.due, "{run} is ended");
             self.ended.insert(run, ended.ending);
             if let Some(failed) = self.attempt_before(run) {
@@ -126,6 +128,8 @@ impl Oracle {
         }
         let keeps_runs = claim.parent.is_some() || spec.runs_on_each() && count > 1;
         let is_folded = !claim.trigger.is_requested() && !keeps_runs;
+        let is_broken = |node: &NodeId| self.state.is_stuck(*node) || self.state.has_stopped(*node);
+        self.turns.broken = claim.targets.iter().copied().filter(is_broken).collect();
         let admission = self.turns.claim(
             (&claim, index, wall),
             (spec, self.turn_of[&index]),
@@ -171,6 +175,7 @@ impl Oracle {
         self.starts.waiting.extend(waiting.map(|waiting| (to, waiting)));
         let released = self.starts.released.remove(&from);
         self.starts.released.extend(released.map(|start| (to, start)));
+        self.edits.rename(from, to);
         self.turns.rename(from, to);
         self.slots.rename(from, to);
     }
@@ -197,6 +202,10 @@ impl Oracle {
             let is_queued = |&run: &RunId| self.state.queue_of(run) == Some(Queue::Job);
             let queued: Vec<RunId> = open.filter(is_queued).collect();
             assert_eq!(queued, self.turns.queued(id), "{id}: runs wait for earlier ones only");
+            let open = job.into_iter().flat_map(Job::open_runs);
+            let held =
+                Vec::from_iter(open.filter(|&it| self.state.queue_of(it) == Some(Queue::Held)));
+            assert_eq!(held, self.turns.held(id), "{id}: runs are held while it is disabled");
             self.counts.queued += match change {
                 StateChange::Claimed(_, group) => {
                     queued.iter().filter(|run| run.group == *group).count() as u64
@@ -216,7 +225,11 @@ impl Oracle {
             (!is_over).then_some(run)
         };
         let waits = |run| self.slots.was_waiting(run) || self.were_waiting.contains(&run);
-        for run in self.turns.settle(id, spec.as_ref(), &newest, &waits, wall) {
+        // `releases` checks that no run is started without its release.
+        let is_unreleased = |run| self.state.is_queued(run);
+        let mut ended = self.turns.hold(id, spec.as_ref(), &newest, &is_unreleased, wall);
+        ended.extend(self.turns.settle(id, spec.as_ref(), &newest, &waits, wall));
+        for run in ended {
             let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
             self.ended.insert(run, ending);
         }

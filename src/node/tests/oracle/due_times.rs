@@ -7,7 +7,7 @@ use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::{self as cron, JobTraits, Zone};
 use bellwether_job::node_files::Source;
-use bellwether_job::{Concurrency, RunOn, Spec};
+use bellwether_job::{RunOn, Spec};
 use bellwether_scheduler::store::{
     Claim, ClockReturn, FireTrigger, Job, JobPut, Record, Restored, SetBack, Skip,
 };
@@ -229,16 +229,7 @@ impl Oracle {
             // The end of a parent's run may have been recorded after the decisions for the edit.
             let mut owed = self.chained.keys().filter(|(id, _)| *id == job.id).count() as u64;
             owed += u64::from(is_late);
-            if spec.concurrency == Concurrency::Forbid {
-                owed += self.turns.skippable(job.id) as u64;
-            }
-            if put.facts.disabled {
-                owed +=
-                    self.starts.waiting.values().filter(|(it, _)| it.job == job.id).count() as u64;
-            }
-            let missed = self.state.job(job.id).expect("it is there").counts().missed_count;
-            let what = "a fire after another job is counted as missed when it is given up";
-            assert_eq!(missed, job.counts().missed_count + owed, "{}: {what}", put.name);
+            self.edits.misses = Some((job.id, job.counts().missed_count + owed));
         }
         let Some(mark) = put.mark else {
             assert!(!moves, "{}: an edit of the times or an enable moves the mark", put.name);

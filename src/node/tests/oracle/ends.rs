@@ -42,7 +42,7 @@ impl Oracle {
         assert!(!is_failure || !self.has_skip_code(*run, ending), "{run} has had nothing to do");
         match ending.end {
             _ if matches!(ending.reason, Some(Reason::Overlap | Reason::Hindered(_))) => {
-                let spec = &self.claimed[&run.group];
+                let spec = self.spec_of(*run);
                 assert_eq!(spec.concurrency, Concurrency::Replace, "{run} may wait for ever");
                 assert!(self.turns.is_queued(*run), "{run} has left the queue");
             }
@@ -52,8 +52,12 @@ impl Oracle {
             }
             FinalState::Skipped if ending.reason == Some(Reason::Killed) => {
                 self.counts.dropped += 1;
-                assert!(self.killed.contains(run), "{run} was not killed by a user");
+                let is_wanted = self.killed.contains(run) || self.edits.withdrawn.contains(run);
+                assert!(is_wanted, "{run} was not killed by a user");
                 assert_eq!(instance, None, "{run} is recorded as skipped, but was started");
+            }
+            FinalState::Skipped if ending.reason == Some(Reason::Edited) => {
+                assert!(self.may_be_refused(*run) && instance.is_none(), "{run} is allowed");
             }
             FinalState::Skipped if ending.reason == Some(Reason::SkipCode) => {
                 self.counts.idle += 1;
@@ -98,7 +102,7 @@ impl Oracle {
                         (EndCause::TimedOut, _) => FinalState::TimedOut,
                         (EndCause::Killed, _) => FinalState::Killed,
                         (EndCause::Own, ExitStatus::Code(code))
-                            if self.claimed[&run.group].exit_meanings().success.contains(code) =>
+                            if self.spec_of(*run).exit_meanings().success.contains(code) =>
                         {
                             FinalState::Succeeded
                         }
@@ -129,7 +133,7 @@ impl Oracle {
     }
 
     fn has_skip_code(&self, run: RunId, ending: &Ending) -> bool {
-        ending.exit_code.is_some_and(|code| self.claimed[&run.group].skip_codes.contains(code))
+        ending.exit_code.is_some_and(|code| self.spec_of(run).skip_codes.contains(code))
     }
 
     /// Whether this is the end of a process whose launcher had died, as the kernel has told it.
@@ -145,7 +149,7 @@ impl Oracle {
                 FinalState::Succeeded => status.0 == Some(0),
                 FinalState::Failed => status.0 != Some(0),
                 FinalState::Killed => self.killed.contains(run) || launcher.stopped.contains(run),
-                FinalState::TimedOut => self.claimed[&run.group].timeout.is_some(),
+                FinalState::TimedOut => self.spec_of(*run).timeout.is_some(),
                 FinalState::Lost | FinalState::Skipped | FinalState::Missed => false,
             }
     }

@@ -1,6 +1,7 @@
 //! Checks what follows the end of a run: its retry, and the fires of the jobs that run after it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -54,9 +55,11 @@ impl Oracle {
             | FinalState::Skipped
             | FinalState::Missed => false,
         };
-        let may = u64::from(run.attempt) <= spec.retries && !self.killed.contains(&run);
+        let is_wanted = !self.killed.contains(&run) && !self.edits.withdrawn.contains(&run);
+        let may = u64::from(run.attempt) <= spec.retries && is_wanted;
         if failed && may && self.state.job(job).is_some() {
             self.owed.insert(run, (job, wall));
+            self.end_records.insert(run, self.state.applied());
         }
     }
 
@@ -275,22 +278,32 @@ impl Oracle {
         let spec = &self.claimed[&run.group];
         let next = RunId { node, attempt: run.attempt + 1, ..run };
         let owed = self.owed.remove(&run);
-        let (_, since) = owed.unwrap_or_else(|| panic!("{run} is tried again and was not to be"));
+        let (job, since) = owed.unwrap_or_else(|| panic!("{run} is tried again and was not to be"));
         assert!(node == run.node || !spec.runs_on_each(), "{run} leaves its node");
         assert!(!self.retried.values().any(|&other| other == next), "{next} is made twice");
         assert_eq!(self.retried.insert(run, next), None, "{run} is tried again twice");
         // The retry of another target may have had this id before it moved.
         self.moved.remove(&next);
         let doublings = 1_u64 << (run.attempt - 1);
-        let first = spec.retry_backoff.as_millis() as u64;
-        let whole = (first * doublings).min(RETRY_WAIT_MAX.as_millis() as u64) as i64;
-        // A leader may record a retry late because of a handover.
-        let least = whole * 9 / 10 - 2;
-        let most = (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis() as i64);
         let wait = not_before.ms_since(wall);
         let waited = not_before.ms_since(since);
-        let in_time = wait <= most && wait.max(waited) >= least;
-        assert!(in_time, "{run} is tried again after {wait} ms of {whole}");
+        let is_in_time = |first: Duration| {
+            let whole = (first.as_millis() as u64 * doublings)
+                .min(RETRY_WAIT_MAX.as_millis() as u64) as i64;
+            // A leader may record a retry late because of a handover.
+            let least = whole * 9 / 10 - 2;
+            let most = (whole * 11 / 10).min(RETRY_WAIT_MAX.as_millis() as i64);
+            wait <= most && wait.max(waited) >= least
+        };
+        // The last edits may have been applied after the leader had decided the retry.
+        let mut backoffs = Vec::new();
+        for version in self.state.versions(self.state.job(job).expect("it exists")).iter().rev() {
+            backoffs.push(Spec::from_bytes(&version.spec).unwrap().retry_backoff);
+            if version.number < self.end_records[&run].0 {
+                break;
+            }
+        }
+        assert!(backoffs.iter().any(|it| is_in_time(*it)), "{run} waits {wait} ms: {backoffs:?}");
     }
 }
 

@@ -8,6 +8,7 @@
 mod admission;
 mod counts;
 mod due_times;
+mod edits;
 mod ends;
 mod failures;
 mod follow_ups;
@@ -26,12 +27,15 @@ use bellwether_scheduler::store::{
     Record, State, StateChange,
 };
 
+use self::edits::Edits;
 use self::failures::Failures;
 use self::follow_ups::DueKey;
 use self::starts::Starts;
 use super::launcher::Launchers;
 use super::slots::Slots;
 use super::turns::{Turn, Turns};
+
+pub(super) const UNEXPECTED_END: &str = "is ended, and was to stay";
 
 pub(super) struct Oracle {
     pub(super) state: State,
@@ -45,6 +49,7 @@ pub(super) struct Oracle {
     catch_ups: BTreeSet<Index>,
     ended: BTreeMap<RunId, Ending>,
     failures: Failures,
+    edits: Edits,
     /// Runs that were given up as lost, and whose node has reported the end later.
     told_late: BTreeSet<RunId>,
     /// The definition that each fire was claimed with, and how many attempts each target had left.
@@ -55,6 +60,8 @@ pub(super) struct Oracle {
     pub(super) moved: BTreeSet<RunId>,
     /// Runs that must be retried, and since when.
     owed: BTreeMap<RunId, (JobId, Wall)>,
+    /// The records that have ended those runs.
+    end_records: BTreeMap<RunId, Index>,
     /// The targets of each fire, with its job, while it may still succeed.
     fires: BTreeMap<Index, (JobId, Vec<NodeId>)>,
     /// The targets of all claims for each due time.
@@ -95,11 +102,13 @@ impl Oracle {
             catch_ups: BTreeSet::new(),
             ended: BTreeMap::new(),
             failures: Failures::default(),
+            edits: Edits::default(),
             told_late: BTreeSet::new(),
             claimed: BTreeMap::new(),
             retried: BTreeMap::new(),
             moved: BTreeSet::new(),
             owed: BTreeMap::new(),
+            end_records: BTreeMap::new(),
             fires: BTreeMap::new(),
             due_targets: BTreeMap::new(),
             due_fires: BTreeMap::new(),
@@ -156,6 +165,8 @@ impl Oracle {
         self.were_waiting =
             open.filter(|&it| self.state.queue_of(it) == Some(Queue::Start)).collect();
         let meant = self.meant(&record);
+        let open = self.state.open_runs().map(|(run, _)| run);
+        let unfinished = Vec::from_iter(open.chain(self.owed.keys().copied()));
         if let Record::Operation(Operation::Unpause) = &record {
             let all: Vec<Job> =
                 self.state.jobs().filter(|job| !self.outlasts_pause(job)).cloned().collect();
@@ -232,6 +243,9 @@ impl Oracle {
                 let mut spec = Spec::from_bytes(&job.spec).unwrap();
                 spec.retries = spec.retries.saturating_sub(self.attempts_before(claim, &spec));
                 self.claimed.insert(index, spec);
+                if claim.trigger == FireTrigger::Manual {
+                    self.edits.manual_fires.insert(index);
+                }
                 self.replace_retries(claim, (index, wall));
                 self.fires.insert(index, (job.id, claim.targets.clone()));
                 if claim.trigger == FireTrigger::Rerun && actor == "scheduler" {
@@ -285,6 +299,7 @@ impl Oracle {
             (Record::Operation(operation), _) => self.operate(operation, &meant, wall),
             _ => {}
         }
+        self.follow_edits(&change, &unfinished, wall);
         let claimed = &self.claimed;
         self.owed.retain(|run, (job, _)| {
             // If a job runs on each node, no other node takes the place of a removed one.
@@ -294,6 +309,11 @@ impl Oracle {
         self.note_recoveries(wall);
         self.check_offsets(&record, wall);
         self.take_turns(&change, wall);
+        self.check_misses(&unfinished);
+        for ended in self.state.ended().iter().filter(|it| it.execution.run.is_retry()) {
+            let run = ended.execution.id();
+            assert!(self.ended.contains_key(&run), "{run} {UNEXPECTED_END}: {ended:?}");
+        }
         self.chained.retain(|(id, _), _| {
             let job = self.state.job(*id);
             job.is_some_and(|job| !job.facts.disabled && !job.timing.parent.is_empty())

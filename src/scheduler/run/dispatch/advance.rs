@@ -6,6 +6,7 @@ use std::time::Duration;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
 
+use super::edits::EditFit;
 use super::nodes::Link;
 use super::phase::{Delivery, Phase, Progress, StartWindow};
 use super::receivers::Slot;
@@ -71,6 +72,12 @@ impl Dispatch {
         if window.is_expired(now) {
             return Step::End(FinalState::Missed, Reason::Expired);
         }
+        let fit = EditFit::of(state, run);
+        if fit == EditFit::Refused {
+            // The failure before a retry is reported in any case.
+            let end = if run.attempt == 1 { FinalState::Missed } else { FinalState::Skipped };
+            return Step::End(end, Reason::Edited);
+        }
         let slot = self.receivers.slot(run);
         let needs_release = state.is_queued(run);
         if phase == Phase::Releasing || (needs_release && slot == Some(Slot::Awaited)) {
@@ -88,6 +95,9 @@ impl Dispatch {
         }
         if now.mono >= window.deadline && phase != Phase::Admitted && !self.awaits_slot(run) {
             return self.miss(run, window, Reason::Unreachable, now);
+        }
+        if fit == EditFit::NeedsOtherNode {
+            return Step::Wait(window.deadline);
         }
         match slot {
             None | Some(Slot::Held) => {}
@@ -252,7 +262,7 @@ impl Dispatch {
     fn order(&mut self, state: &State, job: JobId, run: RunId, now: Now) {
         let Some(window) = self.runs.get(&(run.node, run)).map(|it| it.window) else { return };
         let Some(fire) = state.fire(job, run.group) else { return };
-        let Some(spec) = self.last_spec.of(fire) else {
+        let Some(spec) = self.last_spec.of(fire, run) else {
             // Every definition was readable when it was accepted.
             return self.decide(run, FinalState::Failed, Reason::Untraceable, now);
         };

@@ -39,8 +39,8 @@ impl Dispatch {
             return;
         }
         let Some((fire, stored)) = find(state, run) else { return };
-        let Some(endpoint) = Endpoint::of(&fire.spec) else { return };
-        let start_deadline = SpecReader::new(&fire.spec).start_deadline().get();
+        let Some(endpoint) = Endpoint::of(fire.spec_of(run)) else { return };
+        let start_deadline = SpecReader::new(fire.spec_of(run)).start_deadline().get();
         let since = stored.not_before.unwrap_or(fire.claimed);
         self.receivers.add(run, &endpoint, since, start_deadline);
     }

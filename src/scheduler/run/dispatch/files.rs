@@ -157,7 +157,7 @@ fn is_outdated(state: &State, job: JobId, run: RunId) -> bool {
     }
     let Some(stored) = state.job(job) else { return true };
     let Some(fire) = state.fire(job, run.group) else { return false };
-    let Some(claimed) = launch::claimed_spec(fire) else { return false };
+    let Some(claimed) = launch::run_spec(fire, run) else { return false };
     let Ok(current) = Spec::from_bytes(&stored.spec) else { return false };
     let is_rescheduled =
         current.schedule != claimed.schedule || current.timezone != claimed.timezone;

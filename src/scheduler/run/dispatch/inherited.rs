@@ -25,7 +25,7 @@ impl Dispatch {
                 self.untracked_waiting.insert(run);
             } else if fire.run(run).is_some_and(Run::is_queued) {
                 self.limit_wait(state, job, run, now);
-            } else if is_callback(&fire.spec) {
+            } else if is_callback(fire.spec_of(run)) {
                 self.untracked.entry(run.node).or_default().insert(run);
             } else {
                 self.adopt(state, scheduler, run, now);

@@ -17,10 +17,12 @@
 //! | `Sent` | Its node has no process, and no order that could start one. | `Unsent` |
 //! | `Admitted`, `Unsent`, `Releasing` | Another node suits it better. | `Moving` |
 //! | `Moving` | The move is committed. | `Unsent` |
+//! | `Unsent`, `Releasing` | Its job is edited or disabled, so that it waits anew. | |
 //! | any | It has ended, is unwanted, or has waited too long. | `Ending` |
 
 mod advance;
 mod callbacks;
+mod edits;
 mod files;
 mod inherited;
 mod moves;
@@ -86,9 +88,10 @@ pub enum DispatchTask {
 struct LastSpec(Option<(Rc<[u8]>, Rc<Spec>)>);
 
 impl LastSpec {
-    fn of(&mut self, fire: &Fire) -> Option<Rc<Spec>> {
-        if !self.0.as_ref().is_some_and(|(stored, _)| Rc::ptr_eq(stored, &fire.spec)) {
-            self.0 = Some((Rc::clone(&fire.spec), Rc::new(launch::claimed_spec(fire)?)));
+    fn of(&mut self, fire: &Fire, run: RunId) -> Option<Rc<Spec>> {
+        let own = fire.spec_of(run);
+        if !self.0.as_ref().is_some_and(|(stored, _)| Rc::ptr_eq(stored, own)) {
+            self.0 = Some((Rc::clone(own), Rc::new(launch::run_spec(fire, run)?)));
         }
         self.0.as_ref().map(|(_, spec)| Rc::clone(spec))
     }
@@ -163,10 +166,7 @@ impl Dispatch {
                 self.nodes.forget_removed(state);
                 self.files.forget_removed_nodes(state);
             }
-            StateChange::Killed(_, run) => {
-                self.retries.forget(*run);
-                self.killed(state, *run, now);
-            }
+            StateChange::Killed(_, run) => self.killed(state, *run, now),
             StateChange::JobDeleted(_)
             | StateChange::Restored(_)
             | StateChange::Paused
@@ -181,6 +181,9 @@ impl Dispatch {
             | StateChange::Noted
             | StateChange::Unlinked(_)
             | StateChange::Void(_) => {}
+        }
+        for &run in state.unretried() {
+            self.retries.forget(run);
         }
         self.update_waits(state, now);
         self.start_queued(state, scheduler, now);
@@ -444,10 +447,14 @@ impl Dispatch {
 
     /// Forgets `run`, and lets its node do the same.
     fn forget(&mut self, run: RunId) {
-        self.set_phase(run, Phase::Ending);
-        self.runs.remove(&(run.node, run));
+        self.untrack(run);
         self.lost.remove(&run);
         self.send(run, SessionBody::Settle);
+    }
+
+    fn untrack(&mut self, run: RunId) {
+        self.set_phase(run, Phase::Ending);
+        self.runs.remove(&(run.node, run));
     }
 
     /// Returns the next task. Call this until it returns `None` after every other call.

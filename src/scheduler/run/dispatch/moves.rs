@@ -10,6 +10,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now};
 use bellwether_job::SpecReader;
 
+use super::edits::EditFit;
 use super::receivers::Slot;
 use super::{Dispatch, Link, ORDERS_PER_TURN, Phase, Progress, StartWindow, Tracked, find};
 use crate::run::session::SessionBody;
@@ -83,7 +84,7 @@ impl Dispatch {
                 continue;
             }
             let Some(fire) = state.fire(job, run.group) else { continue };
-            let tags = SpecReader::new(&fire.spec).tags().json();
+            let tags = SpecReader::new(fire.spec_of(run)).tags().json();
             if without_node.contains(tags) {
                 continue;
             }
@@ -137,7 +138,7 @@ impl Dispatch {
         for run in ordered.into_iter().skip(accepted) {
             let Some(job) = state.open_run(run) else { continue };
             let Some(fire) = state.fire(job, run.group) else { continue };
-            let tags = SpecReader::new(&fire.spec).tags().json();
+            let tags = SpecReader::new(fire.spec_of(run)).tags().json();
             if without_room.contains(tags) || !self.may_leave(state, run, now) {
                 continue;
             }
@@ -251,7 +252,10 @@ impl Dispatch {
         let is_expected = now.mono < self.node_expected_until(run)
             && node.link() == Link::Unheard
             && node.condition.is_none();
-        if (is_expected || node.can_start()) && !state.is_drained(run.node) {
+        if (is_expected || node.can_start())
+            && !state.is_drained(run.node)
+            && EditFit::of(state, run) != EditFit::NeedsOtherNode
+        {
             return false;
         }
         self.may_leave(state, run, now)
@@ -306,7 +310,7 @@ impl Dispatch {
         is_wanted: &dyn Fn(NodeId) -> bool,
     ) -> Option<NodeId> {
         let fire = state.fire(job, run.group)?;
-        let spec = launch::claimed_spec(fire)?;
+        let spec = launch::run_spec(fire, run)?;
         // Another node may have done its part of the due time already.
         if fire.is_rerun() && wanted_nodes(&spec) > 1 {
             return None;

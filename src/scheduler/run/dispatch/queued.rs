@@ -1,5 +1,5 @@
 //! Releases a run when its offset has passed. Limits how long a run waits for the run that it
-//! replaces, for its lock, or for a slot at its receiver.
+//! replaces, for its lock, for the enabling of its job, or for a slot at its receiver.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -92,6 +92,12 @@ impl Dispatch {
             self.forget_move(run);
             self.files.forget(run);
         }
+        for &(_, run) in state.enqueued().iter().filter(|(_, run)| state.is_queued(*run)) {
+            // An edit has changed what it waits for. It is tracked anew when it leaves its queue.
+            self.untrack(run);
+            self.untracked_waiting.remove(&run);
+            self.receivers.remove(run);
+        }
         let ended = state.ended().iter().map(|run| (run.job, run.execution.id()));
         for (job, run) in state.enqueued().iter().chain(state.dequeued()).copied().chain(ended) {
             self.limit_wait(state, job, run, now);
@@ -120,6 +126,9 @@ impl Dispatch {
                 Some(Queue::Job) => state.refusal(state.why_unreplaced(run), now.wall),
                 Some(Queue::Lock) => {
                     Ending::decided(FinalState::Missed, Reason::Lock(LockMiss::Timeout), now.wall)
+                }
+                Some(Queue::Held) => {
+                    Ending::decided(FinalState::Missed, Reason::Suspended, now.wall)
                 }
                 Some(Queue::Start) | None => continue,
             };

@@ -23,18 +23,18 @@ impl Dispatch {
     /// Sets how long `run` may wait for a node, and when it expires, if it is a callback.
     pub(super) fn limit_call(&mut self, state: &State, run: RunId, now: Now) {
         let Some((fire, stored)) = find(state, run) else { return };
-        if !(stored.awaits_release() || stored.is_retry()) || !is_callback(&fire.spec) {
+        if !(stored.awaits_release() || stored.is_retry()) || !is_callback(fire.spec_of(run)) {
             return;
         }
         // With a lock, it would keep other jobs from running on healthy nodes.
-        let outlasts_nodes = state.awaits_any_node(run) && Lock::of(&fire.spec).is_none();
+        let outlasts_nodes = state.awaits_any_node(run) && Lock::of(fire.spec_of(run)).is_none();
         if outlasts_nodes {
             self.extend_deadline(state, run, now);
         }
         let Some(tracked) = self.runs.get_mut(&(run.node, run)) else { return };
         tracked.window.outlasts_nodes = outlasts_nodes;
         if stored.is_retry() && !fire.is_requested() {
-            tracked.window.expires = SpecReader::new(&fire.spec).expires_at().get();
+            tracked.window.expires = SpecReader::new(fire.spec_of(run)).expires_at().get();
         }
         // A timer can't be removed, and the job may expire in years.
         if let Some(at) = tracked.window.expiry(now)
@@ -62,7 +62,8 @@ impl Dispatch {
             return;
         }
         if std::mem::take(&mut tracked.window.outlasts_nodes) {
-            tracked.window.deadline = now.mono + SpecReader::new(&fire.spec).start_deadline().get();
+            tracked.window.deadline =
+                now.mono + SpecReader::new(fire.spec_of(run)).start_deadline().get();
         }
         if tracked.phase == Phase::Releasing {
             self.set_phase(run, Phase::Unsent);

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
+use bellwether_job::{Feature, Spec};
 
 use super::moves::conflicting_groups;
 use super::tracking::is_manual;
-use super::{Dispatch, Phase, SESSIONS_WITHIN, StartWindow, Tracked, not_before};
+use super::{Dispatch, Phase, SESSIONS_WITHIN, StartWindow, Tracked, find, not_before};
 use crate::run::{backoff, launch};
 use crate::schedule::Scheduler;
-use crate::store::{Queue, Record, Retry, Run, State};
+use crate::store::{Record, Retry, Run, State};
 
 /// The retries that are not applied yet. Thousands of runs may fail together.
 #[derive(Debug, Default)]
@@ -111,24 +112,27 @@ impl Dispatch {
         if self.retries.decided.contains_key(&run) {
             return;
         }
+        let definition = match state.job(job) {
+            Some(job) if Feature::YieldingRetries.is_in(state.schema()) => &job.spec,
+            Some(_) | None => &fire.spec,
+        };
         // Every definition was readable when it was accepted.
-        let spec = launch::claimed_spec(fire).unwrap_or_default();
+        let spec = Spec::from_bytes(definition).unwrap_or_default();
         let by = self.began + SESSIONS_WITHIN;
-        if !self.is_reachable(run.node) && !spec.runs_on_each() && now.mono < by {
+        if !self.is_reachable(run.node) && !fire.per_node && now.mono < by {
             self.retries.by_node.insert((run.node, run));
             self.checks.arm(by, run);
             return;
         }
         let mut node = run.node;
-        if !spec.runs_on_each() {
+        if !fire.per_node && !spec.runs_on_each() {
             let groups = conflicting_groups(state, job, run);
             let is_free = |node| self.can_start(node) && !self.is_chosen(job, &groups, node);
             let may_stay = self.can_start(run.node);
             node = launch::retry_node(state, job, fire, &spec, run, may_stay, &is_free);
         }
         let retry_after = self.retries.retry_after.remove(&run);
-        let unsent = fire.runs.iter().filter(|it| it.is_unsent_call()).count() as u32;
-        let counted = RunId { attempt: run.attempt.saturating_sub(unsent), ..run };
+        let counted = RunId { attempt: run.attempt.saturating_sub(fire.unsent_calls()), ..run };
         let mut not_before = now.wall + backoff::wait(&spec, counted, retry_after);
         if fire.run(run).is_some_and(Run::is_unsent_call) {
             not_before = now.wall;
@@ -151,7 +155,7 @@ impl Dispatch {
         if let Some(failed) = failed {
             self.retries.forget(failed);
         }
-        if state.queue_of(run) == Some(Queue::Lock) {
+        if find(state, run).is_none_or(|(_, stored)| !stored.state.is_admitted()) {
             return;
         }
         let left = if state.applied() <= self.held_up {

@@ -126,7 +126,7 @@ impl Dispatch {
             _ => return,
         };
         let Some(fire) = state.fire(job, run.group) else { return };
-        let Some(receiver) = receiver(&fire.spec) else { return };
+        let Some(receiver) = receiver(fire.spec_of(run)) else { return };
         self.reach.note(&receiver, run.node, end, now.mono);
         if end != CallEnd::Succeeded {
             self.receivers.note_failure(run, has_response, now.mono);
@@ -139,7 +139,7 @@ impl Dispatch {
         // After a shortened try, the next one is owed even if no other node is left.
         let is_owed = self.runs.get(&(run.node, run)).is_some_and(|it| it.has_further_try);
         let has_spare = |spec: Spec| self.spare_node(state, job, &spec, run, now).is_some();
-        if is_owed || launch::claimed_spec(fire).is_some_and(has_spare) {
+        if is_owed || launch::run_spec(fire, run).is_some_and(has_spare) {
             ending.reason = Some(Reason::Unsent);
         }
     }
@@ -168,7 +168,7 @@ impl Dispatch {
     ) -> Option<NodeId> {
         let fire = state.fire(job, run.group)?;
         let tried = tried_nodes(fire, run);
-        let receiver = if self.reach.is_empty() { None } else { receiver(&fire.spec) };
+        let receiver = if self.reach.is_empty() { None } else { receiver(fire.spec_of(run)) };
         let is_spare = |node| {
             self.can_start(node)
                 && !tried.contains(&node)

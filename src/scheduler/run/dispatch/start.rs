@@ -72,7 +72,6 @@ impl Dispatch {
         if job.facts.overlap != Overlap::Replace {
             return;
         }
-        self.retries.forget_cancelled(state, job.id);
         for run in admitted {
             self.limit_wait(state, job.id, run, now);
         }
@@ -92,10 +91,10 @@ impl Dispatch {
         }
         delivery.is_ordered = true;
         let Some(fire) = state.fire(job, run.group) else { return };
-        if SpecReader::new(&fire.spec).timeout().is_default() {
+        if SpecReader::new(fire.spec_of(run)).timeout().is_default() {
             return;
         }
-        let Some(spec) = launch::claimed_spec(fire) else { return };
+        let Some(spec) = launch::run_spec(fire, run) else { return };
         let Some(spawn) = launch::spawn_order(state, job, run, &spec) else { return };
         let order = Order { epoch: self.epoch, deadline: Mono(0), spawn };
         let message = SessionBody::Order(Box::new(order));
@@ -107,17 +106,14 @@ impl Dispatch {
         let FireRuns { job, fire, mut runs, was_queued } = batch;
         // A record can both create a run and take it from a queue, or release a tracked one.
         runs.retain(|&run| !self.runs.contains_key(&(run.node, run)));
-        if runs.is_empty() {
-            return;
-        }
-        let spec = self.last_spec.of(fire);
-        let has_spread = spec.as_ref().is_some_and(|spec| spec.spread.is_some());
-        let has_lock = spec.as_ref().is_some_and(|spec| !spec.lock.is_empty());
-        // The offsets may have passed while there was no leader, or while its disk was full.
-        let is_inherited = has_spread && fire.group <= self.inherited.max(self.held_up);
-        let may_be_late = is_inherited || state.applied() <= self.held_up;
         for run in runs {
             let Some(stored) = fire.run(run) else { continue };
+            let spec = self.last_spec.of(fire, run);
+            let has_spread = spec.as_ref().is_some_and(|spec| spec.spread.is_some());
+            let has_lock = spec.as_ref().is_some_and(|spec| !spec.lock.is_empty());
+            // The offsets may have passed while there was no leader, or while its disk was full.
+            let is_inherited = has_spread && fire.group <= self.inherited.max(self.held_up);
+            let may_be_late = is_inherited || state.applied() <= self.held_up;
             let time_left = if may_be_late {
                 launch::late_time_left(state, scheduler, job, run, now.wall)
             } else if let Some(spec) = &spec {

@@ -5,7 +5,7 @@ use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_job::Spec;
 
-use super::{Dispatch, Phase, Progress};
+use super::{Dispatch, Phase, Progress, find};
 use crate::run::session::SessionBody;
 use crate::run::{launch, rules};
 use crate::store::{Ending, FinalState, Finished, Job, Reason, Record, State};
@@ -122,8 +122,7 @@ impl Dispatch {
 
     /// The time at which `run` counts as lost if its node has no session until then.
     pub(super) fn lost_at(&self, state: &State, run: RunId) -> Mono {
-        let job = state.open_run(run);
-        let spec = job.and_then(|job| state.fire(job, run.group)).and_then(launch::claimed_spec);
+        let spec = find(state, run).and_then(|(fire, _)| launch::run_spec(fire, run));
         let mut since = self.away_since(run.node);
         if spec.as_ref().is_some_and(Spec::is_callback) {
             since = self.nodes.get(run.node).last_heard.unwrap_or(since);

@@ -404,7 +404,7 @@ impl JobPast {
             let newest = self.history.newest_ended();
             let is_added = self.extend_skip(newest, RecordedSkip { index, wall, skip }, schema);
             if is_added {
-                self.history.drop_inputs(fire.group);
+                self.history.drop_details(fire.group);
                 return;
             }
         }
@@ -578,7 +578,7 @@ impl State {
         }
         self.end_incidents_of_params(id, wall);
         self.settle_chained(id, index, wall);
-        self.adapt_queue(id, index, wall);
+        self.adapt_runs(id, index, wall);
     }
 
     pub(super) fn delete_job(&mut self, id: JobId, kill: bool, wall: Wall) -> StateChange {
@@ -657,7 +657,7 @@ impl State {
         if !job.facts.ends.is_ephemeral() {
             last_attempts.extend(job.owed_retries().filter_map(|run| job.execution(run)));
             for retry in job.queued_runs().filter(|run| run.attempt > 1) {
-                if !kill || job.execution(retry).is_some_and(|it| !it.run.awaits_release()) {
+                if !kill || job.execution(retry).is_some_and(|it| !it.run.is_waiting_retry()) {
                     last_attempts.extend(job.attempt_before(retry));
                 }
             }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use bellwether_base::codec::fields;
-use bellwether_base::ident::{Index, JobId};
+use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::Feature;
 
@@ -129,9 +129,19 @@ impl State {
         former.chain([self.current_version(job)]).collect()
     }
 
-    /// The version that `job` had at the claim `group`. `None` only if a server without
+    /// The version of `job` that `run` has or had. `None` only if a server without
     /// [`Feature::Outcomes`] was in the cluster when that version was forgotten.
-    pub fn version_at(&self, job: &Job, group: Index) -> Option<u64> {
+    pub fn version_of(&self, job: &Job, run: RunId) -> Option<u64> {
+        let open = job.fire(run.group).and_then(|fire| fire.run(run));
+        if let Some(open) = open.filter(|open| open.version != 0) {
+            return Some(open.version);
+        }
+        let ended = job.past.as_ref().and_then(|past| past.history.later_versions().get(&run));
+        ended.copied().or_else(|| self.version_at(job, run.group))
+    }
+
+    /// The version that `job` had at the claim `group`.
+    pub(in crate::store) fn version_at(&self, job: &Job, group: Index) -> Option<u64> {
         if job.version <= group.0 {
             return Some(job.version);
         }

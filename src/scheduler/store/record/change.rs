@@ -137,6 +137,7 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) audit_events: Vec<AuditEvent>,
     pub(in crate::store) enqueued: Vec<(JobId, RunId)>,
     pub(in crate::store) dequeued: Vec<(JobId, RunId)>,
+    pub(in crate::store) unretried: Vec<RunId>,
     pub(in crate::store) followers: Vec<JobId>,
     pub(in crate::store) changed_incidents: BTreeSet<JobId>,
     pub(in crate::store) unretried_losses: Vec<(JobId, Execution)>,

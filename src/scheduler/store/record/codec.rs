@@ -199,6 +199,7 @@ impl Ending {
     pub(crate) fn schema(&self) -> u16 {
         match self.reason {
             Some(Reason::Unsent) => Feature::UnsentCalls.schema(),
+            Some(Reason::Edited) => Feature::YieldingRetries.schema(),
             _ if self.http_status.is_some() => Feature::Endings.schema(),
             Some(Reason::Expired | Reason::Rerun) => Feature::WaitingRuns.schema(),
             Some(Reason::FinalStatus | Reason::FullReceiver) => Feature::Callbacks.schema(),
@@ -421,6 +422,7 @@ variants!(Reason "reason" {
     Expired = 28 "expired",
     Rerun = 29 "rerun",
     Unsent = 30 "unsent",
+    Edited = 31 "edited",
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
@@ -549,6 +551,7 @@ fields!(Fire {
     trigger,
     claimed,
     retries,
+    edits: Added,
     idempotent,
     per_node,
     spec: OwnDefinition,
@@ -580,7 +583,7 @@ impl OwnDefinition {
     }
 }
 
-fields!(Run { node, attempt, record, state, retried, killed, not_before });
+fields!(Run { node, attempt, record, state, version: Added, retried, killed, not_before });
 
 // Schema 1 has a truth value here.
 variants!(Killed "end of a run" { No = 0, OnRequest = 1, Replaced = 2, Withdrawn = 3 });
@@ -594,6 +597,7 @@ impl Codec for RunState {
             Self::Queued(Queue::Lock) => out.u8(3),
             Self::Queued(Queue::Offset) => out.u8(4),
             Self::Queued(Queue::Start) => out.u8(5),
+            Self::Queued(Queue::Held) => out.u8(6),
         };
     }
 
@@ -605,6 +609,7 @@ impl Codec for RunState {
             3 => Ok(Self::Queued(Queue::Lock)),
             4 => Ok(Self::Queued(Queue::Offset)),
             5 => Ok(Self::Queued(Queue::Start)),
+            6 => Ok(Self::Queued(Queue::Held)),
             _ => Err(DecodeError::Invalid("state of a run")),
         }
     }

@@ -591,6 +591,8 @@ pub enum Reason {
     /// The node has got no connection for this call, so a further attempt follows at once, and uses
     /// up none of the `retries`.
     Unsent,
+    /// The job was edited, and its new definition does not allow this run.
+    Edited,
 }
 
 /// Why a run did not get its lock.

@@ -89,7 +89,7 @@ impl Occupants {
 }
 
 impl Facts {
-    fn place(&self, node: NodeId) -> Place {
+    pub(super) fn place(&self, node: NodeId) -> Place {
         if self.per_node { Some(node) } else { None }
     }
 }
@@ -108,7 +108,7 @@ impl TakenPlaces {
                 // Queued reruns and other work do not count towards `queue_max`. A rerun may even
                 // be queued while its place is free, behind an earlier rerun on another node.
                 let waits_apart = !fire.kind.is_current() && !run.has_place();
-                if run.awaits_offset() || waits_apart {
+                if run.stands_aside() || waits_apart {
                     continue;
                 }
                 let place = job.facts.place(run.node);
@@ -129,6 +129,22 @@ impl TakenPlaces {
         Self { facts: job.facts, places }
     }
 
+    /// The places that hinder a run of the open fire `own`. If the job has one place, and an
+    /// earlier run of that fire holds it, the run shares it.
+    fn for_late_run(state: &State, job: &Job, own: Index) -> Self {
+        let mut taken = Self::of(state, job, Some(own));
+        if !job.facts.per_node {
+            // After a change of the job, several fires may have that place.
+            let holders = job.open_fires().filter(|other| other.has_place());
+            let is_only_holder = holders.map(|holder| holder.group).eq([own]);
+            if is_only_holder {
+                // The runs of other fires wait for this one, so they must not hold it up.
+                taken.places.clear();
+            }
+        }
+        taken
+    }
+
     /// Whether a new run on `node` gets its place, as far as `concurrency` decides that.
     fn admission(&self, node: NodeId, kind: FireKind) -> Admission {
         let Some(occupants) = self.places.get(&self.facts.place(node)) else {
@@ -147,15 +163,14 @@ impl TakenPlaces {
 /// The unfinished reruns that a later one waits for.
 #[derive(Default)]
 struct EarlierReruns {
-    has_any: bool,
     places: BTreeSet<Place>,
 }
 
 impl EarlierReruns {
     fn add(&mut self, facts: Facts, fire: &Fire) {
         if fire.kind.is_serial() {
-            self.has_any = true;
-            self.places.extend(fire.unfinished().map(|run| facts.place(run.node)));
+            let runs = fire.unfinished().filter(|run| !run.is_held());
+            self.places.extend(runs.map(|run| facts.place(run.node)));
         }
     }
 
@@ -163,7 +178,7 @@ impl EarlierReruns {
     fn block(&self, kind: FireKind, place: Place) -> bool {
         match kind {
             FireKind::Ordinary | FireKind::CaughtUp | FireKind::OtherWork => false,
-            FireKind::Rerun => self.has_any,
+            FireKind::Rerun => !self.places.is_empty(),
             // Unlike `CaughtUp`, this repeats a due time, for nodes that were away.
             FireKind::NodeCatchup => self.places.contains(&place),
         }
@@ -187,7 +202,7 @@ impl Job {
             |run: &RunId| Some(run.group) != own && places.contains(&self.facts.place(run.node));
         // The runs that wait for a place must end first. A run that waits for its lock holds a
         // place, and its end would pass that place on to a run that is about to be replaced.
-        let queues = [Queue::Job, Queue::Lock, Queue::Start];
+        let queues = [Queue::Held, Queue::Job, Queue::Lock, Queue::Start];
         let queued = queues.into_iter().flat_map(|queue| self.preemptible_runs(queue));
         let active = self.preemptible_fires().flat_map(Fire::active_runs);
         ReplacedRuns {
@@ -219,7 +234,7 @@ impl Job {
                         taken.insert((place, fire.group));
                     }
                 } else if may_start
-                    && !run.awaits_offset()
+                    && !run.stands_aside()
                     && !earlier_reruns.block(fire.kind, place)
                 {
                     waiting.push(fire.run_id(run));
@@ -335,22 +350,19 @@ impl State {
         self.job(self.open_run(run)?)
     }
 
-    /// The state of `run` of the job `id`, whose offset has passed. If the job has one place, and
-    /// an earlier run of the same fire holds it, `run` shares it.
+    /// The state of `run` of the job `id`, whose offset has passed.
     pub(super) fn late_admission(&self, id: JobId, run: RunId, wall: Wall) -> RunState {
         let Some(job) = self.job(id) else { unreachable!("a deleted job has no queue") };
         let Some(fire) = job.fire(run.group) else { unreachable!("a queued run has an open fire") };
-        let mut taken = TakenPlaces::of(self, job, Some(fire.group));
-        if !job.facts.per_node {
-            // After a change of the job, several fires may have that place.
-            let holders = job.open_fires().filter(|other| other.has_place());
-            let is_only_holder = holders.map(|holder| holder.group).eq([fire.group]);
-            if is_only_holder {
-                // The runs of other fires wait for this one, so they must not hold it up.
-                taken.places.clear();
-            }
-        }
+        let taken = TakenPlaces::for_late_run(self, job, fire.group);
         self.admission_among(&taken, job, fire.kind, &[run.node], wall)[0]
+    }
+
+    /// Whether the place of the ordinary `run`, which stands aside, is free for it.
+    pub(super) fn is_place_free(&self, run: RunId) -> bool {
+        let Some(job) = self.job_of_open_run(run) else { return false };
+        let taken = TakenPlaces::for_late_run(self, job, run.group);
+        matches!(taken.admission(run.node, FireKind::Ordinary), Admission::Start)
     }
 
     fn admission_among(
@@ -459,10 +471,10 @@ impl State {
         self.queue_of(run).is_some()
     }
 
-    /// Requests the lock that the open fire of `run` was claimed with: see [`State::request_lock`].
+    /// Requests the lock that the definition of the open `run` has: see [`State::request_lock`].
     pub(super) fn request_lock_of_fire(&mut self, id: JobId, run: RunId) -> RunState {
         let (fire, _) = self.fire_of(id, run);
-        let spec = Rc::clone(&fire.spec);
+        let spec = Rc::clone(fire.spec_of(run));
         self.request_lock(id, run, &spec)
     }
 
@@ -520,11 +532,8 @@ impl State {
         }
     }
 
-    /// Adapts the queue of a job to its new definition, which may start or end queued runs.
-    pub(in crate::store) fn adapt_queue(&mut self, id: JobId, index: Index, wall: Wall) {
-        if self.job(id).is_some_and(|job| job.facts.disabled) {
-            self.cancel_offsets(id, index, wall);
-        }
+    /// Adapts the queue of a job to its new `concurrency`, which may start or end queued runs.
+    pub(super) fn adapt_queue(&mut self, id: JobId, index: Index, wall: Wall) {
         if let Some(job) = self.job(id)
             && job.facts.overlap == Overlap::Forbid
         {

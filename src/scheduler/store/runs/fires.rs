@@ -28,8 +28,10 @@ pub struct Fire {
     pub kind: FireKind,
     /// When the fire was claimed.
     pub claimed: Wall,
-    /// The job's definition at the time of the claim: a later edit only affects later fires.
+    /// The job's definition at the time of the claim, which its runs have at first.
     pub spec: Rc<[u8]>,
+    /// The later definitions that its open runs have, each with its [`Run::version`].
+    pub edits: Vec<(u64, Rc<[u8]>)>,
     /// Maximum number of retries for each target. Each [`Reason::Unsent`] adds one.
     pub retries: u8,
     /// Whether a lost run counts as failed and may be retried.
@@ -89,6 +91,8 @@ pub struct Run {
     /// Index of the record that ended the run, which also contains the end of its output. 0 while
     /// the run is open, or if the claim itself skipped the run.
     pub record: Index,
+    /// The version of the job that an open run has instead of [`Fire::spec`]; otherwise 0.
+    pub version: u64,
     /// Whether the run was retried: another attempt exists.
     pub retried: bool,
     /// The earliest start of a retry or of a run with an offset, or when the run last left a queue.
@@ -156,6 +160,8 @@ pub enum Queue {
     Lock,
     /// Its release by the leader. It is a retry or a callback, and has its place and its lock.
     Start,
+    /// The enabling of its job. Until then, it hinders no other run.
+    Held,
 }
 
 impl RunState {
@@ -173,6 +179,7 @@ impl Run {
             attempt,
             state,
             record: Index(0),
+            version: 0,
             retried: false,
             not_before: None,
             killed: Killed::No,
@@ -199,14 +206,24 @@ impl Run {
         self.state == RunState::Queued(Queue::Start)
     }
 
-    /// Whether the run is a retry that a rerun can replace.
-    pub fn is_waiting_retry(&self) -> bool {
-        self.is_retry() && self.awaits_release()
+    /// Whether the run waits until its job is enabled.
+    pub fn is_held(&self) -> bool {
+        self.state == RunState::Queued(Queue::Held)
     }
 
-    /// Whether the run waits neither for its offset nor for other runs of its job.
+    /// Whether the run neither has its place nor waits for it.
+    pub fn stands_aside(&self) -> bool {
+        self.awaits_offset() || self.is_held()
+    }
+
+    /// Whether the run is a retry that a rerun can replace.
+    pub fn is_waiting_retry(&self) -> bool {
+        self.is_retry() && (self.awaits_release() || self.is_held())
+    }
+
+    /// Whether the run has its place among the runs of its job.
     pub(super) fn has_place(&self) -> bool {
-        !matches!(self.state, RunState::Queued(Queue::Offset | Queue::Job))
+        !self.stands_aside() && self.state != RunState::Queued(Queue::Job)
     }
 
     /// Whether the run is a retry after a failed attempt.
@@ -242,7 +259,7 @@ impl Run {
         if was_killed && self.killed == Killed::Replaced {
             ending.reason = Some(Reason::Replaced);
         }
-        Self { state: RunState::Ended(ending), record, ..self }
+        Self { state: RunState::Ended(ending), record, version: 0, ..self }
     }
 
     /// The outcome of the target if this is its last attempt. A retry that never started leaves the
@@ -262,6 +279,20 @@ impl Fire {
     /// The id of `run`, which must belong to this fire.
     pub fn run_id(&self, run: &Run) -> RunId {
         RunId { group: self.group, node: run.node, attempt: run.attempt }
+    }
+
+    /// The definition of the open `run`.
+    pub fn spec_of(&self, run: RunId) -> &Rc<[u8]> {
+        if self.edits.is_empty() {
+            return &self.spec;
+        }
+        let version = self.run(run).map_or(0, |run| run.version);
+        self.edits.iter().find(|(of, _)| *of == version).map_or(&self.spec, |(_, spec)| spec)
+    }
+
+    /// How many of the attempts have used up none of the retries.
+    pub(crate) fn unsent_calls(&self) -> u32 {
+        self.runs.iter().filter(|run| run.is_unsent_call()).count() as u32
     }
 
     /// The due time, or the second of the claim if there is none.

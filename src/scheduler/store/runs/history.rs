@@ -32,6 +32,8 @@ pub(in crate::store) struct History {
     ended_reruns: usize,
     /// The inputs of the open and the ended fires that have any, by claim.
     inputs: BTreeMap<Index, Inputs>,
+    /// The version of each ended run that had another definition than its fire.
+    later_versions: BTreeMap<RunId, u64>,
 }
 
 impl History {
@@ -172,9 +174,21 @@ impl History {
         true
     }
 
-    /// Forgets the inputs of a fire that is not kept.
-    pub(in crate::store) fn drop_inputs(&mut self, group: Index) {
+    /// See [`History::keep_version`].
+    pub(in crate::store) fn later_versions(&self) -> &BTreeMap<RunId, u64> {
+        &self.later_versions
+    }
+
+    /// Keeps the version of the ended run `run` as long as its fire. Returns false if the fire is
+    /// unknown, or the run has a version already.
+    pub(in crate::store) fn keep_version(&mut self, run: RunId, version: u64) -> bool {
+        self.has_claim(run.group) && self.later_versions.insert(run, version).is_none()
+    }
+
+    /// Forgets the inputs and the versions of a fire that is not kept.
+    pub(in crate::store) fn drop_details(&mut self, group: Index) {
         self.inputs.remove(&group);
+        self.later_versions.retain(|run, _| run.group != group);
     }
 
     fn has_claim(&self, group: Index) -> bool {
@@ -214,7 +228,10 @@ impl History {
     pub(in crate::store) fn clear_ended(&mut self) {
         let mut inputs = std::mem::take(&mut self.inputs);
         inputs.retain(|group, _| self.position(*group).is_some());
-        *self = Self { open: std::mem::take(&mut self.open), inputs, ..Self::default() };
+        let mut later_versions = std::mem::take(&mut self.later_versions);
+        later_versions.retain(|run, _| self.position(run.group).is_some());
+        let open = std::mem::take(&mut self.open);
+        *self = Self { open, inputs, later_versions, ..Self::default() };
     }
 
     /// Marks all open runs to be ended.
@@ -263,7 +280,7 @@ impl History {
             let Some(oldest) = self.ended.front().map(Summary::execution) else { return };
             let runs = self.ended.partition_point(|summary| summary.group() <= oldest.group);
             self.ended.drain(..runs);
-            self.drop_inputs(oldest.group);
+            self.drop_details(oldest.group);
             self.ended_fires -= 1;
             if oldest.trigger == FireTrigger::Rerun {
                 self.ended_reruns -= 1;

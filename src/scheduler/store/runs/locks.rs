@@ -174,14 +174,17 @@ impl Locks {
             self.define(job.id, None, Some(&job.spec));
         }
         for fire in job.open_fires() {
-            let Some(lock) = Lock::of(&fire.spec) else { continue };
             for run in &fire.runs {
                 let state = match run.state {
                     RunState::Open | RunState::Queued(Queue::Start) => RequestState::Holding,
                     RunState::Queued(Queue::Lock) => RequestState::Waiting,
-                    RunState::Queued(Queue::Offset | Queue::Job) | RunState::Ended(_) => continue,
+                    RunState::Queued(Queue::Offset | Queue::Job | Queue::Held)
+                    | RunState::Ended(_) => continue,
                 };
-                self.add(fire.run_id(run), &lock, state);
+                let run = fire.run_id(run);
+                if let Some(lock) = Lock::of(fire.spec_of(run)) {
+                    self.add(run, &lock, state);
+                }
             }
         }
     }
@@ -360,7 +363,7 @@ impl State {
             );
             self.save_before(id);
             let (fire, _) = self.fire_of(id, run);
-            let spec = Rc::clone(&fire.spec);
+            let spec = Rc::clone(fire.spec_of(run));
             self.dequeue(id, run, self.admitted_state(run, &spec), wall);
         }
     }

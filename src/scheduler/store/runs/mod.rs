@@ -8,11 +8,13 @@
 //! 3. `skips` and `history` keep what is over, with a `summary` of 64 bytes for each run.
 //! 4. `reader` joins these into `due_times` with outcomes; `verdicts` finds the last result.
 //!
-//! The rest are special cases: `waiting` holds retries and callbacks back, `offsets` delays runs,
-//! `moves` gives a run another node, and `lost` keeps the runs whose node could not be reached.
+//! The rest are special cases: `waiting` holds retries and callbacks back, `yields` cancels retries
+//! for a newer run, `edits` adapts waiting runs to a new definition, `offsets` delays runs, `moves`
+//! gives a run another node, and `lost` keeps the runs whose node could not be reached.
 
 pub(super) mod admission;
 pub(super) mod due_times;
+mod edits;
 pub(super) mod fires;
 pub(super) mod history;
 pub(super) mod locks;
@@ -24,6 +26,7 @@ mod skips;
 pub(super) mod summary;
 pub(super) mod verdicts;
 mod waiting;
+pub(super) mod yields;
 
 use std::rc::Rc;
 
@@ -36,7 +39,8 @@ use super::{State, StateChange, rules};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::{Feature, Status};
-use fires::{Execution, Fire, FireKind, Run, RunState};
+use fires::{Execution, Fire, FireKind, Queue, Run, RunState};
+use yields::Newcomer;
 
 impl State {
     /// Applies the claim record at `group`.
@@ -53,11 +57,16 @@ impl State {
             self.chains.decide(id, end);
         }
         self.save_before(id);
+        let offset_runs = self.offset_runs(&claim, wall);
+        if !has_partial_parent && offset_runs.is_none() {
+            let newcomer = Newcomer { kind, ..Newcomer::of(claim.trigger, &claim.inputs) };
+            self.cancel_retries(id, &newcomer, &claim.targets, group, wall);
+        }
         let runs = if has_partial_parent {
             let reason = Reason::Hindered(Hindrance::PartialParent);
             let missed = RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
             claim.targets.iter().map(|&node| Run::new(node, 1, missed)).collect()
-        } else if let Some(runs) = self.offset_runs(&claim, wall) {
+        } else if let Some(runs) = offset_runs {
             runs
         } else if let Some(skip) = self.skip_for_claim(&claim, kind, wall) {
             self.skip_claim(&claim, skip, group, wall);
@@ -88,6 +97,7 @@ impl State {
             kind,
             claimed: wall,
             spec: Rc::clone(&job.spec),
+            edits: Vec::new(),
             retries: retries_left(job, &claim),
             idempotent: job.facts.ends.is_idempotent(),
             per_node: job.facts.per_node,
@@ -198,10 +208,16 @@ impl State {
         if has_outcomes && ending.end == FinalState::Lost && ending.started == ending.finished {
             ending.started = fire.execution(&fire.runs[at]).recorded_start().min(ending.finished);
         }
+        let version = fire.runs[at].version;
         fire.runs[at] = fire.runs[at].ended(ending, index);
         let owes_retry = fire.owes_retry(&fire.runs[at]);
         let ended = fire.execution(&fire.runs[at]);
         self.events.note_if_ended(id, &name, ended, tail);
+        if version != 0
+            && let Some(job) = self.job_mut(id)
+        {
+            job.past_mut().history.keep_version(run, version);
+        }
         if ending.is_given_up() {
             self.remember_lost(id, run);
         }
@@ -336,15 +352,21 @@ impl State {
         }
         self.save_before(id);
         let next = RunId { node, attempt: run.attempt + 1, ..run };
-        let (fire, _) = self.fire_of(id, run);
-        let spec = Rc::clone(&fire.spec);
-        let state = self.request_lock(id, next, &spec);
         let (fire, at) = self.fire_of(id, run);
         let Err(position) = fire.position(next) else { unreachable!("the retry applies") };
         fire.runs[at].retried = true;
         let kind = fire.kind;
         let not_before = Some(not_before);
-        fire.runs.insert(position, Run { not_before, ..Run::new(node, next.attempt, state) });
+        let held = RunState::Queued(Queue::Held);
+        fire.runs.insert(position, Run { not_before, ..Run::new(node, next.attempt, held) });
+        self.update_definition(id, next);
+        if self.must_hold(id, next) {
+            self.events.enqueued.push((id, next));
+        } else {
+            let state = self.request_lock_of_fire(id, next);
+            let (fire, at) = self.fire_of(id, next);
+            fire.runs[at].state = state;
+        }
         self.owed.remove(&run);
         let other = self.open.insert(next, id);
         debug_assert!(other.is_none(), "invariant: an attempt is created once");

@@ -55,6 +55,7 @@ impl State {
             self.save_before(id);
             let (fire, at) = self.fire_of(id, run);
             fire.runs[at].state = RunState::Queued(Queue::Start);
+            self.adapt_returned(id, run, wall);
             return StateChange::Moved(id, run, run);
         }
         if !self.is_movable(run) || !self.may_move_to(run, node) {
@@ -72,11 +73,12 @@ impl State {
         self.locks.release(run);
         if moved_run.has_place() {
             self.request_lock_again(id, moved, wall);
+            self.adapt_returned(id, moved, wall);
         }
         StateChange::Moved(id, run, moved)
     }
 
-    fn request_lock_again(&mut self, id: JobId, run: RunId, wall: Wall) {
+    pub(super) fn request_lock_again(&mut self, id: JobId, run: RunId, wall: Wall) {
         let mut state = self.request_lock_of_fire(id, run);
         if state.is_admitted() && !rules::moved_run_keeps_waiting() {
             state = RunState::Open;

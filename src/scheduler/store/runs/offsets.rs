@@ -9,8 +9,9 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_job::{Feature, Spread};
 
 use super::fires::{Queue, Run, RunState};
+use super::yields::Newcomer;
 use crate::store::record::{Claim, Ending, FinalState, Finished, Reason};
-use crate::store::{Job, State, StateChange};
+use crate::store::{Inputs, Job, State, StateChange};
 
 impl State {
     /// When `node` is to start the run of `job` for the due time `due`.
@@ -42,7 +43,7 @@ impl State {
         match self.queue_of(run) {
             Some(Queue::Offset) => {}
             Some(Queue::Start) => return self.release_waiting(id, run),
-            Some(Queue::Job | Queue::Lock) | None => return StateChange::Void(None),
+            Some(Queue::Job | Queue::Lock | Queue::Held) | None => return StateChange::Void(None),
         }
         self.save_before(id);
         match self.admit_released(id, run, index, wall) {
@@ -64,6 +65,11 @@ impl State {
         if self.paused().is_some() {
             return RunState::Ended(self.cancellation(wall));
         }
+        let (fire, _) = self.fire_of(id, run);
+        let (kind, trigger) = (fire.kind, fire.trigger);
+        let inputs = Inputs::default();
+        let newcomer = Newcomer { own: Some(run.group), kind, ..Newcomer::of(trigger, &inputs) };
+        self.cancel_retries(id, &newcomer, &[run.node], index, wall);
         let state = self.late_admission(id, run, wall);
         if state != RunState::Queued(Queue::Job) {
             return state;

@@ -45,7 +45,7 @@ impl State {
         let fire = self.job_of_open_run(run).and_then(|job| job.fire(run.group));
         let Some(fire) = fire else { return false };
         fire.run(run).is_some_and(|it| it.state == RunState::Open && it.killed == Killed::No)
-            && self.admitted_state(run, &fire.spec) != RunState::Open
+            && self.admitted_state(run, fire.spec_of(run)) != RunState::Open
     }
 
     /// Whether `run` waits for its release, and may move. It then outlasts its node.
@@ -70,7 +70,7 @@ impl State {
     /// attempt of a command that has its place and its lock outlasts its job.
     pub fn ends_with_job(&self, run: RunId) -> bool {
         let fire = self.open_run(run).and_then(|id| self.fire(id, run.group));
-        self.is_queued(run) || fire.is_some_and(|fire| is_retry_or_callback(run, &fire.spec))
+        self.is_queued(run) || fire.is_some_and(|fire| is_retry_or_callback(run, fire.spec_of(run)))
     }
 
     /// Whether the retry that the rerun `claim` was to replace has been released meanwhile.

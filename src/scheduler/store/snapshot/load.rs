@@ -6,14 +6,15 @@ use std::fmt;
 use std::rc::Rc;
 
 use bellwether_base::codec::{DecodeError, Decoder};
-use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Second;
 
 use super::{
     ABSENCES, AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INCIDENT,
-    INCIDENT_FACTS, INCIDENTS, INPUTS, INTERRUPTION, JOB, NOTIFICATIONS, ONE_OFF, ONE_OFF_RESULT,
-    OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE, RESULTS, REVISIONS,
-    SKIPS, STAGED, STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
+    INCIDENT_FACTS, INCIDENTS, INPUTS, INTERRUPTION, JOB, LATER_VERSION, NOTIFICATIONS, ONE_OFF,
+    ONE_OFF_RESULT, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE,
+    RESULTS, REVISIONS, SKIPS, STAGED, STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY,
+    UNKNOWN_ONE_OFFS, VERSION,
 };
 use crate::store::absences::Absences;
 use crate::store::audit::AuditCounts;
@@ -97,6 +98,7 @@ enum LoadPosition {
     Controls,
     Results,
     Inputs,
+    LaterVersions,
     Incidents,
     StoredResponses,
     Staged,
@@ -147,6 +149,7 @@ impl SnapshotLoader {
                 PLANNED_SILENCES => self.add_planned_silences(input.get()?)?,
                 RESULTS => self.add_results(input.get()?, input.get()?)?,
                 INPUTS => self.add_inputs(input.get()?, input.get()?)?,
+                LATER_VERSION => self.add_later_version(input.get()?, input.get()?)?,
                 INCIDENTS => self.begin_incidents(input.get()?)?,
                 INCIDENT_FACTS => self.add_incident_facts(input.get()?)?,
                 INCIDENT => self.add_incident(input.get()?)?,
@@ -416,6 +419,14 @@ impl SnapshotLoader {
             Ok(())
         } else {
             Err(SnapshotError::Order("inputs out of order, or without a fire"))
+        }
+    }
+
+    fn add_later_version(&mut self, run: RunId, version: u64) -> Result<(), SnapshotError> {
+        if self.past(LoadPosition::LaterVersions)?.history.keep_version(run, version) {
+            Ok(())
+        } else {
+            Err(SnapshotError::Order("two versions of a run, or one without a fire"))
         }
     }
 

@@ -73,6 +73,7 @@ pub(super) const INCIDENT: u8 = 29;
 pub(super) const ABSENCES: u8 = 30;
 pub(super) const ONE_OFF_RESULT: u8 = 31;
 pub(super) const INCIDENT_FACTS: u8 = 32;
+pub(super) const LATER_VERSION: u8 = 33;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -434,6 +435,9 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
     }
     for (group, inputs) in past.history.all_inputs() {
         emit(out.u8(INPUTS).put(group).put(inputs).take());
+    }
+    for (run, version) in past.history.later_versions() {
+        emit(out.u8(LATER_VERSION).put(run).put(version).take());
     }
     if let Some(incidents) = past.incidents.stored() {
         emit(out.u8(INCIDENTS).put(incidents).take());

@@ -130,26 +130,23 @@ fn patch(fleet: &mut Fleet, query: &str, keys: &Value) -> String {
 }
 
 #[test]
-fn a_move_with_kill_withdraws_what_waits_and_raises_no_alarm() {
-    for (phase, with_kill, without) in [
-        (Phase::Backoff, &[500][..], &[500, 200][..]),
-        (Phase::AwaitsSlot, &[], &[200]),
-        (Phase::AwaitsLock, &[], &[200]),
-        (Phase::AwaitsRoom, &[], &[200]),
-        (Phase::OpenAndFails, &[500], &[500, 200]),
-        (Phase::OpenAndSucceeds, &[200], &[200]),
+fn a_move_withdraws_what_waits_and_raises_no_alarm() {
+    for (phase, wanted) in [
+        (Phase::Backoff, &[500][..]),
+        (Phase::AwaitsSlot, &[]),
+        (Phase::AwaitsLock, &[]),
+        (Phase::AwaitsRoom, &[]),
+        (Phase::OpenAndFails, &[500]),
+        (Phase::OpenAndSucceeds, &[200]),
     ] {
-        for (queries, restarts, wanted) in [
-            (&["?kill"][..], false, with_kill),
-            (&["?kill"], true, with_kill),
-            (&["", "?kill"], false, with_kill),
-            (&[""], false, without),
-        ] {
+        for (queries, restarts) in
+            [(&["?kill"][..], false), (&[""], false), (&[""], true), (&["", "?kill"], false)]
+        {
             let what = format!("{phase:?} {queries:?} {restarts}");
             let mut fleet = in_phase(phase);
             for query in queries {
                 let warnings = patch(&mut fleet, query, &json!({"schedule": schedule(LATER)}));
-                assert!(query.is_empty() || warnings == "null", "{what}: {warnings}");
+                assert_eq!(warnings, "null", "{what}");
             }
             if restarts {
                 fleet.world.fault(Fault::Agent(0, SECOND));

@@ -8,6 +8,7 @@ mod limit;
 mod reruns;
 mod routes;
 mod stages;
+mod troubles;
 mod views;
 mod waiting;
 

@@ -298,10 +298,8 @@ fn a_rerun_sends_a_waiting_retry_now_with_its_id_and_the_correction() {
             let mut fleet = with_waiting_retry(&keys);
             let url = json!({"executor_config": {"url": "http://shop/right?ms=10"}});
             let (_, job) = fleet.request(Method::Patch, "/v1/jobs/a", &url);
-            let mut warnings = items(&job["warnings"]).to_vec();
-            warnings.retain(|warning| !text(warning).starts_with("retries: "));
-            let [warning] = &warnings[..] else { panic!("{what}: {warnings:?}") };
-            assert!(text(warning).ends_with("with this change: bellwether rerun a"), "{warning}");
+            let mut warnings = job["warnings"].as_array().into_iter().flatten();
+            assert!(warnings.all(|it| text(it).starts_with("retries: ")), "{what}: {job}");
             let since = fleet.get(&format!("/v1/jobs/a/rerun?since={}", time(0)));
             assert_eq!(since["due_times"], json!([]), "{what}");
             let id_of = |fleet: &mut Fleet, state: &str| {

@@ -90,7 +90,7 @@ fn leader(spec: &Spec) -> Leader {
                 Concurrency::Replace => Overlap::Replace,
                 _ => Overlap::Allow,
             },
-            per_node: true,
+            per_node: spec.runs_on_each(),
             keep: 9,
             retries: spec.retries as u8,
             ends: EndRules::new(spec.idempotent, spec.ephemeral),
