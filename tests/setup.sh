@@ -76,8 +76,8 @@ component() {
 }
 
 # axe-core checks the accessibility of the dashboard. Debian has no package of it.
-AXE_VERSION=4.14.1
-AXE_SHA256=29348999450cdf2849a8e70b7912fc2da85a849da39c0d0d5394f51d4a9ed95c
+AXE_VERSION=4.14.2
+AXE_SHA256=4f9b0b180ddb9182920e95d5ae9cf1c4d55b71b9ceacf1d1cf42b06b13de7e34
 axe=${CARGO_TARGET_DIR:-$(cd "$(dirname "$0")/.." && pwd)/target}/tmp/axe.min.js
 
 has_axe() { echo "$AXE_SHA256  $axe" | sha256sum --check --status 2>/dev/null; }

@@ -215,12 +215,12 @@ fn is_only_for(acl: &[u8], reader: Reader) -> bool {
     const USER: u8 = 0x02;
     const MASK: u8 = 0x10;
     const READ: u8 = 4;
-    let entries = acl.strip_prefix(&VERSION).unwrap_or_default().chunks_exact(8);
-    let granting: Vec<&[u8]> = entries.filter(|entry| entry[0] != OWNER && entry[2] != 0).collect();
+    let (entries, _) = acl.strip_prefix(&VERSION).unwrap_or_default().as_chunks::<8>();
+    let granting = Vec::from_iter(entries.iter().filter(|it| it[0] != OWNER && it[2] != 0));
     let [[USER, 0, READ, 0, id @ ..], [MASK, 0, READ, ..]] = granting[..] else { return false };
     match reader {
-        Reader::Myself => id == user::uid().to_le_bytes(),
-        Reader::Agent(uid, _) => id == uid.to_le_bytes(),
+        Reader::Myself => *id == user::uid().to_le_bytes(),
+        Reader::Agent(uid, _) => *id == uid.to_le_bytes(),
         Reader::UnknownAgent => true,
     }
 }

@@ -332,7 +332,7 @@ impl Found {
 
 /// A sum over all bytes, eight at a time: the least that a check of them can be.
 fn sum(bytes: &[u8]) -> u64 {
-    let words = bytes.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().expect("8")));
+    let words = bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
     words.fold(0, |sum, word| sum.rotate_left(5) ^ word)
 }
 

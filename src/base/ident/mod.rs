@@ -25,12 +25,14 @@ macro_rules! number {
 
 number!(
     /// The id of a cluster, chosen at random when the cluster is created; 0 before that.
-    ClusterId(u64), |id: &ClusterId| Printed::Text(format!("{:016x}", id.0))
+    ClusterId(u64),
+    |id: &ClusterId| Printed::Text(format!("{:016x}", id.0))
 );
 number!(
     /// The id of a data directory, chosen at random when the directory is created. A node that lost
     /// its disk therefore gets a new id.
-    StoreId(u64), |id: &StoreId| Printed::Text(format!("{:016x}", id.0))
+    StoreId(u64),
+    |id: &StoreId| Printed::Text(format!("{:016x}", id.0))
 );
 number!(
     /// The number of a node's start. It is durably increased at each start, and is at least the
@@ -52,7 +54,8 @@ number!(
 );
 number!(
     /// The id of a launcher process, chosen at random when it starts.
-    Instance(u64), |id: &Instance| Printed::Text(id.to_string())
+    Instance(u64),
+    |id: &Instance| Printed::Text(id.to_string())
 );
 number!(
     /// The id of a boot of the operating system: the first 64 bits of its random boot id.
@@ -72,7 +75,8 @@ number!(
 );
 number!(
     /// The id of a recipient of notices: a hash of its kind and its address.
-    RecipientId(u64), |id: &RecipientId| Printed::Text(format!("{:016x}", id.0))
+    RecipientId(u64),
+    |id: &RecipientId| Printed::Text(format!("{:016x}", id.0))
 );
 number!(
     /// The id of a batch of disk operations. The completion of the batch contains it.

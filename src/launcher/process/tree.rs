@@ -155,7 +155,7 @@ impl ProcessTree {
 
     /// Returns the processes of the run in `list`, and remembers them for the next list.
     pub(crate) fn find<'l>(&mut self, list: &'l ProcessList) -> Vec<&'l ListedProcess> {
-        let mut pending: Vec<ProcessKey> = self.found.drain(..).collect();
+        let mut pending = std::mem::take(&mut self.found);
         pending.extend_from_slice(&self.roots);
         let mut visited = HashSet::new();
         let mut member_pids = HashSet::new();

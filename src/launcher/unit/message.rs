@@ -164,8 +164,8 @@ pub(super) fn decode_change(message: &[u8]) -> Option<Properties> {
 /// The map of `values` that are a key and its value in turn.
 pub(super) fn dictionary(values: &[String]) -> BTreeMap<String, String> {
     let mut map = BTreeMap::new();
-    for pair in values.chunks_exact(2) {
-        map.insert(pair[0].clone(), pair[1].clone());
+    for [key, value] in values.as_chunks().0 {
+        map.insert(key.clone(), value.clone());
     }
     map
 }

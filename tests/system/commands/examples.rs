@@ -152,7 +152,7 @@ impl Stage {
             text = pattern.replace_all(&text, with).into_owned();
         }
         let end = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-        format!("$ {line}\n{text}{end}[{}]\n\n", code.map_or(-1, |code| code))
+        format!("$ {line}\n{text}{end}[{}]\n\n", code.unwrap_or(-1))
     }
 }
 

@@ -42,7 +42,6 @@ fn an_upgraded_cluster_does_not_wait_for_a_founder_that_has_never_registered() {
 }
 
 /// Starts the nodes of the recorded directories `names`, and that with the number `absent` last.
-#[expect(clippy::print_stderr, reason = "a failure must name its cluster")]
 fn check_without(baseline: &Baseline, names: &[&str], absent: usize) {
     eprintln!("{} without {}", baseline.commit, names[absent - 1]);
     let dirs = Vec::from_iter(names.iter().map(|name| copy(baseline, name)));

@@ -59,7 +59,7 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
         return print(&format!("OK: {} in {files}\n", counted(jobs.len(), "job")), out);
     }
     let lines: String = errors.iter().map(|error| format!("{error}\n")).collect();
-    print(&lines, out);
+    let _ = print(&lines, out);
     ExitCode::FAILURE
 }
 

@@ -426,7 +426,7 @@ fn servers_notice_at_once_that_the_process_of_another_has_ended() {
     world.machines[0].dies_until = world.t + 25 * MS;
     world.stop(0);
     world.pass(100 * MS);
-    for at in 1..3 {
+    for at in [1, 2] {
         assert_eq!(world.machines[at].gone, [ended], "{at}");
         assert_eq!(world.machines[at].disconnected, [ended], "{at}");
         let is_refusal = |notice: &&MeshLogEvent| match notice {

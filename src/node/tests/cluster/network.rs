@@ -126,7 +126,7 @@ impl Network {
                 self.push(until, way, message);
                 return None;
             }
-            return Some((way, message)).filter(|_| !self.is_cut(way, t));
+            return if self.is_cut(way, t) { None } else { Some((way, message)) };
         }
         let due = self.fronts.range(..=(t, (usize::MAX, usize::MAX)));
         let (at, way) = due.copied().min_by_key(|&(_, way)| way)?;

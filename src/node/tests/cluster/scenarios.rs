@@ -951,8 +951,8 @@ fn clocks_that_are_all_set_back_are_corrected() {
     let mut world = calm(3, 4);
     with_clock_job(&mut world);
     world.watch.corrects = true;
-    for at in 0..3 {
-        world.machines[at].clock.offset = -4 * 3_600_000;
+    for machine in &mut world.machines[..3] {
+        machine.clock.offset = -4 * 3_600_000;
     }
     for at in 0..3 {
         world.input(at, Input::ClockSet);

@@ -148,7 +148,7 @@ impl World {
             payload: config.encode(Wall(BEGIN), "genesis"),
         };
         let mut machine = |number| {
-            let founder = Some(&first).filter(|_| number <= crew.voters);
+            let founder = if number <= crew.voters { Some(&first) } else { None };
             let mut machine = Machine::new(number as u32, founder.cloned(), &mut rng);
             machine.server = number <= crew.voters + crew.spares;
             machine

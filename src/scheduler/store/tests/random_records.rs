@@ -248,7 +248,7 @@ pub(super) fn any_record(rng: &mut Rng, kind: u8) -> Record {
             finding: any_finding(rng),
             nodes: (0..rng.below(3)).map(|_| any_node(rng)).collect(),
             since: any_second(rng).wall(),
-            ended: Some(any_second(rng).wall()).filter(|_| rng.chance(1, 2)),
+            ended: if rng.chance(1, 2) { Some(any_second(rng).wall()) } else { None },
         })),
         26 => Record::ProblemForgotten(Box::new(any_finding(rng))),
         28 => Record::Stop { node: any_node(rng) },

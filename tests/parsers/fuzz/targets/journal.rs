@@ -41,7 +41,7 @@ pub(crate) fn journal_open(bytes: &[u8]) {
     } else {
         good_files(&mut storage);
         written = open_all(&mut storage);
-        rest.chunks_exact(4).for_each(|edit| damage(&mut storage, edit));
+        rest.as_chunks::<4>().0.iter().for_each(|edit| damage(&mut storage, edit));
     }
     if let Some((first, _)) = open_all(&mut storage) {
         if let Some((written, _)) = written {
@@ -62,8 +62,7 @@ pub(crate) fn journal_open(bytes: &[u8]) {
 /// or refuses them; a state that is taken is written and read again as it was.
 fn read_pieces(edits: &[u8]) {
     let mut pieces = good_pieces();
-    for edit in edits.chunks_exact(4) {
-        let [piece, low, high, byte] = edit else { continue };
+    for [piece, low, high, byte] in edits.as_chunks().0 {
         let count = pieces.len();
         let (_, payload) = &mut pieces[usize::from(*piece) % count];
         let at = usize::from(u16::from_le_bytes([*low, *high])) % (payload.len() + 1);

@@ -121,8 +121,7 @@ fn changed_reply(edits: &[u8]) {
 fn frames_in_pieces(plan: &[u8]) {
     let Talk { bytes, handshake_bytes, mut dialer, mut acceptor } = talk();
     assert_eq!(read_all(&mut acceptor, &bytes[handshake_bytes..]).0, FRAMES);
-    for step in plan.chunks_exact(3).take(4) {
-        let &[messages, rest, piece] = step else { continue };
+    for &[messages, rest, piece] in plan.as_chunks().0.iter().take(4) {
         let length = usize::from(messages % 3) * 65_519 + usize::from(rest);
         let frame = vec![piece; length.saturating_sub(2)];
         let mut sealed = Vec::new();
@@ -216,8 +215,7 @@ fn read_all(session: &mut SealedSession, mut input: &[u8]) -> (Vec<Vec<u8>>, Opt
 
 fn edited(good: &[u8], edits: &[u8]) -> Vec<u8> {
     let mut bytes = good.to_vec();
-    for edit in edits.chunks_exact(3) {
-        let [low, high, byte] = edit else { continue };
+    for [low, high, byte] in edits.as_chunks().0 {
         let at = usize::from(u16::from_le_bytes([*low, *high])) % (bytes.len() + 1);
         match bytes.get_mut(at) {
             Some(there) => *there = *byte,
