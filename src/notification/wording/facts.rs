@@ -15,7 +15,7 @@ use bellwether_cron::{self as cron, Zone};
 use bellwether_job::callback::{receiver, short_receiver};
 use bellwether_job::fields::response::CallResult;
 use bellwether_job::{NotificationKind, SpecReader};
-use bellwether_scheduler::run::blocked::{Blockage, advice, is_stuck};
+use bellwether_scheduler::run::blocked::{Blockage, advice, blocks_runs};
 use bellwether_scheduler::run::last_lines::{quotable, with_last_line};
 use bellwether_scheduler::run::launch::{execution_id, node_name, skip_node_name};
 use bellwether_scheduler::schedule::{replaced_in_a_row, usual_duration};
@@ -706,7 +706,7 @@ fn failed_node(
         let text = escape_control(&format!("The job is blocked: {reason}. {advice}."));
         return Some((escape_control(&node), text));
     }
-    let run = notification.run.filter(|run| is_stuck(state, run.node, &has_failed))?;
+    let run = notification.run.filter(|run| blocks_runs(state, run.node, &has_failed))?;
     let node = escape_control(state.last_name(run.node)?);
     let first_child = state.children(&job.name).find(|child| !child.facts.disabled);
     let effect = match first_child.and_then(|child| Blockage::of(state, child, &has_failed)) {

@@ -36,7 +36,7 @@ impl Blockage {
         if job.facts.disabled {
             return None;
         }
-        let has_failed = &|node| is_stuck(state, node, has_failed);
+        let has_failed = &|node| blocks_runs(state, node, has_failed);
         let own = exclusive_run(job, has_failed).map(|run| Self::by_run(state, job, job, run));
         own.or_else(|| Self::by_lock(state, job, has_failed)).or_else(|| {
             state.ancestors(job).find_map(|parent| {
@@ -81,8 +81,8 @@ impl Blockage {
 }
 
 /// Whether `node` has failed or is unable. A node that was replaced is neither, because its host
-/// works under a new ID.
-pub fn is_stuck(state: &State, node: NodeId, has_failed: HasFailed<'_>) -> bool {
+/// works under a new ID. Unlike [`State::is_stuck`], this asks the gossip, so `apply` can't use it.
+pub fn blocks_runs(state: &State, node: NodeId, has_failed: HasFailed<'_>) -> bool {
     (has_failed(node) || state.is_unable(node)) && !state.is_replaced(node)
 }
 

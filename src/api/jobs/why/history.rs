@@ -11,7 +11,7 @@ use bellwether_job::Catchup;
 use bellwether_job::callback::is_callback;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::{Lock, Spec, Status, ValidJob};
-use bellwether_scheduler::run::blocked::{advice, is_stuck};
+use bellwether_scheduler::run::blocked::{advice, blocks_runs};
 use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::{
     AwaitedCatchup, NO_END, RecentRuns, awaited_catchup, is_node_of,
@@ -332,11 +332,11 @@ impl<'a> WhyQuestion<'a> {
         let Some(run) = OpenRun::of(view, execution) else { return self.forgotten() };
         let id = execution.id();
         let has_failed = |node| view.has_failed(node) && view.can_judge_nodes();
-        let is_stuck = is_stuck(view.state, id.node, &has_failed);
+        let is_blocked = blocks_runs(view.state, id.node, &has_failed);
         let mut remedy = None;
         // Giving up such a run would only keep the next node from starting it.
         let is_bound = execution.run.state.is_admitted() && !view.state.awaits_any_node(id);
-        if is_bound && is_stuck && !view.is_absence_expected(id.node) {
+        if is_bound && is_blocked && !view.is_absence_expected(id.node) {
             remedy = Some(Remedy::AboutNode(advice(view.state, id.node, Some(id))));
         }
         let node = node_name(view.state, id).into_owned();
