@@ -162,7 +162,7 @@ pub fn character(c: char) -> String {
     if is_plain(c) || c.escape_debug().len() > 1 {
         format!("{c:?}")
     } else {
-        format!("'{}' (U+{:04X})", escape_control(&c.to_string()), u32::from(c))
+        format!("{c:?} (U+{:04X})", u32::from(c))
     }
 }
 
@@ -436,7 +436,7 @@ mod tests {
             ('\u{feff}', "'\\u{feff}'", true),
             ('\u{202e}', "'\\u{202e}'", true),
             ('\u{301}', "'\\u{301}'", true),
-            ('\u{3164}', "'\\u{3164}' (U+3164)", true),
+            ('\u{3164}', "'\\u{3164}'", true),
             ('–', "'–' (U+2013)", true),
             ('“', "'“' (U+201C)", true),
             ('５', "'５' (U+FF15)", true),

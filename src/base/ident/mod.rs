@@ -363,7 +363,7 @@ mod tests {
             ("a\nb", "has '\\n' at column 2"),
             ("donne\u{301}es", "has '\\u{301}' at column 6"),
             ("a\u{200b}b", "has '\\u{200b}' at column 2"),
-            ("a\u{3164}", "has '\\u{3164}' (U+3164) at column 2"),
+            ("a\u{3164}", "has '\\u{3164}' at column 2"),
             ("😀", "has '😀' (U+1F600) at column 1"),
             (".hidden", "must not start with '.' or '-'"),
             ("-rf", "must not start with '.' or '-'"),
