@@ -39,15 +39,32 @@ pub(super) struct NotableRun {
 
 /// The runs of `job` that one of the `records` has made notable.
 pub(super) fn runs_of(job: &Job, records: &RangeInclusive<Index>) -> Vec<NotableRun> {
-    // An older failure may stand for the whole fire.
-    let matters =
-        |it: &&Incident| it.kind == IncidentKind::Failed || it.last.record >= *records.start();
+    // An older failure stands for the whole fire, if it was told.
+    let others = Vec::from_iter(job.incidents().all().filter(|it| has_other_values(it)));
+    let matters = |it: &&Incident| it.last.record >= *records.start() || was_news(job, it, &others);
     let mut runs = of_incidents(job, job.incidents().all().filter(matters));
     if job.deletion().is_some() {
         runs.extend(of_deleted_job(job));
     }
     runs.retain(|run| records.contains(&run.record));
     runs
+}
+
+/// Whether `incident` is a failure that was news when it opened. One with the defaults is news if it
+/// begins the alert, or while one of the `others`, which have other values, is open.
+fn was_news(job: &Job, incident: &Incident, others: &[&Incident]) -> bool {
+    let was_open = |other: &Incident| {
+        other.opened < incident.opened
+            && other.end.as_ref().is_none_or(|end| end.record > incident.opened)
+    };
+    incident.kind == IncidentKind::Failed
+        && (incident.values != WorkValues::Defaults
+            || others.iter().any(|other| was_open(other))
+            || !job.incidents().all().any(|other| other.holds_alert && was_open(other)))
+}
+
+fn has_other_values(incident: &Incident) -> bool {
+    incident.holds_alert && incident.values != WorkValues::Defaults
 }
 
 /// The notable runs of `job` from `since` on whose incidents are still open.
@@ -83,8 +100,7 @@ pub(super) fn is_final(job: &Job, lost: &Execution) -> bool {
 }
 
 fn of_incidents<'a>(job: &Job, incidents: impl Iterator<Item = &'a Incident>) -> Vec<NotableRun> {
-    let has_other_values =
-        job.incidents().open().iter().any(|it| it.holds_alert && it.values != WorkValues::Defaults);
+    let are_defaults_notable = job.incidents().open().iter().any(has_other_values);
     let mut runs = Vec::new();
     // The nodes of one fire are one failure, at the time of the first.
     let mut fires = BTreeMap::<Index, NotableRun>::new();
@@ -92,7 +108,7 @@ fn of_incidents<'a>(job: &Job, incidents: impl Iterator<Item = &'a Incident>) ->
         let last = &incident.last;
         let (first, record, at) = match (incident.kind, &incident.values) {
             (IncidentKind::Missed, _) => continue,
-            (IncidentKind::Failed, WorkValues::Defaults) if !has_other_values => continue,
+            (IncidentKind::Failed, WorkValues::Defaults) if !are_defaults_notable => continue,
             (IncidentKind::Lost, _) | (_, WorkValues::Various) => (None, last.record, last.at),
             (IncidentKind::Failed, _) => (incident.first_run, incident.opened, incident.since),
         };
