@@ -15,6 +15,7 @@ use bellwether_base::time::{Now, Wall};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::transcript::{self, Transcript};
 use bellwether_http::Method;
+use bellwether_job::Spec;
 use bellwether_notification::NotificationSettings;
 use bellwether_scheduler::run::session::SessionBody;
 use bellwether_scheduler::store::{Record, Servers};
@@ -750,7 +751,10 @@ impl World {
         let jobs: Vec<_> = self.watch.oracle.state.jobs_by_name().cloned().collect();
         for job in &jobs {
             let owed = self.watch.oracle.owes(job);
-            let late = owed.filter(|&due| due < late_before);
+            // A one-off time that is posted late is owed only from then on.
+            let is_one_off = Spec::from_bytes(&job.spec).unwrap().schedule.starts_with("@at");
+            let posted = if is_one_off { job.updated.second() } else { job.created.second() };
+            let late = owed.filter(|&due| due.max(posted) < late_before);
             assert_eq!(late, None, "{} fires late, or never", job.name);
         }
         let owed = self.watch.oracle.owes_retry();

@@ -8,6 +8,7 @@ use bellwether_scheduler::store::{
 };
 
 use super::Oracle;
+use super::due_times::time_of_at;
 use crate::tests::launcher::Launchers;
 use crate::tests::turns::{Admission, Turn};
 
@@ -93,6 +94,9 @@ impl Oracle {
         let open = fire.map_or(0, |fire| fire.open_runs().count());
         let what = "overlapping runs are skipped as the job says";
         assert_eq!(open, claim.targets.len() - skipped, "{}: {what}", spec.name);
+        if claim.due.is_some() && claim.trigger != FireTrigger::Rerun && open > 0 {
+            self.one_offs.extend(time_of_at(&spec).map(|at| (spec.name, at)));
+        }
     }
 
     /// Admits the targets of `claim` to the fire `index` by the rules of `spec`. Returns how many

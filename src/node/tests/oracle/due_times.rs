@@ -79,7 +79,6 @@ impl Oracle {
         assert!(due <= wall.second(), "{}: no fire before its time", job.name);
         assert_eq!(self.state.owed_until(due), due, "{}: nothing is due in a pause", job.name);
         self.decide(job, due, due);
-        self.one_offs.extend(time_of_at(&spec).map(|at| (spec.name, at)));
     }
 
     pub(super) fn skip(&mut self, skip: &Skip, job: &Job, wall: Wall) {

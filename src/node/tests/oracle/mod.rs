@@ -43,7 +43,7 @@ pub(super) struct Oracle {
     pub(super) effects: BTreeMap<String, Vec<Index>>,
     /// The newest decided due time of each job, and the clock era to which it belongs.
     decided: BTreeMap<JobId, (u32, Second)>,
-    /// The name and the time of each `@at` that was claimed.
+    /// The name and the time of each `@at` that has got a run.
     one_offs: BTreeSet<(String, Second)>,
     /// The reruns that the leader has claimed by itself.
     catch_ups: BTreeSet<Index>,

@@ -324,6 +324,17 @@ impl<'a> Books<'a> {
                 end = end.max(self.story.may_be_open(run).until);
             }
         }
+        // If the job was disabled at its parent's first success, only a later one claims it.
+        let job = &self.story.jobs[self.job];
+        let wait_ms = job.keys.lock_timeout_ms.unwrap_or(0) + job.keys.deadline_ms;
+        let was_disabled = |work: &Work| work.due == due && job.disabled.may_be_on(work.turn);
+        if self.story.may_follow_twice(self.job, due) && self.works.iter().any(was_disabled) {
+            for run in &self.story.runs {
+                if Some(run.job) == job.parent && run.due == due {
+                    end = end.max(self.story.may_be_open(run).until + wait_ms);
+                }
+            }
+        }
         end
     }
 
@@ -400,8 +411,11 @@ impl<'a> Books<'a> {
         let mut known = siblings.map(|it| story.may_be_open(it).until).max().unwrap_or(ended);
         known = known.max(self.end_of_due_time(run.due));
         known = story.known_by(&story.nodes_of(self.job, None), known);
+        let takes_over = |other: &&Run| other.is_rerun() && other.claimed.meets(span(ended, known));
+        let is_taken_over = story.runs_for(self.job, run.due, run.place).iter().any(takes_over);
         let is_excused = story.kills.iter().any(|kill| kill.job == self.job && kill.due == run.due)
-            || run.last().attempt <= job.keys.retries && self.may_replace(span(ended, known))
+            || run.last().attempt <= job.keys.retries
+                && (is_taken_over || self.may_replace(span(ended, known)))
             || !story.wrong_clocks.is_empty();
         if !is_excused {
             let is_it =

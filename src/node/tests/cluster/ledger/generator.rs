@@ -178,7 +178,10 @@ impl Swarm {
             let mut keys = self.keys(rng, parent.map(|parent| jobs[parent].keys));
             let mut version = self.version(rng, parent.is_some());
             if parent.is_none() && self.uses(rng, Feature::Once) && rng.chance(1, 2) {
-                version.schedule = Schedule::At(GRID_MS * between(rng, 3, 16));
+                let due = GRID_MS * between(rng, 3, 16);
+                version.schedule = Schedule::At(due);
+                // A job that could never run is refused.
+                keys.valid = keys.valid.map(|it| span(it.from.min(due), it.until.max(due)));
             } else if let Schedule::Every(period_ms) = version.schedule
                 && self.uses(rng, Feature::Spread)
             {

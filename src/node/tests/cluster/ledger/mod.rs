@@ -117,13 +117,19 @@ fn the_books_balance_in_rare_cases() {
 #[test]
 fn the_books_balance_in_rare_cases_with_an_operator() {
     for (seed, case) in [
+        (191, "a job is disabled and enabled while its run waits for a lock"),
+        (431, "a fire begins an alert, and fails on another node after a change of the defaults"),
+        (852, "the defaults change between the failures of one fire on two nodes"),
+        (863, "a child that was disabled misses the backfill of its parent"),
         (879, "a leader restarts after the end of a silence, which has no record"),
+        (1_014, "a child that was disabled misses the rerun of its parent"),
         (1_052, "a miss is sent while the clock is ahead, beside an older one"),
         (1_175, "the misses of a clock that was ahead are acknowledged, and then missed again"),
         (1_316, "a rerun completes a backfill on a node that was drained at the due time"),
         (1_617, "a backfill moves to another node, and has nothing to do there"),
         (1_691, "a silence ends, and the incidents of two nodes have the same last fire"),
         (1_728, "a miss with other values has the same millisecond as the message before it"),
+        (2_330, "a backfill replaces the retry of its due time"),
         (1_696_740_485, "the clock steps past an offset, and the next due time is caught up"),
     ] {
         let audit = Audit::of(Trial::new(seed));

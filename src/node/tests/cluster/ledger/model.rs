@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use super::owed;
 use super::story::{Concurrency, KILL_GRACE_MS, NOTICE_MS, Process, Run, RunOn, SLACK_MS, Story};
-use super::time::{Span, moment, span};
+use super::time::{Span, Track, moment, span};
 use super::work::{Cause, Ending, Rank, Waiver, Work};
 
 /// A run that may be open when other work has its turn.
@@ -167,7 +167,7 @@ fn admit(story: &Story, of_job: &[Work], work: &mut Work, rivals: &[Rival]) {
     if let Some(timeout_ms) = job.keys.lock_timeout_ms
         && may_lack_lock(story, work, waits)
     {
-        waits.until += timeout_ms;
+        waits.until = end_of_lock_wait(&job.disabled, waits.until, timeout_ms);
         causes.insert(Cause::Lock);
     }
     let absences = absences(story, work, waits);
@@ -202,6 +202,20 @@ fn admit(story: &Story, of_job: &[Work], work: &mut Work, rivals: &[Rival]) {
         work.waits_until = Some(open.until);
     }
     work.endings.extend(found);
+}
+
+/// By when a wait for a lock that begins `at` that time is over. Disabling holds the run for up to
+/// `timeout_ms`, and enabling begins the wait anew.
+fn end_of_lock_wait(disabled: &Track<bool>, at: i64, timeout_ms: i64) -> i64 {
+    let mut wait = span(at, at + timeout_ms);
+    while disabled.may_be_on(wait) {
+        let enabled = disabled.off_from(wait.until);
+        if enabled > wait.until + timeout_ms + SLACK_MS {
+            return wait.until + 2 * timeout_ms;
+        }
+        wait = span(enabled, enabled + timeout_ms);
+    }
+    wait.until
 }
 
 /// What may be away when the work is free to start, at some time in `waits`.
