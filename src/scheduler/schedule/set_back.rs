@@ -95,8 +95,11 @@ impl Scheduler {
             until
         } else if job.decided_until < release && release <= now && !timeline.schedule.is_once() {
             // The job was last decided at a time before the release of this program, so that clock
-            // was wrong. The job did not exist between that time and the jump.
-            self.live_since.min(now).plus(-1)
+            // was wrong. The job did not exist between that time and the jump, unless it was
+            // waiting for its `starts_at` then, which leaves no former mark.
+            let jump = self.live_since.min(now).plus(-1);
+            let has_waited = job.created >= RELEASE && job.timing.starts.is_some();
+            if has_waited { jump.min(job.created.second()) } else { jump }
         } else {
             return None;
         };

@@ -107,6 +107,7 @@ fn the_books_balance_in_rare_cases() {
         (1_599, "a due time of a clock that was ahead is missed after a success"),
         (1_739, "a rerun comes to a drained node after a removal has settled its due time"),
         (1_792, "the parent has two fires for one due time"),
+        (2_567, "the first due time after `starts_at` is open when the host boots in 1970"),
     ] {
         let audit = Audit::of(Trial::of(seed, Course::Unattended));
         audit.print_complaints(seed);
