@@ -50,8 +50,8 @@ pub(super) fn runs_of(job: &Job, records: &RangeInclusive<Index>) -> Vec<Notable
     runs
 }
 
-/// Whether `incident` is a failure that was news when it opened. One with the defaults is news if it
-/// begins the alert, or while one of the `others`, which have other values, is open.
+/// Whether `incident` is a failure that was news when it opened. One with the defaults is news if
+/// it begins the alert, or while one of the `others`, which have other values, is open.
 fn was_news(job: &Job, incident: &Incident, others: &[&Incident]) -> bool {
     let was_open = |other: &Incident| {
         other.opened < incident.opened
