@@ -57,10 +57,18 @@ fn was_news(job: &Job, incident: &Incident, others: &[&Incident]) -> bool {
         other.opened < incident.opened
             && other.end.as_ref().is_none_or(|end| end.record > incident.opened)
     };
-    incident.kind == IncidentKind::Failed
-        && (incident.values != WorkValues::Defaults
-            || others.iter().any(|other| was_open(other))
-            || !job.incidents().all().any(|other| other.holds_alert && was_open(other)))
+    if incident.kind != IncidentKind::Failed {
+        return false;
+    }
+    if incident.values != WorkValues::Defaults {
+        return true;
+    }
+    // Without other values the answer is not needed, and a job may have thousands of incidents.
+    if others.is_empty() {
+        return false;
+    }
+    others.iter().any(|other| was_open(other))
+        || !job.incidents().all().any(|other| other.holds_alert && was_open(other))
 }
 
 fn has_other_values(incident: &Incident) -> bool {
