@@ -14,8 +14,8 @@ use bellwether_base::rng::{Rng, mix, stable_hash};
 use bellwether_base::time::{Now, Wall};
 use bellwether_consensus::journal::RawRecord;
 use bellwether_consensus::transcript::{self, Transcript};
+use bellwether_cron::one_off_time;
 use bellwether_http::Method;
-use bellwether_job::Spec;
 use bellwether_notification::NotificationSettings;
 use bellwether_scheduler::run::session::SessionBody;
 use bellwether_scheduler::store::{Record, Servers};
@@ -752,9 +752,9 @@ impl World {
         for job in &jobs {
             let owed = self.watch.oracle.owes(job);
             // A one-off time that is posted late is owed only from then on.
-            let is_one_off = Spec::from_bytes(&job.spec).unwrap().schedule.starts_with("@at");
-            let posted = if is_one_off { job.updated.second() } else { job.created.second() };
-            let late = owed.filter(|&due| due.max(posted) < late_before);
+            let is_just_posted =
+                one_off_time(&job.timing.schedule).is_some() && job.updated.second() >= late_before;
+            let late = owed.filter(|&due| due < late_before && !is_just_posted);
             assert_eq!(late, None, "{} fires late, or never", job.name);
         }
         let owed = self.watch.oracle.owes_retry();

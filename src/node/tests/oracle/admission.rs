@@ -69,6 +69,13 @@ impl Oracle {
         if !self.await_offsets(claim, (index, wall)) {
             self.admit(claim, (index, wall));
         }
+        // `admit` has checked that a claim without runs was to be skipped.
+        let job = self.state.job(claim.job).expect("it was claimed");
+        let has_runs = job.executions().any(|execution| execution.group == index);
+        if has_runs && claim.due.is_some() && claim.trigger != FireTrigger::Rerun {
+            let spec = &self.claimed[&index];
+            self.one_offs.extend(time_of_at(spec).map(|at| (spec.name.clone(), at)));
+        }
     }
 
     /// How the fire of `claim` waits for others; `None` if it is only recorded as missed.
@@ -94,9 +101,6 @@ impl Oracle {
         let open = fire.map_or(0, |fire| fire.open_runs().count());
         let what = "overlapping runs are skipped as the job says";
         assert_eq!(open, claim.targets.len() - skipped, "{}: {what}", spec.name);
-        if claim.due.is_some() && claim.trigger != FireTrigger::Rerun && open > 0 {
-            self.one_offs.extend(time_of_at(&spec).map(|at| (spec.name, at)));
-        }
     }
 
     /// Admits the targets of `claim` to the fire `index` by the rules of `spec`. Returns how many

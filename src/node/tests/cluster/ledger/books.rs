@@ -411,7 +411,9 @@ impl<'a> Books<'a> {
         let mut known = siblings.map(|it| story.may_be_open(it).until).max().unwrap_or(ended);
         known = known.max(self.end_of_due_time(run.due));
         known = story.known_by(&story.nodes_of(self.job, None), known);
-        let takes_over = |other: &&Run| other.is_rerun() && other.claimed.meets(span(ended, known));
+        let retry_waits = span(ended, story.may_be_open(run).until);
+        let takes_over =
+            |other: &&Run| other.trigger == Trigger::Backfill && other.claimed.meets(retry_waits);
         let is_taken_over = story.runs_for(self.job, run.due, run.place).iter().any(takes_over);
         let is_excused = story.kills.iter().any(|kill| kill.job == self.job && kill.due == run.due)
             || run.last().attempt <= job.keys.retries

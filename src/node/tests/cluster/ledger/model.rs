@@ -209,9 +209,9 @@ fn admit(story: &Story, of_job: &[Work], work: &mut Work, rivals: &[Rival]) {
 fn end_of_lock_wait(disabled: &Track<bool>, at: i64, timeout_ms: i64) -> i64 {
     let mut wait = span(at, at + timeout_ms);
     while disabled.may_be_on(wait) {
-        let enabled = disabled.off_from(wait.until);
-        if enabled > wait.until + timeout_ms + SLACK_MS {
-            return wait.until + 2 * timeout_ms;
+        let enabled = disabled.off_after(wait);
+        if enabled > wait.until + timeout_ms {
+            return wait.until + timeout_ms;
         }
         wait = span(enabled, enabled + timeout_ms);
     }

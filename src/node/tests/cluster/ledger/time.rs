@@ -124,8 +124,13 @@ impl Track<bool> {
 
     /// The first time from `at` on at which it is certainly off.
     pub(super) fn off_from(&self, at: i64) -> i64 {
+        self.off_after(moment(at))
+    }
+
+    /// The first time in or after `when` from which it is certainly off for the rest of `when`.
+    pub(super) fn off_after(&self, when: Span) -> i64 {
         let changes = self.changes.iter().map(|(change, _)| change.until + 1);
-        let mut times = [at].into_iter().chain(changes.filter(|time| *time > at));
-        times.find(|time| !self.may_be_on(moment(*time))).unwrap_or(FOREVER)
+        let mut times = [when.from].into_iter().chain(changes.filter(|time| *time > when.from));
+        times.find(|&time| !self.may_be_on(span(time, time.max(when.until)))).unwrap_or(FOREVER)
     }
 }
