@@ -170,6 +170,14 @@ pub(super) fn notifications(
     let mut named = BTreeSet::new();
     for alert in alerts.iter().filter(|alert| alert.kind == NotificationKind::Failure) {
         named.extend(alert.run.map(|run| (alert.recipient, run)));
+        // It stands for the whole incident, which may have begun since the last decision too.
+        if let Some(incident) = job.incidents().last_failure()
+            && incident.kind == IncidentKind::Failed
+            && incident.last.run() == alert.run
+            && incident.values != WorkValues::Various
+        {
+            named.extend(incident.first_run.map(|run| (alert.recipient, run)));
+        }
     }
     if let Some(streak) = job.incidents().streaks().last() {
         for (to, alert) in state.notifications().notified(job.id) {

@@ -159,6 +159,21 @@ fn a_miss_in_the_millisecond_of_the_last_message_is_sent() {
 }
 
 #[test]
+fn two_failures_with_the_same_values_before_one_decision_are_sent_once() {
+    let (mut world, _) = decided(100, "wait");
+    let job = world.state.job_named("a").unwrap().id;
+    let mut watch = Watch::new(&world.state, &[], false);
+    for _ in 0..2 {
+        let record = end_of_run(&mut world, job, "04:00", "x", FinalState::Failed);
+        world.apply("04:00", record);
+        watch.applied(&world.state, &StateChange::Members);
+    }
+    let changes = watch.decide(&world.state, &world.scheduler, &earliest_start, &[], at("04:00"));
+    let kinds = Vec::from_iter(changes.decided.iter().map(|it| it.kind));
+    assert_eq!(kinds, [NotificationKind::Failure]);
+}
+
+#[test]
 fn a_new_leader_does_not_repeat_what_the_end_of_a_silence_has_sent() {
     let (mut world, _) = decided(100, "wait");
     let job = world.state.job_named("a").unwrap().id;
