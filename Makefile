@@ -142,12 +142,14 @@ sim:
 		$(CARGO) test --locked --release -p bellwether-consensus cluster::tests -- --include-ignored --nocapture
 	CLUSTER_SEEDS=$(SEEDS) VIEW_SEEDS=$(VIEWS) CONDITION_SEEDS=$(VIEWS) FILE_SEEDS=$(VIEWS) \
 		PROBLEM_SEEDS=$(VIEWS) CALLBACK_SEEDS=$(VIEWS) WAITING_SEEDS=$(LEDGERS) \
-		TROUBLE_SEEDS=$(LEDGERS) \
+		TROUBLE_SEEDS=$(LEDGERS) CHAIN_SEEDS=$(LEDGERS) ROLL_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node tests::cluster
+	STEP_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-scheduler tests::steps
 	LEDGER_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node ledger::each_due_time -- --nocapture
 	ABSENCE_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node absences::a_rolling_reboot
+	PAUSE_SEEDS=$(VIEWS) $(CARGO) test --locked --release -p bellwether-node pauses::a_pause
 	FORM_SEEDS=$(LEDGERS) REMEDY_SEEDS=$(LEDGERS) \
 		$(CARGO) test --locked --release -p bellwether-node each_node:: -- --nocapture
 	NODE_SEEDS=$(SEEDS) $(CARGO) test --locked --release -p bellwether-node tests::a_node_keeps

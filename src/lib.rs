@@ -23,6 +23,8 @@
 //! 5. When the process has ended, the leader appends a `Finished` record.
 //! 6. [`store::DueTime`] decides the outcome over all nodes, attempts and reruns. Work that is left
 //!    undone becomes a [`store::Incident`], which the API, the metrics and the notifications read.
+//! 7. A [`store::ParentResult`] starts the job's children. One that follows each host has a single
+//!    claim for all of them, and each run waits for the parent's result on its host.
 //!
 //! [`agent`] is the event loop around all this. A request arrives through [`http`] and [`api`] and
 //! continues with step 2. Messages from other nodes arrive through [`mesh`]. The agent reads
@@ -30,8 +32,8 @@
 //!
 //! # Rules that always hold
 //! - No process without a claim: a start is decided once and is on disk before anything starts.
-//! - A retry or a callback gets no order before its release is committed. Until then, it can't be
-//!   lost.
+//! - A retry, a callback, or a run that waits for its parent or for its turn in a roll gets no
+//!   order before its release is committed. Until then, it can't be lost.
 //! - A node records that it accepts an order before it asks for a process. A repeated order starts
 //!   nothing.
 //! - An order expires soon after the last message of its node. A run moves to another node only if

@@ -50,6 +50,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "output/viewer.js",
     "parts/deletion.js",
     "parts/filter-box.js",
+    "parts/grid.js",
     "parts/health.js",
     "parts/job-facts.js",
     "parts/job-status.js",

@@ -6,6 +6,7 @@ pub mod execution;
 mod problem;
 mod quorum;
 pub mod reason;
+pub mod steps;
 pub mod types;
 
 pub use problem::problem_object;

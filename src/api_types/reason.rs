@@ -20,8 +20,8 @@ use bellwether_job::{Shell, SpecReader};
 use bellwether_scheduler::run::last_lines::{quotable, with_last_line};
 use bellwether_scheduler::run::launch::node_name;
 use bellwether_scheduler::store::{
-    Ending, Execution, FinalState, Hindrance, Job, LockMiss, ProcessFailure, Reason, RunState,
-    SkipReason, State,
+    Ending, Execution, FinalState, Hindrance, Job, LockMiss, ParentResult, ProcessFailure, Reason,
+    RunState, SkipReason, State,
 };
 
 /// Most bytes of output that a cause quotes.
@@ -328,6 +328,7 @@ pub fn of_skip(reason: SkipReason) -> Cow<'static, str> {
         SkipReason::Drained => "each node that may run it was drained",
         SkipReason::WindowPassed => "too late to be caught up",
         SkipReason::NoNode => "no registered node may run it",
+        SkipReason::Paused => "the cluster was paused, and its catchup leaves this due time out",
         SkipReason::Backlog => "too many runs after its parent_job were waiting already",
         SkipReason::Withdrawn => {
             "the job was disabled, or left its parent_job, before it could start"
@@ -360,6 +361,22 @@ fn of_hindrance(cause: Hindrance) -> &'static str {
         Hindrance::Pause => "its parent_job succeeded while the cluster was paused",
         Hindrance::AbsentFile => "the job was absent from the files of its node",
         Hindrance::StoredLate => "its time had passed when it was stored",
+        Hindrance::Stopped => "the roll has stopped at another host",
+    }
+}
+
+/// Why `result` has not started a job. It may be that of a job further up in the chain.
+fn of_parent(result: ParentResult) -> &'static str {
+    match result {
+        ParentResult::Absent => "an earlier step was left out, because its node was gone",
+        ParentResult::Idle => "an earlier step had nothing to do",
+        ParentResult::Succeeded => "no earlier step has failed",
+        ParentResult::Waived => "an earlier step was skipped, replaced or cancelled",
+        ParentResult::Missed => "an earlier step was missed",
+        ParentResult::Killed => "an earlier step was killed",
+        ParentResult::Lost => "an earlier step was lost",
+        ParentResult::TimedOut => "an earlier step has timed out",
+        ParentResult::Failed => "an earlier step has failed",
     }
 }
 
@@ -376,6 +393,7 @@ fn clause(ending: &Ending) -> Cow<'static, str> {
         }
         Some(Reason::Expired) => "its expires_at had passed".into(),
         Some(Reason::Edited) => "the job was changed, and no longer allows it".into(),
+        Some(Reason::Parent(result)) => of_parent(result).into(),
         Some(Reason::Rerun) => "a rerun has taken its place".into(),
         Some(Reason::Overlap) => "another run of the job was open".into(),
         Some(Reason::Lock(miss)) => of_skip(SkipReason::Lock(miss)),

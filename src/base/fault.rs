@@ -194,6 +194,20 @@ pub enum InjectedFault {
     RerunOutlivesRelease,
     /// A callback is ordered without asking whether its job still exists.
     DeletedCallIsOrdered,
+    /// A child starts on no node until its parent has ended on all.
+    ChildWaitsForAllNodes,
+    /// Each node of a parent gives its child another fire.
+    ChildFollowsTwice,
+    /// A failed attempt counts for the children although a retry follows.
+    FailureBeforeLastRetry,
+    /// A node of a roll gives up its turn while it is retried.
+    RetryFreesTurn,
+    /// Each roll of a job counts only its own nodes.
+    TurnsPerFire,
+    /// A roll goes on after a failure.
+    RollIgnoresFailure,
+    /// The due times in a pause are dropped although nobody has asked to skip them.
+    PauseDropsWork,
     /// The launcher forgets the end of a run before that is on the disk of its node.
     EndAckedBeforeFsync,
 }

@@ -13,6 +13,7 @@ use bellwether_base::english::did_you_mean;
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_base::{ident, key_value};
+use bellwether_job::RunOn;
 use bellwether_launcher as launcher;
 use bellwether_notification::NotificationSettings;
 use bellwether_settings as settings;
@@ -66,6 +67,11 @@ pub fn load(given: Vec<GivenSetting>, world: &World) -> Result<AgentSettings, Ve
 pub fn job_directories(world: &World) -> Vec<PathBuf> {
     let settings = Sum::gather(Vec::new(), world).choose(world).settings;
     settings.jobs_dir.into_iter().chain(settings.cron_dir).collect()
+}
+
+/// The setting `default-run-on` of this host, as far as the caller may read its files.
+pub fn default_run_on(world: &World) -> RunOn {
+    Sum::gather(Vec::new(), world).choose(world).settings.default_run_on
 }
 
 /// Like [`load`], for a check: with the path of the configuration file, which need not exist, and

@@ -126,6 +126,9 @@ pub enum Feature {
     /// A waiting retry follows an edit of its job, gives way to a newer run, and is held together
     /// with the queued runs while the job is disabled.
     YieldingRetries,
+    /// A dependent job follows each node, the keys `parent_on` and `rolling`, and a pause that
+    /// defers its due times.
+    Steps,
 }
 
 impl Feature {
@@ -175,7 +178,8 @@ impl Feature {
             | Self::JobProblems
             | Self::UnsentCalls
             | Self::UndoneReruns
-            | Self::YieldingRetries => 14,
+            | Self::YieldingRetries
+            | Self::Steps => 14,
         }
     }
 

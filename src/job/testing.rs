@@ -15,6 +15,7 @@ use super::fields::limits::Limits;
 use super::fields::lock::LockScope;
 use super::fields::notify::{NotificationKind, NotificationRule};
 use super::fields::params::{Param, Params};
+use super::fields::policy::ParentOn;
 use super::fields::process::Executor;
 use super::fields::secrets::{SecretUse, Secrets};
 use super::fields::value::{TIME_MAX, Word};
@@ -120,6 +121,8 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         spread: None,
         skip_codes: ExitCodes::NONE,
         params: Params::default(),
+        parent_on: ParentOn::Success,
+        rolling: 0,
         sent: SentValues::default(),
     };
     if !spec.run_as_user.is_empty() && spec.kill_leftovers {
@@ -166,6 +169,13 @@ fn add_random_starts(spec: &mut Spec, rng: &mut Rng) {
         spec.spread = rng.chance(1, 3).then(|| Duration::from_secs(1 + rng.below(60)));
     } else if spec.counted_tag().is_none() && rng.chance(1, 3) {
         spec.run_on = RunOn::Parent;
+    }
+    if !spec.parent_job.is_empty() && rng.chance(1, 2) {
+        spec.parent_on = if rng.chance(1, 2) { ParentOn::Failure } else { ParentOn::Always };
+    }
+    spec.rolling = rng.below(3);
+    if spec.check_rolling().is_err() {
+        spec.rolling = 0;
     }
     if spec.executor == Executor::Http {
         return;

@@ -18,6 +18,8 @@ pub struct ValidJob {
     pub(super) canonical: Vec<u8>,
     /// Where `run_on` comes from; `None` if that stays as it is in the stored job.
     pub run_on_origin: Option<RunOnOrigin>,
+    /// Whether `run_on` is only a guess until [`ValidJob::choose_hosts`] has seen the parent job.
+    pub awaits_parent_hosts: bool,
     /// Whether a file of `job apply` disables the job.
     pub is_disabled_by_file: bool,
     /// Why the definition must be refused, unless it is from a backup: see [`traps`](crate::traps).
@@ -84,6 +86,7 @@ impl ValidJob {
             canonical: spec.to_bytes(),
             spec,
             run_on_origin: None,
+            awaits_parent_hosts: false,
             is_disabled_by_file: false,
             traps: Vec::new(),
             ignored: Vec::new(),

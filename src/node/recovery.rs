@@ -16,7 +16,7 @@ use bellwether_scheduler::run::runs_log::RunsRecord;
 use bellwether_scheduler::schedule::Scheduler;
 use bellwether_scheduler::store::{
     AuditAction, AuditCounts, Ending, Entry, FinalState, Finished, Member, MemberState, Operation,
-    Reason, Record, Retry, RunState, SCHEMA, Servers, SkipReason, State,
+    Paused, Queue, Reason, Record, Retry, RunState, SCHEMA, Servers, SkipReason, State,
 };
 
 /// A recovery in progress.
@@ -75,13 +75,24 @@ impl Recovery {
         }
         let mut scheduler = Scheduler::default();
         scheduler.become_leader(&self.state, zones, self.now);
-        // Due times in a pause never run, and a skip that includes one has no effect.
+        // The missing records may have ended the pause, and started what it had deferred.
+        let deferring = self.state.paused().filter(|it| it.defers() && !it.skips).cloned();
+        if deferring.is_some() {
+            self.add(Record::Operation(Operation::Unpause));
+        }
+        // Due times in any other pause never run, and a skip that includes one has no effect.
         let until = self.state.owed_until(self.now.wall.second());
         for record in scheduler.give_up(&self.state, until, SkipReason::Lost) {
             if let Record::Skip(skip) = &record {
                 self.lost_due_times += u64::from(skip.count);
             }
             self.add(record);
+        }
+        if let Some(Paused { note, until, .. }) = deferring {
+            self.add(Record::Operation(match until {
+                Some(until) => Operation::PauseUntil(note, until),
+                None => Operation::Pause(note),
+            }));
         }
     }
 
@@ -149,7 +160,12 @@ impl Recovery {
                 self.end_retry(run);
                 continue;
             }
-            let open = self.state.open_runs().find(|&(run, job)| self.may_have_started(job, run));
+            // The runs that wait come first. The loss of an earlier step or node would record them
+            // as not started.
+            let waits = |run| matches!(self.state.queue_of(run), Some(Queue::Parent | Queue::Turn));
+            let open = self.state.open_runs().find(|&(run, _)| waits(run)).or_else(|| {
+                self.state.open_runs().find(|&(run, job)| self.may_have_started(job, run))
+            });
             let Some((run, job)) = open else { return };
             let (ending, tail) = ends.remove(&run).unwrap_or((lost, Vec::new()));
             let mut report = Finished { run, ending, tail };
@@ -296,16 +312,19 @@ mod tests {
             |end| Record::Finished(Finished { run: run(), ending: ending(end), tail: vec![] });
         let exited = |end| RunsRecord::Exited { run: run(), ending: ending(end), tail: vec![] };
         let pause = Record::Operation(Operation::Pause(String::new()));
+        let skipping = Record::Operation(Operation::PauseSkipping(String::new(), None));
         for (what, more, runs_log, ends, children, due_times) in [
-            ("an open run", vec![], vec![], &[Lost][..], 0, 10),
-            ("a queued run", vec![claim()], vec![], &[Lost, Lost], 0, 10),
-            ("a retry", vec![ended(Failed)], vec![], &[Failed, Lost], 0, 10),
+            ("an open run", vec![], vec![], &[Lost][..], 1, 10),
+            ("a queued run", vec![claim()], vec![], &[Lost, Lost], 2, 10),
+            ("a retry", vec![ended(Failed)], vec![], &[Failed, Lost], 1, 10),
             ("a child", vec![ended(Succeeded)], vec![], &[Succeeded], 1, 10),
-            ("a failure in the runs log", vec![], vec![exited(Failed)], &[Failed, Lost], 0, 10),
+            ("a failure in the runs log", vec![], vec![exited(Failed)], &[Failed, Lost], 1, 10),
             ("a success in the runs log", vec![], vec![exited(Succeeded)], &[Succeeded], 1, 10),
-            ("a pause", vec![pause], vec![], &[Lost], 0, 0),
+            ("a pause", vec![pause], vec![], &[Lost], 1, 10),
+            ("a pause that skips", vec![skipping], vec![], &[Lost], 1, 0),
         ] {
             let state = recovered(more, &runs_log);
+            assert_eq!(state.paused().is_some(), what.starts_with("a pause"), "{what}");
             let owed = state.open_runs().chain(state.owed_retries()).chain(state.lost_runs());
             assert_eq!((owed.count(), state.chained().count()), (0, 0), "{what}");
             let [a, b] = ["a", "b"].map(|name| state.job_named(name).unwrap());

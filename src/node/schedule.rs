@@ -78,7 +78,7 @@ impl NodeSchedule {
                 }
             }
             StateChange::ClockCorrected => self.scheduler.clock_jumped(state, now),
-            StateChange::Paused => self.scheduler.arm_all(state),
+            StateChange::Paused => self.scheduler.pause_changed(state),
             StateChange::Restored(_) => self.scheduler.jobs_restored(),
             StateChange::EpochStarted(_)
             | StateChange::Members

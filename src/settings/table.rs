@@ -290,7 +290,8 @@ settings! {
         .or("any")
         .help(
             "Where a new job runs that sets neither run_on nor tags: on all nodes, as Dkron does, \
-             or on any one node, as cron does. A restored job that sets neither runs on all nodes. \
+             or on any one node, as cron does. With any, a dependent command follows its \
+             parent. A restored job that sets neither runs on all nodes. \
              Should be the same on all servers.",
         )
         => default_run_on: RunOn = RunOn::Any;

@@ -4,7 +4,7 @@
 //!
 //! `cargo bench -p bellwether --bench agent [-- [--runs N] [single] [thousand] [idle] [posts]
 //! [burst] [callbacks] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
-//! [backlog] [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers]
+//! [backlog] [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers] [steps]
 //! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions] [restarts]
 //! [dkron]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
@@ -31,6 +31,7 @@ mod reads;
 mod restarts;
 mod returns;
 mod stalls;
+mod steps;
 mod strangers;
 mod tls;
 mod versions;
@@ -79,6 +80,7 @@ fn main() {
         ("failover", &cluster::failover),
         ("workers", &|| cluster::workers(&tools, runs)),
         ("spread", &|| cluster::spread(&tools, runs)),
+        ("steps", &|| steps::measure(&tools, runs)),
         ("returns", &|| returns::measure(returns::Jobs::Own, runs)),
         ("returns-all", &|| returns::measure(returns::Jobs::Shared, runs)),
         ("files", &|| files::measure(runs)),

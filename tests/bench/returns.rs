@@ -57,14 +57,9 @@ pub(crate) fn measure(jobs: Jobs, runs: usize) {
 /// The longest waits in the [`PHASES`], and the seconds that the last one takes.
 fn outage(jobs: Jobs) -> ([Stall; 3], f64) {
     let home = tempfile::tempdir().expect("a directory can be made");
-    let others = format!("1-{}", cores() - 1);
-    let script = format!("exec taskset -c {others} \"$@\"");
-    let mut agents = fleet(home.path(), |worker| worker.through(&script));
+    let mut agents = fleet_apart(home.path());
     let (servers, workers) = agents.split_at_mut(SERVERS);
     switch_off(&servers[0], workers);
-    for server in servers.iter() {
-        pin_to_first_core(server);
-    }
     let leads = leader_of(servers);
     let leader = &servers[leads];
 
@@ -112,6 +107,15 @@ fn cores() -> usize {
     let cores = std::thread::available_parallelism().expect("it is known").get();
     assert!(cores > 1, "the servers need a core of their own");
     cores
+}
+
+/// A fleet whose servers have the first core, and whose workers have all others.
+pub(super) fn fleet_apart(home: &Path) -> Vec<Agent> {
+    let others = format!("1-{}", cores() - 1);
+    let script = format!("exec taskset -c {others} \"$@\"");
+    let agents = fleet(home, |worker| worker.through(&script));
+    agents[..SERVERS].iter().for_each(pin_to_first_core);
+    agents
 }
 
 fn pin_to_first_core(agent: &Agent) {

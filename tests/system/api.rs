@@ -590,7 +590,7 @@ fn a_killed_run_ends_even_if_the_agent_dies() {
 }
 
 #[test]
-fn a_paused_agent_runs_nothing_and_does_not_catch_up() {
+fn a_paused_agent_runs_nothing_and_with_skip_does_not_catch_up() {
     let mut agent = Agent::start();
     let witness = agent.home().join("witness");
     let due = format!("date -d \"$BELLWETHER_SCHEDULED_FOR\" +%s >> {}", witness.display());
@@ -610,7 +610,7 @@ fn a_paused_agent_runs_nothing_and_does_not_catch_up() {
     assert_eq!(agent.get("/v1/pause").expect(200).json()["note"], "the disk is changed");
     agent.post("/v1/jobs/a/run", "").expect(409);
     let before = wait_for_lines(&witness, 2).len();
-    agent.post("/v1/unpause", "").expect(200);
+    agent.post("/v1/unpause?skip", "").expect(200);
     let lines = wait_for_lines(&witness, before + 2);
     let mut due: Vec<i64> = lines.iter().map(|line| line.parse().expect("a number")).collect();
     due.sort_unstable();

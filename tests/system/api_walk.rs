@@ -264,6 +264,9 @@ fn every_field_of_a_job_comes_back_as_it_was_sent() {
         if field.key == "executor" {
             job["executor_config"] = json!({"url": "http://localhost/"});
         }
+        if field.key == "parent_on" {
+            job["parent_job"] = "export".into();
+        }
         if field.key == "unit" {
             job["command"].take();
         }

@@ -1,23 +1,25 @@
 // The actions on nodes and on all schedules. A button is absent if the caller lacks the right.
 
 import { get, path } from "../base/api.js";
-import { h, input } from "../base/dom.js";
+import { checkbox, h, input } from "../base/dom.js";
 import { mayForAll } from "../base/roles.js";
 import { banner } from "../base/states.js";
 import { options, short, withLinks } from "../base/text.js";
 import { button } from "./dialog.js";
 import { durationMenu } from "./jobs.js";
 
+const skipBox = () => checkbox("skip", "Skip the due times of the pause, and do not catch up");
+
 /** @returns {Element | false} */
 export const pauseButton = () => mayForAll("write") && button({
   verb: "Pause all schedules",
   title: "Pause all schedules",
-  fields: () => [durationMenu("Until unpaused", "1h"), input("reason", "Reason")],
+  fields: () => [durationMenu("Until unpaused", "1h"), input("reason", "Reason"), skipBox()],
   isDrastic: true,
-  command: (values) => `bellwether pause${options(values)}`,
+  command: ({ skip, ...values }) => `bellwether pause${options(values)}${skip ? " --skip" : ""}`,
   changes: (values) => [{
     path: "/pause",
-    parameters: { extend: true },
+    parameters: { extend: true, skip: Boolean(values.skip) },
     body: { note: values.reason, for: values.for || undefined },
     done: "All schedules are paused.",
   }],
@@ -25,21 +27,27 @@ export const pauseButton = () => mayForAll("write") && button({
 
 /** @returns {Promise<Element | false>} */
 export async function pauseBanner() {
-  const { paused, note, since, until, author } = await get("/pause");
+  const { paused, note, since, until, author, defers } = await get("/pause");
   return paused && banner("warning",
     h("p", h("b", `All schedules are paused ${until ? `until ${short(until)}` : "without an end"}`),
       since && `, since ${short(since)}`, author && ` by ${author}`,
-      note ? [": ", withLinks(note)] : "."),
-    unpauseButton());
+      note ? [": ", withLinks(note)] : ".",
+      h("small.below", `Its due times are ${defers ? "deferred" : "skipped"}.`)),
+    unpauseButton(defers));
 }
 
-/** @returns {Element | false} */
-export const unpauseButton = () => mayForAll("write") && button({
+const unpauseButton = (defers) => mayForAll("write") && button({
   verb: "Unpause",
   title: "Resume all schedules",
-  text: "Each enabled job runs at its next due time. Those within the pause are not caught up.",
-  command: () => "bellwether unpause",
-  changes: () => [{ path: "/unpause", done: "All schedules are resumed." }],
+  text: defers
+    ? "Chains and rolls continue. Unless you skip them, the due times of the pause are caught up as"
+      + " after an outage, so many jobs may start at once."
+    : "Due times within the pause follow each job's catchup, unless the pause skips them.",
+  fields: defers && (() => [skipBox()]),
+  command: ({ skip }) => `bellwether unpause${skip ? " --skip" : ""}`,
+  changes: ({ skip }) => [
+    { path: "/unpause", parameters: { skip: Boolean(skip) }, done: "All schedules are resumed." },
+  ],
 });
 
 /**

@@ -218,7 +218,7 @@ function remarksOn({ change, failure, obstacle, awaited, response, body }, all) 
   const startsParent = ({ change: { subject, job = subject }, failure: refusal }) =>
     job === body?.parent_job && !refusal;
   const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
-    && all.some(startsParent);
+    && body?.parent_on !== "failure" && all.some(startsParent);
   const after = runsTwice ? body.parent_job : awaited && nextSuccessOf(awaited);
   return [
     after && h("p", mark("warning", `It runs twice: now, and after ${after}.`)),

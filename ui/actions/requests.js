@@ -114,7 +114,8 @@ async function exchange(change, more, headers) {
     const address = change.path + query({ ...parameters, ...more });
     const response = await request(method, address, { body: change.body, headers });
     const body = await response.json().catch(() => ({}));
-    const mayRunTwice = more["dry-run"] && change.skipsParent && !body.disabled;
+    const mayRunTwice = more["dry-run"] && change.skipsParent && !body.disabled
+      && body.parent_on !== "failure";
     return { change, response, body, awaited: mayRunTwice ? await readAwaited(body) : null };
   } catch (failure) {
     return { change, failure };

@@ -29,7 +29,7 @@ const FAMILIES = [
     shape: `${RING}M6.7 5.5l3.8 2.5l-3.8 2.5z`,
     states: ["starting", "running", "terminating", "long"],
   },
-  { name: "off", shape: RING, states: ["idle", "repeated"] },
+  { name: "off", shape: RING, states: ["idle", "repeated", "not_needed", "no_run"] },
   { name: "off", shape: "M2 6h2.5L8 3v10l-3.5-3H2zM11 6l4 4m0-4l-4 4", states: ["silenced"] },
   { name: "off", shape: DIAMOND, states: ["skipped"] },
   { name: "off", shape: `${RING}M6 6h4v4h-4z`, states: ["killed", "cancelled"] },

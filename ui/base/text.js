@@ -277,3 +277,11 @@ export function withValues(params = {}) {
   const pairs = Object.entries(params).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
   return pairs.length ? `with ${pairs.join(" ")}` : "";
 }
+
+/**
+ * The words before the name of a job's parent, such as "always after ".
+ * @param {{parent_on?: string}} job
+ * @returns {string}
+ */
+export const afterOf = ({ parent_on: on }) =>
+  ({ failure: "after a failure of ", always: "always after " })[on] ?? "after ";

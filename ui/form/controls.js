@@ -168,16 +168,17 @@ export const radios = (choices) => ({
 const NODE_CHOICES = {
   any: "One node", all: "All nodes", some: "Several nodes", parent: "The nodes of the parent job",
 };
-const isCount = (state) => !["any", "all", "parent"].includes(state);
+const isCount = (state) => ![null, "any", "all", "parent"].includes(state);
 
-/** @type {Control} "any", "all", "parent", or a number of nodes. */
+/** @type {Control} "any", "all", "parent", or a number of nodes; null while nobody has chosen. */
 export const nodeCount = {
-  read: (value) => String(value ?? "all"),
+  read: (value) => (value ? String(value) : null),
   write: (state) => (isCount(state) ? Number(state) : state),
   brief: (state) => NODE_CHOICES[state] ?? `${state} nodes`,
   render: ({ state, set, attributes, schema }) => h("div.edit-row",
     h("select", { ...attributes, oninput: onValue((word) => set(isCount(word) ? "2" : word)) },
-      options(NODE_CHOICES, isCount(state) ? "some" : state)),
+      options(NODE_CHOICES, isCount(state) ? "some" : state),
+      state === null && h("option", { value: "", selected: true }, "Not chosen yet")),
     isCount(state) && number.render({
       state, set, schema, attributes: { name: "node_count", "aria-label": "Number of nodes" },
     })),

@@ -19,7 +19,9 @@ const PREVIEWED_RUNS = 5;
 const PREVIEW_STALE_MS = 60_000;
 const SUGGESTED_JOBS = 200;
 // The states that users of cron expect in a new job.
-const NEW_JOB = { shell: true, run_on: "any" };
+const NEW_JOB = { shell: true };
+// The agent chooses run_on by these keys, unless the user does.
+const PLACING_KEYS = ["parent_job", "rolling", "tags"];
 
 const byField = (states) => new Map(FIELDS.filter(({ name }) => name in states)
   .map((field) => [field, states[field.name]]));
@@ -109,11 +111,21 @@ export class Editor {
   }
 
   stateOf(field) {
-    return this.entered.get(field) ?? field.control.read(valueOf(this.source, field));
+    if (this.entered.has(field)) return this.entered.get(field);
+    if (field.name !== "run_on") return field.control.read(valueOf(this.source, field));
+    const definition = this.definition();
+    const isOpen = !definition.run_on || this.mayMove(definition);
+    return field.control.read((isOpen ? this.checked.job : definition)?.run_on);
   }
 
   definition() {
-    return withEntries(this.source, this.entered, (field, job) => this.isShown(field, job));
+    const job = withEntries(this.source, this.entered, (field, part) => this.isShown(field, part));
+    return job.run_on || job.parent_job || job.rolling ? job : { ...job, run_on: "any" };
+  }
+
+  /** Whether the agent may choose other nodes for the stored job. */
+  mayMove(definition) {
+    return this.stored && PLACING_KEYS.some((key) => key in this.changesTo(definition));
   }
 
   changesTo(definition) {
@@ -158,6 +170,9 @@ export class Editor {
   async send(search, headers, definition = this.definition()) {
     const file = this.isFileChanged() && { file: this.file };
     const changes = this.stored && !file && this.changesTo(definition);
+    if (changes && this.entered.has(fieldAt("run_on")) && this.mayMove(definition)) {
+      changes.run_on = definition.run_on;
+    }
     // Even a dry run may change both the user and the command only if it names the version.
     const seen = changes && "run_as_user" in changes && { "If-Match": this.stored.tag };
     const response = this.stored
@@ -235,7 +250,7 @@ export class Editor {
     const hasName = this.isFileChanged() || definition.name;
     const [times, job] = await Promise.allSettled([
       definition.schedule && this.file === null ? this.explain(definition) : null,
-      hasName && this.maySave() ? this.send("?dry-run&fields=next,warnings") : null,
+      hasName && this.maySave() ? this.send("?dry-run&fields=next,warnings,run_on") : null,
     ]);
     if (revision !== this.revision) return;
     const refusals = job.reason ? await this.errorsOf(job.reason) : [];
@@ -290,6 +305,7 @@ export class Editor {
     try {
       await (errors.length > 0 ? this.send("?dry-run&fields=name") : action());
     } catch (failure) {
+      this.checked.job = undefined;
       errors.push(...await this.errorsOf(failure));
     }
     // The focus stays with a user who has typed on. These errors may be corrected by now.

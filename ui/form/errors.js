@@ -21,7 +21,8 @@ const STAND_INS = {
 };
 // The keys that may be valid only together with another.
 const DEPENDENTS = {
-  parent_job: ["schedule", "run_on"], run_as_user: ["run_as_uid"], success_codes: ["skip_codes"],
+  parent_job: ["schedule", "run_on", "parent_on"], run_on: ["rolling"],
+  run_as_user: ["run_as_uid"], success_codes: ["skip_codes"],
 };
 
 /**
@@ -88,12 +89,16 @@ export function inWords(message) {
   return sentence(path ? `${labelOf(path)}: ${reworded(rest)}` : reworded(message));
 }
 
+const nodeChoice = (word) => `“${fieldAt("run_on").control.brief(word)}”`;
+
 // The phrases of the API, and those of the form. What none of them matches is shown as it is.
 const PHRASES = [
   [/add shell = bash/, () => "tick “Run in a shell”"],
   [/set shell = bash/, () => "set “Shell” to bash"],
   [/set shell = true/, () => "set “Shell” to /bin/sh"],
   [/shell = bash/, () => "“Run in a shell”"],
+  [/run_on = (all|any|parent)/, (_, word) => nodeChoice(word)],
+  [/or any for/, () => `or ${nodeChoice("any")} for`],
   [/"(\w+)": "(\w+)"/, (all, key, value) => {
     const choice = fieldAt(key)?.control.brief?.(value);
     return choice ? `“${labelOf(key)}: ${choice}”` : all;

@@ -84,7 +84,13 @@ export const GROUPS = [
     fields: [
       field("timezone", "Time zone", controls.text({ suggest: ({ names }) => names.zones })),
       field("parent_job", "Parent job", controls.text({ suggest: ({ names }) => names.jobs }),
-        { empty: "None", hint: "Each success of it starts this job, in place of the schedule." }),
+        { empty: "None", hint: "It starts this job, in place of the schedule." }),
+      field("parent_on", "Start when the parent", select({
+        success: "Has succeeded", failure: "Has failed", always: "Has succeeded or failed",
+      }), {
+        when: (job, source) => job.parent_job || (source.parent_on ?? "success") !== "success",
+        hint: "The failure of an earlier step counts too.",
+      }),
       field("spread", "Spread", duration,
         { empty: "None", hint: "Each node starts at its own offset below this, such as 30m." }),
       field("starts_at", "Not before", dateTime),
@@ -118,9 +124,11 @@ export const GROUPS = [
   },
   {
     title: "Nodes",
-    about: "On how many nodes, and on which",
+    about: "On how many nodes, on which, and how many at a time",
     fields: [
       field("run_on", "Run on", controls.nodeCount, { hint: "Among those that have the tags." }),
+      field("rolling", "Nodes at a time", { ...number, read: (value) => number.read(value || "") },
+        { empty: "All at once", hint: "For a job on all nodes. A failure stops the others." }),
       field("tags", "Tags", controls.tags, {
         hint: "A node needs all of them. The tag “node” chooses one by its name, and a value"
           + " such as web:2 chooses two.",

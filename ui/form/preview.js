@@ -46,7 +46,8 @@ function dueTimes(times, zone) {
 
 function nextRuns({ schedule, job }, definition, zone) {
   if (definition.parent_job) {
-    return h("p", "After each success of ", h("b", definition.parent_job),
+    const result = { failure: "failure", always: "success or failure" }[definition.parent_on];
+    return h("p", `After each ${result ?? "success"} of `, h("b", definition.parent_job),
       ". The schedule is not used.");
   }
   if (!schedule) return h("p.edit-quiet", "Enter a valid schedule to see when the job runs.");

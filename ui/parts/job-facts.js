@@ -2,9 +2,7 @@
 
 import { path, query } from "../base/api.js";
 import { h, joined } from "../base/dom.js";
-import { count, full, jobLink, withLinks, zoneOf } from "../base/text.js";
-
-const CHILDREN_SHOWN = 20;
+import { afterOf, count, full, withLinks, zoneOf } from "../base/text.js";
 
 /**
  * When a job runs, in words.
@@ -12,7 +10,7 @@ const CHILDREN_SHOWN = 20;
  * @returns {import("../base/dom.js").Child}
  */
 export const scheduleOf = (job) => (job.parent_job
-  ? ["after ", h("a.listed", { href: `#${path("jobs", job.parent_job)}` }, job.parent_job)]
+  ? [afterOf(job), h("a.listed", { href: `#${path("jobs", job.parent_job)}` }, job.parent_job)]
   : job.schedule_text?.split(", counted")[0]);
 
 /**
@@ -46,6 +44,7 @@ export const jobFacts = (job) => [
   ["User", job.run_as_user
     || h("span.off", job.unit ? "that of the unit" : "the default user of the node")],
   ["Nodes", nodesOf(job)],
+  ["Rolling", job.rolling > 0 && `${count(job.rolling, "node")} at a time; a failure stops it`],
   ["Spread", job.spread && `each node starts at its own offset below ${job.spread}`],
   ["Parameters", Object.entries(job.params ?? {}).map(([name, { default: value }]) =>
     h("span.chip", value === undefined ? name : `${name}=${value}`))],
@@ -54,8 +53,6 @@ export const jobFacts = (job) => [
     h("code", job.source_file), ` on ${job.tags.node}`,
     h("small", "To change or delete the job, edit that file and reload the node."),
   ]],
-  ["Parent", job.parent_job && jobLink(job.parent_job)],
-  ["Children", childrenOf(job)],
   ["Limits", joined([
     job.timeout && `timeout ${job.timeout}`,
     job.retries > 0 && `up to ${count(job.retries + 1, "attempt")}`,
@@ -78,10 +75,4 @@ function nodesOf({ run_on: runOn, tags }) {
   }[runOn] ?? runOn;
   const chips = pairs.map((pair) => h("span.chip", pair.join("=")));
   return [amount, chips.length > 0 && " with ", chips];
-}
-
-function childrenOf({ dependent_jobs: children }) {
-  const more = (children?.length ?? 0) - CHILDREN_SHOWN;
-  const links = (children ?? []).slice(0, CHILDREN_SHOWN).map(jobLink);
-  return joined([...links, more > 0 && `and ${more} more`], ", ");
 }

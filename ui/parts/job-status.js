@@ -20,10 +20,11 @@ const STATE_KEYS = "states,last_outcome,next_run,standing_problems,can_acknowled
 /**
  * Reads the keys of a job that change without a change of its definition.
  * @param {string} name
+ * @param {string[]} [further] keys
  * @returns {Promise<object>} also has the run that has last failed, and the `remedies`
  */
-export async function readStatus(name) {
-  const present = await getOptional(`${path("jobs", name)}?fields=${STATE_KEYS}`);
+export async function readStatus(name, further = []) {
+  const present = await getOptional(`${path("jobs", name)}?fields=${[STATE_KEYS, ...further]}`);
   const states = present?.states ?? [];
   const failedId = states.find(({ state }) => state === "failing")?.execution_id;
   const [failure, preview] = await Promise.all([
@@ -125,6 +126,7 @@ const canRerun = ({ remedies }, one) => isIncident(one) && one.state !== "lost"
 
 function stateBanner(job, one, next, shownRun) {
   const { name, states } = job;
+  const above = one.stopped_by;
   const success = one.state === "failing" && !(one.nodes > 1) && job.last_success
     && ` A run last succeeded ${away(job.last_success)}.`;
   const isWorst = one === shownStates(job).find(isProblem);
@@ -133,7 +135,8 @@ function stateBanner(job, one, next, shownRun) {
     h("b", sentence(one.state).slice(0, -1)),
     circumstancesOf(one) && `: ${circumstancesOf(one)}`, ".", success, next,
     hasCause && h("p.cause", causeOf(one, job.failure), " ", one.execution_id
-      && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run")),
+      && h("a", { href: runPath({ job_name: name, id: one.execution_id }) }, "Show the run"),
+    above && h("a", { href: `#${path("jobs", above)}` }, `Show ${above}`)),
     isWorst && job.note && h("p.note", h("b", "Note: "), withLinks(job.note)),
     one === states.find(isIncident) && remedyLines(job.remedies),
     (isWorst || isIncident(one)) && h("div.tools", buttonsOf(job, one, isWorst, shownRun)));

@@ -110,8 +110,8 @@ function rowsOf(job, at, when, frequency) {
   const rows = steps.map((step, number) => [
     `${key} ${number}`,
     number === 0 && when,
-    [nameOf(step), number === 0 && remarks.some(Boolean) && h("small", joined(remarks, ", ")),
-      stopOf(step, at)],
+    [nameOf(step), manner(step),
+      number === 0 && remarks.some(Boolean) && h("small", joined(remarks, ", ")), stopOf(step, at)],
     hostsOf(step),
     step.usual_ms >= 0 && span(step.usual_ms),
   ]);
@@ -123,6 +123,9 @@ const nameOf = (step) => [
   step.depth && h(`span.follows.depth-${Math.min(step.depth, DEPTH_MAX)}`, srOnly("Then: ")),
   itemLink(step), " ",
 ];
+
+const manner = ({ parent_on: on, rolling }) => (on || rolling) && h("small",
+  joined([on === "failure" ? "after a failure" : on, rolling && `${rolling} at a time`], ", "));
 
 function stopOf({ stops = [] }, at) {
   const stop = stops.find((one) => stopsAt(one, at));

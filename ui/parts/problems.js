@@ -99,7 +99,9 @@ export const runAddress = (name, id) => id
  * @param {?object} [run] is ignored if it is not the one that shows the state
  * @returns {import("../base/dom.js").Child}
  */
-export function causeOf({ reason, advice, execution_id: id }, run) {
+export function causeOf({ reason, advice, execution_id: id, stopped_by: above }, run) {
+  // This reason begins with a name, which must get no capital.
+  if (above) return `${reason}.`;
   const isOwn = run && run.id === id;
   // The reason of a run that has ended may quote its output.
   const cause = isOwn && !isOpen(run) ? run.reason : withLocalTime(reason);

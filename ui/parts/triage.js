@@ -9,13 +9,13 @@ import {
 import { rerunAction, rerunUndoneButton } from "../actions/reruns.js";
 import { path, query } from "../base/api.js";
 import { differences } from "../base/changes.js";
-import { facts, h, srOnly } from "../base/dom.js";
+import { facts, h, joined, srOnly } from "../base/dom.js";
 import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { callsAddress, receiverLink } from "../base/receivers.js";
 import { SCOPE_KEYS, hasSeveralRoles, may } from "../base/roles.js";
 import { mark } from "../base/states.js";
 import {
-  brief, count, jobLink, nodeLink, runPath, time, withCommands, withLinks, withLocalTime,
+  brief, count, jobLink, nodeLink, runPath, sentence, time, withCommands, withLinks, withLocalTime,
 } from "../base/text.js";
 import { nodeRemedies, remedyLines, runAddress, stateLine } from "./problems.js";
 import { clipped, expandableTable, lookups, splitName } from "./rows.js";
@@ -64,7 +64,8 @@ export function triageList() {
     },
     table: (rows, cause = "Cause", when = "Since") => expandableTable(
       ["State", "Name", cause, "Hosts", when, "Times", srOnly("Actions")],
-      rows.map((row) => rowOf(row, when)), opened),
+      rows.flatMap((row) => [rowOf(row, when), ...(when === "Since" ? stoppedRows(row) : [])]),
+      opened),
   };
 }
 
@@ -97,6 +98,22 @@ function cellsOf(row, moment, job, run) {
     (row.states || row.can_rerun) && actionsOf(row, job),
   ];
 }
+
+// They are no problems of their own, so they have no buttons.
+const stoppedRows = (row) => (row.stopped_jobs ?? []).map(({ job_names: all, nodes, more }, at) => {
+  const link = row.kind === "group" ? groupLink : jobLink;
+  const links = () => [joined(all.map(link), ", "), more && " and others"];
+  return {
+    key: `${keyOf(row)} stops ${at}`,
+    name: all.join(", "),
+    cells: [
+      mark("stopped"),
+      clipped(h(`span.follows.depth-${(row.depth ?? 0) + 1}`, srOnly("Consequence: ")), links()),
+      clipped(`waits for ${row.name}`), hostsOf({ nodes }), false, false, false,
+    ],
+    details: () => facts([["Jobs", links()], ["Hosts", nodes?.join(", ")]]),
+  };
+});
 
 function callbackCells(row, moment) {
   const { callbacks: set, name } = row;
@@ -173,6 +190,8 @@ function detailsOf(row, job, run, versions) {
     ["Hosts", kind !== "group" && (!states || nodes.length > 1) && nodes.join(", ")],
     ["Cause", states?.map((state) => stateLine(state, run, areMany && first))
       ?? (run ? briefCause(row.cause, run) : withCommands(row.cause ?? ""))],
+    ["Progress", row.progress && withCommands(
+      [row.progress.text, row.progress.advice].filter(Boolean).map(sentence).join(" "))],
     ["Changed", change && [time(change.time), differences(change.changes)]],
     ["Since", !states && time(row.since)],
     [row.until ? "Silenced" : "Reason", row.author && h("p", remarkOf(row))],

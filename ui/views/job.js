@@ -12,6 +12,7 @@ import {
   count, ownZone, runPath, sentence, short, span, stamp, stopsAt, time, withValues, words, zoneOf,
 } from "../base/text.js";
 import { deletionBanner, readDeletion, withoutEntry } from "../parts/deletion.js";
+import { gridCard, isUnderWay } from "../parts/grid.js";
 import { commandOf, jobFacts } from "../parts/job-facts.js";
 import {
   acknowledgeButton, offersRerun, readStatus, stageBanner, statusBanners,
@@ -53,14 +54,14 @@ export function jobView(name, why) {
     title: name,
     parents: [["Jobs", "#/jobs"]],
     command: why === undefined ? `bellwether job show ${name}` : `bellwether why ${name} ${why}`,
-    isLive: ({ runs }) => runs?.some(isOpen),
+    isLive: ({ job, runs }) => runs?.some(isOpen) || isUnderWay(job?.grid),
     async load() {
       let job, runs, status;
       try {
         [job, runs, status] = await Promise.all([
           get(`${own}?masked`),
           get(`${own}/executions?state=all&_end=${RUNS_SHOWN}&${RUN_FIELDS}`),
-          readStatus(name),
+          readStatus(name, ["grid"]),
         ]);
       } catch (failure) {
         if (failure.status !== 404) throw failure;
@@ -79,11 +80,13 @@ export function jobView(name, why) {
       : !forgotten && !hasSucceeded(explanation) && versions.restoreButton()),
     lead: ({ job }) => job && [statusBanners(job), hasProblem(job) && versions.lastEdit(job)],
     render: ({ job, runs, dueTimes, history, explanation, incidents, forgotten }) => (job ? [
+      why === undefined && gridCard(job),
       incidentList(job, incidents),
       standingProblems(job),
       job.warnings?.map((warning) => banner("warning", sentence(warning))),
       undelivered(job),
       explanation && explain(name, explanation),
+      why !== undefined && gridCard(job),
       hasProblem(job) && lastRuns(job, runs),
       h("div.columns", { key: "facts" },
         card("Overview", null, facts([

@@ -10,8 +10,8 @@ import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
 import { banner, icon, isProblem, isUndone, mark, outcomeOf, strip } from "../base/states.js";
 import {
-  brief, cityOf, count, jobLink, options, ownZone, quote, sentence, short, span, stopText, time,
-  zoneOf,
+  afterOf, brief, cityOf, count, jobLink, options, ownZone, quote, sentence, short, span, stopText,
+  time, zoneOf,
 } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
 import { NOT_RUN, listedStates, stopState } from "../parts/job-status.js";
@@ -26,8 +26,8 @@ import { readSummary } from "../shell/title.js";
 
 const PAGE_SIZE = 50;
 const TYPING_MS = 150;
-const FIELDS = `${SCOPE_KEYS},displayname,parent_job,status,states,last_outcome,next_run,recent,`
-  + "timezone,zone,schedule_text,group,standing_problems,stop,stage,stage_text";
+const FIELDS = `${SCOPE_KEYS},displayname,parent_job,parent_on,status,states,last_outcome,next_run,`
+  + "recent,timezone,zone,schedule_text,group,standing_problems,stop,stage,stage_text";
 const COUNTS_MAX_AGE_MS = 10_000;
 /** The label of each filter, its parameters, and its count in the summary. */
 const MAIN_FILTERS = [
@@ -37,8 +37,8 @@ const MAIN_FILTERS = [
   ["Silenced", { state: "silenced" }, "silenced_jobs"],
 ];
 const OTHER_FILTERS = [
-  ...["Blocked", "Unknown", "Failing", "Lost", "Missed", "Late", "Long", "Running", "Queued"]
-    .map((label) => [label, { state: label.toLowerCase() }]),
+  ...["Blocked", "Unknown", "Failing", "Lost", "Missed", "Late", "Long", "Running", "Queued",
+    "Stopped"].map((label) => [label, { state: label.toLowerCase() }]),
   ["Never ran", { status: "untriggered" }],
   ["Deleted", { state: "deleted" }],
 ];
@@ -298,7 +298,7 @@ function scheduleOfGroup(group, job) {
   if (group.schedules_differ) return "differs by host";
   const host = job.name.slice(group.name.length);
   if (!job.parent_job?.endsWith(host)) return briefSchedule(job);
-  return ["after ", groupLink(job.parent_job.slice(0, -host.length))];
+  return [afterOf(job), groupLink(job.parent_job.slice(0, -host.length))];
 }
 
 // A job from a backup has a status, but no history.

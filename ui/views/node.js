@@ -14,7 +14,7 @@ import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 const JOBS_SHOWN = 20;
 const RUNS_SHOWN = 10;
 const OPEN_RUNS_SHOWN = 20;
-const JOB_FIELDS = "name,parent_job,status,states,last_outcome,next_run,timezone,zone,"
+const JOB_FIELDS = "name,parent_job,parent_on,status,states,last_outcome,next_run,timezone,zone,"
   + "schedule_text,standing_problems,stop";
 
 /**

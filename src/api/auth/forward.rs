@@ -7,7 +7,7 @@ use bellwether_http::{Headers, Request};
 use bellwether_job::Feature;
 
 use super::caller::{Caller, CallerOrigin};
-use crate::router::params::{DRY_RUN, IF_UNDONE, RouteParam, SET};
+use crate::router::params::{DRY_RUN, IF_UNDONE, RouteParam, SET, SKIP};
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
 /// position in this list, so new fields must be added at the end.
@@ -39,6 +39,9 @@ pub const RESPONSE_FIELDS: [&str; 12] = [
 const LIMITED_PATH: &str = "/limited";
 /// Parameters that limit what a change does.
 const LIMITING: [RouteParam; 2] = [DRY_RUN, SET];
+/// Parameters that a leader of version 0.7.0 would ignore.
+const CONDITIONS: [(RouteParam, Feature); 2] =
+    [(IF_UNDONE, Feature::UndoneReruns), (SKIP, Feature::Steps)];
 
 /// Prepares a request and its caller for forwarding to the leader. This node has already authorised
 /// the caller, so the forwarded request has no credentials and no `Host`. It keeps only the header
@@ -59,7 +62,8 @@ pub fn forwarded(mut caller: Caller, mut request: Request) -> (Caller, Request) 
 
 /// Whether a leader with this `schema` knows all conditions of `request`. It would ignore others.
 pub fn knows_conditions(request: &Request, schema: u16) -> bool {
-    Feature::UndoneReruns.is_in(schema) || request.query.iter().all(|(key, _)| key != IF_UNDONE.key)
+    let has = |param: &RouteParam| request.query.iter().any(|(key, _)| key == param.key);
+    CONDITIONS.iter().all(|(param, feature)| feature.is_in(schema) || !has(param))
 }
 
 /// The request with the path that the client has sent, which [`forwarded`] may have changed.

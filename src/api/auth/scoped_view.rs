@@ -1,13 +1,17 @@
 //! The methods with which a handler finds jobs. They hide the jobs outside the caller's scope.
 
+use bellwether_api_types::steps::{self, Holdup};
 use bellwether_base::ident::JobId;
 use bellwether_scheduler::run::blocked::{Blockage, HasFailed};
 use bellwether_scheduler::schedule::Budget;
-use bellwether_scheduler::store::Job;
+use bellwether_scheduler::store::{DueTime, Job};
 
 use super::scope::Scope;
 use super::selection::Selection;
 use super::urls::ONLY_CALLS;
+use crate::jobs::control::trigger::is_reachable;
+use crate::runs::rerun::remedies;
+use crate::types::{Progress, StoppedJobs};
 use crate::{ApiError, ApiView, ErrorCode};
 
 impl<'a> ApiView<'a> {
@@ -85,6 +89,27 @@ impl<'a> ApiView<'a> {
             return None;
         }
         Some(blockage)
+    }
+
+    /// The jobs that stop `job`, the nearest first.
+    pub(crate) fn holdups<'j>(&'j self, job: &'j Job) -> Vec<Holdup<'j>> {
+        Holdup::all(self.state, job, &|it| self.scope.contains(it))
+    }
+
+    /// The jobs that `job` stops.
+    pub(crate) fn stopped_jobs(&self, job: &Job) -> Vec<StoppedJobs> {
+        steps::stopped_jobs(self.state, job, &|it| self.scope.contains(it))
+    }
+
+    /// How far `due` has come on each host, if `job` is a roll or in a chain.
+    pub(crate) fn progress(&self, job: &Job, due: &DueTime<'_>) -> Option<Progress> {
+        let is_away = |node| !is_reachable(self, node);
+        let mut progress =
+            Progress::of(self.state, job, due, &|it| self.scope.contains(it), &is_away)?;
+        if !progress.advice.is_empty() && remedies::must_begin_again(self, job, due) {
+            progress.advice = "".into();
+        }
+        Some(progress)
     }
 
     /// Whether `job` or one of the parent jobs above it is hidden from the caller.

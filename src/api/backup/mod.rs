@@ -25,7 +25,8 @@ use serde_json::{Map, Value};
 use super::change::Times;
 use super::error::{ApiError, ErrorCode, Remedy};
 use super::jobs::control::suspension::Terms;
-use super::jobs::definition::{OldZones, context, invalid, launcher_warning};
+use super::jobs::deferred;
+use super::jobs::definition::{OldZones, context, invalid, launcher_warning, stored_hosts};
 use super::jobs::edit::round_trip::keep_default_run_on;
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
@@ -36,7 +37,7 @@ use bellwether_base::rng::{StableHash, mix};
 use bellwether_base::text::escape_control;
 use bellwether_http::{Body, BodyPiece, Response, Streamed};
 use bellwether_job::warnings::{lasting, limited};
-use bellwether_job::{Context, Draft, Kept, Mode, RunOn, RunOnOrigin, Spec, traps};
+use bellwether_job::{Context, Draft, Hosts, Kept, Mode, RunOn, RunOnOrigin, Spec, traps};
 use bellwether_scheduler::store::{
     BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored,
     STAGED_MAX_BYTES,
@@ -90,6 +91,10 @@ pub struct Restore {
     waiting: BTreeMap<String, Vec<RestorePart>>,
     /// Jobs whose parent job is staged.
     ready: Vec<RestorePart>,
+    /// The hosts of the jobs so far, if a person has written them.
+    hosts: BTreeMap<String, Hosts>,
+    /// Jobs whose `run_on` depends on the jobs above them, which may come later in the body.
+    without_hosts: Vec<RestorePart>,
     /// The invalid jobs, at most [`REFUSED_MAX`].
     refused: Vec<ApiError>,
     /// The number of further invalid jobs.
@@ -154,6 +159,8 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
         staged: 0,
         waiting: BTreeMap::new(),
         ready: Vec::new(),
+        hosts: BTreeMap::new(),
+        without_hosts: Vec::new(),
         refused: Vec::new(),
         refused_more: 0,
         of_files: Vec::new(),
@@ -288,7 +295,7 @@ impl Restore {
             let (position, object) = match self.reader.next()? {
                 ReadStep::Item(item) => item,
                 ReadStep::NeedsMore => return Ok(ReadStep::NeedsMore),
-                ReadStep::Done if self.refuse_waiting()? => continue,
+                ReadStep::Done if self.choose_hosts(view)? || self.refuse_waiting()? => continue,
                 ReadStep::Done => return self.check_refused().map(|()| ReadStep::Done),
             };
             if !self.reader.is_array() && self.is_edge(&object, position)? {
@@ -300,10 +307,14 @@ impl Restore {
                 continue;
             }
             match self.part(view, id, object) {
-                Ok(part) => {
+                Ok((part, awaits_parent_hosts)) => {
                     check_schema(view, &part, position)?;
                     self.check_size(view, &part, position)?;
-                    self.add(view, part);
+                    if awaits_parent_hosts {
+                        self.without_hosts.push(part);
+                    } else {
+                        self.add(view, part);
+                    }
                 }
                 Err(mut error) => {
                     error.job = name.as_deref().map(shown_name);
@@ -328,6 +339,7 @@ impl Restore {
     pub fn free_names(&mut self) {
         for _ in 0..FREED_AT_ONCE {
             self.names.pop_first();
+            self.hosts.pop_first();
         }
     }
 
@@ -402,6 +414,32 @@ impl Restore {
         } else {
             self.waiting.entry(parent.clone()).or_default().push(part);
         }
+    }
+
+    /// Chooses the `run_on` of the next job that waits for that. Returns false if there is none.
+    fn choose_hosts(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
+        let Some(mut part) = self.without_hosts.pop() else { return Ok(false) };
+        let put = &mut part.put;
+        let visible = view.within(&self.plan.editor.scope);
+        let find =
+            |name: &str| self.hosts.get(name).cloned().or_else(|| stored_hosts(&visible, name));
+        let Ok(spec) = Spec::from_bytes(&put.spec) else { unreachable!("the job is valid") };
+        match Hosts::of(&spec).choose(&find) {
+            Ok(choice) => {
+                put.spec = Spec { run_on: choice.run_on, ..spec }.to_bytes();
+                if let Some(warning) = choice.warning
+                    && self.warnings.len() < WARNED_MAX
+                {
+                    self.warnings.entry(put.name.clone()).or_default().push(warning);
+                }
+                self.add(view, part);
+            }
+            Err(error) => {
+                self.names.remove(&put.name);
+                self.refuse(ApiError::from(error).of_job(&*put.name))?;
+            }
+        }
+        Ok(true)
     }
 
     /// Passes over the job of a file.
@@ -519,13 +557,13 @@ impl Restore {
         Err(ApiError::new(ErrorCode::TooManyJobs, message))
     }
 
-    /// Validates and authorizes one job.
+    /// Validates and authorizes one job. Also returns whether its `run_on` is still to be chosen.
     fn part(
         &mut self,
         view: &ApiView<'_>,
         id: u64,
         mut object: Map<String, Value>,
-    ) -> Result<RestorePart, ApiError> {
+    ) -> Result<(RestorePart, bool), ApiError> {
         let is_from_dkron = dkron::is_exported(&object);
         let translated = if is_from_dkron { dkron::keep_meaning(&mut object) } else { None };
         let kept = Kept::take(&mut object)?;
@@ -582,16 +620,20 @@ impl Restore {
                 return Err(invalid(format!("\"{}\" appears twice", put.name)).in_field("name"));
             }
         };
+        if self.plan.is_written() {
+            self.hosts.insert(put.name.clone(), Hosts::of(job.spec()));
+        }
         let suspension = if stays_disabled { Terms::of_job(job.spec()) } else { None };
         let more = suspension.map(|terms| terms.warning("keeps")).into_iter().chain(repaired);
         let more = more.chain(launcher_warning(view, job.spec()));
         let more = more.chain(self.plan.locks.warning(&view.within(&editor.scope), job.spec()));
         let more = more.chain(super::jobs::notify::recipients::notify_warnings(view, job.spec()));
-        let more = more.chain(translated);
+        let more = more.chain(translated).chain(about_deferred(view, &put));
         self.warn(&put, more.chain(job.warnings).collect());
         let created = kept.created_at;
         let updated = kept.updated_at;
-        Ok(RestorePart { restore: id, put, counts: kept.counts, created, updated })
+        let part = RestorePart { restore: id, put, counts: kept.counts, created, updated };
+        Ok((part, job.awaits_parent_hosts))
     }
 
     /// Keeps the `warnings` about `put` that the stored job will not have.
@@ -604,6 +646,13 @@ impl Restore {
             self.warnings.insert(put.name.clone(), limited(warnings));
         }
     }
+}
+
+/// The warning that `put` drops the due times that a pause has deferred.
+fn about_deferred(view: &ApiView<'_>, put: &JobPut) -> Option<String> {
+    let stored = view.state.job_named(&put.name)?;
+    let drops = put.facts.disabled || *stored.timing != put.timing;
+    if drops { deferred::about_dropped(view, stored) } else { None }
 }
 
 /// A name that is not checked, for a response.

@@ -26,9 +26,10 @@ use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::expiry;
 use crate::jobs::control::suspension::{Terms, about_offsets, about_queued};
+use crate::jobs::deferred::{self, keeps_due_times, pause_defers};
 use crate::jobs::definition::{malformed, optional_object};
 use crate::jobs::dry_run::effect::children_in_pause;
-use crate::router::params::NOTE;
+use crate::router::params::{NOTE, SKIP};
 use crate::runs::render::{HistoryEntry, Style};
 use crate::types::{JsonStr, PauseState};
 use crate::{
@@ -177,13 +178,14 @@ pub(crate) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
         since: Some(Some(pause.since.wall())),
         until: pause.until.map(Second::wall),
         author: pause.author.as_str().into(),
-        warnings: Vec::new(),
+        defers: keeps_due_times(pause),
+        ..PauseState::default()
     }
 }
 
-/// Pauses the cluster: jobs have no due times from this moment on. For a cluster that is already
-/// paused, this changes only the end of the pause, and its note if the request has one. With
-/// `extend`, it changes nothing unless that end is later.
+/// Pauses the cluster: no due time runs from this moment on. For a cluster that is already paused,
+/// this changes only the end of the pause, whether it skips, and its note if the request has one.
+/// With `extend`, it changes nothing unless that end is later.
 pub(crate) fn pause(call: &Call<'_>) -> Handled {
     let mut keys = optional_object(call)?;
     let paused = call.view.state.paused();
@@ -194,28 +196,45 @@ pub(crate) fn pause(call: &Call<'_>) -> Handled {
         (None, None) => String::new(),
     };
     let wanted = pause_terms(&note, until);
-    let mut about_current = None;
+    let skips = call.has(&SKIP);
+    let defers = !skips && pause_defers(call.view.state);
+    let mut about_current = Vec::new();
     if let Some(paused) = paused {
         let current = pause_terms(&paused.note, paused.until);
-        if current == wanted || current.prevail(call, wanted) {
-            let warnings = pause_warnings(call, current.kept(wanted));
+        let is_alike = defers == keeps_due_times(paused);
+        if (current == wanted && is_alike) || current.prevail(call, wanted) {
+            about_current.extend(current.kept(wanted));
+            if !is_alike {
+                about_current.push(format!("its due times will still {}", fate(!defers)));
+            }
+            let warnings = pause_warnings(call, about_current);
             let kept = PauseState { warnings, ..pause_object(call.view) };
             let response = Response::json(200, kept.to_json()).header("X-Unchanged", "true");
             return Ok(ApiAction::Now(response));
         }
-        about_current = current.replaced(Some(wanted), call.view.now.wall);
+        about_current.extend(current.replaced(Some(wanted), call.view.now.wall));
+        if !is_alike {
+            let fate = fate(defers);
+            about_current.push(format!("the due times of the earlier pause will now {fate}"));
+        }
     }
     let after = PauseState {
         paused: true,
         until: until.map(Second::wall),
+        defers,
         warnings: pause_warnings(call, about_current),
         ..PauseState::default()
     };
     let operation = match until {
+        _ if skips => Operation::PauseSkipping(note, until),
         Some(until) => Operation::PauseUntil(note, until),
         None => Operation::Pause(note),
     };
     set_paused(call, operation, &after)
+}
+
+fn fate(defers: bool) -> &'static str {
+    if defers { "follow catchup" } else { "be dropped" }
 }
 
 fn pause_terms(note: &str, until: Option<Second>) -> Terms<'_> {
@@ -224,7 +243,7 @@ fn pause_terms(note: &str, until: Option<Second>) -> Terms<'_> {
 
 /// What a client that pauses the cluster should know. `about_current` says what becomes of the
 /// pause that is in force.
-fn pause_warnings(call: &Call<'_>, about_current: Option<String>) -> Vec<JsonStr<'static>> {
+fn pause_warnings(call: &Call<'_>, about_current: Vec<String>) -> Vec<JsonStr<'static>> {
     let state = call.view.state;
     let mut queued = 0;
     for (run, _) in state.open_runs() {
@@ -234,11 +253,12 @@ fn pause_warnings(call: &Call<'_>, about_current: Option<String>) -> Vec<JsonStr
             queued += 1;
         }
     }
-    let mut warnings = Vec::new();
-    warnings.extend(about_current);
+    let mut warnings = about_current;
     warnings.extend(about_queued(queued, None));
-    warnings.extend(about_offsets(call.view, state.open_runs().map(|(run, _)| run)));
-    warnings.extend(children_in_pause(call.view));
+    if !pause_defers(state) {
+        warnings.extend(about_offsets(call.view, state.open_runs().map(|(run, _)| run)));
+        warnings.extend(children_in_pause(call.view));
+    }
     // Clients of Dkron send no body.
     if call.body().is_empty() {
         warnings.push(UNLIKE_DKRON.to_owned());
@@ -257,12 +277,19 @@ pub(crate) fn take_note(keys: &mut Map<String, Value>) -> Result<Option<String>,
     }
 }
 
-/// Ends the pause of the cluster.
+/// Ends the pause of the cluster. With `skip`, its due times are dropped.
 pub(crate) fn unpause(call: &Call<'_>) -> Handled {
-    match call.view.state.paused() {
-        Some(_) => set_paused(call, Operation::Unpause, &PauseState::default()),
-        None => pause_state(call),
+    let view = call.view;
+    let Some(pause) = view.state.paused() else { return pause_state(call) };
+    let mut after = PauseState::default();
+    if call.has(&SKIP) {
+        return set_paused(call, Operation::UnpauseSkipping, &after);
     }
+    if keeps_due_times(pause) {
+        let jobs = view.state.jobs().filter(|job| deferred::first(view, job).is_some());
+        after.deferred_jobs = jobs.count();
+    }
+    set_paused(call, Operation::Unpause, &after)
 }
 
 fn set_paused(call: &Call<'_>, operation: Operation, after: &PauseState<'_>) -> Handled {

@@ -10,7 +10,7 @@ use bellwether_job::NamedKeys;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::format::file;
 use bellwether_job::format::file::FileJob;
-use bellwether_job::{Context, Draft, Mode, Spec};
+use bellwether_job::{Context, Draft, Hosts, Mode, Spec};
 use bellwether_json as json;
 use bellwether_scheduler::run::tracking;
 use bellwether_scheduler::schedule::{fits, is_node_of};
@@ -45,6 +45,11 @@ pub(crate) fn context<'a>(view: &ApiView<'a>) -> Context<'a> {
             .filter(|member| fits(view.state, member, &Texts::new()))
             .count(),
     }
+}
+
+/// The hosts of the stored job `name`, if the caller may see it.
+pub(crate) fn stored_hosts(view: &ApiView<'_>, name: &str) -> Option<Hosts> {
+    Some(Hosts::of(&Spec::from_bytes(&view.job_named(name)?.spec).ok()?))
 }
 
 /// The time zones of the system, and those that it had when a definition was stored. The latter can

@@ -7,9 +7,11 @@
 //! - `notify` tests and checks the recipients of a job's notifications.
 //! - `dry_run` responds to any change without making it.
 //!
-//! They share `definition`, which reads a job from a request, and `stored`, from the state.
+//! They share `definition`, which reads a job from a request, `stored`, from the state, and
+//! `deferred`, which finds what a pause keeps waiting.
 
 pub(super) mod control;
+pub(super) mod deferred;
 pub(super) mod definition;
 pub(super) mod dry_run;
 pub(super) mod edit;

@@ -10,8 +10,8 @@ use bellwether_scheduler::audit::LogEntry;
 use super::params::{CONSISTENT, PRETTY, ParamKind, RouteParam};
 use super::route::{BodyKind, ReplyBody, Route, Scoping};
 use crate::types::{
-    ErrorBody, Execution, GroupKeys, JobStateKeys, JsonStr, Member, Readiness, RecipientKeys,
-    SchedulePreview, StageKeys,
+    ErrorBody, Execution, GridKeys, GroupKeys, JobStateKeys, JsonStr, Member, Readiness,
+    RecipientKeys, SchedulePreview, StageKeys,
 };
 
 const JSON: &str = "application/json";
@@ -58,7 +58,7 @@ pub(crate) fn document(routes: &[Route]) -> Value {
 fn job_with_state_schema() -> Value {
     let mut schema = job_schema();
     let added = [StageKeys::rows(), JobStateKeys::rows(), GroupKeys::rows(), RecipientKeys::rows()];
-    for row in added.into_iter().flatten() {
+    for row in added.into_iter().flatten().chain(GridKeys::rows()) {
         schema["properties"][row.key] = row.schema;
     }
     // A repeated request gets only these if the job is gone, and clients fail without the others.

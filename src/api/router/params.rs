@@ -329,13 +329,15 @@ pub(crate) const OWED_SINCE: RouteParam =
     time("since", "Catch up the undecided due times after this time, as after an outage");
 pub(crate) const EXTEND: RouteParam =
     flag("extend", "Change nothing if an earlier suspension lasts at least as long");
+pub(crate) const SKIP: RouteParam =
+    flag("skip", "Drop the due times of the pause, instead of leaving them to catchup");
 pub(crate) const KILL: RouteParam =
     flag("kill", "Also kill the open runs and leftover processes of the job");
 pub(crate) const WITHDRAW: RouteParam =
     flag("kill", "Withdraw the waiting call of a callback, even if its time stays");
 pub(crate) const FORCE: RouteParam = flag("force", "Run the job even if the cluster is paused");
 pub(crate) const FORCE_RERUN: RouteParam =
-    flag("force", "Rerun even if the cluster is paused, or a lost run may still be running");
+    flag("force", "Rerun even in a pause, after a clean-up, or if a lost run may still be running");
 pub(crate) const IF_UNDONE: RouteParam =
     flag("if_undone", "Start nothing if the work is done or under way; X-Unchanged then says so");
 pub(crate) const DUE_AT: RouteParam =

@@ -19,8 +19,8 @@ use super::params::{
     LOGGED_UNTIL, MASKED, MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE, OF_USER, OLD, ON_NODE,
     OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS, PARTIAL, PLAN, PRUNE, REACHES,
     READER_ZONE, REASON, RECEIVER_STEP, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT, SCHEDULE, SCHEMA,
-    SELECTORS, SET, SILENCE_KEYS, SINCE, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER, VERSION,
-    VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
+    SELECTORS, SET, SILENCE_KEYS, SINCE, SKIP, START, STATE, STEP, TIMEZONE, TO, UNTIL, USER,
+    VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
 };
 use super::route::Scoping::{ByName, Filtered, Jobless, Refused};
 use super::route::{BodyKind, ReplyBody, Route, ServedBy, changes, json, local, open, reads};
@@ -372,9 +372,11 @@ fn cluster_routes() -> Vec<Route> {
             .does("Show whether the cluster is paused", Jobless),
         pauses("/v1/pause", operations::pause)
             .does("Pause all schedules", Refused)
-            .takes(&[EXTEND, LOCAL_ZONE])
+            .takes(&[EXTEND, SKIP, LOCAL_ZONE])
             .with(BodyKind::Keys(&[NOTE, ENDS_AFTER, ENDS_AT])),
-        pauses("/v1/unpause", operations::unpause).does("Resume all schedules", Refused),
+        pauses("/v1/unpause", operations::unpause)
+            .does("Resume all schedules", Refused)
+            .takes(&[SKIP]),
         reads("/v1/voters", voter_list, voters::list).does("List the voters", Jobless),
         manages(Post, "/v1/voters", voter_list, voters::change)
             .does("Add and remove voters", Refused)

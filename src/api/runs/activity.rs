@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use bellwether_api_types::steps::{AWAITS_RELEASE, AWAITS_TURN};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::duration;
@@ -33,6 +34,14 @@ pub(crate) enum Activity {
 pub(crate) enum Wait {
     /// The offset of its node.
     Offset,
+    /// The end of its parent's run on its node.
+    Parent,
+    /// Its turn in a roll.
+    Roll,
+    /// The leader's release, now that its parent has ended or its turn has come.
+    Release,
+    /// The end of the pause.
+    Unpause,
     /// Its lock, a slot at its receiver, or the end of another run of its job.
     Turn,
     /// The enabling of its job.
@@ -81,12 +90,8 @@ impl OpenRun {
                 return Some(Self { activity: Activity::Lost, state, ..run });
             }
             RunState::Ended(_) => return None,
-            RunState::Queued(Queue::Offset) => {
-                run.activity = Activity::Queued(Wait::Offset);
-                run.state = ExecutionState::Queued;
-            }
-            RunState::Queued(Queue::Held) => {
-                run.activity = Activity::Queued(Wait::Enabling);
+            _ if let Some(wait) = wait_aside(view, execution) => {
+                run.activity = Activity::Queued(wait);
                 run.state = ExecutionState::Queued;
             }
             _ if view.awaits_turn(execution) => {
@@ -209,6 +214,10 @@ impl OpenRun {
                 let start = format_utc(self.started);
                 format!("spread starts it at {start}, {offset} after its due time")
             }
+            Wait::Parent => "it waits until its parent_job has ended on its node".into(),
+            Wait::Roll => AWAITS_TURN.into(),
+            Wait::Release => AWAITS_RELEASE.into(),
+            Wait::Unpause => "it waits for the end of the pause".into(),
             Wait::Turn => holders::awaited(view, self.execution.id())
                 .unwrap_or_else(|| "it waits until another run of the job has ended".into()),
             Wait::Enabling => "it is held until the job is enabled".into(),
@@ -221,6 +230,25 @@ impl OpenRun {
             }
             Wait::Process => String::new(),
         }
+    }
+}
+
+/// What `execution` waits for, if it hinders no other run meanwhile.
+fn wait_aside(view: &ApiView<'_>, execution: &Execution) -> Option<Wait> {
+    let run = &execution.run;
+    let is_deferred = || {
+        let job = view.state.open_run(execution.id());
+        let fire = job.and_then(|job| view.state.fire(job, execution.group));
+        fire.is_some_and(|fire| view.state.is_deferred(fire, run))
+    };
+    match run.state {
+        _ if !run.stands_aside() => None,
+        _ if run.not_before <= Some(view.now.wall) && is_deferred() => Some(Wait::Unpause),
+        _ if run.is_ready() => Some(Wait::Release),
+        RunState::Queued(Queue::Parent) => Some(Wait::Parent),
+        RunState::Queued(Queue::Turn) => Some(Wait::Roll),
+        RunState::Queued(Queue::Held) => Some(Wait::Enabling),
+        _ => Some(Wait::Offset),
     }
 }
 

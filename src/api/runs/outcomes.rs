@@ -13,13 +13,15 @@ use super::activity::OpenRun;
 use super::history::id_of;
 use super::render::HistoryEntry;
 use crate::ApiView;
-use crate::types::DueTimeOutcome;
+use crate::types::{DueTimeOutcome, HostState};
 use bellwether_api_types::reason::{self, Cause};
 
 /// How well a pending run shows the state of its due time. The fields count in their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Relevance {
     is_open: bool,
+    /// It waits neither for its parent nor for its turn in a roll.
+    is_reached: bool,
     is_past_offset: bool,
     /// Of the runs that wait for their offset, the next one says most.
     next_start: Option<Reverse<Wall>>,
@@ -31,6 +33,7 @@ impl Relevance {
         let awaits_offset = execution.run.awaits_offset();
         Self {
             is_open: execution.run.is_open(),
+            is_reached: !execution.run.awaits_parent() && !execution.run.awaits_turn(),
             is_past_offset: !awaits_offset,
             next_start: if awaits_offset {
                 Some(Reverse(execution.recorded_start()))
@@ -45,7 +48,13 @@ impl Relevance {
 /// The execution that shows what has become of `due`: an open one, or else the worst result.
 pub(crate) fn decisive<'a>(due: &DueTime<'a>) -> Option<HistoryEntry<'a>> {
     let pending = runs_in(due, Role::Pending).max_by_key(|execution| Relevance::of(execution));
-    let run = pending.or(due.worst().map(|(run, _)| run));
+    let mut worst = due.worst().map(|(run, _)| run);
+    // The host that has stopped a roll says more than those after it.
+    if worst.is_some_and(|run| HostState::of(run) == HostState::Stopped) {
+        let mut results = due.results().map(|(run, _)| run);
+        worst = results.find(|run| HostState::of(run) == HostState::Missed).or(worst);
+    }
+    let run = pending.or(worst);
     let skip = due.skip.map(|entry| HistoryEntry::Skip(entry.index, entry.wall, &entry.skip));
     run.copied().map(HistoryEntry::Run).or(skip)
 }

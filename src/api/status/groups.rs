@@ -21,7 +21,7 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::order::RankedJob;
 use crate::jobs::read::stage;
-use crate::jobs::read::state::{name_of, problems_of};
+use crate::jobs::read::state::{name_of, problems_of, spend_on_states};
 use crate::response::incremental::next_within;
 use crate::types::{GroupPart, JobGroup, JobStateName, MISCONFIGURED, Stage};
 
@@ -57,6 +57,7 @@ enum Condition {
     Stage(Stage),
     Disabled,
     Paused,
+    Stopped,
     Misconfigured,
     Fine,
 }
@@ -68,6 +69,7 @@ impl Condition {
             Self::Stage(stage) => stage.as_str(),
             Self::Disabled => "disabled",
             Self::Paused => "paused",
+            Self::Stopped => JobStateName::Stopped.as_str(),
             Self::Misconfigured => MISCONFIGURED,
             Self::Fine => "fine",
         }
@@ -146,7 +148,7 @@ impl GroupTally {
             let part = match known {
                 Some((_, part)) => *part,
                 None => {
-                    budget.read_state(view.scheduler, job);
+                    spend_on_states(view, job, budget);
                     let part = self.part_for(view, job, budget);
                     self.failures.extend(failure.map(|kind| (kind, part)));
                     part
@@ -183,6 +185,8 @@ impl GroupTally {
                 key.condition = Condition::Disabled;
             } else if view.state.paused().is_some() {
                 key.condition = Condition::Paused;
+            } else if !view.holdups(job).is_empty() {
+                key.condition = Condition::Stopped;
             } else if standing::concerns(view, job, budget) {
                 key.condition = Condition::Misconfigured;
             }

@@ -6,12 +6,15 @@ use std::rc::Rc;
 
 use bellwether_api_types::NAMED_MAX;
 use bellwether_base::time::Second;
+use bellwether_job::ParentOn;
+use bellwether_job::fields::value::Word;
 use bellwether_scheduler::schedule::{Budget, JobTimeline, usual_duration};
 use bellwether_scheduler::store::{Job, State};
 
 use crate::index::order::Rank;
+use crate::jobs::deferred::keeps_due_times;
 use crate::jobs::read::placement::{Obstacles, Placement, is_on_node};
-use crate::types::{JobPlan, JsonStr, PlanStep, Stop};
+use crate::types::{HostGroup, HostState, JobPlan, JsonStr, PlanStep, Progress, Stop};
 use crate::{ApiView, Scope};
 
 /// Most steps of a plan.
@@ -118,11 +121,13 @@ pub(super) fn of<'a>(
         let mut step = step_of(state, &jobs, &placement);
         let stop = placement.stop(view, Obstacles::All);
         let own = Vec::from_iter(disabling(&jobs).into_iter().chain(stop));
-        let mut stops_below = stops_above.clone();
-        let name = step.job_name.raw();
-        stops_below.extend(own.iter().filter_map(|stop| placement.inherited(stop, name)));
+        let inherited = stops_above.clone();
+        let name = step.job_name.to_string();
         step.depth = depth;
-        step.stops = pause(state).into_iter().chain(stops_above).chain(own).collect();
+        if let [only] = jobs[..] {
+            step.progress = unfinished(view, only, budget);
+        }
+        step.stops = pause(state).into_iter().chain(stops_above).chain(own.clone()).collect();
         plan.steps.push(step);
 
         let is_wanted = is_wanted || jobs.iter().any(|job| query.wants(view, job, budget));
@@ -136,12 +141,24 @@ pub(super) fn of<'a>(
         }
         plan.more |= children.next().is_some();
         for jobs in by_group(state, shown).into_iter().rev() {
-            let stops_above = stops_below.clone();
+            let mut stops_above = inherited.clone();
+            stops_above.extend(own.iter().filter_map(|it| placement.inherited(it, &name, jobs[0])));
             unread.push(Branch { jobs, depth: depth + 1, stops_above, is_wanted });
         }
     }
     plan.more |= !unread.is_empty();
     plan
+}
+
+/// How far the last due time of `job` has come, unless nothing is left to do on any host.
+fn unfinished(view: &ApiView<'_>, job: &Job, budget: &mut Budget) -> Option<Progress> {
+    if !job.has_open_fire() && job.active_incidents().is_empty() && view.holdups(job).is_empty() {
+        return None;
+    }
+    budget.spend(view.state.members().len());
+    let progress = view.progress(job, &job.due_times().next()?)?;
+    let is_over = |it: &HostGroup| it.state.is(HostState::Done) || it.state.is(HostState::Skipped);
+    if progress.hosts.iter().all(is_over) { None } else { Some(progress) }
 }
 
 fn step_of(state: &State, jobs: &[&Job], placement: &Placement<'_>) -> PlanStep {
@@ -153,8 +170,12 @@ fn step_of(state: &State, jobs: &[&Job], placement: &Placement<'_>) -> PlanStep 
         node_count: placement.nodes.len(),
         wanted_nodes: placement.wanted,
         usual_ms: usual.map(|usual| usual.as_millis() as u64),
+        rolling: jobs[0].rolling().unwrap_or(0),
         ..PlanStep::default()
     };
+    if jobs[0].parent_on() != ParentOn::Success {
+        step.parent_on = jobs[0].parent_on().as_str().into();
+    }
     if jobs.len() > 1
         && let Some(group) = state.group_of(jobs[0].id)
     {
@@ -165,11 +186,17 @@ fn step_of(state: &State, jobs: &[&Job], placement: &Placement<'_>) -> PlanStep 
 }
 
 fn pause(state: &State) -> Option<Stop> {
+    let pause = state.paused()?;
+    let effect = if keeps_due_times(pause) {
+        "its due times are caught up afterwards, as far as catchup allows"
+    } else {
+        "its due times are not caught up, unless it is ephemeral"
+    };
     Some(Stop {
-        until: state.paused()?.until.map(Second::wall),
+        until: pause.until.map(Second::wall),
         state: "paused".into(),
         reason: "the cluster is paused".into(),
-        effect: "its due times are not caught up, unless it is ephemeral".into(),
+        effect: effect.into(),
         partial: false,
     })
 }

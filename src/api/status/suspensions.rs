@@ -96,6 +96,7 @@ fn silence<'a>(
         author: (&*silence.author).into(),
         note: (&*silence.note).into(),
         job_group: group_name(view, job),
+        stopped_jobs: Vec::new(),
     })
 }
 
@@ -136,5 +137,6 @@ fn disabling<'a>(view: &ApiView<'a>, job: &'a Job) -> Suspension<'a> {
         author: author.into(),
         note: disabled_reason(&job.spec).into(),
         job_group: group_name(view, job),
+        stopped_jobs: view.stopped_jobs(job),
     }
 }

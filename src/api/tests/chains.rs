@@ -1,6 +1,7 @@
 //! Tests of jobs with a parent job.
 
 use super::*;
+use bellwether_scheduler::store::ParentResult;
 
 fn child(name: &str, parent: &str) -> String {
     format!(
@@ -10,6 +11,13 @@ fn child(name: &str, parent: &str) -> String {
 
 fn plain(name: &str) -> String {
     child(name, "").replace("\"parent_job\":\"\"", "\"schedule\":\"@manually\"")
+}
+
+/// How many pending fires of children follow a success on all nodes.
+pub(super) fn starting_children(world: &World) -> usize {
+    let origins = world.state.chained().filter_map(|(job, end)| world.state.origin(job, end));
+    let steps = origins.filter_map(|origin| origin.step.as_ref());
+    steps.filter(|step| ParentResult::worst(&step.results) == ParentResult::Succeeded).count()
 }
 
 #[test]

@@ -115,6 +115,7 @@ fn every_job_survives_its_file() {
         let spec = random_spec(&mut Rng::new(seed));
         let run_on = if spec.run_on == RunOn::Parent { RunOn::All } else { spec.run_on };
         let spec = Spec { name: "a".into(), parent_job: String::new(), run_on, ..spec };
+        let spec = Spec { parent_on: bellwether_job::ParentOn::Success, ..spec };
         let mut job = Vec::new();
         render(&spec.to_bytes(), &RunTotals::default(), &mut job);
         let job = String::from_utf8(job).unwrap();

@@ -56,12 +56,10 @@ fn a_start_names_the_jobs_that_will_follow() {
     world.peer = admin;
     world.body("POST /v1/jobs/a/run", 200);
     let last = effect(&mut world, "POST /v1/pause").consequences.pop().unwrap();
-    assert_eq!(last.text.raw(), "a success within the pause does not start b, c");
+    assert_eq!(last.text.raw(), "the runs of b, c will wait for the end of the pause");
     world.body("POST /v1/pause", 200);
-    let wanted = [
-        "1 earlier run will go on as well",
-        "a success within the pause starts none of its children",
-    ];
+    let wanted =
+        ["1 earlier run will go on as well", "its dependent jobs wait for the end of the pause"];
     check(&mut world, &[("POST /v1/jobs/a/run?force", &wanted)]);
 }
 
@@ -118,7 +116,9 @@ fn a_change_says_what_becomes_of_open_runs() {
         ("POST /v1/jobs/a", "200 | X-Execution-Group: 6"),
         ("POST /v1/jobs/b", "200 | X-Execution-Group: 7"),
     ]);
-    let pause = "this suspends 2 jobs; due times within the pause are not caught up, even that \
+    let pause = "this suspends 2 jobs; due times within the pause follow each job's catchup when \
+                 it ends";
+    let skips = "this suspends 2 jobs; due times within the pause are not caught up, even that \
                  of a job that runs only once, unless that job is ephemeral";
     check(
         &mut world,
@@ -133,6 +133,7 @@ fn a_change_says_what_becomes_of_open_runs() {
             ),
             ("POST /v1/jobs/b/executions/7-n1-1/kill", &["the run will not start"]),
             ("POST /v1/pause", &[pause, "1 open run will continue"]),
+            ("POST /v1/pause?skip", &[skips, "1 open run will continue"]),
         ],
     );
 }

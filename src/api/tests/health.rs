@@ -246,7 +246,8 @@ fn a_child_stays_blocked_when_its_parent_has_given_up_on_the_dead_node() {
     world.apply(Record::Finished(Finished { run, ending, tail: Vec::new() }));
     world.now.wall = Wall(NOON.0 + 60_000);
     assert_eq!(blocked(&mut world, &["a", "b"]).len(), 1);
-    let why = "200 | ~ which succeeded on n1 at 2026-06-01 12:00:01, but did not start on w1.";
+    let why = "200 | ~ which succeeded on n1 at 2026-06-01 12:00:01, but did not start on w1. \
+               | ~ node remove w1";
     world.talk(&[("GET /v1/jobs/b/why", why), ("POST /v1/members/w1/drain", "200")]);
     assert_eq!(blocked(&mut world, &["a", "b"]), [""; 0]);
 }

@@ -20,7 +20,7 @@ fn the_job_object_has_all_keys_of_both_dkron_versions() {
                notify expect warn_after note version created_at updated_at missed_count \
                recent failures_in_a_row disabled_reason success_codes secrets disabled_until \
                lock lock_slots lock_scope lock_timeout kill_leftovers run_as_uid source_file \
-               source_disabled unit spread skip_codes params zone";
+               source_disabled unit spread skip_codes params parent_on rolling zone";
     let mut wanted: Vec<&str> =
         [seed, later, own].iter().flat_map(|words| words.split_whitespace()).collect();
     wanted.sort_unstable();

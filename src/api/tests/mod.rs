@@ -4,6 +4,7 @@
 //! [`World`] does the work of the node: it applies the records of changes and joins the pieces of
 //! streams.
 
+mod advice;
 mod after;
 mod attention;
 mod audit;
@@ -12,11 +13,13 @@ mod authorization;
 mod backup;
 mod chains;
 mod changes;
+mod child_hosts;
 mod dashboard;
 mod definition;
 mod dry_run;
 mod effects;
 mod ended;
+mod grid;
 mod groups;
 mod guard;
 mod health;
@@ -33,6 +36,7 @@ mod neighbours;
 mod openapi;
 mod operations;
 mod owed;
+mod pauses;
 mod plans;
 mod queries;
 mod reruns;
@@ -45,6 +49,7 @@ mod scopes;
 mod selection;
 mod states;
 mod steps;
+mod stopped;
 mod streams;
 mod suspensions;
 mod timeline;
@@ -112,6 +117,11 @@ impl World {
 
     /// A cluster with one node, `n1`, and no jobs.
     fn new() -> Self {
+        Self::of_schema(store::SCHEMA)
+    }
+
+    /// The same, but it has never had a later `schema`.
+    fn of_schema(schema: u16) -> Self {
         let mut world = Self {
             state: State::new(),
             unapplied: Unapplied::default(),
@@ -149,7 +159,7 @@ impl World {
         };
         world.host.any_writer.push("www-data".into());
         world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1)])));
-        world.apply(Record::Node(member(1, "n1")));
+        world.apply(Record::Node(Member { schema, ..member(1, "n1") }));
         world.sessions.own_node_registered(node(1));
         world.scheduler.become_leader(&world.state, &world.zones, world.now);
         world.dispatch.session_began(&world.state, node(1), world.now);

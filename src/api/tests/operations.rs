@@ -465,7 +465,7 @@ fn a_paused_cluster_shows_the_pause_and_needs_force_for_manual_runs() {
         ("GET /ready", "200 | ~ \"warnings\":[\"node_failed\"]"),
         (&long, "400 | ~ note must be"),
         ("POST /v1/unpause", "200 | ~ \"paused\":false"),
-        ("POST /v1/pause\n\n{\"note\":\"we move\"}", "200 | = {\"paused\":true}"),
+        ("POST /v1/pause\n\n{\"note\":\"we move\"}", "200 | = {\"paused\":true,\"defers\":true}"),
         ("GET /v1/pause", "200 | ~ true | ~ we move | ~ \"since\":\"2026-06-01T12:00:00Z\""),
         ("GET /v1", "200 | ~ \"paused\":\"true\""),
         ("GET /ready", "200 | ~ \"warnings\":[\"paused\",\"node_failed\"]"),

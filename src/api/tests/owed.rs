@@ -32,16 +32,14 @@ fn open_fire(world: &mut World) {
 }
 
 #[test]
-fn a_child_names_the_due_time_and_the_node_that_it_waits_for() {
+fn a_child_names_the_node_on_which_it_is_stopped_and_a_remedy_that_works() {
     let mut world = family("");
     fire(&mut world, 1, &[Succeeded, Failed]);
-    world.talk(&[("GET /v1/jobs/child/why", "200 | ~ node remove n2 | ! bellwether rerun")]);
+    let why =
+        "200 | ~ It is stopped: a is failing on n2. | ~ bellwether why a | ! bellwether rerun";
+    world.talk(&[("GET /v1/jobs/child/why", why)]);
     connect_worker(&mut world, 2);
-    world.talk(&[(
-        "GET /v1/jobs/child/why",
-        "200 | ~ due time 2026-06-01 13:00 of a, which failed | ~ on n2 \
-         | ~ bellwether rerun a --at 2026-06-01T13:00:00Z",
-    )]);
+    world.talk(&[("GET /v1/jobs/child/why", "200 | ~ To resume it: bellwether rerun a")]);
 }
 
 #[test]
@@ -97,58 +95,29 @@ fn a_miss_says_whether_it_will_be_caught_up() {
 }
 
 #[test]
-fn a_removal_names_the_children_that_have_waited_for_the_node() {
-    for (older, newer, is_named) in [
-        ([Succeeded, Succeeded], [Succeeded, Missed], true),
-        ([Succeeded, Missed], [Failed, Succeeded], true),
-        ([Succeeded, Succeeded], [Failed, Missed], false),
-        ([Succeeded, Missed], [Succeeded, Succeeded], false),
+fn a_removal_names_only_the_children_that_wait_for_an_open_run_on_the_node() {
+    for (run_on, is_open, is_named) in [
+        ("parent", true, false),
+        ("parent", false, false),
+        ("any", true, true),
+        ("any", false, false),
     ] {
         let mut world = family("");
-        fire(&mut world, 1, &older);
-        fire(&mut world, 2, &newer);
+        world.talk(&[(&format!("PATCH /v1/jobs/child\n\n{{\"run_on\":\"{run_on}\"}}"), "201")]);
+        if is_open {
+            open_fire(&mut world);
+            world.end(world.state.applied().0, 1, Succeeded, b"");
+        } else {
+            fire(&mut world, 1, &[Succeeded, Missed]);
+            settle(&mut world);
+        }
         world.now.mono = Mono(60_000_000_000);
         let effect = world.body("DELETE /v1/members/n2?dry-run=effect", 200).to_string();
         assert_eq!(effect.contains("child will no longer wait for it"), is_named, "{effect}");
-    }
-}
-
-#[test]
-fn a_removal_starts_a_child_for_a_miss_before_a_success_only_if_each_is_owed() {
-    for (keys, nodes, has_incident) in [("", &[][..], false), (r#","catchup":"all""#, &[1], true)] {
-        let mut world = family(keys);
-        fire(&mut world, 1, &[Succeeded, Missed]);
-        fire(&mut world, 2, &[Succeeded, Missed]);
-        fire(&mut world, 3, &[Succeeded, Succeeded]);
-        assert_eq!(settle(&mut world), [1, 2]);
-        world.apply(Record::Operation(Operation::Remove(node(2))));
-        assert_eq!(settle(&mut world), nodes, "{keys}");
-        let mut incidents = world.state.job_named("child").unwrap().incidents().all();
-        assert_eq!(incidents.next().is_some(), has_incident, "{keys}");
-    }
-}
-
-#[test]
-fn a_removal_names_the_children_of_an_open_run_on_the_node() {
-    let mut world = family("");
-    open_fire(&mut world);
-    world.end(world.state.applied().0, 1, Succeeded, b"");
-    world.now.mono = Mono(60_000_000_000);
-    world.talk(&[("DELETE /v1/members/n2?dry-run=effect", "200 | ~ child will no longer wait")]);
-}
-
-#[test]
-fn a_child_that_has_followed_a_removal_does_not_run_again_when_the_node_is_back() {
-    for (run_on, wanted) in [("parent", &[2][..]), ("any", &[])] {
-        let mut world = family("");
-        world.talk(&[(&format!("PATCH /v1/jobs/child\n\n{{\"run_on\":\"{run_on}\"}}"), "201")]);
-        fire(&mut world, 1, &[Succeeded, Missed]);
-        let second = world.state.member(node(2)).unwrap().clone();
-        world.apply(Record::Operation(Operation::Remove(node(2))));
-        assert_eq!(settle(&mut world), [1], "{run_on}");
-        world.apply(Record::Node(second));
-        world.talk(&[("POST /v1/jobs/a/rerun?at=13:00", "200")]);
-        assert_eq!(settle(&mut world), wanted, "{run_on}");
+        if !is_open {
+            world.apply(Record::Operation(Operation::Remove(node(2))));
+            assert_eq!(settle(&mut world), [0; 0], "{run_on}");
+        }
     }
 }
 
@@ -174,28 +143,23 @@ fn settle(world: &mut World) -> Vec<u32> {
 }
 
 #[test]
-fn a_child_that_was_passed_over_runs_once_whichever_job_is_rerun_first() {
-    for (run_on, first, wanted) in [
-        ("parent", "a", [2, 0]),
-        ("parent", "child", [1, 1]),
-        ("any", "a", [1, 0]),
-        ("any", "child", [1, 0]),
-    ] {
+fn a_barrier_that_was_passed_over_follows_the_rerun_of_its_parent() {
+    for (first, wanted) in [("a", [1, 0]), ("child", [1, 1])] {
         let mut world = family("");
-        world.talk(&[(&format!("PATCH /v1/jobs/child\n\n{{\"run_on\":\"{run_on}\"}}"), "201")]);
+        world.talk(&[("PATCH /v1/jobs/child\n\n{\"run_on\":\"any\"}", "201")]);
         fire(&mut world, 1, &[Succeeded, FinalState::Skipped]);
         assert_eq!(settle(&mut world), [0; 0]);
         connect_worker(&mut world, 2);
         world.talk(&[
             ("GET /v1/jobs?state=missed", "200 | X-Total-Count: 1"),
-            ("GET /v1/jobs/child/why", "200 | ~ on n2 | ~ bellwether rerun a --at"),
+            ("GET /v1/jobs/child/why", "200 | ~ has not succeeded on all its nodes | ~ rerun"),
         ]);
         let mut runs = Vec::new();
         for name in [first, if first == "a" { "child" } else { "a" }] {
             world.ask(&format!("POST /v1/jobs/{name}/rerun?at=13:00"));
             runs.push(settle(&mut world).len());
         }
-        assert_eq!(runs, wanted, "{run_on}, {first}");
+        assert_eq!(runs, wanted, "{first}");
         world.talk(&[("GET /v1/jobs?state=missed", "200 | X-Total-Count: 0")]);
     }
 }
@@ -215,7 +179,7 @@ fn a_further_node_of_a_rerun_neither_hides_a_miss_nor_is_hidden() {
 }
 
 #[test]
-fn a_child_that_follows_a_repeated_success_settles_what_a_pause_has_cost_it() {
+fn a_child_follows_a_success_in_a_pause_when_that_has_ended() {
     let mut world = family("");
     open_fire(&mut world);
     let group = world.state.applied().0;
@@ -223,11 +187,8 @@ fn a_child_that_follows_a_repeated_success_settles_what_a_pause_has_cost_it() {
     for on in [1, 2] {
         world.end(group, on, Succeeded, b"");
     }
-    world.talk(&[
-        ("POST /v1/unpause", "200"),
-        ("GET /v1/jobs?state=missed", "200 | X-Total-Count: 1"),
-        ("POST /v1/jobs/a/rerun?all&at=13:00", "200"),
-    ]);
+    assert_eq!(settle(&mut world), [0; 0]);
+    world.talk(&[("POST /v1/unpause", "200")]);
     assert_eq!(settle(&mut world), [1, 2]);
     world.talk(&[("GET /v1/jobs?state=missed", "200 | X-Total-Count: 0")]);
 }
@@ -259,8 +220,12 @@ fn a_command_names_the_work_that_it_holds_back() {
             "200 | ~ a will be missed until another node".into(),
         ),
         ("", "DELETE /v1/members/n2?dry-run=effect", "200 | ! will be missed".into()),
-        ("", "POST /v1/pause", "200 | ~ a success within the pause does not start child".into()),
-        (r#","spread":"30m""#, "POST /v1/pause", format!("200 | {cancels}")),
+        ("", "POST /v1/pause?dry-run=effect", "200 | ~ child will wait for the end".into()),
+        (
+            r#","spread":"30m""#,
+            "POST /v1/pause?dry-run=effect",
+            "200 | ~ 2 queued runs will wait for the end of the pause | ! cancels".into(),
+        ),
         (
             r#","spread":"30m""#,
             "PATCH /v1/jobs/a\n\n{\"disabled\":true}",

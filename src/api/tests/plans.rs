@@ -32,7 +32,7 @@ fn drain(world: &mut World, node: &str, length: Option<&str>) {
 }
 
 /// The worker with this number stops responding.
-fn lose(world: &mut World, number: u32) {
+pub(super) fn lose(world: &mut World, number: u32) {
     world.live.remove(&node(number));
     world.heard_until.remove(&node(number));
     world.dispatch.session_ended(node(number), world.now);

@@ -159,7 +159,7 @@ fn the_due_times_of_a_skip_are_those_that_the_job_had() {
             }
         }
         pass(&mut world, 330);
-        world.apply(Record::Operation(Operation::Unpause));
+        world.apply(Record::Operation(Operation::UnpauseSkipping));
         pass(&mut world, 345);
         world.talk(&[("PATCH /v1/jobs/a\n\n{\"schedule\":\"0 */2 * * *\"}", "201")]);
         world.in_schema(schema, |world| miss(world, 6, 10));
@@ -430,8 +430,7 @@ fn a_due_time_is_owed_to_a_node_that_was_drained_after_it() {
         let drain = |is_drained| Record::Operation(Operation::Drain(node(2), is_drained));
         world.apply(drain(is_drained_before));
         what(&mut world);
-        let before = world.state.chained().count();
-        let children = |world: &World| world.state.chained().count() - before;
+        let children = chains::starting_children;
         world.apply(drain(true));
         let preview = world.body(&format!("GET /v1/jobs/a/{target}"), 200);
         assert_eq!(preview["left_out_nodes"].is_null(), is_drained_before, "{keys}: {preview}");
@@ -485,9 +484,9 @@ fn the_plan_names_the_outcome_of_a_due_time() {
 }
 
 #[test]
-fn a_child_says_that_its_parent_has_succeeded_in_a_pause() {
+fn a_child_says_that_its_parent_has_succeeded_in_a_pause_before_the_upgrade() {
     for minute in [65, 70] {
-        let mut world = world();
+        let mut world = World::of_schema(13);
         world.talk(&[(&hourly(""), "201"), (&define("child", r#""parent_job":"a""#), "201")]);
         fire(&mut world, 1, &[Failed]);
         pass(&mut world, 65);

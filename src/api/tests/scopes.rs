@@ -20,11 +20,12 @@ const CALLBACK: &str = r#""schedule":"@at 2026-06-01T18:00:00Z","executor":"http
 const LATER: Wall = Wall(NOON.0 + 120_000);
 
 /// Requests that reach other code than the one for each route.
-const MORE: [&str; 20] = [
+const MORE: [&str; 21] = [
     "GET /v1/jobs?_sort=next&fields=name,dependent_jobs,open_runs",
     "GET /v1/jobs?q=hid",
     "GET /v1/jobs?_start=1&_end=2&_order=DESC",
     "GET /v1/jobs/a?fields=file",
+    "GET /v1/jobs/a?fields=grid",
     "GET /v1/jobs/a/why?at=4-n1-1",
     "GET /v1/jobs?state=queued&fields=name,state,states,last_outcome,next_run",
     "GET /v1/busy?_sort=job_name",

@@ -450,7 +450,7 @@ fn a_child_starts_once_when_the_whole_due_time_of_its_parent_has_succeeded() {
         let (group, nodes) = rerun(&mut world, "rerun?at=13:00");
         assert_eq!(nodes, [number]);
         world.end(group, number, Succeeded, b"");
-        assert_eq!(world.state.chained().count(), wanted);
+        assert_eq!(chains::starting_children(&world), wanted);
     }
 }
 

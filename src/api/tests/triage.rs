@@ -53,7 +53,7 @@ fn a_group_has_a_row_for_each_cause_with_the_first_time_and_the_highest_count() 
 }
 
 #[test]
-fn late_children_stand_under_their_parent_unless_it_is_silenced() {
+fn late_children_are_only_stopped_by_their_parent_unless_it_is_silenced() {
     let mut world = world();
     world.body(&hourly(""), 201);
     world.body(&define("b", r#""parent_job":"a""#), 201);
@@ -63,9 +63,8 @@ fn late_children_stand_under_their_parent_unless_it_is_silenced() {
         fire(&mut world, hour, &[Failed]);
     }
     let open = triage(&mut world, "").open;
-    check(&open, &["failing a [n1]", ">late b, c []", "failing other [n1]"]);
-    assert_eq!(open[1].caused_by, open[0].id);
-    assert!(open[0].can_acknowledge && !open[1].can_acknowledge);
+    check(&open, &["failing a [n1]", "failing other [n1]"]);
+    assert_eq!(types::StoppedJobs::in_words(&open[0].stopped_jobs), "b, c");
     silence(&mut world, "a");
     check(&triage(&mut world, "").open, &["failing other [n1]", "late c []", "late b []"]);
 }

@@ -137,7 +137,7 @@ fn a_key_is_refused_unless_it_is_listed() {
     let wanted = "command shell owner_email run_as_user parent_job processors executor env \
                   payload cwd kill_grace limits output_limit keep notify success_codes lock \
                   lock_slots lock_scope kill_leftovers run_as_uid source_file source_disabled \
-                  unit skip_codes params future";
+                  unit skip_codes params parent_on rolling future";
     assert_eq!(refused.join(" "), wanted);
 }
 

@@ -173,7 +173,11 @@ fn a_child_that_has_succeeded_names_a_later_failure_of_its_parent() {
     world.talk(&[("GET /v1/jobs/b/why", "200 | ! failed")]);
     run(&mut world, 120, Some(ending(120, FinalState::Failed, 3)));
     pass(&mut world, 121);
-    world.talk(&[("GET /v1/jobs/b/why", "200 | ~ each success of a, which failed at")]);
+    world.talk(&[
+        ("GET /v1/jobs/b/why", "200 | ~ It is stopped: a is failing. | ~ bellwether rerun a"),
+        (incidents::ACK, "200"),
+        ("GET /v1/jobs/b/why", "200 | ~ each success of a, which failed at | ! stopped"),
+    ]);
 }
 
 #[test]
@@ -191,7 +195,7 @@ fn a_pause_has_the_same_end_before_and_after_it() {
     world.apply(Record::Operation(Operation::PauseUntil(String::new(), at(90).second())));
     check(&mut world, "2026-06-01T13:00:00Z", "paused", &["ends at 2026-06-01 13:30."]);
     pass(&mut world, 91);
-    world.apply(Record::Operation(Operation::Unpause));
+    world.apply(Record::Operation(Operation::UnpauseSkipping));
     check(&mut world, "13:00", "paused", &["to 2026-06-01 13:30."]);
 }
 
@@ -316,7 +320,7 @@ fn what_kept_a_job_from_being_due_is_explained_for_its_time() {
     world.apply(Record::Operation(Operation::Pause("holiday".into())));
     pass(&mut world, 130);
     check(&mut world, "", "paused", &["is paused since 2026-06-01 13:50: \"holiday\""]);
-    world.apply(Record::Operation(Operation::Unpause));
+    world.apply(Record::Operation(Operation::UnpauseSkipping));
     pass(&mut world, 170);
     world.talk(&[(&define("a", r#""schedule":"0 4 * * *""#), "201")]);
     pass(&mut world, 250);
@@ -353,7 +357,7 @@ fn a_job_whose_only_due_time_was_in_a_pause_says_so() {
     let once = define("a", r#""schedule":"@at 2026-06-01T13:00:00Z""#);
     world.talk(&[(&once, "201"), ("POST /v1/pause", "200")]);
     pass(&mut world, 90);
-    world.talk(&[("POST /v1/unpause", "200")]);
+    world.talk(&[("POST /v1/unpause?skip", "200")]);
     check(&mut world, "", "paused", &["It was due at 2026-06-01 13:00. The cluster was paused"]);
 }
 

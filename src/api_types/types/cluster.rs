@@ -232,6 +232,13 @@ json_struct! {
         /// Who requested the pause, if that is known.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub author: JsonStr<'a>,
+        /// Whether the due times of the pause follow `catchup` when it ends, instead of being
+        /// dropped. The response to a change has this, too.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub defers: bool,
+        /// In the response to its end: the number of jobs whose due times now follow `catchup`.
+        #[serde(skip_serializing_if = "is_default")]
+        pub deferred_jobs: usize,
         /// In the response to a change: its effect on an earlier pause and on queued runs.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<JsonStr<'a>>,

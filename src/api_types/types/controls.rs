@@ -8,7 +8,7 @@ use bellwether_json::rfc3339;
 use bellwether_scheduler::audit::KeyChange;
 
 use super::keyword::keywords;
-use super::{ExecutionState, JsonStr, Keyword, Stage};
+use super::{ExecutionState, JsonStr, Keyword, Stage, StoppedJobs};
 
 json_struct! {
     /// One version of a job, or its deletion.
@@ -111,6 +111,9 @@ json_struct! {
         /// The name of the group of the job.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub job_group: JsonStr<'a>,
+        /// The dependent jobs that it stops.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub stopped_jobs: Vec<StoppedJobs>,
     }
 
     /// A lock that is held.

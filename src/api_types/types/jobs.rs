@@ -10,8 +10,8 @@ use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
 use super::{
-    ChangeSinceSuccess, DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword, Stage,
-    StandingProblemItem, Stop,
+    ChangeSinceSuccess, DueTimeOutcome, IncidentItem, JobGroup, JobState, JsonStr, Keyword,
+    Progress, Stage, StandingProblemItem, Stop, StoppedJobs,
 };
 use crate::NAMED_MAX;
 
@@ -49,6 +49,8 @@ json_struct! {
         pub concurrency: JsonStr<'static>,
         /// The lock that each run must hold.
         pub lock: JsonStr<'static>,
+        /// On how many hosts it runs at a time; 0 unless it rolls.
+        pub rolling: usize,
         /// How often a failed run is retried.
         pub retries: u32,
         /// Whether a lost run is retried.
@@ -136,6 +138,12 @@ json_struct! {
         /// What has become of the due time, if the history has it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub outcome: Option<DueTimeOutcome>,
+        /// How far that due time has come on its hosts, for a roll or a job in a chain.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub progress: Option<Progress>,
+        /// The dependent jobs that it stops now.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub stopped_jobs: Vec<StoppedJobs>,
         /// When each node starts its run, if the job has spread.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub offsets: Option<Offsets>,

@@ -11,6 +11,7 @@ mod cluster;
 mod controls;
 mod effect;
 mod error;
+mod grid;
 mod groups;
 mod incidents;
 mod jobs;
@@ -18,6 +19,7 @@ mod keyword;
 mod leftovers;
 mod outcomes;
 mod plans;
+mod progress;
 mod receivers;
 mod remedies;
 mod reruns;
@@ -39,6 +41,7 @@ pub use controls::{
 };
 pub use effect::{Consequence, ConsequenceKind, DryRunKeys, Effect};
 pub use error::{AllowedMethods, ErrorBody, NestedErrors};
+pub use grid::{Grid, GridCell, GridKeys, GridRow, GridStep};
 pub use groups::{GroupKeys, GroupPart, JobGroup};
 pub use incidents::{
     Acknowledgement, CancelledCatchup, IncidentItem, IncidentKindName, IncidentState,
@@ -52,6 +55,7 @@ pub use outcomes::{
     MISCONFIGURED, StandingProblemItem,
 };
 pub use plans::{DrainedNode, JobPlan, PlanStep, Stop};
+pub use progress::{HostGroup, HostState, Progress, StoppedJobs};
 pub use receivers::{
     CallbackError, CallbackSet, NO_STATUS, Receiver, ReceiverStep, ResponseCount, StageCounts,
 };

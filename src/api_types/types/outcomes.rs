@@ -31,6 +31,8 @@ keywords! {
         Queued = "queued",
         /// The job is disabled, or the cluster is paused.
         Suspended = "suspended",
+        /// A job above it is disabled, or has an incident that holds it up.
+        Stopped = "stopped",
         /// The job sends no notifications.
         Silenced = "silenced",
         /// None of the others applies.
@@ -98,8 +100,8 @@ json_struct! {
 
     /// One state that applies to a job.
     pub struct JobState {
-        /// blocked, unknown, failing, lost, missed, late, long, running, queued, suspended or
-        /// silenced.
+        /// blocked, unknown, failing, lost, missed, late, long, running, queued, suspended, stopped
+        /// or silenced.
         pub state: Keyword<JobStateName>,
         /// Since when it applies, if that is known.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -162,6 +164,12 @@ json_struct! {
         /// The open run that blocks the job, if the caller may see it.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub blocked_by: Option<BlockingRun>,
+        /// The nearest job above that stops it.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub stopped_by: JsonStr<'static>,
+        /// On how many nodes it is stopped, unless it is stopped as a whole.
+        #[serde(skip_serializing_if = "is_default")]
+        pub stopped_nodes: usize,
     }
 
     /// A run for whose end a job waits.

@@ -4,7 +4,7 @@ use bellwether_base::time::Wall;
 use bellwether_json::object::{is_default, json_struct};
 use bellwether_json::rfc3339;
 
-use super::JsonStr;
+use super::{JsonStr, Progress};
 
 json_struct! {
     /// What happens at a due time of a job or a group.
@@ -32,6 +32,16 @@ json_struct! {
         pub node_count: usize,
         /// On how many of them a due time runs.
         pub wanted_nodes: usize,
+        /// On how many of them it runs at a time, if it rolls.
+        #[serde(skip_serializing_if = "is_default")]
+        pub rolling: usize,
+        /// failure or always, if such a result of its parent starts it.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub parent_on: JsonStr<'static>,
+        /// How far its last due time has come on its hosts, for a roll or a job in a chain,
+        /// unless it is done.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub progress: Option<Progress>,
         /// How long a run usually takes, in milliseconds; for a group, on its slowest node.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub usual_ms: Option<u64>,

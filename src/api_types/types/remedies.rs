@@ -10,7 +10,7 @@ keywords! {
     pub enum RemedyKind {
         /// It repeats the work that has failed or was missed.
         Rerun = "rerun",
-        /// It lets another node do the work that one has skipped.
+        /// It lets another node do the work that one has skipped, or begins a chain again.
         Run = "run",
         /// It repeats a lost run.
         RerunLost = "rerun_lost",

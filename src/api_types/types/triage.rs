@@ -7,7 +7,7 @@ use bellwether_json::rfc3339;
 use super::keyword::keywords;
 use super::{
     CallbackSet, GroupPart, JobGroup, JobRemedy, JobState, JsonStr, Keyword, MISCONFIGURED,
-    StandingProblemItem,
+    Progress, StandingProblemItem, StoppedJobs,
 };
 
 keywords! {
@@ -93,6 +93,12 @@ json_struct! {
         /// The present problems of that job, worst first.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub states: Vec<JobState>,
+        /// How far the due time of that job has come on its hosts, for a roll or a job in a chain.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub progress: Option<Progress>,
+        /// The dependent jobs that it stops.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub stopped_jobs: Vec<StoppedJobs>,
         /// When it began.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]

@@ -44,7 +44,7 @@ its spread offset moves to another node or is missed:
   bellwether node drain db1 --for 30m
 
 With --for or --until, each job follows its catchup key afterwards. That raises no alert, unless a
-miss is not caught up, or dependent jobs on other nodes wait for ten minutes.
+miss is not caught up, or a dependent job that needs all hosts waits for ten minutes.
 Without them, the jobs for all nodes leave it out until node undrain.",
         )
         .remote(nodes::drain),

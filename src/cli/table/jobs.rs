@@ -298,7 +298,7 @@ first nonzero code counts, but one of skip_codes only if no node had work.",
                 .help("The time zone of TIME. Default: that of this host"),
             FOLLOW.help("Shows the output, waits for the end, and exits as run -f does."),
             Opt::flag("force")
-                .help("Also while the cluster is paused, or a lost run may still be running."),
+                .help("Also in a pause, after a clean-up, or if a lost run may still be running."),
         ])
         .aliases(&["job rerun"])
         .guesses(&["retry", "repeat", "backfill", "replay", "job retry"])
@@ -362,12 +362,13 @@ For an ended run, or a job without an open run, it ends the leftover processes."
             FOR,
             UNTIL,
             EXTEND.help("Keeps an earlier pause that lasts at least as long."),
+            Opt::flag("skip").help("Drops its due times when it ends, as unpause --skip does."),
             Opt::value("note", "TEXT").alias("reason").help("Says why, instead of NOTE."),
         ])
         .guesses(&["stop", "suspend"])
         .help(
-            "Pauses the cluster: no job is due until the pause ends. Open runs continue. Due
-times during the pause are not caught up, except those of ephemeral one-off jobs:
+            "Pauses the cluster: no due time, dependent job or next host of a roll starts until
+the pause ends. Open runs continue. Its due times then follow each job's catchup:
   bellwether pause 'until the migration is done'
   bellwether pause --for 30m 'kernel update'
 
@@ -376,10 +377,14 @@ any text.",
         )
         .remote(cluster::pause::pause),
     changes("unpause", "end a pause")
+        .takes(&[Opt::flag("skip")
+            .sent()
+            .help("Drops the due times of the pause, except those of ephemeral one-off jobs.")])
         .guesses(&["resume", "continue"])
         .for_one_job("job enable")
         .help(
-            "Ends a pause, so that jobs are started by their schedules again:
+            "Ends a pause, so that jobs are started by their schedules again. Its due times
+follow each job's catchup, and chains and rolls continue:
   bellwether unpause",
         )
         .remote(cluster::pause::unpause),

@@ -47,6 +47,23 @@ impl Word for Catchup {
         &[(Self::Latest, "latest"), (Self::All, "all"), (Self::Skip, "skip")];
 }
 
+/// After which results of its parent a dependent job starts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum ParentOn {
+    /// After a success.
+    #[default]
+    Success,
+    /// After the parent, or a job above it, has failed, timed out, been killed or been lost.
+    Failure,
+    /// After either, and after a run with nothing to do.
+    Always,
+}
+
+impl Word for ParentOn {
+    const WORDS: &'static [(Self, &'static str)] =
+        &[(Self::Success, "success"), (Self::Failure, "failure"), (Self::Always, "always")];
+}
+
 /// On how many of the matching nodes a job runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum RunOn {

@@ -399,7 +399,7 @@ mod tests {
         r#""disabled_reason":"","success_codes":[0],"secrets":{},"disabled_until":null,"#,
         r#""lock":"","lock_slots":1,"lock_scope":"cluster","lock_timeout":"24h0m0s","#,
         r#""kill_leftovers":false,"run_as_uid":null,"source_file":"","source_disabled":false,"#,
-        r#""unit":"","spread":"","skip_codes":[],"params":{}"#,
+        r#""unit":"","spread":"","skip_codes":[],"params":{},"parent_on":"success","rolling":0"#,
     );
 
     #[test]

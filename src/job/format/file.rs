@@ -496,7 +496,10 @@ fn changed(job: &Value) -> impl Iterator<Item = (&'static JobField, &Value)> {
 fn needs_default(job: &Value, key: &str) -> bool {
     match key {
         // The agent chooses it for new jobs.
-        "run_on" => job["tags"].as_object().is_some_and(Map::is_empty),
+        "run_on" => {
+            let is_child = job["parent_job"].as_str().is_some_and(|parent| !parent.is_empty());
+            is_child || job["tags"].as_object().is_some_and(Map::is_empty)
+        }
         "shell" => {
             let command = job["command"].as_str().or(job["executor_config"]["command"].as_str());
             command.is_some_and(needs_shell_key)

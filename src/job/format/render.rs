@@ -255,7 +255,8 @@ mod tests {
             r#""disabled_until":null,"lock":"","lock_slots":1,"lock_scope":"cluster","#,
             r#""lock_timeout":"24h0m0s","kill_leftovers":false,"run_as_uid":null,"#,
             r#""source_file":"","source_disabled":false,"#,
-            r#""unit":"","spread":"","skip_codes":[],"params":{}"#,
+            r#""unit":"","spread":"","skip_codes":[],"params":{},"#,
+            r#""parent_on":"success","rolling":0"#,
         );
         let totals = concat!(
             r#","success_count":3,"error_count":0,"#,

@@ -95,7 +95,7 @@ impl Source {
     /// # Errors
     /// The first value that is invalid, or that such a file may not have.
     pub fn define(&self, draft: Draft, context: &Context<'_>) -> Result<ValidJob, DefinitionError> {
-        let context = Context { nodes: 1, ..*context };
+        let context = Context { nodes: 1, default_run_on: RunOn::All, ..*context };
         let ValidJob { mut spec, warnings, traps, .. } =
             draft.finish(None, Mode::Replace, None, &context)?;
         check_keys(&spec)?;
@@ -156,6 +156,7 @@ fn check_keys(spec: &Spec) -> Result<(), DefinitionError> {
     let is_mail = |to: Recipient| matches!(to, Recipient::Mail(_));
     let rules = [
         ("tags", !spec.tags.is_empty(), "its jobs run on that node"),
+        ("rolling", spec.rolling > 0, "its jobs run only on that node"),
         ("metadata.set", spec.metadata.contains_key(SET_KEY), "its jobs belong to the file"),
         ("metadata.file", spec.metadata.contains_key(FILE_KEY), "it is the name of the file"),
         ("lock_scope", spec.lock_scope != NEW_JOB.lock_scope, "each node has its own locks"),

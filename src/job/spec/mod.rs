@@ -23,7 +23,7 @@ use super::fields::limits::Limits;
 use super::fields::lock::{LockScope, SLOTS_MAX};
 use super::fields::notify::{self, NotificationRule};
 use super::fields::params::Params;
-use super::fields::policy::{Catchup, Concurrency, RunOn, TARGETS_MAX};
+use super::fields::policy::{Catchup, Concurrency, ParentOn, RunOn, TARGETS_MAX};
 use super::fields::process::{Executor, PATH_MAX_BYTES, Shell, check_user};
 use super::fields::processors::Processors;
 use super::fields::secrets::Secrets;
@@ -282,7 +282,8 @@ job_fields! {
             Ok(count) if count > FEW_RETRIES_MAX => 12,
             Ok(_) | Err(_) => 1,
         };
-    /// The parent job: this job runs each time that the parent job succeeds.
+    /// The parent job: this job runs each time that the parent job succeeds, or as `parent_on`
+    /// says.
     parent_job: String = String::new(), NAME_MAX_BYTES, EMPTY, example = r#""export""#;
     /// Where the output of a run goes besides the history: `log`, `syslog` and `files`. Other
     /// plugins of Dkron have no effect.
@@ -341,10 +342,12 @@ job_fields! {
     /// The wait before the first retry; it doubles with each later retry.
     retry_backoff: Duration = SECOND, Duration::from_millis(100)..=RETRY_WAIT_MAX, "\"1s\"",
         example = r#""30s""#;
-    /// On how many of the matching nodes the job runs; `parent` means those on which its parent
-    /// job has succeeded. If a new job sets neither this key nor `tags`, the setting
-    /// `default-run-on` of the agent decides. An update without this key keeps that decision,
-    /// unless it changes `tags`.
+    /// On how many of the matching nodes the job runs; `parent` means that it follows its parent
+    /// job on each of its nodes. If a new job sets neither this key nor `tags`, the setting
+    /// `default-run-on` of the agent decides. Under `any`, a command follows a parent for one node,
+    /// or for all nodes with its own `tags`; without tags, it needs this key below a parent for
+    /// several. An update without this key keeps that decision, unless it changes `tags` or
+    /// `parent_job`.
     run_on: RunOn = RunOn::All, (), "\"all\"", example = r#""any""#,
         schema = |json| if json == b"\"parent\"" { Feature::Inputs.schema() } else { 1 },
         is_inheritable = true;
@@ -448,6 +451,14 @@ job_fields! {
     /// process gets their values as `BELLWETHER_PARAM_NAME`.
     params: Params = Params::default(), (), "{}", schema = |_| Feature::Inputs.schema(),
         example = r#"{"DAY": {"default": "yesterday", "pattern": "[0-9a-z-]+"}}"#;
+    /// After which results of `parent_job` the job runs. `failure` means that the parent or an
+    /// earlier step has failed, timed out, been killed or been lost; `always` adds a success and a
+    /// skip code. The process gets the result as `BELLWETHER_PARENT_RESULT`.
+    parent_on: ParentOn = ParentOn::Success, (), "\"success\"",
+        schema = |_| Feature::Steps.schema(), example = r#""always""#;
+    /// On how many nodes at a time the job runs, in order of name; 0 means on all at once. After
+    /// the first failure no further node starts, and a rerun resumes.
+    rolling: u64 = 0, 0..=TARGETS_MAX, "0", schema = |_| Feature::Steps.schema(), example = "1";
 
     // A new row goes to the end.
 }
@@ -546,6 +557,10 @@ impl Spec {
         if self.run_on == RunOn::Parent && self.parent_job.is_empty() {
             return Err(DefinitionError::new("run_on", "\"parent\" needs the key parent_job"));
         }
+        if self.parent_on != ParentOn::Success && self.parent_job.is_empty() {
+            return Err(DefinitionError::new("parent_on", "needs the key parent_job"));
+        }
+        self.check_rolling()?;
         self.exit_meanings().check(self.executor)?;
         self.check_unit()?;
         self.params.check(self.executor)?;
@@ -570,6 +585,23 @@ impl Spec {
             return Err(DefinitionError::new(format!("tags.{}", shown_name(key)), why));
         }
         Ok(())
+    }
+
+    /// Refuses the keys that would decide the order of the nodes of a roll in another way.
+    pub(super) fn check_rolling(&self) -> Result<(), DefinitionError> {
+        let why = if self.rolling == 0 {
+            return Ok(());
+        } else if self.run_on != RunOn::All || self.counted_tag().is_some() {
+            "needs run_on = all, and tags without a count"
+        } else if self.spread.is_some() {
+            "cannot be combined with spread; remove one of them"
+        } else if matches!(self.concurrency, Concurrency::Queue | Concurrency::Replace) {
+            "cannot be combined with concurrency = queue or replace, because a due time that finds \
+             a roll open is skipped"
+        } else {
+            return Ok(());
+        };
+        Err(DefinitionError::new("rolling", why))
     }
 
     /// The program and its arguments, without redirections at the end of the command. The list is

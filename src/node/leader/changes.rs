@@ -174,7 +174,7 @@ impl Leader {
             let message = "another change of the voters is not committed yet; try again";
             return Some(api::unavailable(api::ErrorCode::Overloaded, message));
         }
-        let unpauses = matches!(record, Record::Operation(Operation::Unpause))
+        let unpauses = matches!(record, Record::Operation(operation) if operation.unpauses())
             || replaces_expired_pause(view, record);
         if unpauses && !may_unpause(view) {
             let message = "due times from before the pause are still being decided; try again";
@@ -182,9 +182,7 @@ impl Leader {
         }
         // The change would skip due times that can't be decided.
         let moves_mark = match record {
-            Record::Operation(
-                Operation::Pause(_) | Operation::PauseUntil(..) | Operation::Unpause,
-            ) => true,
+            Record::Operation(operation) => operation.pauses() || operation.unpauses(),
             _ => record.job_put().is_some_and(|put| put.mark.is_some() || put.facts.disabled),
         };
         if moves_mark && !view.clock.is_trusted() {
@@ -375,8 +373,7 @@ impl Leader {
 
 /// Whether `record` begins a pause although the end of the last one is still to be recorded.
 pub(super) fn replaces_expired_pause(view: View<'_>, record: &Record) -> bool {
-    matches!(record, Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)))
-        && view.has_pause_expired()
+    matches!(record, Record::Operation(operation) if operation.pauses()) && view.has_pause_expired()
 }
 
 /// Whether all due times from before the pause are decided. Its end would skip the others.
@@ -391,7 +388,7 @@ pub(super) fn has_undecided_due_times(view: View<'_>) -> bool {
     view.scheduler.is_waiting()
         || view.scheduler.next_alarm().is_some_and(|due| due <= now)
         || view.scheduler.is_behind()
-        || view.state().chained().next().is_some()
+        || (view.state().chained().next().is_some() && view.state().paused().is_none())
 }
 
 /// Prevents an edit from making decided due times due again after the clock was set back a
@@ -455,7 +452,7 @@ mod tests {
             let time =
                 |since| format!("?since={}", bellwether_cron::civil::format_utc(at(since).wall));
             let enable = format!("/v1/jobs/a/enable{}", since.map_or_else(String::new, time));
-            let pause = [(4, "/v1/pause"), (6, "/v1/unpause")].into_iter().filter(|_| pauses);
+            let pause = [(4, "/v1/pause"), (6, "/v1/unpause?skip")].into_iter().filter(|_| pauses);
             let requests = [(2, "/v1/jobs/a/disable")].into_iter().chain(pause);
             for (second, target) in requests.chain([(8, &*enable), (9, &*enable)]) {
                 node.handle(Input::Tick, at(second));

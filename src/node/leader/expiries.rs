@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_due_times_from_the_end_on_run_even_if_the_leader_is_late() {
-        for path in ["/v1/jobs/a/disable", "/v1/pause"] {
+        for path in ["/v1/jobs/a/disable", "/v1/pause?skip"] {
             for ticks in [&[3, 4, 5, 6, 7, 8][..], &[8]] {
                 let mut node =
                     node_after(records(&Spec { catchup: Catchup::All, ..every_second() }), 0);
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn a_second_suspension_does_not_cover_the_due_times_since_the_end_of_the_first() {
         for (begin, end) in
-            [("/v1/jobs/a/disable", "/v1/jobs/a/enable"), ("/v1/pause", "/v1/unpause")]
+            [("/v1/jobs/a/disable", "/v1/jobs/a/enable"), ("/v1/pause?skip", "/v1/unpause")]
         {
             let mut node =
                 node_after(records(&Spec { catchup: Catchup::All, ..every_second() }), 0);

@@ -73,7 +73,7 @@ fn skip_line(
         fields.push(("node", node.into_owned()));
     }
     let (level, message) = match skip.reason {
-        SkipReason::Overlap => (Level::Info, "run skipped"),
+        SkipReason::Overlap | SkipReason::Paused => (Level::Info, "run skipped"),
         _ => (Level::Warn, "run missed"),
     };
     Some(LogRecord { level, message, fields })

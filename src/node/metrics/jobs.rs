@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use bellwether_api_types::steps::{Holdup, IsVisible};
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
 
@@ -17,7 +18,7 @@ const INCIDENTS: Metric = Metric::gauge(
 );
 
 /// The metrics of a job with one value each. The last ones are those of Dkron.
-const METRICS: [Metric; 12] = [
+const METRICS: [Metric; 13] = [
     Metric::gauge(
         "bellwether_job_success_due_timestamp_seconds",
         "From this time on, a success of the job is overdue.",
@@ -55,6 +56,10 @@ const METRICS: [Metric; 12] = [
         "bellwether_job_alerts_held",
         "1 while an expected absence holds back missed and late for the job; otherwise missing.",
     ),
+    Metric::gauge(
+        "bellwether_job_stopped",
+        "1 while a job above it is disabled or holds it up, on any host; otherwise missing.",
+    ),
     Metric::counter(
         "dkron_job_executions_succeeded_total",
         "Successful runs of the job, under the name that Dkron uses.",
@@ -85,6 +90,7 @@ impl JobSeries {
         dispatch: &Dispatch,
         id: JobId,
         now: Now,
+        is_visible: IsVisible<'_>,
     ) -> Option<Self> {
         let job = state.job(id)?;
         let recent = RecentRuns::of(job);
@@ -107,6 +113,7 @@ impl JobSeries {
             job.silence_at(now.wall).map(|silence| at(silence.until.second())),
             job.silences().planned_after(now.wall).next().map(|it| at(it.since.second())),
             is_job_held(state, job, now.wall).then_some(1.0),
+            if Holdup::all(state, job, is_visible).is_empty() { None } else { Some(1.0) },
             Some(counts.success_count as f64),
             Some(counts.error_count as f64),
         ];

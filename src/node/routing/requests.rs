@@ -237,9 +237,10 @@ fn adds_work(action: &ApiAction, state: &State) -> bool {
 /// Whether a change starts runs or lets them start again. A job may be what frees the disk.
 fn starts_work(record: &Record, state: &State) -> bool {
     match record {
-        Record::Claim(_) | Record::Operation(Operation::Unpause | Operation::Drain(_, false)) => {
-            true
-        }
+        Record::Claim(_)
+        | Record::Operation(
+            Operation::Unpause | Operation::UnpauseSkipping | Operation::Drain(_, false),
+        ) => true,
         Record::JobPut(put) | Record::Withdrawal(put) => {
             !put.facts.disabled && state.job_named(&put.name).is_some_and(|job| job.facts.disabled)
         }
@@ -259,6 +260,7 @@ fn stops_work(record: &Record, state: &State) -> bool {
                 | Operation::DrainUntil(..)
                 | Operation::Pause(_)
                 | Operation::PauseUntil(..)
+                | Operation::PauseSkipping(..)
                 | Operation::Silence(..)
         ),
         Record::JobPut(put) | Record::Withdrawal(put) => {

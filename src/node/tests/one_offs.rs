@@ -65,7 +65,7 @@ impl Story {
             "runoncreate" => self.send(Method::Post, "/v1/jobs?runoncreate", &job(rest)),
             "restore" => self.send(Method::Post, "/v1/restore", &format!("[{}]", job(rest))),
             "delete" => self.send(Method::Delete, "/v1/jobs/x", ""),
-            "pause" | "unpause" => self.send(Method::Post, &format!("/v1/{verb}"), ""),
+            "pause" | "unpause" => self.send(Method::Post, &format!("/v1/{verb}?{rest}"), ""),
             "succeed" => self.end(FinalState::Succeeded),
             "fail" => self.end(FinalState::Failed),
             "rerun" => {
@@ -150,7 +150,8 @@ fn a_time_that_has_just_passed_runs_once_for_each_name() {
         ("runoncreate 100; time 102; post 100; succeed; post 100", "manual"),
         ("restore 100; post 100; time 102", ""),
         (r#"post 100 "disabled":true; enable"#, ""),
-        (r#"pause; post 99 "ephemeral":false; unpause"#, ""),
+        (r#"pause skip; post 99 "ephemeral":false; unpause"#, ""),
+        (r#"pause; post 99 "ephemeral":false; unpause"#, "99"),
         // As for any job, a pause holds back no due time before it.
         ("pause; post 99", "99"),
         ("pause; time 105; post 104; time 200", ""),

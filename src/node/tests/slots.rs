@@ -60,13 +60,14 @@ impl Slots {
         self.granted.extend(granted.map(|wall| (to, wall)));
     }
 
-    /// Returns the runs that have got another lock. Held runs and queued retries follow their job.
+    /// Returns the runs that have got another lock. Queued retries follow their job, and so do the
+    /// runs that are held, or wait for their parent or their turn.
     fn read(&mut self, state: &State) -> BTreeSet<RunId> {
         let mut with_new_lock = BTreeSet::new();
         for (run, id) in state.open_runs() {
             let former = self.locks.get(&run);
             let was_held = self.held.remove(&run);
-            if state.queue_of(run) == Some(Queue::Held) {
+            if matches!(state.queue_of(run), Some(Queue::Held | Queue::Parent | Queue::Turn)) {
                 self.held.insert(run);
             }
             let spec = match (state.job(id), former) {
@@ -86,7 +87,9 @@ impl Slots {
                 match state.queue_of(run) {
                     None | Some(Queue::Start) => self.holders.insert(run),
                     Some(Queue::Lock) => self.waiters.insert(run),
-                    Some(Queue::Offset | Queue::Job | Queue::Held) => continue,
+                    Some(
+                        Queue::Offset | Queue::Parent | Queue::Turn | Queue::Job | Queue::Held,
+                    ) => continue,
                 };
             }
         }

@@ -26,9 +26,8 @@ pub(super) enum Turn {
     Ordinary,
     /// A due time that is caught up, or the child of one.
     CaughtUp,
-    /// A rerun, or the child of one.
     Rerun,
-    /// A rerun for a node that has returned.
+    /// A rerun for a node that has returned, or the child of any rerun.
     OfNode,
     /// A manual run with other values of the parameters, or the child of one.
     Other,
@@ -98,7 +97,7 @@ impl Turns {
             self.scheduled.insert(group, claim.inputs.params().clone());
         }
         let mut admission = Admission::default();
-        if turn == Turn::Ordinary && spec.concurrency != Concurrency::Replace {
+        if turn == Turn::Ordinary && spec.concurrency != Concurrency::Replace && spec.rolling == 0 {
             admission = self.cancel_retries((claim, group, wall), spec, owes, waits);
         }
         let targets = self.jobs.entry(claim.job).or_default();
@@ -250,6 +249,11 @@ impl Turns {
         targets.append(held);
         targets.sort_by_key(|target| target.run.group);
         refused
+    }
+
+    /// Sets `run` aside, which is released while its job is disabled.
+    pub(super) fn hold_released(&mut self, job: JobId, run: RunId, turn: Turn) {
+        self.held.entry(job).or_default().push(Target { run, is_queued: true, turn });
     }
 
     /// The held runs of a job, in order of id.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bellwether_api_types::steps::is_of_stopped_roll;
 use bellwether_base::ident::{Index, JobId, RecipientId};
 use bellwether_base::time::Wall;
 use bellwether_job::fields::recipient::recipients;
@@ -54,6 +55,9 @@ pub(super) fn examine(
             }
             None => new.retain(|incident| !was_decided(state, job, incident, now)),
         }
+        if hears_of_failure(job, rules, to) {
+            new.retain(|incident| !is_of_stopped_roll(incident));
+        }
         // One message stands for all, so those that are held back go with any other.
         if new.iter().any(|incident| !is_miss_held(state, job, incident, now)) {
             findings.forgotten.extend(known.get(&to).map(|(key, _)| *key));
@@ -75,6 +79,16 @@ fn is_notified(incident: &Incident) -> bool {
         return false;
     }
     incident.is_unstarted()
+}
+
+/// Whether `to` gets an alert that `job` fails, which names the hosts that a roll has left out.
+fn hears_of_failure(job: &Job, rules: &[NotificationRule], to: RecipientId) -> bool {
+    let Some(streak) = job.incidents().streak() else { return false };
+    rules.iter().any(|rule| {
+        rule.on.contains(&NotificationKind::Failure)
+            && rule.after <= streak.count.into()
+            && recipients(rule).any(|recipient| recipient.id() == to)
+    })
 }
 
 /// The recipients of `missed`, each with the time after which it wants a reminder.
@@ -139,7 +153,7 @@ fn notification(
     new: &[&Incident],
     now: Wall,
 ) -> Option<Notification> {
-    let named = new.iter().max_by_key(|incident| incident.opened)?;
+    let named = new.iter().max_by_key(|it| (!is_of_stopped_roll(it), it.opened))?;
     let since = all.iter().map(|incident| incident.since).filter(|since| *since <= now).max();
     let mut count: u32 = 0;
     for incident in new {

@@ -31,6 +31,7 @@ use super::incidents::{
     value_list, values_left_open, values_text,
 };
 use super::readable::{LocalClock, between, spoken};
+use super::steps::StepFacts;
 use crate::decide::outages::Outage;
 
 const LOST: &str = "nobody knows how it ended";
@@ -89,6 +90,8 @@ pub(crate) struct NotificationFacts<'a> {
     left_open: Vec<String>,
     /// The sentence about the nodes on which the job fails, if there are several.
     pub(crate) failing_nodes: Option<String>,
+    /// What it means for the other hosts and steps of a chain or a roll.
+    pub(crate) steps: StepFacts,
     /// Whether the recipient knows of missed due times that are not over.
     has_misses: bool,
     /// Whether it reports a failed or lost run of a deleted job.
@@ -163,6 +166,7 @@ impl<'a> NotificationFacts<'a> {
             failed_node: if may_be_blocked { failed_node(context, notification) } else { None },
             left_open: recovered.map_or_else(Vec::new, |job| values_left_open(job, notification)),
             failing_nodes: failing_nodes(state, notification),
+            steps: StepFacts::of(state, notification, alert, execution),
             has_misses: subject.job().is_some_and(has_misses),
             is_deleted_failure: notification.report.is_some()
                 && matches!(alert, NotificationKind::Failure | NotificationKind::Missed)
@@ -202,6 +206,10 @@ impl<'a> NotificationFacts<'a> {
 
     /// The notification in sentences with full stops.
     pub(crate) fn text(&self, with_output: bool) -> String {
+        self.own_text(with_output) + &self.steps.text
+    }
+
+    fn own_text(&self, with_output: bool) -> String {
         match (&self.about_cluster, &self.failed_node) {
             (Some(about), _) => about.text.clone(),
             (None, Some((_, advice))) => format!("{} {advice}", self.job_text(with_output)),
@@ -743,7 +751,7 @@ fn outage(state: &State, incident: &Incident, clock: &LocalClock) -> Option<Stri
             "the agent was not running"
         }
         InterruptionCause::NoLeader(_) => "no leader",
-        InterruptionCause::Pause(_) => "the cluster was paused",
+        InterruptionCause::Pause(_) | InterruptionCause::Deferral(_) => "the cluster was paused",
         InterruptionCause::DiskFull => "the disk of a server was full",
         InterruptionCause::ClockJump => "the leader slept or its clock was set",
     };

@@ -165,7 +165,7 @@ fn notification_text(
         line("All output:", &format!("bellwether output {id}"));
     }
     if facts.is_live() {
-        match facts.rerun_id(message.context) {
+        match facts.rerun_id(message.context).filter(|_| !facts.steps.is_stopped_roll) {
             Some(id) => line("Run again:", &format!("bellwether rerun {id} -f")),
             None => line("Details:", &format!("bellwether why {name}")),
         }
@@ -200,6 +200,9 @@ fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) ->
         }
         if let Some(nodes) = &facts.failing_nodes {
             text += &format!("  {nodes}\n");
+        }
+        if !facts.steps.text.is_empty() {
+            text += &format!(" {}\n", facts.steps.text);
         }
         let output = facts.output.unwrap_or_default();
         text += &last_lines(output, SUMMARY_LINES_MAX, limits.output / 4);

@@ -10,4 +10,5 @@ pub(crate) mod message;
 pub(crate) mod output;
 pub(crate) mod payload;
 pub(crate) mod readable;
+mod steps;
 pub(crate) mod template;

@@ -5,6 +5,7 @@
 
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::ParentOn;
 
 use super::launch::execution_id;
 use crate::store::{Execution, Impairment, Job, MemberState, Overlap, State};
@@ -38,14 +39,28 @@ impl Blockage {
         }
         let has_failed = &|node| blocks_runs(state, node, has_failed);
         let own = exclusive_run(job, has_failed).map(|run| Self::by_run(state, job, job, run));
-        own.or_else(|| Self::by_lock(state, job, has_failed)).or_else(|| {
-            state.ancestors(job).find_map(|parent| {
-                let awaited = || awaited_run(state, parent, has_failed);
-                exclusive_run(parent, has_failed)
-                    .or_else(awaited)
-                    .map(|run| Self::by_run(state, job, parent, run))
-            })
-        })
+        own.or_else(|| Self::by_lock(state, job, has_failed))
+            .or_else(|| Self::by_ancestor(state, job, has_failed))
+    }
+
+    /// A child that follows each node goes on without the failed one, and a job for failures has no
+    /// work that could be blocked.
+    fn by_ancestor(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Self> {
+        let mut child = job;
+        let mut needs_all_nodes = false;
+        for parent in state.ancestors(job) {
+            if child.parent_on() == ParentOn::Failure {
+                return None;
+            }
+            needs_all_nodes |= child.needs_all_nodes();
+            let run = exclusive_run(parent, has_failed)
+                .or_else(|| awaited_run(state, parent, needs_all_nodes, has_failed));
+            if let Some(run) = run {
+                return Some(Self::by_run(state, job, parent, run));
+            }
+            child = parent;
+        }
+        None
     }
 
     /// `job` waits for this run of `holder`, which is the job itself or one of its ancestors.
@@ -170,11 +185,20 @@ fn exclusive_run(job: &Job, has_failed: HasFailed<'_>) -> Option<Execution> {
 }
 
 /// A run on a failed node without which the newest fire of `job` does not succeed. If that run has
-/// ended, it counts only if the next fire needs the node, too.
-fn awaited_run(state: &State, job: &Job, has_failed: HasFailed<'_>) -> Option<Execution> {
+/// ended, it counts only if the next fire needs the node, too. Without `needs_all_nodes`, all nodes
+/// of the fire must have failed.
+fn awaited_run(
+    state: &State,
+    job: &Job,
+    needs_all_nodes: bool,
+    has_failed: HasFailed<'_>,
+) -> Option<Execution> {
     let newest = job.newest_executions().next()?.group;
-    let runs = job.newest_executions().take_while(|execution| execution.group == newest);
-    runs.filter(|execution| has_failed(execution.run.node)).find(|Execution { run, .. }| {
+    let runs = || job.newest_executions().take_while(|execution| execution.group == newest);
+    if !needs_all_nodes && job.facts.per_node && !runs().all(|it| has_failed(it.run.node)) {
+        return None;
+    }
+    runs().filter(|execution| has_failed(execution.run.node)).find(|Execution { run, .. }| {
         let is_chosen =
             state.member(run.node).is_some_and(|it| it.state == MemberState::Registered)
                 && !state.is_left_out(run.node);

@@ -20,11 +20,13 @@ use bellwether_job::fields::params::VARIABLE_PREFIX;
 use bellwether_job::fields::process::BASH;
 use bellwether_job::fields::process::RUN_VARIABLES;
 use bellwether_job::fields::request::{self};
-use bellwether_job::{Concurrency, Executor, Lock, Shell, Spec, SpecReader, Spread};
+use bellwether_job::{Concurrency, Executor, Lock, RunOn, Shell, Spec, SpecReader, Spread};
 
 use super::{backoff, rules};
 use crate::schedule::{Scheduler, choose_other};
-use crate::store::{Fire, Job, Original, Queue, Run, RunState, Skip, State};
+use crate::store::{
+    Fire, FireKind, Job, Original, ParentResult, Queue, Run, RunState, Skip, State, Step,
+};
 
 /// Most bytes of output that the runs of one fire write to the journal together.
 const TAILS_PER_FIRE_BYTES: usize = 256 * 1024;
@@ -41,6 +43,8 @@ pub const SUCCESS_CODES: &str = "BELLWETHER_SUCCESS_CODES";
 pub const SKIP_CODES: &str = "BELLWETHER_SKIP_CODES";
 /// The variable with the due time of the parent job.
 const PARENT_DUE: &str = "BELLWETHER_PARENT_SCHEDULED_FOR";
+/// The variable with the result of the parent job.
+const PARENT_RESULT: &str = "BELLWETHER_PARENT_RESULT";
 
 /// The definition of `run`, which belongs to `fire`; `None` when it cannot be read.
 pub fn run_spec(fire: &Fire, run: RunId) -> Option<Spec> {
@@ -72,7 +76,7 @@ fn start_within(fire: &Fire, run: &Run, spec: &Spec) -> Duration {
     }
 }
 
-/// How long after `now` a run of `fire` waits for its offset, or may wait for its lock, for the
+/// How long after `now` a run of `fire` waits for its release, or may wait for its lock, for the
 /// enabling of its job or for the end of the run that it replaces; otherwise `None`.
 pub(crate) fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Duration> {
     let since = run.not_before.unwrap_or(fire.claimed);
@@ -84,6 +88,7 @@ pub(crate) fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Durat
             };
             Some(time_until(since, now).min(longest))
         }
+        RunState::Queued(Queue::Parent | Queue::Turn) if run.is_ready() => Some(Duration::ZERO),
         RunState::Queued(Queue::Lock | Queue::Held) => lock_time_left(fire, run, now),
         RunState::Queued(Queue::Job) if fire.kind.is_current() => {
             let spec = run_spec(fire, fire.run_id(run))?;
@@ -92,7 +97,9 @@ pub(crate) fn queue_time_left(fire: &Fire, run: &Run, now: Wall) -> Option<Durat
             }
             Some(remaining(since, spec.kill_grace + spec.start_deadline, now))
         }
-        RunState::Open | RunState::Queued(Queue::Job | Queue::Start) | RunState::Ended(_) => None,
+        RunState::Open
+        | RunState::Queued(Queue::Job | Queue::Start | Queue::Parent | Queue::Turn)
+        | RunState::Ended(_) => None,
     }
 }
 
@@ -261,6 +268,10 @@ fn call_id(job: &Job, fire: &Fire, run: RunId) -> u128 {
 
 /// The claim of `run`, or of the run that it repeats, unless that was for a due time.
 fn claim_without_due_time(job: &Job, fire: &Fire, run: RunId) -> Option<Index> {
+    // The parent has new results to tell, which a receiver must not drop as a duplicate.
+    if fire.kind == FireKind::AfterRerun {
+        return Some(run.group);
+    }
     if !fire.is_rerun() {
         return fire.due.is_none().then_some(run.group);
     }
@@ -378,8 +389,19 @@ fn environment(
     }
     if let Some(due) = inputs.parent_due {
         all.push((PARENT_DUE.to_owned(), civil::format_utc(due)));
+        let result = parent_result(spec, inputs.step(), run.node);
+        all.push((PARENT_RESULT.to_owned(), result.word().to_owned()));
     }
     all
+}
+
+/// The result that a run on `node` follows. A job that waits for all nodes gets the worst.
+fn parent_result(spec: &Spec, step: Option<&Step>, node: NodeId) -> ParentResult {
+    let Some(step) = step else { return ParentResult::Succeeded };
+    match step.result_on(node) {
+        Some(result) if spec.run_on == RunOn::Parent => result,
+        Some(_) | None => ParentResult::worst(&step.results),
+    }
 }
 
 /// Whether a job can't set the variable `key`.

@@ -1,8 +1,11 @@
-//! Decides the fires of jobs with a parent job. Each successful end of the parent job causes one
-//! fire.
+//! Decides the fires of jobs with a parent job. The state says which are pending; in a pause, they
+//! wait.
+
+use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Now;
+use bellwether_job::RunOn;
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::{CLAIMS_PER_DECISION, Decision, JOBS_PER_POLL, Scheduler};
@@ -44,8 +47,8 @@ impl Scheduler {
         jobs
     }
 
-    /// Decides the undecided fires of `job` after successes of its parent job. There is no catch-up
-    /// window, because a fire can only be late if there was no leader to decide it.
+    /// Decides the pending fires of `job`. There is no catch-up window: the parent has done its
+    /// part of the work, so the rest must follow.
     pub(super) fn follow(
         &mut self,
         state: &State,
@@ -54,7 +57,8 @@ impl Scheduler {
         now: Now,
     ) -> Decision {
         let undecided = state.chained_of(job.id);
-        if undecided.len() == 0 {
+        if undecided.len() == 0 || state.paused().is_some() {
+            self.forget_waits(job.id);
             return Decision::default();
         }
         let Some(spec) = self.read_spec(job) else { return Decision::default() };
@@ -62,7 +66,19 @@ impl Scheduler {
         let undecided = undecided.filter(|&end| end > self.forgotten).take(CLAIMS_PER_DECISION);
         let mut records = Vec::new();
         let mut waits: Vec<(Index, NodeWait)> = Vec::new();
+        let mut followed = BTreeSet::new();
         for end in undecided {
+            if let Some(origin) = state.origin(job.id, end)
+                && let Some(step) = &origin.step
+            {
+                // A second fire for one due time repeats the first, which must be applied before.
+                let is_first = followed.insert((step.original, origin.due));
+                // The job has become a barrier since it got this fire.
+                let is_early = spec.run_on != RunOn::Parent && !origin.is_complete();
+                if !is_first || is_early {
+                    continue;
+                }
+            }
             match self.fire(state, job, &spec, FireCause::End(end), reach, now) {
                 Ok(record) => records.push(record),
                 Err(wait) => waits.push((end, wait)),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::{SpecReader, Spread};
+use bellwether_job::{ParentOn, SpecReader, Spread};
 
 use super::{Scheduler, earliest, rules, timeline, whole_seconds};
 
@@ -144,6 +144,11 @@ impl RecentRuns {
         for fire in job.open_fires().filter(|fire| fire.due == recent.uncovered) {
             if fire.kind == FireKind::CaughtUp {
                 recent.may_start = recent.may_start.or(Some(fire.claimed.second()));
+            }
+            if fire.is_roll() {
+                let turns = fire.runs.iter().filter(|run| !run.is_retry());
+                let newest_turn = turns.filter_map(|run| run.not_before).max();
+                recent.may_start = recent.may_start.max(newest_turn.map(Wall::second));
             }
             // The time for which its runs were held does not count.
             let enabled = job.revisions().iter().filter(|it| it.disabled).map(|it| it.until).max();
@@ -356,7 +361,8 @@ fn is_counted(execution: &Execution) -> bool {
 fn is_expected_in_time(job: &Job, due: &DueTime<'_>) -> bool {
     let is_scheduled = matches!(due.trigger(), FireTrigger::Schedule | FireTrigger::Catchup);
     let is_cancelled =
-        due.worst().is_some_and(|(_, ending)| ending.reason == Some(Reason::Suspended));
+        due.worst().is_some_and(|(_, ending)| ending.reason == Some(Reason::Suspended))
+            || due.range().is_some_and(|skip| skip.reason == SkipReason::Paused);
     let is_postponed = !due.is_open() && job.is_postponed_from(due.at);
     is_scheduled && !is_cancelled && !is_postponed
 }
@@ -422,7 +428,8 @@ pub fn deadline_source<'a>(state: &'a State, job: &'a Job) -> Option<&'a Job> {
         if source.timing.parent.is_empty() || !SpecReader::new(&source.spec).expect().is_default() {
             return if source.id == job.id { None } else { Some(source) };
         }
-        if !source.is_enabled_at(now) {
+        // A job for failures has no work while its parent is only late.
+        if !source.is_enabled_at(now) || source.parent_on() == ParentOn::Failure {
             return None;
         }
         source = state.job_named(&source.timing.parent)?;
@@ -511,6 +518,16 @@ impl Scheduler {
         if job.facts.disabled {
             return None;
         }
+        let mut recent = *recent;
+        // The time for which a pause has kept its runs waiting does not count.
+        if let Some(oldest) = job.open_fires().find(|fire| fire.due == recent.uncovered)
+            && let Some(resumed) = state.last_deferral_end()
+            && oldest.claimed < resumed
+            && oldest.runs.iter().any(|run| run.not_before >= Some(resumed))
+        {
+            recent.may_start = recent.may_start.max(Some(resumed.second()));
+        }
+        let recent = &recent;
         let last_done = recent.last_success.max(dismissed_at(job));
         match (SpecReader::new(&job.spec).expect().get(), last_done) {
             (None, _) => {

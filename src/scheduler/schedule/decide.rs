@@ -2,7 +2,7 @@
 
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::{Now, Second};
-use bellwether_job::{Spec, Spread};
+use bellwether_job::{Catchup, Spec, Spread};
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::rules::CatchupLimits;
@@ -10,6 +10,9 @@ use super::targets::{first_nodes, without_node_since};
 use super::{Decision, JobTimeline, Scheduler, rules, undecided, whole_seconds};
 use crate::store::selection::is_node_of;
 use crate::store::{DueRange, Job, Record, Skip, SkipReason, State};
+
+/// How soon after a pause, in seconds, a due time must come to make up for those in the pause.
+const SOON: i64 = 3_600;
 
 impl Scheduler {
     /// Decides the due times of `job` up to now, except those that may wait for nodes.
@@ -51,8 +54,14 @@ impl Scheduler {
         if let Some(skipped) = skipped
             && rules::skip_needs_record(&claimed)
         {
-            let too_old = self.why_too_old(skipped.last);
-            let reason = if reach.may_claim { too_old } else { SkipReason::Withdrawn };
+            let next = claimed.first().copied().or_else(|| timeline.next_after(skipped.last));
+            let reason = if !reach.may_claim {
+                SkipReason::Withdrawn
+            } else if is_waived_by_pause(state, spec.catchup, skipped, next, second) {
+                SkipReason::Paused
+            } else {
+                self.why_too_old(skipped.last)
+            };
             let node = state.missing_node(job, &first_nodes(state, &spec), reason);
             records.push(skip_of(state, job, skipped, reason, node));
             after = skipped.last;
@@ -106,6 +115,25 @@ impl Scheduler {
         }
         limits
     }
+}
+
+/// Whether a pause has deferred the due times of `range`, and nobody needs to hear that they do not
+/// run: `catchup` wants none of them, or only the latest, and the `next` one runs now or soon.
+fn is_waived_by_pause(
+    state: &State,
+    catchup: Catchup,
+    range: DueRange,
+    next: Option<Second>,
+    now: Second,
+) -> bool {
+    let Some((pause, _)) = state.former_deferral(range.first) else { return false };
+    let Some(next) = next else { return false };
+    range.last <= pause.until.second()
+        && match catchup {
+            Catchup::Skip => true,
+            Catchup::Latest => next - now <= SOON,
+            Catchup::All => false,
+        }
 }
 
 /// The record that skips `range`, the first undecided due times of `job`.

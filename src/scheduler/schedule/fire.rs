@@ -1,4 +1,4 @@
-//! Decides one *fire*: one triggering of a job, by a due time or by a success of its parent job.
+//! Decides one *fire*: one triggering of a job, by a due time or by an end of its parent job.
 //! The scheduler calls [`Scheduler::fire`] for each fire, and gets one of three results:
 //!
 //! - A [`Claim`] record names the nodes that run the job.
@@ -20,6 +20,8 @@
 //! waits at most [`NODES_WITHIN`] seconds. A wait writes no record: the scheduler tries the fire
 //! again when a node connects or the wait ends.
 
+use std::collections::BTreeSet;
+
 use bellwether_base::ident::{Index, JobId, NodeId};
 use bellwether_base::time::{Now, Second};
 use bellwether_job::{RunOn, Spec};
@@ -28,7 +30,7 @@ use super::targets::{NodeReach, TargetChoice, choose, first_nodes, nodes_after_p
 use super::{Scheduler, rules, whole_seconds};
 use crate::store::selection::{has_node, is_node_of};
 use crate::store::{
-    Claim, FireKind, FireTrigger, Inputs, Job, Origin, Record, Repeat, Skip, SkipReason, State,
+    Claim, DueTime, FireTrigger, Inputs, Job, Origin, Record, Repeat, Skip, SkipReason, State,
     TARGETS_MAX,
 };
 
@@ -49,7 +51,7 @@ pub(super) enum FireCause {
         /// Whether the due time has waited for a node so long that a newer one runs instead.
         is_superseded: bool,
     },
-    /// The successful end of the parent job, which is recorded at this journal index.
+    /// The pending fire with this journal index, after the parent job.
     End(Index),
 }
 
@@ -62,7 +64,7 @@ impl FireCause {
         }
     }
 
-    /// The success of the parent job that the fire of `job` follows, if that is known.
+    /// The due time of the parent job that the fire of `job` follows, if that is known.
     fn origin(self, state: &State, job: JobId) -> Option<&Origin> {
         match self {
             Self::Due { .. } => None,
@@ -195,8 +197,11 @@ impl Scheduler {
                 claim.trigger = FireTrigger::Parent;
             }
         }
-        if let Some(origin) = origin {
-            repeat_missed_follow_up(state, job, origin, &mut claim);
+        if let Some(due) = origin.and_then(|it| repeated_due_time(state, job, it, &claim.targets)) {
+            let repeat = Repeat { original: job.original_of(&due), is_node_catchup: false };
+            claim.trigger = FireTrigger::Rerun;
+            claim.due = Some(due.at);
+            claim.inputs = claim.inputs.repeating(repeat);
         }
         claim
     }
@@ -223,17 +228,35 @@ fn choose_for_cause(
     is_reachable: NodeReach<'_>,
 ) -> TargetChoice {
     let origin = cause.origin(state, job.id);
-    if spec.run_on == RunOn::Parent {
-        let targets = match origin {
+    let starts_nothing = origin.is_some_and(|origin| origin.starts_nothing(job));
+    if spec.run_on == RunOn::Parent || starts_nothing {
+        let mut targets = match origin {
+            // This fire is only recorded, so its nodes need not be reachable.
+            _ if spec.run_on != RunOn::Parent => {
+                choose(state, spec, job.id, cause.salt(), &|_| true).targets
+            }
             Some(origin) => nodes_after_parent(state, spec, &origin.nodes),
             None => Vec::new(),
         };
+        // A skip for lack of a node would be missed, and caught up although the parent has failed.
+        if targets.is_empty()
+            && starts_nothing
+            && let Some(step) = origin.and_then(|origin| origin.step.as_ref())
+        {
+            targets.extend(step.results.first().map(|&(node, _)| node));
+        }
         return TargetChoice { targets, missing: 0 };
     }
-    // This fire will only be recorded as missed and starts nothing, so its nodes need not be
-    // reachable.
-    if origin.is_some_and(|origin| origin.is_missed) {
-        return choose(state, spec, job.id, cause.salt(), &|_| true);
+    if let Some(origin) = origin
+        && !job.facts.per_node
+    {
+        // The files of the parent are on its nodes.
+        let is_preferred =
+            |node| origin.nodes.contains(&node) && is_reachable(node) && !state.is_unable(node);
+        let choice = choose(state, spec, job.id, cause.salt(), &is_preferred);
+        if choice.missing == 0 {
+            return choice;
+        }
     }
     let mut choice = choose(state, spec, job.id, cause.salt(), is_reachable);
     if job.facts.per_node && rules::timed_drain_is_owed() {
@@ -247,23 +270,30 @@ fn choose_for_cause(
     choice
 }
 
-/// Turns `claim` into a rerun of the child `job`, if `origin` is a rerun of the parent, and the
-/// child has missed the fire that should have followed the parent's original run.
-///
-/// For example, the parent succeeds during a pause, so the fire of its child is missed. Later, a
-/// rerun of the parent starts the child. If that counted as a new fire, the missed fire would
-/// remain, and a rerun of it would do the child's work a second time.
-fn repeat_missed_follow_up(state: &State, job: &Job, origin: &Origin, claim: &mut Claim) {
-    if origin.kind == FireKind::Rerun
-        && !origin.is_missed
-        && let Some(due) = state.missed_follow_up(job, origin.due)
-        && !due.is_open()
-        && !due.is_done()
-    {
-        let repeat = Repeat { original: job.original_of(&due), is_node_catchup: false };
-        claim.trigger = FireTrigger::Rerun;
-        claim.due = Some(due.at);
-        claim.inputs = claim.inputs.clone().repeating(repeat);
+/// The due time of the child `job` that its fire on `targets` repeats, if `origin` is a rerun of
+/// the parent. As a new fire, it would leave the skipped or missed runs in the history, and a rerun
+/// of those would do the work a second time.
+fn repeated_due_time<'a>(
+    state: &State,
+    job: &'a Job,
+    origin: &Origin,
+    targets: &[NodeId],
+) -> Option<DueTime<'a>> {
+    if !origin.kind.is_serial() {
+        return None;
+    }
+    let Some(step) = &origin.step else {
+        let due = state.missed_follow_up(job, origin.due)?;
+        return if origin.is_missed || due.is_open() || due.is_done() { None } else { Some(due) };
+    };
+    let due = job.due_time_after(step.original, origin.due)?;
+    // A run on a further node would take the place of another node's failure.
+    let nodes: BTreeSet<NodeId> = due.executions().map(|execution| execution.run.node).collect();
+    let has_fixed_nodes = job.runs_on_parent() && state.job_for_all_nodes_above(job).is_some();
+    if has_fixed_nodes && !targets.iter().all(|node| nodes.contains(node)) {
+        None
+    } else {
+        Some(due)
     }
 }
 

@@ -2,7 +2,6 @@
 //! with an end. Only the misses and the lateness that this absence has caused are held back.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Wall;
@@ -14,9 +13,6 @@ use crate::store::{
     ABSENCE_GRACE, Execution, FinalState, FireKind, Hindrance, Impairment, Incident, IncidentKind,
     Job, Reason, SkipReason, State,
 };
-
-/// How long the leader may take to claim a catch-up after the fire that it waited for has ended.
-const CLAIMED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Whose absence can have caused a miss.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,7 +33,6 @@ pub fn is_miss_held(state: &State, job: &Job, incident: &Incident, now: Wall) ->
     let Some(end) = graces.iter().map(|grace| grace.end).max() else { return false };
     (incident.since..end).contains(&now)
         || is_catching_up(state, job, incident)
-        || awaits_other_nodes(state, job, incident, now)
         || !rules::grace_ends()
 }
 
@@ -52,23 +47,6 @@ fn is_catching_up(state: &State, job: &Job, incident: &Incident) -> bool {
         let is_catchup = matches!(fire.kind, FireKind::CaughtUp | FireKind::NodeCatchup);
         is_catchup && fire.executions().any(is_own)
     })
-}
-
-/// Whether `incident` may be about to get a catch-up: the node that missed the run is back, but can
-/// catch up only when the other nodes have ended the same fire.
-fn awaits_other_nodes(state: &State, job: &Job, incident: &Incident, now: Wall) -> bool {
-    let Some(missed) = incident.last.run() else { return false };
-    if state.is_stuck(missed.node) || state.is_drained(missed.node) {
-        return false;
-    }
-    if job.open_fires().any(|fire| fire.group == missed.group) {
-        return true;
-    }
-    let recent = job.newest_executions().take_while(|it| it.group >= missed.group);
-    let others = recent.filter(|it| it.group == missed.group && it.run.node != missed.node);
-    let ended = others.filter_map(|it| it.run.outcome()).map(|ending| ending.finished).max();
-    // The clock of that node may be ahead.
-    ended.is_some_and(|ended| now < ended + CLAIMED_WITHIN && ended < now + CLAIMED_WITHIN)
 }
 
 /// Whether the alerts that `job` is late or has misses are held back at `now`. The first case that
@@ -160,10 +138,10 @@ fn nodes_of(state: &State, job: &Job, incident: &Incident) -> Vec<NodeId> {
     state.members().filter(|member| is_selected(state, member, &spec)).map(|it| it.id).collect()
 }
 
-/// Whether `job` has enabled children and the missed fire of `incident` has runs on other nodes.
-/// The children then wait for the absent node.
+/// Whether the missed fire of `incident` has runs on other nodes, and a child of `job` needs a
+/// success on all. That child stands still while the node is absent.
 fn holds_up_children(state: &State, job: &Job, incident: &Incident) -> bool {
     let Some(run) = incident.last.run() else { return false };
-    state.children(&job.name).any(|child| !child.facts.disabled)
+    state.children(&job.name).any(|child| !child.facts.disabled && child.needs_all_nodes())
         && job.newest_executions().any(|it| it.group == run.group && it.run.node != run.node)
 }

@@ -25,9 +25,10 @@ impl Repeated {
         if lacking.is_empty() { doubtful } else { lacking }
     }
 
-    /// The runs of all results of `due`.
+    /// The runs of all results of `due`, except where its parent has not started it.
     pub fn all(due: &DueTime<'_>) -> Self {
-        Self { runs: due.results().map(|(execution, _)| *execution).collect(), is_skip: false }
+        let own = due.results().filter(|(_, ending)| ending.parent_result().is_none());
+        Self { runs: own.map(|(execution, _)| *execution).collect(), is_skip: false }
     }
 
     /// Whether there is no result.
@@ -43,7 +44,8 @@ pub struct Unsuccessful {
     /// that are acknowledged are left out if there are others.
     pub lacking: Repeated,
     /// The results that are repeated only if a user names the due time: a lost run of a job that is
-    /// not idempotent, and a run that was skipped or killed on purpose.
+    /// not idempotent, and a run that was skipped or killed on purpose. A run that its parent has
+    /// not started is in neither list: only its ID repeats it.
     pub doubtful: Repeated,
 }
 
@@ -57,7 +59,7 @@ impl Unsuccessful {
         for (execution, ending) in due.results() {
             if job.needs_rerun(&ending) {
                 found.lacking.runs.push(*execution);
-            } else if ending.end != FinalState::Succeeded {
+            } else if ending.end != FinalState::Succeeded && ending.parent_result().is_none() {
                 found.doubtful.runs.push(*execution);
             }
         }

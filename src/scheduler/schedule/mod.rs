@@ -193,8 +193,16 @@ impl Scheduler {
         self.arm_all(state);
     }
 
-    /// Sets the alarms of all jobs. Must be called when a pause begins or ends.
-    pub fn arm_all(&mut self, state: &State) {
+    /// Must be called when a pause begins or ends. The due times that it has deferred count as
+    /// those of an outage.
+    pub fn pause_changed(&mut self, state: &State) {
+        if let Some(end) = state.last_deferral_end() {
+            self.live_since = self.live_since.max(end.second().plus(1));
+        }
+        self.arm_all(state);
+    }
+
+    fn arm_all(&mut self, state: &State) {
         for job in state.jobs() {
             self.arm_job(state, job);
         }
@@ -338,6 +346,8 @@ impl Scheduler {
         };
         if decision.records.is_empty() {
             self.arm(state, id);
+            // The fires that are left wait for a record, which brings the job back.
+            self.followers.remove(&id);
         }
         decision
     }

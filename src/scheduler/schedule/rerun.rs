@@ -61,7 +61,9 @@ impl Rerun {
         if job.may_lack_runs_of(due) {
             return Self { nodes, failed, is_whole: false, excluded: None };
         }
-        let with_result = due.results().map(|(execution, _)| state.successor(execution.run.node));
+        let with_result = due.results().map(|(execution, _)| execution.run.node);
+        let with_result =
+            with_result.chain(job.unfinished_nodes(due)).map(|it| state.successor(it));
         let excluded = with_result.filter(|node| !nodes.contains(node)).collect();
         Self { nodes, failed, is_whole: false, excluded: Some(excluded) }
     }
@@ -186,10 +188,15 @@ pub fn rerun_inputs(
     let former = job.inputs_of(due).cloned().unwrap_or_default();
     let values = spec.params.values(former.params().clone())?;
     let mut parent_due = former.parent_due;
-    if parent_due.is_none() && due.skip.is_some() {
-        parent_due = state.last_origin(job, due.skip).map(|origin| origin.due);
+    let mut step = job.step_of(due);
+    if parent_due.is_none()
+        && due.skip.is_some()
+        && let Some(origin) = state.last_origin(job, due.skip)
+    {
+        parent_due = Some(origin.due);
+        step = origin.step;
     }
-    let mut inputs = Inputs::new(values, parent_due);
+    let mut inputs = Inputs::new(values, parent_due).following(step);
     inputs.is_other_work = former.is_other_work;
     Ok(inputs.repeating(Repeat { original: job.original_of(due), is_node_catchup }))
 }

@@ -163,7 +163,7 @@ fn may_run(state: &State, member: &Member, spec: &Spec) -> bool {
     is_node_of(state, member, spec) && !state.is_drained(member.id)
 }
 
-/// The nodes of a job with `run_on = parent`, whose parent has succeeded on `nodes`. Drained nodes
+/// The nodes of a job with `run_on = parent`, whose parent has run on `nodes`. Drained nodes
 /// are included, so that their runs are recorded as missed.
 pub fn nodes_after_parent(state: &State, spec: &Spec, nodes: &[NodeId]) -> Vec<NodeId> {
     let nodes: BTreeSet<NodeId> = nodes.iter().map(|&node| state.successor(node)).collect();

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use bellwether_base::codec::{DecodeError, Decoded, Decoder, Encoder, fields, variants};
-use bellwether_base::ident::NodeId;
+use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::time::{Second, Wall};
 
 use super::State;
@@ -36,12 +36,14 @@ pub struct Interruption {
 pub enum InterruptionCause {
     /// There was no leader until this node took over.
     NoLeader(NodeId),
-    /// The cluster was paused, with this note.
+    /// The cluster was paused, with this note, and has dropped the due times.
     Pause(String),
     /// The leader had a full disk, or a voter that the majority needed had one.
     DiskFull,
     /// The clock of the leader jumped forward: its machine slept, or the clock was set.
     ClockJump,
+    /// The cluster was paused, with this note, and has left the due times to `catchup`.
+    Deferral(String),
 }
 
 fields!(Interruption { from, until, cause } check Interruption::check);
@@ -51,6 +53,7 @@ variants!(InterruptionCause "reason of an interruption" {
     Pause = 1 "pause" (note: PauseNote as (note.show())),
     DiskFull = 2 "disk_full",
     ClockJump = 3 "clock_jump",
+    Deferral = 4 "deferral" (note: PauseNote as (note.show())),
 });
 
 impl Interruption {
@@ -70,6 +73,22 @@ pub struct Paused {
     pub until: Option<Second>,
     /// Who requested it, see [`super::Entry::actor`]; empty if that is not known.
     pub author: String,
+    /// The record that has begun it; 0 if that was before `Feature::Steps`.
+    pub began: Index,
+    /// Whether its end drops its due times, although it defers all other work.
+    pub skips: bool,
+}
+
+impl Paused {
+    /// Whether dependent jobs and offsets wait for its end, instead of being missed.
+    pub fn defers(&self) -> bool {
+        self.began != Index(0)
+    }
+
+    /// Whether it has more than the header of a snapshot holds.
+    pub(super) fn has_details(&self) -> bool {
+        self.until.is_some() || !self.author.is_empty() || self.defers() || self.skips
+    }
 }
 
 // Older schemas lack the other fields, so they have an entry of their own in a snapshot.
@@ -106,13 +125,33 @@ impl State {
         self.interruptions.iter()
     }
 
-    /// The past pause that has kept the due time `due` from running, and its note.
+    /// The past pause that has dropped the due time `due`, and its note.
     pub fn former_pause(&self, due: Second) -> Option<(&Interruption, &str)> {
-        let covers = |it: &&Interruption| it.from.second() < due && due <= it.until.second();
-        self.interruptions().rev().filter(covers).find_map(|it| match &it.cause {
+        self.interruptions_at(due).find_map(|it| match &it.cause {
             InterruptionCause::Pause(note) => Some((it, note.as_str())),
             _ => None,
         })
+    }
+
+    /// The past pause that has deferred the due time `due`, and its note.
+    pub fn former_deferral(&self, due: Second) -> Option<(&Interruption, &str)> {
+        self.interruptions_at(due).find_map(|it| match &it.cause {
+            InterruptionCause::Deferral(note) => Some((it, note.as_str())),
+            _ => None,
+        })
+    }
+
+    /// When the last pause that has deferred its due times has ended.
+    pub(crate) fn last_deferral_end(&self) -> Option<Wall> {
+        let is_deferral = |it: &&Interruption| matches!(it.cause, InterruptionCause::Deferral(_));
+        // An end after the newest record was written by a clock that was ahead.
+        self.interruptions().rfind(is_deferral).map(|it| it.until.min(self.newest_wall))
+    }
+
+    fn interruptions_at(&self, due: Second) -> impl Iterator<Item = &Interruption> {
+        self.interruptions()
+            .rev()
+            .filter(move |it| it.from.second() < due && due <= it.until.second())
     }
 
     /// Keeps an interruption, if all servers can read it.
@@ -125,11 +164,5 @@ impl State {
         if self.interruptions.len() > INTERRUPTIONS_MAX {
             self.interruptions.pop_front();
         }
-    }
-
-    /// Keeps a pause that ends at `until`.
-    pub(super) fn keep_pause(&mut self, paused: Paused, until: Wall) {
-        let cause = InterruptionCause::Pause(paused.note);
-        self.keep_interruption(Interruption { from: paused.since.wall(), until, cause });
     }
 }

@@ -49,7 +49,7 @@ pub(crate) use jobs::dependencies::ANCESTORS_MAX;
 pub use jobs::dependencies::{CHAINED_MAX, check_chain};
 pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::one_offs::OneOffResult;
-pub use jobs::origins::{Origin, SettledDueTime};
+pub use jobs::origins::Origin;
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
 pub use jobs::returns::FormerJob;
 pub use jobs::revisions::{DELETED_KEEP, DELETED_MAX};
@@ -68,9 +68,10 @@ pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, SCHEMA_MIN, output_in};
 pub use record::condition::{Condition, Impairment};
 pub use record::failure::ProcessFailure;
 pub use record::hindrance::Hindrance;
-pub use record::inputs::{Inputs, Original, Repeat};
+pub use record::inputs::{Inputs, Repeat};
 pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem};
 pub use record::report::RunReport;
+pub use record::step::{Original, ParentResult, ParentResults, Step};
 pub use record::{
     Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, JobPut,
     JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState, Operation, Reason, Record,
@@ -136,6 +137,8 @@ pub struct State {
     /// The first record after which all servers of this cluster had `Feature::OwedWork`; 0 before
     /// it.
     owed_since: Index,
+    /// The same for `Feature::Steps`. It stays while a joining server closes the other gates.
+    steps_since: Index,
     servers: Servers,
     members: BTreeMap<NodeId, Member>,
     former: FormerNames,
@@ -250,6 +253,9 @@ impl State {
         self.applied = index;
         if self.owed_since == Index(0) && self.supports(Feature::OwedWork) {
             self.owed_since = index;
+        }
+        if self.steps_since == Index(0) && self.supports(Feature::Steps) {
+            self.steps_since = index;
         }
         self.keep_audit(change, index, wall);
         self.locks.assert_counts(self.open.len());
@@ -507,7 +513,8 @@ impl State {
     }
 
     /// The runs that the newest record has put into a queue, with their jobs: to wait for their
-    /// lock, or because their job was changed. The same record may have ended that wait.
+    /// lock or their release, or because their job was changed. The same record may have ended that
+    /// wait.
     pub(crate) fn enqueued(&self) -> &[(JobId, RunId)] {
         &self.events.enqueued
     }
@@ -593,6 +600,8 @@ impl State {
 
     fn check_chains(&self) {
         assert!(self.chains_are_sound(), "invariant: every parent exists, and no chain is a cycle");
+        assert!(self.steps_are_sound(), "invariant: a run waits for an unfinished parent run");
+        assert!(self.turns_are_sound(), "invariant: a run waits for one that has its turn");
         let children = self.jobs.values().filter(|job| !job.timing.parent.is_empty());
         let linked = |job: &Job| self.children(&job.timing.parent).any(|other| other.id == job.id);
         assert!(children.clone().all(|job| linked(job)), "invariant: a parent knows its children");

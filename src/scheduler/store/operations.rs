@@ -9,7 +9,7 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::Feature;
 
-use super::interruptions::Paused;
+use super::interruptions::{Interruption, InterruptionCause, Paused};
 use super::record::{Ending, FinalState, Operation, Reason};
 use super::runs::fires::{Fire, Killed, Run, RunState};
 use super::{Job, State, StateChange, rules};
@@ -26,7 +26,7 @@ impl State {
     }
 
     /// The due time of the ephemeral one-off `job`, if it has passed during the current pause.
-    /// Unlike other due times, it is caught up when the pause ends.
+    /// Unlike other due times, it is caught up even if the pause skips.
     pub fn owed_after_pause(&self, job: &Job, now: Second) -> Option<Second> {
         let paused = self.paused()?;
         let at = job.ephemeral_time()?;
@@ -85,9 +85,11 @@ impl State {
                 self.note_undrain(node, wall);
                 StateChange::Members
             }
-            Operation::Pause(note) => self.pause(note, None, index, wall),
-            Operation::PauseUntil(note, until) => self.pause(note, Some(until), index, wall),
-            Operation::Unpause => self.unpause(wall),
+            Operation::Pause(note) => self.pause(note, None, false, wall),
+            Operation::PauseUntil(note, until) => self.pause(note, Some(until), false, wall),
+            Operation::PauseSkipping(note, until) => self.pause(note, until, true, wall),
+            Operation::Unpause => self.unpause(false, wall),
+            Operation::UnpauseSkipping => self.unpause(true, wall),
             Operation::Silence(job, until, note) => self.silence(job, None, until, note, wall),
             Operation::PlanSilence(job, start, until, note) => {
                 self.silence(job, Some(start), until, note, wall)
@@ -146,26 +148,44 @@ impl State {
         &mut self,
         note: String,
         until: Option<Second>,
-        index: Index,
+        skips: bool,
         wall: Wall,
     ) -> StateChange {
+        let index = self.applying();
         let since = self.owed_until(wall.second());
         let has_author = self.supports(Feature::Controls);
         let author = if has_author { self.events.actor.clone() } else { String::new() };
-        self.paused = Some(Paused { since, note, until, author });
-        self.cancel_all_offsets(index, wall);
+        let began = match self.paused() {
+            Some(replaced) => replaced.began,
+            None if self.has_steps(index) => index,
+            None => Index(0),
+        };
+        let paused = Paused { since, note, until, author, began, skips };
+        let defers = paused.defers();
+        self.paused = Some(paused);
+        if !defers {
+            self.cancel_all_offsets(index, wall);
+        }
         StateChange::Paused
     }
 
-    fn unpause(&mut self, wall: Wall) -> StateChange {
-        if let Some(paused) = self.paused.take() {
-            // The due times after its planned end must run, however late this record is.
-            let end = paused.until.map_or(wall, |until| wall.min(until.just_before()));
-            self.keep_pause(paused, end);
-            if rules::pause_decides() {
-                self.raise_marks(end.second());
-            }
+    fn unpause(&mut self, skips: bool, wall: Wall) -> StateChange {
+        let Some(paused) = self.paused.take() else { return StateChange::Paused };
+        // The due times after its planned end must run, however late this record is.
+        let until = paused.until.map_or(wall, |until| wall.min(until.just_before()));
+        let skips = skips || paused.skips || !paused.defers();
+        if rules::pause_decides(skips) {
+            self.raise_marks(until.second());
         }
+        if self.has_steps(self.applying()) {
+            self.resume_releases(wall);
+        }
+        let cause = if skips {
+            InterruptionCause::Pause(paused.note)
+        } else {
+            InterruptionCause::Deferral(paused.note)
+        };
+        self.keep_interruption(Interruption { from: paused.since.wall(), until, cause });
         StateChange::Paused
     }
 
@@ -196,16 +216,23 @@ impl State {
             self.end_queued(vec![run], skipped, index, wall);
         } else {
             self.note_kill(id, wall);
-            self.end_retries(id, run, index, wall);
+            self.end_retries(id, run, Killed::OnRequest, index, wall);
         }
         StateChange::Killed(id, run)
     }
 
     /// Makes `run`, which is open or needs a retry, the last attempt of its target.
-    pub(super) fn end_retries(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
+    pub(super) fn end_retries(
+        &mut self,
+        id: JobId,
+        run: RunId,
+        why: Killed,
+        index: Index,
+        wall: Wall,
+    ) {
         self.save_before(id);
         let (fire, at) = self.fire_of(id, run);
-        fire.runs[at].killed = Killed::OnRequest;
+        fire.runs[at].killed = why;
         let owed_retry = self.owed.remove(&run);
         if owed_retry.is_some() {
             self.events.unretried.push(run);

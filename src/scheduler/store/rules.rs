@@ -21,7 +21,8 @@ impl State {
         let is_due = claim.decides().is_none_or(|due| due > job.decided_until);
         let is_owed = claim.parent.is_none_or(|end| self.chains.owes(claim.job, end));
         let is_paused = claim.decides().is_some_and(|due| self.owed_until(due) < due);
-        let is_share = job.facts.per_node && !claim.trigger.is_requested();
+        let step = self.step_origin(claim);
+        let is_share = job.facts.per_node && (!claim.trigger.is_requested() || step.is_some());
         let is_excluded =
             |node| if is_share { self.is_left_out(node) } else { self.is_drained(node) };
         let drained = claim.targets.iter().filter(|&&node| is_excluded(node)).count();
@@ -32,9 +33,10 @@ impl State {
             && self.supports(Feature::Outcomes);
         let is_bound_child =
             || claim.parent.is_some() && self.supports(Feature::OwedWork) && job.runs_on_parent();
-        let is_drained = drained > 0 && !is_partial && !is_bound_child();
+        let starts_nothing = || step.is_some_and(|origin| origin.starts_nothing(job));
+        let is_drained = drained > 0 && !is_partial && !is_bound_child() && !starts_nothing();
         let is_stale = !is_current || !is_due || !is_owed || is_paused || is_drained;
-        let is_overtaken = self.repeats_released_retry(claim) && rerun_awaits_release();
+        let is_overtaken = self.repeats_open_run(claim) && rerun_awaits_release();
         !is_stale && !is_overtaken
     }
 
@@ -81,8 +83,42 @@ pub(super) fn time_of(entry: &Entry) -> Wall {
 }
 
 /// Whether all due times during a pause count as decided, so that they are never run.
-pub(super) fn pause_decides() -> bool {
-    !is_injected(InjectedFault::PauseIsOwed)
+pub(super) fn pause_decides(skips: bool) -> bool {
+    if skips {
+        !is_injected(InjectedFault::PauseIsOwed)
+    } else {
+        is_injected(InjectedFault::PauseDropsWork)
+    }
+}
+
+/// Whether a child follows each node without waiting for the others.
+pub(super) fn nodes_go_on_alone() -> bool {
+    !is_injected(InjectedFault::ChildWaitsForAllNodes)
+}
+
+/// Whether a child gets one fire for each fire of its parent.
+pub(super) fn child_follows_once() -> bool {
+    !is_injected(InjectedFault::ChildFollowsTwice)
+}
+
+/// Whether only the last attempt of a parent counts for its children.
+pub(super) fn parent_ends_after_retries() -> bool {
+    !is_injected(InjectedFault::FailureBeforeLastRetry)
+}
+
+/// Whether a node of a roll keeps its turn until its last attempt has ended.
+pub(super) fn retry_keeps_turn() -> bool {
+    !is_injected(InjectedFault::RetryFreesTurn)
+}
+
+/// How many rolls of a job get turns.
+pub(super) fn rolls_at_once() -> usize {
+    if is_injected(InjectedFault::TurnsPerFire) { usize::MAX } else { 1 }
+}
+
+/// Whether a roll stops at the first node that fails.
+pub(super) fn failure_stops_roll() -> bool {
+    !is_injected(InjectedFault::RollIgnoresFailure)
 }
 
 /// Whether `run` needs the lock of its job. Every attempt does.

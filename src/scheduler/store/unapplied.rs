@@ -54,7 +54,9 @@ impl Record {
                 | Operation::DrainUntil(..)
                 | Operation::Pause(_)
                 | Operation::PauseUntil(..)
-                | Operation::Unpause,
+                | Operation::PauseSkipping(..)
+                | Operation::Unpause
+                | Operation::UnpauseSkipping,
             ) => Affected::AllJobs,
             Self::Node(member) => Affected::Member(member.id),
             Self::EpochStart { .. }

@@ -70,19 +70,18 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     tab.click(".heading", "Run");
     assert_eq!(
         effect(&tab),
-        ["The cluster is paused.", "A success within the pause starts none of its children."]
+        ["The cluster is paused.", "Its dependent jobs wait for the end of the pause."]
     );
     tab.confirm("Run anyway");
     tab.sees("bellwether run dump --force");
     tab.sees("Exit code");
     assert_eq!(runs(agent, "dump"), 3);
-    let misses = || agent.get("/v1/jobs/upload").json()["missed_count"].clone();
-    wait_until(DEADLINE, "the pause passes the child over", || (misses() == 1).then_some(()));
-    assert_eq!(runs(agent, "upload"), 3);
+    assert_eq!(runs(agent, "upload"), 2);
     tab.click("#trouble", "Unpause");
     tab.confirm("Unpause");
     tab.wait(&format!("!{TROUBLE}"));
     assert_eq!(pause()["paused"], false);
+    wait_until(DEADLINE, "the child follows", || (runs(agent, "upload") == 3).then_some(()));
 
     // The agent starts the run, but the page does not learn of it.
     tab.go("#/jobs/upload", "Definition");
@@ -92,6 +91,41 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     tab.sees("It may have been done.");
     tab.confirm("Run");
     assert_eq!(runs(agent, "upload"), 4);
+}
+
+#[test]
+fn a_pause_defers_its_due_times_unless_they_are_skipped() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let tab = open(&browser, &agent, "#/nodes");
+    let skip = "document.querySelector('dialog[open] [name=skip]')";
+    for (name, skips_at_start, skips_at_end) in
+        [("a", false, false), ("b", false, true), ("c", true, false)]
+    {
+        tab.click("main", "Pause all schedules");
+        if skips_at_start {
+            tab.click_on(skip);
+        }
+        tab.confirm("Pause all schedules");
+        tab.sees(if skips_at_start { "due times are skipped." } else { "due times are deferred." });
+        let due = jiff::Timestamp::now() + jiff::Span::new().seconds(3);
+        let job = json!({"name": name, "schedule": format!("@at {due:.0}"), "command": "true"});
+        agent.post("/v1/jobs", job).expect(201);
+        wait_until(DEADLINE, "it is due", || (jiff::Timestamp::now() > due).then_some(()));
+        tab.click("#trouble", "Unpause");
+        effect(&tab);
+        assert_eq!(tab.eval(&format!("{skip} === null")), skips_at_start);
+        if skips_at_end {
+            tab.click_on(skip);
+        }
+        tab.confirm("Unpause");
+        tab.wait(&format!("!{TROUBLE}"));
+    }
+    // A run by hand ends after those that the end of a pause has started.
+    add_job(&agent, "last", json!({"command": "true"}));
+    run_to_end(&agent, "last");
+    let successes = |name| agent.get(&format!("/v1/jobs/{name}")).json()["success_count"].clone();
+    assert_eq!(["a", "b", "c"].map(successes), [1, 0, 0]);
 }
 
 const LOSES_A_RESPONSE: &str = "const send = window.fetch;

@@ -295,16 +295,17 @@ fn a_late_child_stands_under_its_failing_parent_and_a_manual_run_warns() {
         ("archive", "export, which needs attention"),
         ("upload", "dump, which has an open run"),
     ] {
+        let runs = || agent.get(&format!("/v1/jobs/{child}/executions?state=all")).json();
         tab.go(&format!("#/jobs/{child}"), "Definition");
         tab.click(".heading", "Run");
         tab.sees(&format!("It runs twice: now, and after the next success or rerun of {cause}."));
         tab.confirm("Cancel");
-        assert_eq!(agent.get(&format!("/v1/jobs/{child}/executions?state=all")).json(), json!([]));
+        assert!(runs().as_array().expect("a list").iter().all(|run| run["trigger"] == "parent"));
     }
     let late = || agent.get("/v1/jobs?state=late").header("x-total-count") == Some("3");
     wait_until(SETTLES_WITHIN, "the chain is late", || late().then_some(()));
-    tab.go("#/", "which is failing");
-    assert_eq!(tab.texts(".problems .name"), ["export", "archive, send"]);
-    assert_eq!(tab.texts(".follows + .name"), ["archive, send"]);
+    tab.go("#/", "waits for export");
+    assert_eq!(tab.texts(".problems .name"), ["export", "send", "archive"]);
+    assert_eq!(tab.texts(".follows ~ .name"), ["send", "archive"]);
     assert_eq!(tab.complaints(), Vec::<Value>::new());
 }

@@ -13,6 +13,7 @@ mod editor;
 mod failover;
 mod filter;
 mod fleet;
+mod grid;
 mod groups;
 mod incident;
 mod lists;

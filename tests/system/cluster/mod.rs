@@ -8,6 +8,7 @@ mod founders;
 mod full_nodes;
 mod links;
 mod returns;
+mod steps;
 mod stops;
 mod undone;
 

@@ -47,7 +47,7 @@ fn a_kill_names_both_remedies_and_its_job_becomes_late_unless_it_is_acknowledged
         .expect(201);
     let said = succeed(&agent, "kill dump");
     for part in [
-        "no dependent job starts",
+        "no job starts that needs its success",
         "to repeat it: bellwether rerun ",
         "bellwether ack dump --reason",
     ] {

@@ -103,3 +103,27 @@ fn a_mistake_adds_no_job_and_is_named() {
         agent.get("/v1/jobs/new").expect(404);
     }
 }
+
+#[test]
+fn a_child_of_a_job_for_several_hosts_must_say_where_it_runs() {
+    let agent = Agent::builder().flag("--default-run-on", "any").start();
+    let file = agent.home().join("chain.conf");
+    let path = file.to_str().expect("text");
+    for (parent, child, code) in [("all", "", 1), ("all", "run_on = any\n", 0), ("any", "", 0)] {
+        let text = format!(
+            "[upload]\nparent_job = web\ncommand = true\n{child}\
+             [web]\nschedule = @manually\ncommand = true\nrun_on = {parent}\n"
+        );
+        std::fs::write(&file, &text).expect("room");
+        for line in [&["job", "check", path][..], &["job", "apply", "-f", path, "--dry-run"]] {
+            let done = run(&agent, line);
+            let said = String::from_utf8([done.stdout, done.stderr].concat()).expect("text");
+            assert_eq!(done.status.code(), Some(code), "{line:?}: {text}{said}");
+            assert_eq!(said.contains("chain.conf:1: ") && said.contains("each host"), code == 1);
+        }
+    }
+    succeed(&agent, "add web @manually --run-on all true", &[], &[]);
+    let (code, messages) = add(&agent, "upload", "--parent-job web -- true");
+    assert_eq!(code, Some(1), "{messages}");
+    assert!(messages.contains("run_on = parent for each host"), "{messages}");
+}

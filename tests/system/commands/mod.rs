@@ -10,6 +10,7 @@ mod migrate;
 mod mistakes;
 mod morning;
 mod on_call;
+mod pauses;
 mod selectors;
 mod starts;
 mod verbose;

@@ -130,10 +130,10 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
     assert_eq!(code, Some(0));
     assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80));
     for pattern in [
-        r"12 problems need attention:\n.*\n✕ node +n4 .*does not respond",
+        r"11 problems need attention:\n.*\n✕ node +n4 .*does not respond",
         r"n4 .*\n◇ unknown +└ sync .*\n◇ missed +└ backup, logs +n4",
         r"failing +cert-renew +2/3 .*acme: 429",
-        r"failing +invoices .*the bank refuses.*\n◇ late +└ invoices-mail",
+        r"failing +invoices .*the bank refuses.*\n◔ stopped +└ invoices-mail",
         r"failing +disk-check +n1 +\d+s +2× .*97% full",
         r"failing +export ",
         r"failing +report-for-the",
@@ -142,7 +142,7 @@ fn twelve_different_problems_fit_on_the_screen_and_each_suggested_command_works(
     ] {
         assert!(Regex::new(pattern).expect("a pattern").is_match(&text), "{pattern}");
     }
-    succeed(server, "why invoices-mail", &["Late: it runs after invoices, which is failing"], &[]);
+    succeed(server, "why invoices-mail", &["It is stopped: invoices is failing"], &[]);
     let commands = Regex::new(r"bellwether ([^;\n]+)").expect("a pattern");
     let commands = Vec::from_iter(commands.captures_iter(&text).map(|found| found[1].to_owned()));
     assert!(commands.contains(&"rerun cert-renew".into()), "{commands:?}");

@@ -11,13 +11,26 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 const MANUAL: &str = include_str!("../../../docs/jobs.md");
+/// A chain whose first job may run on any node.
+const DUMP: &str = r#"[dump]
+schedule = @daily
+shell = bash
+command = pg_dump shop > "/srv/dumps/$BELLWETHER_SCHEDULED_FOR.sql"
+run_on = any
+
+[upload]
+parent_job = dump
+shell = bash
+command = upload "/srv/dumps/$BELLWETHER_PARENT_SCHEDULED_FOR.sql"
+run_on = parent
+"#;
 
 /// Stores the jobs of the last recipe that has the section `name`. The recipe's files are in the
 /// home of `agent`, and so are `programs`, which are shell scripts.
 fn apply(agent: &Agent, name: &str, programs: &[(&str, &str)]) {
     let home = agent.home().to_str().expect("UTF-8");
     let blocks = MANUAL.split("```ini\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let recipe = blocks.filter(|block| block.contains(&format!("[{name}]\n"))).last();
+    let recipe = blocks.chain([DUMP]).filter(|block| block.contains(&format!("[{name}]\n"))).last();
     let mut recipe = recipe.expect("a recipe").to_owned();
     for directory in ["/usr/local/bin", "/srv/dumps", "/etc"] {
         recipe = recipe.replace(directory, home);
@@ -133,7 +146,9 @@ fn reruns_of_the_runs_of_one_second_have_the_values_and_the_time_of_their_own_or
     store("0");
     for (at, original) in originals.iter().enumerate() {
         check(&agent, &["rerun", text(original, "id"), "-f"], 0, &[text(original, "output")], &[]);
-        let child = ended(&agent, "b", at + 1).remove(at);
+        // The child has skipped each failure.
+        let child = ended(&agent, "b", originals.len() + at + 1).remove(originals.len() + at);
+        assert_eq!(child["state"], "succeeded");
         assert_eq!(child["parent_scheduled_for"], original["scheduled_for"]);
     }
     check(&agent, &["status"], 0, &["No job needs attention"], &[]);
@@ -201,7 +216,8 @@ fn a_child_runs_where_its_parent_has_worked_and_finds_its_file() {
     let child = json!({"name": "b", "parent_job": "vacuum", "run_on": "parent", "command": "true"});
     agent.post("/v1/jobs", child).expect(201);
     check(agent, &["run", "vacuum", "-f"], 0, &["done\n"], &["nothing to do on 2 of 3 nodes"]);
-    let nodes: Vec<_> = ended(agent, "b", 1).iter().map(|run| run["node_name"].clone()).collect();
+    let started = ended(agent, "b", 3).into_iter().filter(|run| run["state"] != "skipped");
+    let nodes: Vec<_> = started.map(|run| run["node_name"].clone()).collect();
     assert_eq!(nodes, ["n2"]);
     let outcome = agent.get("/v1/jobs/vacuum/why").json();
     assert_eq!(outcome["outcome"]["outcome"], "succeeded", "{outcome}");

@@ -261,6 +261,61 @@ fn a_rolling_upgrade_neither_repeats_nor_raises_alerts() {
 
 #[test]
 #[ignore = "needs the released program: make compat"]
+fn a_chain_that_an_upgrade_interrupts_runs_each_step_once_and_then_host_by_host() {
+    let mut cluster = Cluster::found();
+    let home = cluster.home.path().to_owned();
+    let starts = |name: &str| {
+        let text = fs::read_to_string(home.join(name)).unwrap_or_default();
+        let mut nodes = Vec::from_iter(text.lines());
+        nodes.sort_unstable();
+        nodes.join(" ")
+    };
+    for (name, key, value, run_on) in [
+        ("dump", "schedule", "@manually", "all"),
+        ("upload", "parent_job", "dump", "parent"),
+        ("prune", "parent_job", "upload", "parent"),
+    ] {
+        let script = format!(
+            "cd {}; n=$BELLWETHER_NODE_NAME; echo $n >> {name}; \
+             while [ -e hang-$n ]; do sleep 0.05; done; [ ! -e fail-$n ]",
+            home.display()
+        );
+        let job =
+            json!({"name": name, key: value, "run_on": run_on, "shell": true, "command": script});
+        cluster.agents[0].post("/v1/jobs", job).expect(201);
+    }
+    for fault in ["fail-n2", "hang-n4"] {
+        fs::write(home.join(fault), "").expect("room");
+    }
+    cluster.agents[0].post("/v1/jobs/dump/run", "").expect(200);
+    wait_until(DEADLINE, "dump starts", || (starts("dump") == "n1 n2 n3 n4").then_some(()));
+    for at in [3, 0, 1, 2] {
+        cluster.replace(at, Version::This, false);
+    }
+    cluster.transfer_to(0);
+    let server = &cluster.agents[0];
+    let rest = |pruned: &str| {
+        let is_over = || starts("prune") == pruned && !is_busy(&server.unix());
+        wait_until(AGAIN_WITHIN, pruned, || is_over().then_some(()));
+    };
+    for fault in ["fail-n2", "hang-n4"] {
+        fs::remove_file(home.join(fault)).expect("it is there");
+    }
+    wait_until(AGAIN_WITHIN, "dump has ended", || (!is_busy(&server.unix())).then_some(()));
+    let before_rerun = starts("upload");
+    assert_eq!(command(server, "rerun dump -f").0, Some(0));
+    rest("n1 n2 n3 n4");
+
+    fs::write(home.join("fail-n2"), "").expect("room");
+    server.post("/v1/jobs/dump/run", "").expect(200);
+    rest("n1 n1 n2 n3 n3 n4 n4");
+    assert_eq!(starts("upload"), "n1 n1 n2 n3 n3 n4 n4");
+    assert_eq!(starts("dump"), "n1 n1 n2 n2 n2 n3 n3 n4 n4");
+    assert_eq!(before_rerun, "", "a due time from before the upgrade waits for all hosts");
+}
+
+#[test]
+#[ignore = "needs the released program: make compat"]
 fn jobs_that_would_now_be_refused_run_as_before_and_are_named() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let link = home.path().join("bellwether");

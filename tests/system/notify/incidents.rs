@@ -192,3 +192,24 @@ fn the_commands_in_a_mail_repeat_and_acknowledge_the_work_that_has_failed() {
     assert_eq!(follow("Acknowledge:").0, Some(0));
     assert_eq!(incidents(&agent, "acknowledged"), ["a failed"]);
 }
+
+#[test]
+fn a_mail_names_the_jobs_and_hosts_that_a_failure_stops() {
+    if !has(&[Need::Program("curl")]) {
+        return;
+    }
+    let (server, mails) = serve_mail();
+    let builder = Agent::builder().flag("--notify-mail", "ann@a.example");
+    let agent = builder.flag("--mail-host", &server.to_string()).start();
+    for job in [
+        json!({"name": "a", "schedule": "@manually", "run_on": "all", "command": "false"}),
+        json!({"name": "b", "parent_job": "a", "run_on": "parent", "command": "true"}),
+    ] {
+        agent.post("/v1/jobs", job).expect(201);
+    }
+    assert_eq!(command(&agent, "run a").0, Some(0));
+    let mail = mails.recv_timeout(DEADLINE).expect("a mail");
+    // Quoted-printable continues a long line after `=`.
+    let mail = mail.replace("\r\n", "\n").replace("=\n", "");
+    assert!(mail.contains("Stopped until a or its rerun succeeds: b on "), "{mail}");
+}

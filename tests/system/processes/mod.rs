@@ -162,8 +162,9 @@ fn a_job_runs_after_the_success_of_its_parent_but_not_after_a_failure() {
     assert_eq!(text(&executions(&agent, "last")[0], "output"), "parent\n");
     wait_for_state(&agent, "bad", "failed");
     wait_until_alone(&agent);
-    for (name, count) in [("middle", 1), ("last", 1), ("never", 0)] {
-        assert_eq!(executions(&agent, name).len(), count, "{name}");
+    for (name, state) in [("middle", "succeeded"), ("last", "succeeded"), ("never", "skipped")] {
+        let runs = executions(&agent, name);
+        assert_eq!(Vec::from_iter(runs.iter().map(|run| text(run, "state"))), [state], "{name}");
         assert_eq!(
             agent.get(&format!("/v1/jobs/{name}/next?count=3")).expect(200).json(),
             json!([])

@@ -30,9 +30,7 @@ fn success_codes_decide_about_retries_children_notifications_and_the_exit_code_o
         run.args(["run", "-f", name]).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
         let run = run.output().expect("it runs");
         assert_eq!(run.status.code(), Some(own_code), "{name}: {run:?}");
-        if has_succeeded {
-            wait_for_state(&agent, &child, "succeeded");
-        }
+        wait_for_state(&agent, &child, if has_succeeded { "succeeded" } else { "skipped" });
         let event = wait_until(DEADLINE, "a notification", || {
             serde_json::from_slice::<Value>(&fs::read(&told).ok()?).ok()
         });
@@ -43,7 +41,7 @@ fn success_codes_decide_about_retries_children_notifications_and_the_exit_code_o
         let wanted = if has_succeeded {
             ("succeeded", 1, 1, "success")
         } else {
-            ("failed", 2, 0, "failure")
+            ("failed", 2, 1, "failure")
         };
         assert_eq!((found, &runs[0]["exit_code"]), (wanted, &json!(code)), "{name}");
         let end = format!("run {}\" job={name} run={} ", wanted.0, text(&runs[0], "id"));

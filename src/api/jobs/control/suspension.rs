@@ -16,6 +16,8 @@ use crate::{ApiView, Call};
 
 /// Most runs that one warning names.
 const NAMED_MAX: usize = 10;
+/// Most dependent jobs that one warning counts.
+const EXAMINED_MAX: usize = 1_000;
 
 /// How long a suspension lasts, and why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -98,6 +100,31 @@ pub(crate) fn about_offsets(
         "this cancels {runs} that spread has not started yet: {names}; only bellwether rerun \
          makes up for such a run"
     ))
+}
+
+/// The warnings about what the disabling of `job` does to its roll, and to the jobs after it.
+pub(in crate::jobs) fn about_steps(view: &ApiView<'_>, job: &Job) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let turns = job.open_fires().flat_map(|fire| fire.runs_in(Queue::Turn)).count();
+    if turns > 0 {
+        let hosts = counted(turns, "host");
+        warnings.push(format!("this holds the roll before {hosts}, until the job is enabled"));
+    }
+    let mut below = Vec::from_iter(view.children(&job.name).take(EXAMINED_MAX));
+    for at in 0..EXAMINED_MAX {
+        let Some(&parent) = below.get(at) else { break };
+        below.extend(view.children(&parent.name).take(EXAMINED_MAX - below.len()));
+    }
+    below.retain(|it| !it.facts.disabled);
+    let names = Vec::from_iter(below.iter().map(|child| &*child.name));
+    if !names.is_empty() {
+        let names = abridged(&names, NAMED_MAX);
+        warnings.push(format!("this also stops its dependent jobs, without an alert: {names}"));
+        if job.has_open_fire() {
+            warnings.push("they still follow its open runs; to prevent that, disable them".into());
+        }
+    }
+    warnings
 }
 
 /// The warning that a change does not affect `count` queued runs of `job`, or of all jobs.

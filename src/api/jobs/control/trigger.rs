@@ -12,7 +12,7 @@ use bellwether_cron as cron;
 use bellwether_http::{Body, Response};
 use bellwether_job::fields::params::read_values;
 use bellwether_job::fields::value::Texts;
-use bellwether_job::{RunOn, Spec, SpecReader};
+use bellwether_job::{ParentOn, RunOn, Spec, SpecReader};
 use bellwether_scheduler::run::dispatch::{BY_HAND_MAX, CALLS_MAX};
 use bellwether_scheduler::run::launch::{execution_id, prefers_other_node};
 use bellwether_scheduler::schedule::{
@@ -145,8 +145,11 @@ pub(crate) fn claim_manually(
         let spec = stored_spec(job)?;
         let params = spec.params.values(given)?;
         check_not_paused(view, force)?;
-        let parent_due = view.state.last_origin(job, None).map(|origin| origin.due);
-        let mut inputs = Inputs::new(params, parent_due);
+        let origin = view.state.last_origin(job, None);
+        let mut inputs = Inputs::new(params, origin.as_ref().map(|origin| origin.due));
+        if spec.parent_on != ParentOn::Success {
+            inputs = inputs.following(origin.and_then(|origin| origin.step));
+        }
         inputs.is_other_work = is_other_work(job, &spec, &inputs);
         check_alone(view, job, &inputs)?;
         if inputs.is_other_work {
@@ -309,6 +312,8 @@ fn claim(
         } else if let Some(&run) = view.state.predecessor_runs(job).first() {
             let run = execution_id(view.state, run);
             format!("the run {run} of a deleted job with this name is still open")
+        } else if job.rolling().is_some() {
+            "the job is still rolling; wait for its end, or kill it".into()
         } else {
             QUEUE_FULL.into()
         };

@@ -9,16 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
+use bellwether_job::ParentOn;
 use bellwether_scheduler::audit::changes;
 use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::is_node_of;
 use bellwether_scheduler::store::{
     Claim, DELETED_KEEP, DueTime, Execution, FinalState, Fire, FireTrigger, Job, Member,
-    MemberState, Newcomer, Operation, Overlap, Queue, Record, Servers, State,
+    MemberState, Newcomer, Operation, Overlap, ParentResult, Queue, Record, Servers, State,
 };
 
 use crate::cluster::voters::name_of;
 use crate::jobs::control::trigger::replaced_time;
+use crate::jobs::deferred::pause_defers;
 use crate::jobs::read::placement::{DrainEffect, Placement};
 use crate::jobs::read::stage::{Basis, OneOff};
 use crate::jobs::stored::stored_spec;
@@ -54,11 +56,11 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
             found.give_up(view, &ending);
             found.count_runs(staying.len(), "queued run", "will wait for another node");
             found.delete_files(view, *node);
-            found.settle_parents(view, *node);
+            found.release_children(view, &ending);
             found.abandon_jobs(view, *node);
         }
-        (Record::Operation(Operation::Pause(_) | Operation::PauseUntil(..)), _) => {
-            found.pause(view);
+        (Record::Operation(operation), _) if operation.pauses() => {
+            found.pause(view, matches!(operation, Operation::PauseSkipping(..)));
         }
         (Record::Operation(Operation::Drain(node, true)), _) => found.drain(view, *node, false),
         (Record::Operation(Operation::DrainUntil(node, _)), _) => found.drain(view, *node, true),
@@ -73,6 +75,9 @@ pub(crate) fn children_in_pause(view: &ApiView<'_>) -> Option<String> {
     let open: BTreeSet<JobId> = view.state.open_runs().map(|(_, job)| job).collect();
     let parents = open.into_iter().filter_map(|job| view.job(job)).collect();
     let names = followers(view, parents)?;
+    if pause_defers(view.state) {
+        return Some(format!("the runs of {names} will wait for the end of the pause"));
+    }
     Some(format!("a success within the pause does not start {names}"))
 }
 
@@ -131,7 +136,10 @@ impl Consequences {
         }
         if nodes.len() > 1 {
             let count = nodes.len();
-            let text = if job.facts.per_node {
+            let text = if let Some(width) = job.rolling() {
+                let names = node_names(view, &nodes);
+                format!("it rolls over {count} nodes, {width} at a time, until one fails: {names}")
+            } else if job.facts.per_node {
                 format!("it runs on {count} nodes: {}", node_names(view, &nodes))
             } else {
                 // The choice of nodes may be another one next time.
@@ -142,11 +150,18 @@ impl Consequences {
         nodes.retain(|node| view.has_failed(*node));
         if !nodes.is_empty() {
             let names = node_names(view, &nodes);
-            self.add(Kind::Nodes, format!("it may be missed: there is no response from {names}"));
+            let fate =
+                if job.rolling().is_some() { "the roll may stop" } else { "it may be missed" };
+            self.add(Kind::Nodes, format!("{fate}: there is no response from {names}"));
         }
         if view.state.paused().is_some() {
             if view.state.child_count(&job.name) > 0 {
-                self.add(Kind::Children, "a success within the pause starts none of its children");
+                let text = if pause_defers(view.state) {
+                    "its dependent jobs wait for the end of the pause"
+                } else {
+                    "a success within the pause starts none of its children"
+                };
+                self.add(Kind::Children, text);
             }
         } else if let Some(names) = followers(view, vec![job]) {
             self.add(Kind::Children, format!("its success also starts {names}"));
@@ -162,8 +177,10 @@ impl Consequences {
             let all = job.ended_due_times();
             for due in all.filter(|due| job.may_repeat(due, claim.due, Some(&claim.inputs))) {
                 for (execution, ending) in due.results() {
-                    let is_repeated =
-                        claim.targets.contains(&execution.run.node) || due.outcome() == Some(end);
+                    // If each node has its own work, a rerun does not repeat what another has lost.
+                    let is_own = job.facts.per_node && end == FinalState::Lost;
+                    let is_repeated = claim.targets.contains(&execution.run.node)
+                        || (due.outcome() == Some(end) && !is_own);
                     if ending.end == end && is_repeated {
                         nodes.insert(node_name(view.state, execution.id()));
                     }
@@ -229,6 +246,24 @@ impl Consequences {
             None => "the run will not continue, and not be retried".to_owned(),
         };
         self.add(Kind::OpenRuns, text);
+        self.stop_roll(view, run);
+        if open.is_some_and(|open| !open.is_waiting())
+            && let Some(job) = view.state.open_run(run).and_then(|id| view.job(id))
+            && let Some(names) = followers_of(view, vec![job], ParentResult::Killed)
+        {
+            self.add(Kind::Children, format!("its end also starts {names}"));
+        }
+    }
+
+    /// A roll stops when `run` ends without a success, unless that has not had its turn.
+    fn stop_roll(&mut self, view: &ApiView<'_>, run: RunId) {
+        let Some(job) = view.state.open_run(run).and_then(|id| view.job(id)) else { return };
+        let turns = job.open_fires().flat_map(|fire| fire.runs_in(Queue::Turn));
+        let waiting = Vec::from_iter(turns.filter(|it| *it != run).map(|it| it.node));
+        if !waiting.is_empty() && job.execution(run).is_some_and(|it| !it.run.awaits_turn()) {
+            let names = node_names(view, &waiting);
+            self.add(Kind::Nodes, format!("the roll of {} will stop before {names}", job.name));
+        }
     }
 
     fn give_up(&mut self, view: &ApiView<'_>, runs: &[RunId]) {
@@ -240,6 +275,9 @@ impl Consequences {
             self.count_runs(started.len(), "run", &fate);
         }
         self.count_runs(queued.len(), "queued run", "will not start there");
+        for run in runs.iter().take(EXAMINED_MAX) {
+            self.stop_roll(view, *run);
+        }
         for (lock, waiters) in
             runs.iter().filter_map(|run| view.state.held_lock(*run)).take(NAMED_MAX)
         {
@@ -252,38 +290,37 @@ impl Consequences {
         }
     }
 
-    fn pause(&mut self, view: &ApiView<'_>) {
+    fn pause(&mut self, view: &ApiView<'_>, skips: bool) {
         let jobs = counted(view.state.jobs().len(), "job");
-        let text = format!(
-            "this suspends {jobs}; due times within the pause are not caught up, even that of a \
-             job that runs only once, unless that job is ephemeral"
-        );
+        let fate = if pause_defers(view.state) && !skips {
+            "follow each job's catchup when it ends"
+        } else {
+            "are not caught up, even that of a job that runs only once, unless that job is \
+             ephemeral"
+        };
+        let text = format!("this suspends {jobs}; due times within the pause {fate}");
         self.add(Kind::Schedules, text);
         let started = view.state.open_runs().filter(|(run, _)| is_admitted(view, *run));
         self.count_runs(started.count(), "open run", "will continue");
+        if pause_defers(view.state) {
+            let queues = view.state.open_runs().filter_map(|(run, _)| view.state.queue_of(run));
+            let waiting = queues.filter(|queue| matches!(queue, Queue::Offset | Queue::Turn));
+            self.count_runs(waiting.count(), "queued run", "will wait for the end of the pause");
+        }
         if let Some(text) = children_in_pause(view) {
             self.add(Kind::Children, text);
         }
     }
 
-    /// The children of a job for all nodes no longer wait for a node that is removed.
-    fn settle_parents(&mut self, view: &ApiView<'_>, node: NodeId) {
-        let state = view.state;
-        let mut parents = Vec::new();
-        for job in state.jobs().filter(|job| job.facts.per_node && view.scope.contains(job)) {
-            // The removal ends an open run, and so perhaps its due time.
-            let is_open = || job.open_runs().any(|run| run.node == node);
-            if state.child_count(&job.name) > 0
-                && (is_open() || !state.settled_by_removal(job, node).is_empty())
-            {
-                parents.push(job);
-            }
-        }
-        if let Some(names) = followers(view, parents) {
-            self.add(
-                Kind::Children,
-                format!("the runs of {names} will no longer wait for it, and may start"),
-            );
+    /// The end of `runs` may decide the children that wait for all nodes.
+    fn release_children(&mut self, view: &ApiView<'_>, runs: &[RunId]) {
+        let parents = BTreeSet::from_iter(runs.iter().filter_map(|run| view.state.open_run(*run)));
+        let parents = parents.into_iter().filter_map(|job| view.job(job));
+        let children = parents.flat_map(|parent| view.state.children(&parent.name));
+        let names =
+            job_names(view, children.filter(|it| !it.runs_on_parent() && !it.facts.disabled));
+        if !names.is_empty() {
+            self.add(Kind::Children, format!("the runs of {names} will no longer wait for it"));
         }
     }
 
@@ -333,17 +370,19 @@ impl Consequences {
         let mut awaited = Vec::new();
         let mut is_end_better = false;
         for (job, has_other_node) in jobs.into_iter().filter(|(job, _)| !job.facts.disabled) {
-            let effect = DrainEffect::of(job.facts.per_node, has_other_node, has_end);
-            is_end_better |= effect != DrainEffect::of(job.facts.per_node, has_other_node, true);
+            let catches_up = job.rolling().is_none();
+            let effect_of = |has_end| DrainEffect::of(job.facts.per_node, has_other_node, has_end);
+            let effect = effect_of(has_end && catches_up);
+            is_end_better |= effect != effect_of(catches_up);
             if has_other_node && effect == DrainEffect::CaughtUp {
                 awaited.push(job);
             }
             affected.entry(effect).or_default().push(job);
         }
-        if let Some(names) = followers(view, awaited) {
+        let names = job_names(view, barriers(view, awaited));
+        if !names.is_empty() {
             let text = format!(
-                "the runs of {names} will wait for {} on the other nodes too, and follow only \
-                 what it catches up",
+                "the runs of {names} will wait for {}, and follow only what it catches up",
                 member.name
             );
             self.add(Kind::Children, text);
@@ -412,10 +451,21 @@ fn jobs_that_need<'a>(state: &'a State, member: &Member) -> Vec<(&'a Job, bool)>
 }
 
 /// The jobs that the successes of `parents` start, and those after them; `None` if there are none.
-fn followers<'a>(view: &ApiView<'a>, mut parents: Vec<&'a Job>) -> Option<String> {
+fn followers<'a>(view: &ApiView<'a>, parents: Vec<&'a Job>) -> Option<String> {
+    followers_of(view, parents, ParentResult::Succeeded)
+}
+
+/// The jobs that start after this `result` of `parents`, and those that follow if these succeed;
+/// `None` if there are none.
+fn followers_of<'a>(
+    view: &ApiView<'a>,
+    parents: Vec<&'a Job>,
+    result: ParentResult,
+) -> Option<String> {
     let mut found = Vec::new();
     let mut examined = 0;
-    while let Some(parent) = parents.pop() {
+    let mut unread = Vec::from_iter(parents.into_iter().map(|parent| (parent, result)));
+    while let Some((parent, result)) = unread.pop() {
         for child in view.state.children(&parent.name) {
             examined += 1;
             if examined > EXAMINED_MAX {
@@ -424,13 +474,39 @@ fn followers<'a>(view: &ApiView<'a>, mut parents: Vec<&'a Job>) -> Option<String
             if !view.state.follows_parent(child, view.now.wall) {
                 continue;
             }
-            found.push(child);
+            let mut own_result = result;
+            if result.starts(child.parent_on()) {
+                found.push(child);
+                own_result = ParentResult::Succeeded;
+            } else if result == ParentResult::Succeeded {
+                own_result = ParentResult::Idle;
+            }
             if view.scope.contains(child) {
-                parents.push(child);
+                unread.push((child, own_result));
             }
         }
     }
     if found.is_empty() { None } else { Some(job_names(view, found)) }
+}
+
+/// The jobs below `parents` that need a success on all their hosts.
+fn barriers<'a>(view: &ApiView<'a>, mut parents: Vec<&'a Job>) -> Vec<&'a Job> {
+    let mut found = Vec::new();
+    let mut room = EXAMINED_MAX;
+    while let Some(parent) = parents.pop() {
+        for child in view.state.children(&parent.name).take(room) {
+            room -= 1;
+            if child.facts.disabled || child.parent_on() != ParentOn::Success {
+                continue;
+            }
+            if !child.runs_on_parent() {
+                found.push(child);
+            } else if view.scope.contains(child) {
+                parents.push(child);
+            }
+        }
+    }
+    found
 }
 
 fn job_names<'a>(view: &ApiView<'_>, jobs: impl IntoIterator<Item = &'a Job>) -> String {

@@ -32,8 +32,11 @@ use bellwether_scheduler::store::{
 use crate::change::{Authorized, Change, HIDDEN_CHILD, Times};
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::expiry;
-use crate::jobs::control::suspension::{Terms, about_full_nodes, about_offsets, about_queued};
+use crate::jobs::control::suspension::{
+    Terms, about_full_nodes, about_offsets, about_queued, about_steps,
+};
 use crate::jobs::control::trigger::{EPHEMERAL_WARNING, claim_manually, instead_of};
+use crate::jobs::deferred;
 use crate::jobs::definition::{
     self, FILE, OldZones, context, ephemeral_parent, invalid, launcher_warning, optional_object,
 };
@@ -164,7 +167,10 @@ fn put(call: &Call<'_>, mode: Mode, mut draft: Draft) -> Handled {
     let mut job = job.map_err(|error| ApiError::from(error).of_job(&name))?;
     check_count(view, stored)?;
     job.run_on_origin = Some(run_on_origin);
-    let checked = job.check_traps().and_then(|()| job.spec().check_new(stored.map(|it| &*it.spec)));
+    let checked = job
+        .check_traps()
+        .and_then(|()| job.spec().check_new(stored.map(|it| &*it.spec)))
+        .and_then(|()| job.choose_hosts(&|name| definition::stored_hosts(view, name)));
     checked.map_err(|error| ApiError::from(error).of_job(&name))?;
     if !names_deadline {
         overdue::extend_deadline(view, stored, &mut job);
@@ -388,6 +394,7 @@ fn about_effects(
     }
     if new.disabled && !stored.facts.disabled {
         warnings.extend(about_offsets(view, stored.queued_runs()));
+        warnings.extend(about_steps(view, stored));
         let mut coming =
             view.past().scheduled(stored, &(view.now.wall.second().plus(1)..=civil::LAST));
         if let (Some(last), None) = (coming.next(), coming.next())
@@ -396,6 +403,9 @@ fn about_effects(
             let last = civil::format_utc(last.wall());
             warnings.push(format!("it will never run again unless it is enabled before {last}"));
         }
+    }
+    if new.disabled || put.mark.is_some() {
+        warnings.extend(deferred::about_dropped(view, stored));
     }
     let held = stored.open_fires().flat_map(|fire| fire.runs_in(Queue::Held)).count();
     if held > 0 && !new.disabled {

@@ -1,6 +1,6 @@
 //! Compares a job object that a client sends back with the version that it has read.
 
-use bellwether_job::{Concurrency, Draft, Mode, RunOn, RunOnOrigin, Spec, SpecReader};
+use bellwether_job::{Concurrency, Draft, Mode, RunOn, RunOnOrigin, Spec};
 use bellwether_scheduler::store::Job;
 
 use crate::ApiView;
@@ -52,7 +52,10 @@ pub(super) fn keep_edits(
         && let Some(stored) = view.job_named(name)
     {
         let origin = stored.facts.ends.run_on_origin();
-        if origin == RunOnOrigin::Default && draft.has_counted_tag() {
+        let is_outdated = |spec: Spec| draft.outdates_run_on(&spec, mode);
+        if origin == RunOnOrigin::Default
+            && (draft.has_counted_tag() || Spec::from_bytes(&stored.spec).is_ok_and(is_outdated))
+        {
             draft.reset_run_on();
         }
         return origin;
@@ -60,9 +63,10 @@ pub(super) fn keep_edits(
     let Some(ReadVersion { spec, run_on_origin }) = read.filter(|_| draft.has("run_on")) else {
         return keep_default_run_on(view.job_named(name), draft);
     };
-    if draft.has_counted_tag() {
+    let is_default = run_on_origin == RunOnOrigin::Default;
+    if draft.has_counted_tag() || (is_default && draft.outdates_run_on(&spec, mode)) {
         draft.reset_run_on();
-    } else if run_on_origin == RunOnOrigin::Default && draft.has_tags() == spec.tags.is_empty() {
+    } else if is_default && draft.has_tags() == spec.tags.is_empty() {
         draft.reset_run_on();
         if spec.run_on == RunOn::Any && draft.has_tags() {
             warnings.push(NOW_ALL.into());
@@ -76,19 +80,15 @@ pub(super) fn keep_edits(
 pub(crate) fn keep_default_run_on(stored: Option<&Job>, draft: &mut Draft) -> RunOnOrigin {
     let Some(stored) = stored else { return RunOnOrigin::Default };
     let origin = stored.facts.ends.run_on_origin();
-    let may_be_default = match origin {
-        RunOnOrigin::Default => true,
-        RunOnOrigin::Chosen => false,
-        // Dkron, and earlier versions without the package, had this default.
-        RunOnOrigin::Unknown => SpecReader::new(&stored.spec).run_on().is_default(),
+    let Ok(spec) = Spec::from_bytes(&stored.spec) else { return RunOnOrigin::Default };
+    let may_be_default = match (origin, spec.run_on) {
+        (RunOnOrigin::Default, _) => true,
+        (RunOnOrigin::Chosen, _) | (RunOnOrigin::Unknown, RunOn::Count(_)) => false,
+        // Dkron, and earlier versions without the package, had the default `all`.
+        (RunOnOrigin::Unknown, RunOn::All | RunOn::Parent) => true,
+        (RunOnOrigin::Unknown, RunOn::Any) => !spec.parent_job.is_empty() && spec.tags.is_empty(),
     };
-    if may_be_default
-        && let Ok(spec) = Spec::from_bytes(&stored.spec)
-        && draft.keep_run_on(&spec)
-    {
-        return origin;
-    }
-    RunOnOrigin::Default
+    if may_be_default && draft.keep_run_on(&spec) { origin } else { RunOnOrigin::Default }
 }
 
 struct ReadVersion {

@@ -4,9 +4,10 @@
 //! `render` writes the JSON object of a job for all routes, and `dependents` does so in steps for a
 //! job with very many children. `state` decides whether a job is failing, late and so on, and
 //! `stage` how far a one-off job has come. `offsets` says when each node starts a job that has
-//! `spread`, and `placement` which nodes a job has.
+//! `spread`, and `placement` which nodes a job has. `grid` shows its chain or its roll.
 
 pub(crate) mod dependents;
+pub(crate) mod grid;
 mod grouped;
 pub(crate) mod offsets;
 pub(crate) mod placement;
@@ -32,7 +33,7 @@ use crate::response::stream::{Items, ResponseStream};
 use crate::response::{fingerprint, incremental};
 use crate::router::params::{GROUPED, JOB_STATE};
 use crate::router::source::can_ask_leader;
-use crate::types::{JobStateName, RecipientKeys};
+use crate::types::{GridKeys, JobStateName, RecipientKeys};
 use crate::{ApiAction, ApiView, Call, Handled};
 use bellwether_base::rng::stable_hash;
 use bellwether_http::{Body, Response};
@@ -107,7 +108,7 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     let view = call.view;
     let job = call.job()?;
     let style = call.job_style();
-    let own_keys = RecipientKeys::keys().chain([FILE]);
+    let own_keys = RecipientKeys::keys().chain(GridKeys::keys()).chain([FILE]);
     let fields = Fields::of(call, known_keys().chain(render::named_keys()).chain(own_keys))?;
     let totals = render::totals_to_read(view, job, &|tags| render::has_node(view, tags));
     let totals = RunTotals { undelivered: render::undelivered_about(view, job, style), ..totals };
@@ -116,6 +117,9 @@ pub(crate) fn show(call: &Call<'_>) -> Handled {
     if fields.names("recipients") && body.pop_if(|last| *last == b'}').is_some() {
         let recipients = Some(recipients::of_job(view, job, style.secrets));
         RecipientKeys { recipients }.finish_object(&mut body);
+    }
+    if fields.names("grid") && body.pop_if(|last| *last == b'}').is_some() {
+        GridKeys { grid: grid::of(view, job) }.finish_object(&mut body);
     }
     let body = definition::only(view, &fields, body);
     if !render::has_many_children(view, job) {
@@ -151,7 +155,7 @@ impl PageByState {
         let unread = once(&mut self.unread, || whole_list(view, query, page))?;
         while let Some(ranked) = next_within(budget, unread)? {
             let Some(job) = view.job(ranked.id) else { continue };
-            budget.read_state(view.scheduler, job);
+            state::spend_on_states(view, job, budget);
             if wanted.takes(view, job) {
                 self.found.push(ranked);
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bellwether_api_types::listed;
 use bellwether_base::time::Second;
+use bellwether_job::ParentOn;
 use bellwether_job::fields::value::Word;
 use bellwether_scheduler::schedule::{Budget, is_node_of, wanted_nodes};
 use bellwether_scheduler::store::{Impairment, Job, Member, MemberState, State};
@@ -25,6 +26,8 @@ pub(crate) struct Placement<'a> {
     per_node: bool,
     /// Whether each of them has a job of its own, whose dependent jobs wait for no other node.
     is_group: bool,
+    /// Whether they run it in turn, so that a broken one stops the rest, and none catches up.
+    rolls: bool,
 }
 
 /// What counts as keeping a node from running jobs.
@@ -102,14 +105,15 @@ impl<'a> Placement<'a> {
         }
         let mut nodes = Vec::from_iter(state.members());
         nodes.retain(|it| it.state == MemberState::Registered && names.contains(&*it.name));
-        Self { wanted: nodes.len(), nodes, per_node: true, is_group: true }
+        Self { wanted: nodes.len(), nodes, per_node: true, is_group: true, rolls: false }
     }
 
     fn by_tags(state: &'a State, job: &Job) -> Self {
         let Ok(spec) = stored_spec(job) else { return Self::default() };
         let nodes = Vec::from_iter(state.members().filter(|it| is_node_of(state, it, &spec)));
         let wanted = wanted_nodes(&spec).min(nodes.len());
-        Self { wanted, nodes, per_node: job.facts.per_node, is_group: false }
+        let rolls = job.rolling().is_some();
+        Self { wanted, nodes, per_node: job.facts.per_node, is_group: false, rolls }
     }
 
     /// The one of the `obstacles` that leaves too few nodes.
@@ -151,10 +155,16 @@ impl<'a> Placement<'a> {
         if !drained.is_empty() {
             clauses.push(are_drained(drained));
         }
+        let mut reason = clauses.join(", and ");
+        let mut effect = DrainEffect::of(self.per_node, free > 0, true).clause();
+        if self.rolls {
+            reason += "; the roll stops there";
+            effect = "the roll stops at such a node, unless that is drained";
+        }
         Some(Stop {
             state: state.into(),
-            reason: clauses.join(", and ").into(),
-            effect: DrainEffect::of(self.per_node, free > 0, true).clause().into(),
+            reason: reason.into(),
+            effect: effect.into(),
             partial: free > 0,
             until: None,
         })
@@ -171,7 +181,7 @@ impl<'a> Placement<'a> {
         let mut ends = Vec::from_iter(drained.iter().filter_map(|it| state.drain_end(it.id)));
         ends.sort_unstable();
         let until = ends.get(self.wanted - free - 1).copied().map(Second::wall);
-        let effect = DrainEffect::of(self.per_node, free > 0, until.is_some());
+        let effect = DrainEffect::of(self.per_node, free > 0, until.is_some() && !self.rolls);
         Some(Stop {
             state: DRAINED.into(),
             reason: are_drained(drained.iter().map(|member| &*member.name).collect()).into(),
@@ -181,11 +191,15 @@ impl<'a> Placement<'a> {
         })
     }
 
-    /// What a `stop` of this job, `parent`, means for the jobs after it. They do not wait for a
-    /// node that it leaves out.
-    pub(crate) fn inherited(&self, stop: &Stop, parent: &str) -> Option<Stop> {
+    /// What a `stop` of this job, `parent`, means for `child`. That does not wait for a node that
+    /// the parent leaves out, and for none at all if it follows each host, or needs no success.
+    pub(crate) fn inherited(&self, stop: &Stop, parent: &str, child: &Job) -> Option<Stop> {
+        let needs_all = !child.runs_on_parent() && child.parent_on() == ParentOn::Success;
+        if stop.partial && !self.is_group && !needs_all {
+            return None;
+        }
         // A broken node is expected back, as after a drain with an end.
-        let has_end = stop.until.is_some() || stop.state != DRAINED;
+        let has_end = (stop.until.is_some() && !self.rolls) || stop.state != DRAINED;
         let own = DrainEffect::of(self.per_node, stop.partial, has_end);
         if own == DrainEffect::LeftOut {
             return None;
@@ -228,12 +242,12 @@ pub(crate) fn stop_of(view: &ApiView<'_>, job: &Job, obstacles: Obstacles) -> Op
         if parent.facts.disabled || !view.scope.contains(parent) {
             break;
         }
-        first = parent;
         if found.as_ref().is_none_or(|own| own.partial) {
             let above = Placement::of(state, parent);
             let stop = above.stop(view, obstacles);
-            found = stop.and_then(|it| above.inherited(&it, &parent.name)).or(found);
+            found = stop.and_then(|it| above.inherited(&it, &parent.name, first)).or(found);
         }
+        first = parent;
     }
     found.filter(|stop| stops_next_run(view, stop, first))
 }

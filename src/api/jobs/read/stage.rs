@@ -14,10 +14,14 @@ use bellwether_scheduler::store::{
 };
 
 use crate::ApiView;
+use crate::jobs::deferred::{self, keeps_due_times};
 use crate::runs::activity::OpenRun;
 use crate::runs::outcomes::{decisive, reason_of};
 use crate::runs::render::HistoryEntry;
 use crate::types::Stage;
+
+/// The clause about a one-off time that a pause has deferred.
+pub(super) const AWAITS_UNPAUSE: &str = "it is due, and waits for the end of the pause";
 
 /// A job with `@at` or `@after`.
 pub(crate) struct OneOff<'a> {
@@ -145,6 +149,7 @@ impl<'a> OneOff<'a> {
                 format!("{}, and was then stored again", self.success_text(run, time))
             }
             Basis::EarlierJob(None) => format!("it {}, and was then stored again", self.success()),
+            Basis::Coming if deferred::first(view, job).is_some() => AWAITS_UNPAUSE.into(),
             Basis::Coming => {
                 let due = self.due.map(time).unwrap_or_default();
                 let condition = if job.facts.disabled { ", if it is enabled by then" } else { "" };
@@ -264,11 +269,12 @@ fn is_coming(view: &ApiView<'_>, job: &Job, due: Second) -> bool {
     due > view.now.wall.second() || !(is_disabled || was_paused(view, job, due))
 }
 
-/// Whether a pause has taken `due` from `job`. An ephemeral job runs after the pause.
+/// Whether a pause has dropped `due` of `job`. An ephemeral job runs after any pause.
 fn was_paused(view: &ApiView<'_>, job: &Job, due: Second) -> bool {
     let is_paused = view
         .state
         .paused()
+        .filter(|pause| !keeps_due_times(pause))
         .is_some_and(|pause| pause.since < due && pause.until.is_none_or(|until| due < until));
     !job.facts.ends.is_ephemeral() && (is_paused || view.state.former_pause(due).is_some())
 }

@@ -6,10 +6,12 @@
 use std::collections::BTreeSet;
 
 use bellwether_api_types::reason;
+use bellwether_api_types::steps::{Holdup, is_mended, is_of_stopped_roll};
 use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_local;
+use bellwether_cron::one_off_time;
 use bellwether_job::SpecReader;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::format::canonical::disabled_reason;
@@ -25,7 +27,7 @@ use bellwether_scheduler::store::{
 
 use super::placement::{self, Obstacles};
 use super::stage::{self, OneOff};
-use crate::ApiView;
+use crate::jobs::deferred;
 use crate::jobs::stored::{stored_spec, zone_of};
 use crate::runs::activity::{Activity, OpenRun, unknown_since};
 use crate::runs::history::id_of;
@@ -33,6 +35,7 @@ use crate::runs::outcomes::{self, decisive, node_of, reason_of};
 use crate::runs::render::HistoryEntry;
 use crate::status::standing;
 use crate::types::{BlockingRun, JobProblems, JobState, JobStateKeys, JobStateName, Stage};
+use crate::{ApiView, listed};
 
 /// The keys of the JSON object of `job` that describe its state. Those that must examine the nodes
 /// or the deadlines again are there only if the client `wants` them.
@@ -61,10 +64,20 @@ pub(crate) fn spend_on_keys(
     wants: impl Fn(&str) -> bool,
     budget: &mut Budget,
 ) {
-    budget.read_state(view.scheduler, job);
+    spend_on_states(view, job, budget);
     if wants("drain") || wants("stop") {
         let jobs = 1 + view.state.ancestors(job).count();
         budget.scan_entries(4 * jobs * view.state.members().len());
+    }
+}
+
+/// Accounts for the work of finding the states of `job`.
+pub(crate) fn spend_on_states(view: &ApiView<'_>, job: &Job, budget: &mut Budget) {
+    budget.read_state(view.scheduler, job);
+    for (between, above) in view.state.ancestors(job).enumerate() {
+        if let incidents @ 1.. = above.active_incidents().len() {
+            budget.spend((between + 1) * (4 + incidents / 8));
+        }
     }
 }
 
@@ -106,10 +119,20 @@ fn states(view: &ApiView<'_>, job: &Job) -> Vec<JobState> {
     }
     states.extend(long(view, job, &health, &recent));
     states.extend(suspended(view, job));
+    let holdups = view.holdups(job);
+    states.extend(stopped(&holdups));
     states.stable_sort_by_key(|it| it.state.known());
     if let Some(since) = health.late_from {
-        states.push(late(view, job, since, &states));
-        states.stable_sort_by_key(|it| it.state.known());
+        let late = late(view, job, since, &states);
+        // The job that stops it has the problem, unless the reader is not shown that.
+        let source = deadline_source(view.state, job)
+            .filter(|it| view.selects(it) && it.silence_at(view.now.wall).is_none());
+        if holdups.iter().any(|it| source.is_some_and(|source| source.id == it.job.id)) {
+            states.push(JobState { secondary: true, ..late });
+        } else {
+            states.push(late);
+            states.stable_sort_by_key(|it| it.state.known());
+        }
     }
     states.extend(silenced(view, job));
     states
@@ -261,10 +284,14 @@ fn blocked(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
 }
 
 /// The state that the open `incidents` of one kind give `job`. Its details are from the newest
-/// incident.
+/// incident. The hosts that a roll has not reached say less than the one that has stopped it.
 fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option<JobState> {
-    let newest = incidents.iter().max_by_key(|incident| incident.last.record)?;
+    let newest = incidents.iter().max_by_key(|it| (!is_of_stopped_roll(it), it.last.record))?;
     let mut state = of_incident(view, job, newest);
+    state.secondary = is_of_stopped_roll(newest) && job.incidents().streak().is_some();
+    if let Some(advice) = about_mended(view, job, incidents) {
+        state.advice = advice.into();
+    }
     let count = due_time_count(incidents);
     let more = incidents.iter().any(|incident| incident.due.more);
     if newest.kind != IncidentKind::Failed {
@@ -298,6 +325,20 @@ fn of_incidents(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option
         state.nodes_in_all = if nodes > 1 { nodes } else { 0 };
     }
     Some(state)
+}
+
+/// Why `incidents` are still open on nodes that have succeeded since, if any are.
+fn about_mended(view: &ApiView<'_>, job: &Job, incidents: &[Incident]) -> Option<String> {
+    let mended = incidents.iter().filter(|incident| is_mended(job, incident));
+    let names = BTreeSet::from_iter(mended.filter_map(|it| view.state.last_name(it.node?)));
+    if names.is_empty() {
+        return None;
+    }
+    let names = listed(&Vec::from_iter(names));
+    Some(format!(
+        "{} has since succeeded on {names}, which counts when its other runs have ended",
+        job.name
+    ))
 }
 
 /// How many due times `incidents` cover. Incidents on different nodes count as the same due times:
@@ -429,7 +470,7 @@ fn long(
 }
 
 fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
-    let owed = view.state.owed_after_pause(job, view.now.wall.second());
+    let owed = deferred::first(view, job).filter(|_| one_off_time(&job.timing.schedule).is_some());
     let (since, until, what, note) = if job.facts.disabled {
         let disabling = job.revisions().iter().rfind(|revision| !revision.disabled);
         let since = disabling.map(|revision| revision.until);
@@ -441,7 +482,8 @@ fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
     } else {
         let paused = view.state.paused()?;
         let what = match owed {
-            Some(_) => "it is due, and waits for the end of the pause",
+            Some(_) => stage::AWAITS_UNPAUSE,
+            None if deferred::has_step(view.state, job) => stage::AWAITS_UNPAUSE,
             None => "the cluster is paused",
         };
         (Some(paused.since.wall()), paused.until, what, paused.note.clone())
@@ -456,6 +498,24 @@ fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
         note: note.into(),
         ..JobState::default()
     })
+}
+
+fn stopped(holdups: &[Holdup<'_>]) -> Option<JobState> {
+    let mut state = JobState {
+        state: JobStateName::Stopped.into(),
+        stopped_by: holdups.first()?.job.name.to_string().into(),
+        since: holdups.iter().filter_map(|it| it.since).min(),
+        reason: Vec::from_iter(holdups.iter().map(Holdup::clause)).join("; ").into(),
+        ..JobState::default()
+    };
+    if holdups.iter().all(|it| !it.nodes.is_empty()) {
+        let nodes = BTreeSet::from_iter(holdups.iter().flat_map(|it| &it.nodes));
+        state.stopped_nodes = nodes.len();
+        if let [only] = Vec::from_iter(nodes)[..] {
+            state.node_name = (*only).to_owned().into();
+        }
+    }
+    Some(state)
 }
 
 fn silenced(view: &ApiView<'_>, job: &Job) -> Option<JobState> {

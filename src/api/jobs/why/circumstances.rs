@@ -2,23 +2,27 @@
 
 use std::collections::BTreeSet;
 
+use bellwether_api_types::steps::Holdup;
 use bellwether_base::ident::RunId;
 use bellwether_base::time::{Second, Wall};
-use bellwether_scheduler::run::blocked::{Blockage, advice_if_lost};
+use bellwether_job::ParentOn;
+use bellwether_scheduler::run::blocked::Blockage;
 use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::{is_node_of, replaced_in_a_row};
-use bellwether_scheduler::store::{DueTime, Execution, FinalState, Impairment, Job, Silence};
+use bellwether_scheduler::store::{Execution, FinalState, Impairment, Job, Reason, Silence};
 
 use super::WhyQuestion;
 use super::explanation::{
     Account, Circumstance, Event, Explained, ParentEnd, ParentResult, Remedy, Sequel,
 };
 use crate::cluster::health::{NO_COMMIT, why_no_commit};
+use crate::jobs::read::state::problems_of;
 use crate::jobs::stored::stored_spec;
 use crate::runs::holders::awaited;
 use crate::runs::outcomes::has_succeeded;
-use crate::runs::rerun::remedies::{self, NextStep};
+use crate::runs::rerun::remedies;
 use crate::status::standing::host_facts;
+use crate::types::{JobState, JobStateName, RemedyKind};
 
 impl WhyQuestion<'_> {
     /// Completes `account`. `is_latest` says that the question is about the present.
@@ -37,18 +41,20 @@ impl WhyQuestion<'_> {
         if is_latest || account.event.is_waiting() {
             circumstances.extend(self.stall());
         }
-        if let Some((parent, rerun)) = self.awaited_parent(&account.event, is_latest) {
-            circumstances.push(parent);
-            remedy = rerun;
-        } else if is_latest && let Some(end) = self.unsuccessful_parent(&account.event) {
-            circumstances.push(Circumstance::UnsuccessfulParent(end));
-        }
-        if is_latest && let Some(ancestor) = self.disabled_ancestor() {
-            circumstances.push(Circumstance::DisabledAncestor(ancestor.name.to_string()));
-        }
         if let Some(Blockage { reason, advice, .. }) = self.blockage(&account.event, is_latest) {
             circumstances.push(Circumstance::Blocked(reason));
             remedy.get_or_insert(Remedy::AboutNode(advice));
+        }
+        let is_asked = (is_latest || account.event.is_about_parent()) && !self.is_deleted();
+        let holdups = if is_asked { self.view.holdups(self.job) } else { Vec::new() };
+        if let Some(first) = holdups.last() {
+            circumstances.push(Circumstance::Stopped(holdups.iter().map(Holdup::clause).collect()));
+            remedy = remedy.or_else(|| self.resumption(first.job));
+        } else if is_latest && let Some(end) = self.unsuccessful_parent(&account.event) {
+            circumstances.push(Circumstance::UnsuccessfulParent(end));
+        }
+        if let Some(progress) = account.progress.as_ref().filter(|it| !it.advice.is_empty()) {
+            remedy.get_or_insert(Remedy::AboutNode(progress.advice.raw().to_owned()));
         }
         if self.is_deleted() {
             if let Some(at) = self.completion() {
@@ -76,7 +82,38 @@ impl WhyQuestion<'_> {
             remedy.get_or_insert(Remedy::Kill(id.clone()));
             account.sequel = Some(Sequel::StillRunning { id, node, since: since.second() });
         }
+        if is_latest && let Some(long) = self.long_run() {
+            let node = long.node_name.raw().to_owned();
+            circumstances.push(Circumstance::Long { node, clause: long.reason.raw().to_owned() });
+            remedy.get_or_insert(Remedy::Kill(long.execution_id.raw().to_owned()));
+        }
+        if let Some(first) = holdups.last().filter(|it| !it.job.facts.disabled) {
+            remedy.get_or_insert(Remedy::AskAbout(first.job.name.to_string()));
+        } else if let Event::Unstarted(run) = &account.event
+            && matches!(run.reason, Some(Reason::Parent(_)))
+            && let Some(parent) = self.view.job_named(&self.job.timing.parent)
+        {
+            let cause = if is_latest { self.step_with_cause() } else { None };
+            remedy.get_or_insert(Remedy::AskAbout(cause.unwrap_or(parent).name.to_string()));
+        }
         Explained { circumstances, account, last_problem, remedy }
+    }
+
+    fn long_run(&self) -> Option<JobState> {
+        problems_of(self.view, self.job)
+            .states
+            .into_iter()
+            .find(|it| it.state.is(JobStateName::Long))
+    }
+
+    /// The nearest job above whose last result is its own, and not passed on from its parent.
+    fn step_with_cause(&self) -> Option<&Job> {
+        let is_passed_on = |above: &Job| {
+            let due = above.ended_due_times().next();
+            due.is_some_and(|due| due.worst().is_some_and(|(_, it)| it.parent_result().is_some()))
+        };
+        let ancestors = self.view.state.ancestors(self.job);
+        ancestors.take_while(|it| self.view.scope.contains(it)).find(|it| !is_passed_on(it))
     }
 
     /// When the job was deleted, if the end of one of its runs has done that.
@@ -129,55 +166,22 @@ impl WhyQuestion<'_> {
         Some(Circumstance::Stalled(why_no_commit(view, !view.scope.is_limited())))
     }
 
-    /// The due time of the parent job that has not started this job yet, and what would.
-    fn awaited_parent(
-        &self,
-        event: &Event,
-        is_latest: bool,
-    ) -> Option<(Circumstance, Option<Remedy>)> {
-        let state = self.view.state;
-        let parent = self.view.job_named(&self.job.timing.parent)?;
-        let is_asked = is_latest || event.is_about_parent();
-        if !is_asked || self.job.facts.disabled {
-            return None;
+    /// What lets the jobs go on that `above` stops.
+    fn resumption(&self, above: &Job) -> Option<Remedy> {
+        let name = &above.name;
+        if above.facts.disabled {
+            let has_end = above.disabled_until().is_some();
+            let command = format!("bellwether job enable {name}");
+            return if has_end { None } else { Some(Remedy::Resume(command)) };
         }
-        let is_meant = |due: &DueTime<'_>| {
-            (is_latest || due.at < self.until) && due.finished() >= Some(self.job.created)
-        };
-        let due = state.awaited_due_time(parent).filter(is_meant)?;
-        let (run, ending) = due.worst()?;
-        // The node is expected to catch up.
-        if parent.facts.per_node && self.view.is_absence_expected(run.run.node) {
-            return None;
-        }
-        let parent_due = parent.due_for_children(&due);
-        if state.missed_follow_up(self.job, parent_due).is_some_and(|own| own.reruns() > 0) {
-            return None;
-        }
-        let is_lost = parent.facts.per_node
-            && self.view.has_failed(run.run.node)
-            && self.view.can_judge_nodes();
-        let about_node =
-            if is_lost { Some(advice_if_lost(state, run.run.node, None)) } else { None };
-        let awaited = Circumstance::AwaitedParent {
-            parent: parent.name.to_string(),
-            due: due.at,
-            ending,
-            node: node_name(state, run.id()).into_owned(),
-            is_partial: parent.facts.per_node
-                && due.results().any(|(_, ending)| ending.end == FinalState::Succeeded),
-        };
-        let remedy = match remedies::of_due_time(self.view, parent, &due) {
-            Some(NextStep::Rerun(command)) => Some(Remedy::RerunParent(command, about_node)),
-            Some(NextStep::Undrain(node)) if !is_lost => Some(Remedy::Undrain(node)),
-            Some(NextStep::Undrain(_)) | None => about_node.map(Remedy::AboutNode),
-        };
-        Some((awaited, remedy))
+        let remedies = remedies::of_job(self.view, above);
+        let rerun = remedies.iter().find(|it| it.kind.is(RemedyKind::Rerun))?;
+        Some(Remedy::Resume(rerun.command.raw().to_owned()))
     }
 
     /// The last end of the parent job, if that is no success, and `event` is about an earlier run.
     fn unsuccessful_parent(&self, event: &Event) -> Option<ParentEnd> {
-        if !matches!(event, Event::Ended(_)) {
+        if !matches!(event, Event::Ended(_)) || self.job.parent_on() != ParentOn::Success {
             return None;
         }
         let present = self.about(self.view.now.wall.second(), 1);
@@ -185,15 +189,6 @@ impl WhyQuestion<'_> {
         let is_failure = matches!(end.last, ParentResult::Ended { result, .. }
             if result.end != FinalState::Succeeded);
         is_failure.then_some(end)
-    }
-
-    /// The nearest disabled job above this one, as far as the caller may know them.
-    fn disabled_ancestor(&self) -> Option<&Job> {
-        if self.job.facts.disabled || self.is_deleted() {
-            return None;
-        }
-        let ancestors = self.view.state.ancestors(self.job);
-        ancestors.take_while(|it| self.view.scope.contains(it)).find(|it| it.facts.disabled)
     }
 
     /// What blocks the job, if the question is about the present or a time that this explains.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
+use bellwether_job::ParentOn;
 use bellwether_job::fields::params::ParamValues;
 use bellwether_job::node_files::Source;
 use bellwether_scheduler::store::{
@@ -11,7 +12,7 @@ use bellwether_scheduler::store::{
 };
 
 use crate::runs::activity::{Activity, OpenRun};
-use crate::types::{DueTimeOutcome, ExecutionState, Stage};
+use crate::types::{DueTimeOutcome, ExecutionState, Progress, Stage};
 use bellwether_api_types::reason::Cause;
 
 /// Why a job did or did not run.
@@ -20,7 +21,7 @@ pub(super) struct Explained {
     /// What holds for the job as a whole, the most general first.
     pub(super) circumstances: Vec<Circumstance>,
     pub(super) account: Account,
-    /// The last failure or miss of a job that is no longer due, or is being retried.
+    /// The last failure or miss of a job that is no longer due, or that still has an open run.
     pub(super) last_problem: Option<Account>,
     pub(super) remedy: Option<Remedy>,
 }
@@ -39,6 +40,7 @@ pub(super) struct Account {
     /// The ids of the executions.
     pub(super) executions: Vec<String>,
     pub(super) outcome: Option<DueTimeOutcome>,
+    pub(super) progress: Option<Progress>,
 }
 
 impl From<Event> for Account {
@@ -51,6 +53,7 @@ impl From<Event> for Account {
             decided: None,
             executions: Vec::new(),
             outcome: None,
+            progress: None,
         }
     }
 }
@@ -68,21 +71,17 @@ pub(super) enum Circumstance {
     Silence(Silence, Wall),
     /// The leader starts nothing, for the reason in this clause.
     Stalled(String),
-    /// A due time of the parent job has not succeeded on a node.
-    AwaitedParent {
-        parent: String,
-        due: Second,
-        ending: Ending,
-        node: String,
-        /// Whether it has succeeded on another node.
-        is_partial: bool,
-    },
+    /// Jobs above it stop the job, as these clauses say.
+    Stopped(Vec<String>),
     /// The parent job has not succeeded since the last run.
     UnsuccessfulParent(ParentEnd),
-    /// The job with this name, which is the parent or above it, is disabled.
-    DisabledAncestor(String),
     /// A node blocks the job, for the reason in this clause.
     Blocked(String),
+    /// A run on this node is long, as the clause says.
+    Long {
+        node: String,
+        clause: String,
+    },
     Deleted(Option<Act>),
     /// The success of the ephemeral job has deleted it at this time.
     Completed(Second),
@@ -97,6 +96,8 @@ pub(super) enum Note {
         at: Second,
         is_manual: bool,
     },
+    /// Its parent has ended, and the pause keeps it from starting.
+    DeferredStep,
     /// When a job that has had nothing to do last succeeded, if it ever has.
     LastSuccess(Option<Second>),
     /// The job has succeeded since, at `success`.
@@ -199,6 +200,7 @@ pub(super) enum End {
 #[derive(Debug)]
 pub(super) struct ParentEnd {
     pub(super) parent: String,
+    pub(super) starts_on: ParentOn,
     pub(super) last: ParentResult,
 }
 
@@ -291,6 +293,8 @@ pub(super) enum Sequel {
     },
     NotCaughtUp(CatchupLimit),
     ForgottenRerun,
+    /// This change of the job has dropped the due time that a pause had deferred.
+    DroppedBy(Act),
     /// By whom and why, if that is still known.
     Acknowledged(Option<Act>, String),
     /// The run that was in the way still waits, for what this clause says.
@@ -333,9 +337,11 @@ pub(super) enum Remedy {
         run: String,
         job: String,
     },
-    /// A rerun of the parent job, perhaps with advice about a node that does not respond.
-    RerunParent(String, Option<String>),
-    /// Sentences about a node that does not work, which the notifications have too.
+    /// The command that lets a stopped job go on.
+    Resume(String),
+    /// No command helps now; the explanation of this job above says more.
+    AskAbout(String),
+    /// Sentences about a broken node or a stopped roll, which the notifications have too.
     AboutNode(String),
 }
 
@@ -418,6 +424,7 @@ fn skip_slug(reason: SkipReason) -> &'static str {
         SkipReason::Unreachable => "unreachable",
         SkipReason::Lock(_) => "lock",
         SkipReason::Lost => "lost",
+        SkipReason::Paused => "paused",
         SkipReason::WindowPassed
         | SkipReason::DeadlinePassed
         | SkipReason::FullNode(..)
@@ -434,6 +441,7 @@ fn unstarted_slug(run: &Unstarted) -> &'static str {
         Some(Reason::Suspended) if run.is_in_pause => "paused",
         Some(Reason::Suspended) => "disabled",
         Some(Reason::Unreachable | Reason::NodeRemoved | Reason::Forgotten) => "unreachable",
+        Some(Reason::Parent(_)) => PARENT,
         Some(Reason::Drained) => "no_node",
         Some(Reason::Killed) => "killed",
         Some(Reason::Lock(_)) => "lock",
@@ -444,6 +452,7 @@ fn unstarted_slug(run: &Unstarted) -> &'static str {
 fn hindrance_slug(cause: Hindrance) -> &'static str {
     match cause {
         Hindrance::PartialParent => PARENT,
+        Hindrance::Stopped => "stopped",
         Hindrance::Pause => "paused",
         Hindrance::AbsentFile => "deleted",
         Hindrance::StoredLate => "too_late",

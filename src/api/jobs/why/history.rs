@@ -13,12 +13,10 @@ use bellwether_job::fields::params::ParamValues;
 use bellwether_job::{Lock, Spec, Status, ValidJob};
 use bellwether_scheduler::run::blocked::{advice, blocks_runs};
 use bellwether_scheduler::run::launch::{execution_id, node_name};
-use bellwether_scheduler::schedule::{
-    AwaitedCatchup, NO_END, RecentRuns, awaited_catchup, is_node_of,
-};
+use bellwether_scheduler::schedule::{AwaitedCatchup, NO_END, awaited_catchup, is_node_of};
 use bellwether_scheduler::store::{
-    Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Incident, InterruptionCause, Job,
-    Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
+    Closure, DueTime, Ending, Execution, FinalState, FireTrigger, Hindrance, Incident,
+    InterruptionCause, Job, Overlap, Reason, Removed, Role, RunState, Skip, SkipReason, WorkValues,
 };
 
 use super::WhyQuestion;
@@ -34,6 +32,7 @@ use crate::runs::holders::holder_name;
 use crate::runs::outcomes::{self, decisive, has_succeeded, newest_runs};
 use crate::runs::render::HistoryEntry;
 use crate::runs::rerun::remedies::{self, NextStep};
+use crate::types::HostState;
 use bellwether_api_types::execution::{values_of_dropped, work_values};
 use bellwether_api_types::reason::Cause;
 
@@ -66,6 +65,8 @@ impl<'a> WhyQuestion<'a> {
         let success = newest.filter(|last| last.verdict() == Some(Status::Success));
         if let Some(success) = success.and_then(|last| last.finished()).map(Wall::second) {
             account.notes.insert(0, Note::EarlierDue { at, is_manual, success });
+            // The hosts of that due time would be taken for the present state.
+            account.progress = None;
         } else if !matches!(account.event, Event::Ended(_)) && !due.is_open() {
             account.notes.insert(0, Note::Due { at, is_manual });
         } else if due.worst().is_some_and(|(_, ending)| ending.is_idle()) {
@@ -191,6 +192,19 @@ impl<'a> WhyQuestion<'a> {
         Some(self.of_run(&failed, &[]).event.into())
     }
 
+    /// A node on which the open `due` has already failed.
+    pub(super) fn failed_host(&self, due: &DueTime<'_>) -> Option<Account> {
+        if !due.is_open() {
+            return None;
+        }
+        let unfinished = self.job.unfinished_nodes(due);
+        let mut runs = self.job.hosts_of(due).into_values();
+        let failed = runs.find(|it| {
+            HostState::of(it) == HostState::Failed && !unfinished.contains(&it.run.node)
+        })?;
+        Some(self.of_run(&failed, &[]).event.into())
+    }
+
     /// The due time of the question, or a manual run at that time, if it has runs.
     pub(super) fn ran(&self) -> Option<Account> {
         let is_meant = |due: &DueTime<'_>| (self.from..self.until).contains(&due.at);
@@ -218,11 +232,16 @@ impl<'a> WhyQuestion<'a> {
             account.notes.insert(0, Note::Superseded(end.map(|end| RunResult { end, is_idle })));
         }
         account.outcome = outcomes::object(self.view, self.job, &due);
+        account.progress = self.view.progress(self.job, &due);
         account
     }
 
     fn of_due_time(&self, due: &DueTime<'_>) -> Account {
-        let mut account = match decisive(due) {
+        // The run that has had a process for the longest says more than one that waits.
+        let open = newest_runs(due).filter(|it| it.run.is_open());
+        let running = open.filter_map(|it| Some((self.view.running_since(it)?, *it)));
+        let longest = running.min_by_key(|(since, _)| *since).map(|(_, it)| HistoryEntry::Run(it));
+        let mut account = match longest.or_else(|| decisive(due)) {
             Some(HistoryEntry::Run(run)) => {
                 self.of_run(&run, &newest_runs(due).copied().collect::<Vec<_>>())
             }
@@ -239,6 +258,7 @@ impl<'a> WhyQuestion<'a> {
             account.remedy = self.remedy_after_miss(due).or_else(|| self.remedy_after_kill(due));
         }
         account.outcome = outcomes::object(self.view, self.job, due);
+        account.progress = self.view.progress(self.job, due);
         account
     }
 
@@ -290,17 +310,8 @@ impl<'a> WhyQuestion<'a> {
 
     /// How the work of `due` still gets done, if its kill makes the job late.
     fn remedy_after_kill(&self, due: &DueTime<'_>) -> Option<Remedy> {
-        let (run, _) = due.worst().filter(|(_, ending)| ending.is_killed_on_request())?;
-        let is_undone = !due.is_open()
-            && due.trigger() != FireTrigger::Manual
-            && RecentRuns::of(self.job).has_owed_kill();
-        if !is_undone || !remedies::can_rerun(self.view, self.job, run) {
-            return None;
-        }
-        Some(Remedy::RerunOrAcknowledge {
-            run: execution_id(self.view.state, run.id()),
-            job: self.job.name.to_string(),
-        })
+        let run = remedies::killed_run(self.view, self.job, due)?;
+        Some(Remedy::RerunOrAcknowledge { run, job: self.job.name.to_string() })
     }
 
     /// Explains `run`. `all` are the newest runs on all nodes of its due time.
@@ -436,7 +447,7 @@ impl<'a> WhyQuestion<'a> {
         let mut skipped = Skipped { reason: skip.reason, node, holder: None, full_queue: None };
         let mut remedy = None;
         match (skip.reason, self.job.facts.overlap) {
-            (SkipReason::WindowPassed, _) => {
+            (SkipReason::WindowPassed | SkipReason::Paused, _) => {
                 let sequel = self.catchup_limit(due, wall).map(Sequel::NotCaughtUp);
                 return Account {
                     decided: Some(wall),
@@ -483,11 +494,18 @@ impl<'a> WhyQuestion<'a> {
 
     /// Why a due time was decided so late that it could no longer be caught up.
     fn interrupted(&self, due: Second, decided: Wall) -> Event {
+        if self.view.state.former_deferral(due).is_some()
+            && let Some(pause) = self.was_paused(due)
+        {
+            return pause;
+        }
         let covers = |from: Wall, until: Wall| from.second() <= due && due <= until.second();
         let mut all = self.view.state.interruptions();
         // A new leader adds that the disk was full to the time without a leader.
         let found = all.rfind(|one| {
-            covers(one.from, one.until) && !matches!(one.cause, InterruptionCause::Pause(_))
+            let is_pause =
+                matches!(one.cause, InterruptionCause::Pause(_) | InterruptionCause::Deferral(_));
+            covers(one.from, one.until) && !is_pause
         });
         let Some(found) = found else {
             return self.was_paused(due).unwrap_or(Event::DecidedLate(decided.second()));
@@ -501,7 +519,9 @@ impl<'a> WhyQuestion<'a> {
                 }
             }
             InterruptionCause::DiskFull => Outage::DiskFull,
-            InterruptionCause::ClockJump | InterruptionCause::Pause(_) => Outage::Clock,
+            InterruptionCause::ClockJump
+            | InterruptionCause::Pause(_)
+            | InterruptionCause::Deferral(_) => Outage::Clock,
         };
         Event::Interrupted { cause, from: found.from.second(), until: found.until.second() }
     }
@@ -525,7 +545,7 @@ impl<'a> WhyQuestion<'a> {
             None if self.view.scope.is_limited() => ParentResult::Hidden,
             None => ParentResult::None,
         };
-        ParentEnd { parent: parent.into(), last }
+        ParentEnd { parent: parent.into(), starts_on: self.job.parent_on(), last }
     }
 
     fn last_result_of(&self, parent: &Job) -> Option<ParentResult> {
@@ -538,7 +558,6 @@ impl<'a> WhyQuestion<'a> {
         })?;
         let at = if ending.was_tried() { ending.finished.second() } else { due.at };
         let node = |run: &Execution| node_name(self.view.state, run.id()).into_owned();
-        // A success on one node is none of the parent, which must succeed on all of its nodes.
         let unsuccessful = newest_runs(&due).find(|run| end(run).is_none_or(|it| !it.is_done()));
         if ending.end == FinalState::Succeeded
             && let Some(other) = unsuccessful
@@ -551,7 +570,11 @@ impl<'a> WhyQuestion<'a> {
                 result,
             });
         }
-        let is_in_pause = unsuccessful.is_none() && self.is_paused_at(ending.finished);
+        // Only a pause that does not defer has cost a dependent job its run.
+        let mut reasons = self.job.skips().map(|entry| entry.skip.reason);
+        let is_in_pause = unsuccessful.is_none()
+            && self.is_paused_at(ending.finished)
+            && reasons.any(|reason| reason == SkipReason::Hindered(Hindrance::Pause));
         let was_disabled = ending.end == FinalState::Succeeded
             && self.about(at, 1).in_force().is_some_and(|valid| valid.disabled);
         Some(ParentResult::Ended { result: ending.into(), at, is_in_pause, was_disabled })

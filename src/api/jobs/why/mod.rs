@@ -14,6 +14,7 @@ mod moment;
 pub(crate) mod reply;
 mod words;
 
+use crate::jobs::deferred;
 use crate::jobs::edit::versions;
 use crate::jobs::read::offsets;
 use crate::jobs::read::placement::{self, Obstacles};
@@ -32,7 +33,7 @@ use bellwether_http::{Body, Response};
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_job::{SpecReader, warnings};
 use bellwether_scheduler::store::{Job, JobTiming, Paused, Revision};
-use explanation::{Account, Act, End, Event, Explained, Note, Remedy};
+use explanation::{Account, Act, End, Event, Explained, Note, Remedy, Sequel};
 use moment::Subject;
 use reply::WhyReply;
 use words::Wording;
@@ -96,6 +97,7 @@ pub(crate) fn explain(call: &Call<'_>) -> Handled {
             reply.since_success = versions::since_success(view, job);
         }
         if !question.is_deleted() {
+            reply.stopped_jobs = view.stopped_jobs(job);
             let mut states = problems_of(view, job).states.into_iter();
             reply.late = states.find(|it| it.state.is(JobStateName::Late)).map(|it| it.reason);
         }
@@ -141,13 +143,19 @@ impl WhyQuestion<'_> {
         // Nothing keeps a one-off job from running once it has a result.
         let is_over = one_off.is_some_and(|it| matches!(it.basis, Basis::Result(_)));
         let is_idle = !self.job.has_open_fire() && !self.is_deleted() && !is_over;
-        if is_idle && let Some(obstacle) = self.obstacle() {
+        if is_idle && let Some(mut obstacle) = self.obstacle() {
+            if let Some(at) = deferred::first(self.view, self.job) {
+                obstacle.notes.push(Note::Due { at, is_manual: false });
+            }
+            if !self.job.facts.disabled && deferred::has_step(self.view.state, self.job) {
+                obstacle.notes.push(Note::DeferredStep);
+            }
             return (self, self.explained(obstacle, self.last_problem(), true));
         }
         let mut question = self;
         let mut last_problem = None;
         let account = if let Some(due) = self.most_telling() {
-            last_problem = self.failed_attempt(&due);
+            last_problem = self.failed_attempt(&due).or_else(|| self.failed_host(&due));
             question = self.about(due.at, 1);
             question.of_latest(&due)
         } else if self.is_deleted() {
@@ -247,6 +255,7 @@ impl WhyQuestion<'_> {
             next: scheduler.next_due(self.job, now).map(Second::wall),
             next_run: scheduler.next_run(state, self.job, now).map(Second::wall),
             stop,
+            stopped_jobs: Vec::new(),
             offsets: offsets::of(self.view, self.job, usize::MAX),
             incidents: Vec::new(),
             further_incidents: 0,
@@ -265,6 +274,7 @@ impl WhyQuestion<'_> {
             .or_else(|| self.not_expected())
             .or_else(|| self.skipped())
             .or_else(|| self.kept_by_incident())
+            .or_else(|| self.dropped_in_pause())
             .or_else(|| self.undecided().map(Account::from))
             .unwrap_or_else(|| self.forgotten())
     }
@@ -398,15 +408,30 @@ impl WhyQuestion<'_> {
         let covers = |paused: &&Paused| {
             self.from > paused.since && paused.until.is_none_or(|until| self.from < until)
         };
-        if let Some(paused) = self.view.state.paused().filter(covers) {
+        // A job whose file returns during a pause has missed its due times until then.
+        if let Some(paused) = self.view.state.paused().filter(covers)
+            && self.skipped().is_none()
+        {
             let remedy = paused.until.is_none().then_some(Remedy::Unpause);
             return Some(Account { remedy, ..Event::Paused(paused.clone()).into() });
         }
+        self.view.state.former_pause(self.from)?;
         self.was_paused(self.from).map(Account::from)
     }
 
+    /// The job was changed while a pause had deferred the due time, so nothing has recorded that.
+    fn dropped_in_pause(&self) -> Option<Account> {
+        let due = self.due()?;
+        let (pause, _) = self.view.state.former_deferral(due)?;
+        let change = self.in_force()?.ended.filter(|change| change.until <= pause.until)?;
+        let sequel = Some(Sequel::DroppedBy(end_of_revision(change)));
+        Some(Account { sequel, ..self.was_paused(due)?.into() })
+    }
+
+    /// The past pause that has dropped or deferred `due`.
     fn was_paused(&self, due: Second) -> Option<Event> {
-        let (pause, note) = self.view.state.former_pause(due)?;
+        let state = self.view.state;
+        let (pause, note) = state.former_pause(due).or_else(|| state.former_deferral(due))?;
         let from = pause.from.second();
         Some(Event::WasPaused { from, until: end_of(pause.until), note: note.into() })
     }

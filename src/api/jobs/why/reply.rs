@@ -11,7 +11,7 @@ use super::explanation::Explained;
 use super::words::{self, Wording};
 use crate::types::{
     ChangeSinceSuccess, Explanation, IncidentItem, JsonStr, Offsets, Stage, StandingProblemItem,
-    Stop,
+    Stop, StoppedJobs,
 };
 
 /// The response to a question.
@@ -25,6 +25,7 @@ pub(crate) struct WhyReply {
     pub(super) next: Option<Wall>,
     pub(super) next_run: Option<Wall>,
     pub(super) stop: Option<Stop>,
+    pub(super) stopped_jobs: Vec<StoppedJobs>,
     pub(super) offsets: Option<Offsets>,
     pub(super) standing_problems: Vec<StandingProblemItem>,
     pub(super) incidents: Vec<IncidentItem>,
@@ -58,6 +59,8 @@ impl WhyReply {
             next_run: self.next_run,
             stop: self.stop,
             outcome: account.outcome,
+            progress: account.progress,
+            stopped_jobs: self.stopped_jobs,
             offsets: self.offsets,
             standing_problems: self.standing_problems,
             incidents: self.incidents,

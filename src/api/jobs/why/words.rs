@@ -7,6 +7,7 @@ use bellwether_base::english::counted;
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::civil::format_local;
 use bellwether_cron::{Zone, duration};
+use bellwether_job::ParentOn;
 use bellwether_job::node_files::Source;
 use bellwether_scheduler::store::{FinalState, Paused, Silence, SkipReason};
 
@@ -14,13 +15,11 @@ use super::explanation::{
     Account, Act, CatchupLimit, Circumstance, End, Ended, Event, Explained, Holder, Note, Outage,
     ParentEnd, ParentResult, Remedy, RunResult, Sequel, Skipped, Unstarted,
 };
+use crate::jobs::deferred::keeps_due_times;
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
 use crate::types::Stage;
 use bellwether_api_types::reason;
-
-const PER_HOST: &str = " To let each host go on by itself, put both jobs into a job file, or both \
-                        commands into one job.";
 
 /// Writes the sentences of an explanation.
 #[derive(Clone)]
@@ -61,17 +60,10 @@ impl Wording {
         match circumstance {
             Circumstance::Silence(silence, now) => self.silence(silence, *now),
             Circumstance::Stalled(why) => format!("At the moment, {why}."),
-            Circumstance::AwaitedParent { parent, due, ending, node, is_partial } => format!(
-                "It has not run for the due time {} of {parent}, which {} on {node}.{}",
-                self.time(*due),
-                result((*ending).into()),
-                if *is_partial { PER_HOST } else { "" }
-            ),
+            Circumstance::Stopped(causes) => format!("It is stopped: {}.", causes.join("; ")),
             Circumstance::UnsuccessfulParent(end) => self.parent(end),
-            Circumstance::DisabledAncestor(name) => {
-                format!("It waits for {name}, which is disabled.")
-            }
             Circumstance::Blocked(why) => format!("The job is blocked: {why}."),
+            Circumstance::Long { node, clause } => format!("On {node}, {clause}."),
             Circumstance::Deleted(by) => self.deleted(by.as_ref()),
             Circumstance::Completed(at) => {
                 format!("The job is ephemeral, so it was deleted at {}.", self.time(*at))
@@ -102,6 +94,7 @@ impl Wording {
         let was = |is_manual: bool| if is_manual { "was requested" } else { "was due" };
         match note {
             Note::Due { at, is_manual } => format!("It {} at {}.", was(*is_manual), self.time(*at)),
+            Note::DeferredStep => "Its parent_job has ended, so it starts after the pause.".into(),
             Note::LastSuccess(None) => "It has never succeeded.".into(),
             Note::LastSuccess(Some(at)) => format!("It last succeeded at {}.", self.time(*at)),
             Note::EarlierDue { at, is_manual, success } => format!(
@@ -201,7 +194,8 @@ impl Wording {
         format!("It was disabled{since}{}.{end}", quoted(note))
     }
 
-    fn paused(&self, Paused { since, note, until, author }: &Paused) -> String {
+    fn paused(&self, pause: &Paused) -> String {
+        let Paused { since, note, until, author, .. } = pause;
         let mut text =
             format!("The cluster is paused since {}{}.", self.time(*since), quoted(note));
         if !author.is_empty() {
@@ -210,10 +204,13 @@ impl Wording {
         if let Some(until) = until {
             text += &format!(" The pause ends at {}.", self.time(*until));
         }
+        if keeps_due_times(pause) {
+            text += " Due times follow catchup when it ends, and chains continue.";
+        }
         text
     }
 
-    fn parent(&self, ParentEnd { parent, last }: &ParentEnd) -> String {
+    fn parent(&self, ParentEnd { parent, starts_on, last }: &ParentEnd) -> String {
         let last = match last {
             ParentResult::Hidden => "you cannot see".into(),
             ParentResult::None => format!("had no run on record; see: bellwether why {parent}"),
@@ -232,7 +229,12 @@ impl Wording {
                 format!("succeeded on {node} at {}, but {what} on {other}", self.time(*at))
             }
         };
-        format!("It runs after each success of {parent}, which {last}.")
+        let event = match starts_on {
+            ParentOn::Success => "success",
+            ParentOn::Failure => "failure",
+            ParentOn::Always => "run",
+        };
+        format!("It runs after each {event} of {parent}, which {last}.")
     }
 
     fn not_due(&self, nearest: &[Second], is_moved: bool) -> String {
@@ -370,6 +372,9 @@ impl Wording {
             }
             Sequel::Acknowledged(None, _) => "It was acknowledged.".into(),
             Sequel::NotCaughtUp(limit) => not_caught_up(*limit),
+            Sequel::DroppedBy(Act { at, actor }) => {
+                format!("It was dropped when {actor} changed the job at {}.", self.time(*at))
+            }
             Sequel::ForgottenRerun => "It was rerun later, but that run is no longer kept.".into(),
             Sequel::AwaitedLock(clause) => format!("That run is queued: {clause}."),
             Sequel::StillRunning { id, node, since } => {
@@ -413,8 +418,8 @@ pub(super) fn remedy(remedy: &Remedy) -> String {
             "To repeat it: bellwether rerun {run}. \
              To give it up: bellwether ack {job} --reason TEXT"
         ),
-        Remedy::RerunParent(command, None) => format!("To start it: {command}"),
-        Remedy::RerunParent(command, Some(more)) => format!("To start it: {command}. {more}"),
+        Remedy::Resume(command) => format!("To resume it: {command}"),
+        Remedy::AskAbout(job) => format!("For the cause: bellwether why {job}"),
         Remedy::AboutNode(advice) => advice.clone(),
     }
 }

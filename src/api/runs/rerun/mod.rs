@@ -4,6 +4,7 @@
 //! `planner` decides whether and where one starts, `undone` what a rerun of a whole job repeats,
 //! and `remedies` which commands to recommend.
 
+mod clean_ups;
 mod planner;
 pub(crate) mod remedies;
 mod undone;
@@ -71,7 +72,15 @@ pub(crate) fn of_due_time(call: &Call<'_>) -> Handled {
     }
     let repeated = Repeated::named(job, &due);
     if repeated.is_empty() && !due.is_open() && !call.has(&IF_UNDONE) {
-        let message = format!("the due time {} has succeeded; {USE_ALL}", shown(due.at));
+        let at = shown(due.at);
+        let message = if due.results().any(|(_, ending)| ending.parent_result().is_some()) {
+            format!(
+                "the due time {at} lacks only runs that its parent_job has not started; rerun the \
+                 parent, or name the ID of such a run"
+            )
+        } else {
+            format!("the due time {at} has succeeded; {USE_ALL}")
+        };
         return Err(conflict(&message).of_job(&*job.name));
     }
     start(call, job, &due, Work::only(repeated))

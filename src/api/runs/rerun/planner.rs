@@ -18,6 +18,7 @@ use bellwether_scheduler::schedule::{
 };
 use bellwether_scheduler::store::{Claim, DueTime, Execution, FireTrigger, Job};
 
+use super::clean_ups::Restart;
 use crate::ApiView;
 use crate::error::{ApiError, ErrorCode, Remedy};
 use crate::jobs::control::trigger::{claim_rerun, is_reachable};
@@ -73,6 +74,7 @@ impl Work {
             }
         };
         let due = at_rerun(view, job, due.unwrap_or_else(|| DueTime::new(at, None)));
+        let due = view.state.independent_part(job, &due).unwrap_or(due);
         let mut repeated = Unsuccessful::of(job, &due).lacking;
         if job.facts.per_node || repeated.is_empty() {
             match original {
@@ -87,10 +89,21 @@ impl Work {
         Rerun::of(view.state, job, due, &self.repeated, self.is_whole)
     }
 
+    /// What must be repeated instead, because a clean-up has followed this work.
+    pub(super) fn restart<'a>(
+        &self,
+        view: &ApiView<'a>,
+        job: &'a Job,
+        due: &DueTime<'_>,
+    ) -> Option<Restart<'a>> {
+        if self.is_whole { None } else { Restart::of(view, job, due, &self.repeated.runs) }
+    }
+
     /// The claim of this work.
     ///
     /// # Errors
-    /// Whatever refuses the rerun. `force` overrides a pause, and a lost run that may be alive.
+    /// Whatever refuses the rerun. `force` overrides a pause, a lost run that may be alive, and a
+    /// clean-up.
     pub(super) fn claim(
         &self,
         view: &ApiView<'_>,
@@ -114,6 +127,9 @@ impl Work {
             let message = format!("the run {lost} is lost, and may still be running");
             return Err(refused(message).with_remedy(Remedy::Force));
         }
+        if !force && let Some(restart) = self.restart(view, job, due) {
+            return Err(refused(restart.to_string()).with_remedy(Remedy::Force));
+        }
         let rerun = self.rerun(view, job, due);
         let mut claim = claim_rerun(view, job, force, due, &rerun)?;
         let runs = &self.repeated.runs;
@@ -127,6 +143,9 @@ impl Work {
                 let message = "the node of that run is no longer a node of the job";
                 return Err(ApiError::new(ErrorCode::NoNode, message).of_job(&*job.name));
             }
+        }
+        if view.state.repeats_open_run(&claim) {
+            return Err(still_open(job, due));
         }
         if let Some(retry) = self.stranded_retry(view, job, &claim) {
             let message = format!(
@@ -147,7 +166,7 @@ impl Work {
         let state = view.state;
         let mut ready = claim.targets.clone();
         ready.retain(|&it| is_reachable(view, it) && !state.is_drained(it) && !state.is_unable(it));
-        let mut retries = job.retries_replaced_by(claim).into_iter();
+        let mut retries = state.retries_replaced_by(claim).into_iter();
         if job.facts.per_node {
             return retries.find(|retry| !ready.contains(&state.successor(retry.node)));
         }
@@ -169,9 +188,11 @@ pub(super) fn still_open(job: &Job, due: &DueTime<'_>) -> ApiError {
     ApiError::new(ErrorCode::Overlap, message).of_job(&*job.name)
 }
 
-/// `due` as a rerun that names it finds it: the rerun takes the place of its waiting retries.
+/// `due` as a rerun that names it finds it: the rerun takes the place of its waiting retries, and
+/// does not wait for other nodes.
 pub(super) fn at_rerun<'a>(view: &ApiView<'_>, job: &Job, due: DueTime<'a>) -> DueTime<'a> {
-    job.without_waiting_retries(&due, view.now.wall).unwrap_or(due)
+    let closed = job.without_waiting_retries(&due, view.now.wall);
+    closed.or_else(|| view.state.part_to_rerun(job, &due)).unwrap_or(due)
 }
 
 /// Whether the `lost` run is an HTTP request that has timed out, however late it has started.
@@ -199,6 +220,14 @@ pub(super) fn candidates<'a>(
     for due in after_parent(job) {
         if range.contains(&due.at) && known.insert(identity(&due)) {
             all.push(due);
+        }
+    }
+    for due in &mut all {
+        if due.trigger() != FireTrigger::Manual
+            && let Some(part) = view.state.part_to_rerun(job, due)
+            && job.without_waiting_retries(due, view.now.wall).is_none()
+        {
+            *due = part;
         }
     }
     all.stable_sort_by_key(identity);

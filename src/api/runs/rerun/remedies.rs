@@ -7,16 +7,20 @@
 use std::collections::BTreeSet;
 
 use bellwether_api_types::execution::other_values;
+use bellwether_api_types::steps::is_of_stopped_roll;
 use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::NodeId;
 use bellwether_job::SpecReader;
 use bellwether_job::fields::value::Texts;
 use bellwether_scheduler::run::launch::execution_id;
-use bellwether_scheduler::schedule::{RERUNS_MAX, Repeated, Unsuccessful, is_open, next_of_second};
+use bellwether_scheduler::schedule::{
+    RERUNS_MAX, RecentRuns, Repeated, Unsuccessful, is_open, next_of_second,
+};
 use bellwether_scheduler::store::{
     Claim, DueTime, Execution, FireTrigger, IncidentKind, Job, WorkValues,
 };
 
+use super::clean_ups::Restart;
 use super::planner::{Work, shown};
 use super::undone;
 use crate::ApiView;
@@ -51,6 +55,9 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
     let name = &job.name;
     if can_rerun_undone(view, job) {
         add(RemedyKind::Rerun, "To repeat the work".into(), format!("bellwether rerun {name}"));
+    } else if let Some(restart) = restart_of_undone(view, job) {
+        let purpose = format!("To begin again, since {} has cleaned up", restart.clean_up);
+        add(RemedyKind::Run, purpose, restart.command);
     } else if may_have_moved(view, job) {
         let purpose = "If another node has taken over the work".into();
         add(RemedyKind::Run, purpose, format!("bellwether run {name}"));
@@ -67,7 +74,10 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
     }
     for (node, is_drained) in nodes_apart(view, job) {
         if is_drained {
-            let purpose = format!("To let {node} run it again");
+            let purpose = match job.rolling() {
+                Some(_) => format!("To rerun it on {node}, first"),
+                None => format!("To let {node} run it again"),
+            };
             add(RemedyKind::Undrain, purpose, format!("bellwether node undrain {node}"));
         }
         let command = format!("bellwether ack {name} --node {node} --reason TEXT");
@@ -86,8 +96,10 @@ fn nodes_apart<'a>(view: &ApiView<'a>, job: &Job) -> Vec<(&'a str, bool)> {
     for incident in job.incidents().open() {
         let Some(node) = incident.node else { continue };
         let Some(name) = state.last_name(node) else { continue };
-        all.insert(name);
-        newest = newest.max(Some((incident.opened, name)));
+        if !is_of_stopped_roll(incident) {
+            all.insert(name);
+            newest = newest.max(Some((incident.opened, name)));
+        }
         if state.is_drained(state.successor(node)) {
             drained.insert(name);
         }
@@ -122,10 +134,28 @@ pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> O
     if let Some(drained) = left_out.into_iter().find(|node| view.state.is_drained(*node)) {
         return Some(NextStep::Undrain(view.state.last_name(drained)?.to_owned()));
     }
+    if view.state.paused().is_none()
+        && let Some(restart) = work.restart(view, job, &due)
+    {
+        return Some(NextStep::Rerun(restart.command));
+    }
     if work.repeated.is_empty() || !starts(view, job, &due, &work, false) {
         return None;
     }
     Some(NextStep::Rerun(format!("bellwether rerun {selection}")))
+}
+
+/// The ID of the run of `due` whose kill makes `job` late, if that run can be repeated.
+pub(crate) fn killed_run(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option<String> {
+    let (run, _) = due.worst().filter(|(_, ending)| ending.is_killed_on_request())?;
+    let is_undone = !due.is_open()
+        && due.trigger() != FireTrigger::Manual
+        && RecentRuns::of(job).has_owed_kill();
+    if is_undone && can_rerun(view, job, run) {
+        Some(execution_id(view.state, run.id()))
+    } else {
+        None
+    }
 }
 
 /// Whether a rerun that names `run` would be accepted, and has a node that works.
@@ -164,6 +194,20 @@ fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
         planned.insert(rerun);
     }
     starts_any && undone::repetition(view, job, &wanted).is_none()
+}
+
+/// How to repeat the newest undone work of `job`, if a clean-up has followed it.
+fn restart_of_undone<'a>(view: &ApiView<'a>, job: &'a Job) -> Option<Restart<'a>> {
+    if view.state.paused().is_some() || view.state.child_count(&job.name) == 0 {
+        return None;
+    }
+    let due = undone::wanted(view, job).into_iter().rfind(|due| !is_open(job, due))?;
+    Work::only(Unsuccessful::of(job, &due).lacking).restart(view, job, &due)
+}
+
+/// Whether a clean-up has followed `due`, so that a rerun of `job` alone is refused.
+pub(crate) fn must_begin_again(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> bool {
+    Work::only(Unsuccessful::of(job, due).lacking).restart(view, job, due).is_some()
 }
 
 fn is_useful(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, claim: &Claim) -> bool {

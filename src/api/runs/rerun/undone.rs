@@ -1,6 +1,6 @@
 //! Decides what a rerun repeats that names only its job: the last failure of each open incident,
 //! the missed due times, and the newest due time whose retry waits. The earlier failures are only
-//! offered, because a frequent job may have hundreds.
+//! offered, because a frequent job may have hundreds. A roll resumes only its newest due time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,6 +91,11 @@ fn with_last_runs<'a>(
     let mut known = BTreeSet::new();
     wanted.retain(|due| known.insert(identity(job, due)));
     wanted.stable_sort_by_key(|due| identity(job, due));
+    // A roll that has stopped three nights in a row must not restart each host three times.
+    if job.rolling().is_some() && !job.catches_up_all() {
+        let newest = wanted.iter().rfind(|due| !job.is_other_work(due)).map(|due| due.at);
+        wanted.retain(|due| job.is_other_work(due) || Some(due.at) == newest);
+    }
     wanted
 }
 
@@ -153,7 +158,10 @@ fn lacking<'a>(view: &ApiView<'a>, job: &'a Job, kind: IncidentKind) -> Vec<DueT
 
 /// Whether `incident` has due times of the schedule that the history no longer has.
 fn has_dropped(job: &Job, incident: &Incident, kept: &[DueTime<'_>]) -> bool {
-    let is_manual = incident.last.execution().is_some_and(|it| it.trigger == FireTrigger::Manual);
+    let is_manual = incident.last.execution().is_some_and(|last| {
+        last.trigger == FireTrigger::Manual
+            || job.due_time_of(last.id()).is_some_and(|due| due.trigger() == FireTrigger::Manual)
+    });
     let own = kept.iter().filter(|due| incident.due.contains(due.at));
     let count: usize = own.map(|due| due.count.max(1) as usize).sum();
     // A due time lacks nothing until its runs on the other nodes have ended.

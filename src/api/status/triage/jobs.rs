@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use bellwether_api_types::steps::is_of_stopped_roll;
 use bellwether_job::fields::value::Word;
 use bellwether_scheduler::schedule::{Budget, deadline_source};
 use bellwether_scheduler::store::{
@@ -15,7 +16,9 @@ use crate::jobs::read::state::{ends_by_acknowledgement, name_of};
 use crate::runs::holders::job_of;
 use crate::runs::rerun::remedies;
 use crate::types::JobStateName::{self, Failing, Late, Long, Lost, Missed};
-use crate::types::{GroupPart, JobGroup, JobState, JsonStr, RemedyKind, RowKind, TriageRow};
+use crate::types::{
+    GroupPart, JobGroup, JobState, JsonStr, Progress, RemedyKind, RowKind, TriageRow,
+};
 
 /// The row of one job, or of a part of a group.
 pub(super) struct JobRow {
@@ -53,7 +56,17 @@ impl JobRow {
         };
         if group.jobs == 1 {
             row.nodes = nodes_of(view, job, worst);
+            row.progress = progress_of(view, job, worst);
         }
+        if state == Late
+            && let Some(due) = job.ended_due_times().find(|due| !job.is_other_work(due))
+            && let Some(run) = remedies::killed_run(view, job, &due)
+        {
+            row.advice = format!("To repeat the work: bellwether rerun {run}").into();
+        }
+        row.stopped_jobs = view.stopped_jobs(job);
+        let stopped: usize = row.stopped_jobs.iter().map(|it| it.job_names.len()).sum();
+        budget.spend(stopped * (4 + job.active_incidents().len() / 8));
         if let Some(silence) = job.silence_at(view.now.wall) {
             row.author = silence.author.clone().into();
             row.note = silence.note.clone().into();
@@ -84,6 +97,12 @@ impl JobRow {
     }
 }
 
+/// How far the due time has come that shows the problem `worst`.
+fn progress_of(view: &ApiView<'_>, job: &Job, worst: &JobState) -> Option<Progress> {
+    let at = worst.scheduled_for?.second();
+    view.progress(job, &job.due_times().find(|due| due.at == at)?)
+}
+
 /// The job that has made `job` late or missed, as `state` says: an ancestor that lacks a success,
 /// or the holder of its lock.
 fn awaited_job<'a>(view: &ApiView<'a>, job: &'a Job, state: JobStateName) -> Option<&'a Job> {
@@ -106,14 +125,22 @@ fn lock_holder<'a>(state: &'a State, job: &Job) -> Option<&'a Job> {
 fn nodes_of(view: &ApiView<'_>, job: &Job, worst: &JobState) -> Vec<JsonStr<'static>> {
     let state = view.state;
     let mut names = BTreeSet::new();
+    let mut stopped = BTreeSet::new();
     let mut lacks_node = false;
     for incident in job.active_incidents().iter().filter(|it| worst.state.is(name_of(it.kind))) {
+        if is_of_stopped_roll(incident) {
+            stopped.extend(incident.node.and_then(|node| state.last_name(node)));
+            continue;
+        }
         names.extend(incident.node.and_then(|node| state.last_name(node)));
         let reason = incident.last.skip_reason();
         lacks_node |= matches!(
             reason,
             Some(SkipReason::Unreachable | SkipReason::Unable(_) | SkipReason::Drained)
         );
+    }
+    if names.is_empty() {
+        names = stopped;
     }
     if !worst.node_name.is_empty() {
         names.insert(worst.node_name.raw());

@@ -11,6 +11,7 @@ mod ended;
 mod jobs;
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::mem::take;
 
 use bellwether_base::sort::StableSort;
@@ -33,7 +34,7 @@ use jobs::{Cause, JobRow};
 const OPEN_MAX: usize = 100;
 /// Most rows about standing problems, and about silenced jobs.
 const OTHERS_MAX: usize = 20;
-/// Most jobs and groups that a folded row names.
+/// Most jobs and groups that a folded row names before it counts the others.
 const NAMED_MAX: usize = 2;
 
 /// Collects the rows, in steps.
@@ -76,6 +77,7 @@ impl TriageList {
         self.jobs.stable_sort_by_key(|it| {
             (it.state, Reverse(it.row.job_count()), Reverse(it.row.since))
         });
+        name_blocked_jobs_once(&mut self.jobs);
         let (muted, loud): (Vec<_>, Vec<_>) = self.jobs.into_iter().partition(|it| it.is_muted);
         let mut silenced = Vec::from_iter(cluster::absent_nodes(view));
         silenced.extend(muted.into_iter().take(OTHERS_MAX).map(|it| it.row));
@@ -116,6 +118,18 @@ impl TriageList {
             omitted_ended: without_row(self.ended.jobs, &self.ended.rows),
             ended: self.ended.rows,
         }
+    }
+}
+
+/// A job with an open row as `blocked` is left out of the jobs that another row stops.
+fn name_blocked_jobs_once(jobs: &mut [JobRow]) {
+    let blocked = jobs.iter().filter(|it| it.state == JobStateName::Blocked && !it.is_muted);
+    let blocked = BTreeSet::from_iter(blocked.map(|it| it.row.job_name.clone()));
+    for JobRow { row, .. } in jobs {
+        for stopped in &mut row.stopped_jobs {
+            stopped.job_names.retain(|name| !blocked.contains(name));
+        }
+        row.stopped_jobs.retain(|stopped| !stopped.job_names.is_empty());
     }
 }
 
@@ -172,12 +186,19 @@ fn arranged(nodes: Vec<TriageRow>, jobs: Vec<JobRow>) -> Vec<TriageRow> {
 }
 
 /// The rows for the `consequences` of one cause. All missed jobs share one row, and all late jobs
-/// another. Any other job keeps its own row, because it has a run that somebody must look at.
+/// another. Any other job keeps its own row, because it has a run that somebody must look at. So
+/// does one that stops further jobs or hosts, which have nothing to do with the other jobs.
 fn folded(consequences: impl Iterator<Item = JobRow>) -> Vec<TriageRow> {
-    let is_alike = |one: &JobRow, next: &JobRow| {
-        one.state == next.state && matches!(one.state, JobStateName::Missed | JobStateName::Late)
+    let may_share = |job: &JobRow| {
+        let stops_roll = job.row.progress.as_ref().is_some_and(|it| !it.advice.is_empty());
+        matches!(job.state, JobStateName::Missed | JobStateName::Late)
+            && job.row.stopped_jobs.is_empty()
+            && !stops_roll
     };
-    Vec::from_iter(consequences).chunk_by(is_alike).map(joined).collect()
+    let mut jobs = Vec::from_iter(consequences);
+    jobs.stable_sort_by_key(|job| (job.state, may_share(job)));
+    let is_alike = |one: &JobRow, next: &JobRow| one.state == next.state && may_share(one);
+    jobs.chunk_by(is_alike).map(joined).collect()
 }
 
 fn joined(alike: &[JobRow]) -> TriageRow {
@@ -186,6 +207,7 @@ fn joined(alike: &[JobRow]) -> TriageRow {
         return first;
     }
     let mut all = TriageRow { kind: RowKind::Jobs.into(), file: "".into(), group_jobs: 0, ..first };
+    all.progress = None;
     let mut names = Vec::new();
     for JobRow { row, .. } in alike {
         names.push(row.name.raw());
@@ -197,7 +219,9 @@ fn joined(alike: &[JobRow]) -> TriageRow {
     }
     names.sort_unstable();
     names.dedup();
-    all.name = abridged(&names, NAMED_MAX).into();
+    // "and 1 more" is no shorter than a name.
+    let named = if names.len() == NAMED_MAX + 1 { names.len() } else { NAMED_MAX };
+    all.name = abridged(&names, named).into();
     all.nodes.sort_unstable();
     all.nodes.dedup();
     all

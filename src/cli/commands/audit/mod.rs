@@ -322,7 +322,8 @@ fn text(cx: &CliContext<'_>, entry: &LogEntry) -> String {
         let job = if name.is_empty() { String::new() } else { format!("job {name}: ") };
         details += &format!("\n    {job}{}", entry.reason);
     }
-    let head = format!("{time}  {caller}  {action}  {object}{details}");
+    let rest = format!("{object}{details}");
+    let head = format!("{time}  {caller}  {action}  {}", rest.strip_prefix(": ").unwrap_or(&rest));
     let mut lines = format!("{}\n", head.trim_end());
     for KeyChange { key, old, new } in &entry.changes {
         lines += &diff(key.raw(), old, new);

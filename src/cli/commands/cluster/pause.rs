@@ -8,9 +8,9 @@ use bellwether_base::text::nearest;
 
 use crate::client::ApiRequest;
 use crate::client::failure::Failure;
-use crate::commands::common::changes::{TimedRequest, change};
+use crate::commands::common::changes::{TimedRequest, after_pause, change};
 use crate::commands::common::times::until;
-use crate::context::{CliContext, confirm, is_interactive};
+use crate::context::{CliContext, confirm, count_of_jobs, is_interactive};
 
 /// Words that follow `pause` in the belief that they are subcommands.
 const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
@@ -37,6 +37,9 @@ pub(crate) fn pause(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     };
     let planned = format!("suspend the schedules of all jobs{until}");
     cx.report(&done, if is_changed { &planned } else { "not change the pause" })?;
+    if !cx.line.is_dry_run() {
+        log::info!("{}", after_pause(&pause));
+    }
     Ok(ExitCode::SUCCESS)
 }
 
@@ -86,7 +89,14 @@ fn job_meant(cx: &CliContext<'_>, word: &str) -> Result<Option<String>, Failure>
 }
 
 pub(crate) fn unpause(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
-    cx.client.send(ApiRequest::post("/v1/unpause"))?;
+    let request = ApiRequest::post(&cx.with_options("/v1/unpause"));
+    let ended: PauseState<'_> = cx.client.fetch(request)?;
     cx.report("Jobs are started by their schedules again.", "resume the schedules of all jobs")?;
+    if cx.line.has("skip") {
+        log::info!("{}", after_pause(&ended));
+    } else if ended.deferred_jobs > 0 {
+        let jobs = count_of_jobs(ended.deferred_jobs);
+        log::info!("the pause has deferred due times of {jobs}; they run as far as catchup allows");
+    }
     Ok(ExitCode::SUCCESS)
 }

@@ -50,7 +50,19 @@ pub(crate) fn next_run(cx: &CliContext<'_>, job: &Job) -> String {
         }
         next if !next.is_empty() => format!("; next run: {next}"),
         _ if cx.line.is_dry_run() => String::new(),
+        _ if !job.disabled && !job.parent_job.is_empty() => {
+            format!("; it runs after {}", job.parent_job)
+        }
         _ => "; it has no next run".to_owned(),
+    }
+}
+
+/// What becomes of the due times of `pause`.
+pub(crate) fn after_pause(pause: &PauseState<'_>) -> &'static str {
+    if pause.defers {
+        "due times in the pause follow catchup when it ends"
+    } else {
+        "due times in the pause are dropped, except those of ephemeral one-off jobs"
     }
 }
 
@@ -78,6 +90,9 @@ impl TimedRequest {
         let mut query = Vec::new();
         if only_extends || cx.line.has("extend") {
             query.push("extend".to_owned());
+        }
+        if cx.line.has("skip") {
+            query.push("skip".to_owned());
         }
         if cx.line.has("until") || keys.contains_key("from") {
             query.push(format!("timezone={}", in_path(cx.zone().name())));

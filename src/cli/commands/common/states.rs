@@ -85,6 +85,7 @@ pub(crate) fn clause(cx: &CliContext<'_>, name: &str, state: &JobState, detail: 
         }
         Some(JobStateName::Long) => return format!("running too long{since}{on}"),
         Some(JobStateName::Late) => format!("late{since}"),
+        Some(JobStateName::Stopped) => state.state.to_string(),
         Some(JobStateName::Suspended | JobStateName::Silenced) => match state.until {
             Some(until) => format!("{}, ends at {}", word(cx, state), cx.time(until)),
             None => word(cx, state),

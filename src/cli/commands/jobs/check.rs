@@ -1,6 +1,6 @@
 //! `bellwether job check`: finds the errors in files of jobs, without an agent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::quoted;
 use bellwether_job::format::file::{self, FileJob};
 use bellwether_job::node_files::{FileFault, Source, check_together, first_beyond_limits};
-use bellwether_job::{Context, Spec};
+use bellwether_job::{Context, Hosts, Spec};
 use bellwether_sys::clock;
 
 use super::apply::{STDIN, read};
@@ -34,9 +34,10 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
     let zones = FileZones::system();
     let cron = rules_of_host();
     let node = if check_name(&world.hostname).is_ok() { &world.hostname } else { "node" };
+    let default_run_on = load::default_run_on(world);
     let mut checker = Checker {
         node,
-        context: local_context(&zones, clock::now().wall),
+        context: Context { default_run_on, ..local_context(&zones, clock::now().wall) },
         cron: &cron,
         directories: agent_directories(world),
         chosen: None,
@@ -53,6 +54,7 @@ pub(crate) fn run(line: &CommandLine, world: &World, out: &mut dyn Write) -> Exi
         checker.add(Path::new(path));
     }
     checker.compare_files();
+    checker.check_hosts();
     let Checker { files, jobs, errors, .. } = checker;
     let files = counted(files, "file");
     if errors.is_empty() {
@@ -180,6 +182,24 @@ impl<'a> Checker<'a> {
         checked.errors.extend(checked.traps);
         checked.errors.stable_sort();
         self.errors.extend(checked.errors.into_iter().map(|error| FileProblem::at(path, error)));
+    }
+
+    /// Finds the dependent jobs that `job apply` would not create without a `run_on`.
+    fn check_hosts(&mut self) {
+        let named = BTreeMap::from_iter(self.jobs.iter().map(|(.., spec)| (&*spec.name, spec)));
+        let find = |name: &str| Some(Hosts::of(named.get(name)?));
+        for (path, job, spec) in &self.jobs {
+            if job.keys.contains_key("run_on")
+                || !spec.depends_on_parent_hosts(self.context.default_run_on)
+            {
+                continue;
+            }
+            match Hosts::of(spec).choose(&find).map(|choice| choice.warning) {
+                Ok(None) => {}
+                Ok(Some(warning)) => log::warn!("{}", FileProblem::at(path, (job.line, warning))),
+                Err(error) => self.errors.push(FileProblem::at(path, located(job, &error))),
+            }
+        }
     }
 
     /// Finds the errors that only several files together have.

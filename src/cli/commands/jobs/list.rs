@@ -327,10 +327,14 @@ impl StateCounts {
         }
         let problem = job.states.iter().flatten().find(|state| state.needs_attention());
         let is_suspended = |state: &JobState| state.state.is(JobStateName::Suspended);
+        let is_stopped = |state: &JobState| state.state.is(JobStateName::Stopped);
         let word = match problem {
             Some(state) => state.state.to_string(),
             None if job.disabled => "disabled".into(),
             None if job.states.iter().flatten().any(is_suspended) => "paused".into(),
+            None if job.states.iter().flatten().any(is_stopped) => {
+                JobStateName::Stopped.as_str().into()
+            }
             None if !job.standing_problems.is_empty() => MISCONFIGURED.into(),
             None => FINE.into(),
         };

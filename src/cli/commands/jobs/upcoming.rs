@@ -10,6 +10,7 @@ use bellwether_cron::civil::parse_rfc3339;
 
 use crate::client::failure::Failure;
 use crate::client::read_json;
+use crate::commands::common::changes::after_pause;
 use crate::commands::common::receivers::{ReceiverCounts, name_of};
 use crate::commands::common::selection::{check_selectors, narrowed, with_parameter};
 use crate::commands::common::states::stop_clause;
@@ -44,6 +45,7 @@ pub(crate) fn upcoming(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let pause: PauseState<'_> = cx.client.get("/v1/pause")?;
     if pause.paused {
         log::warn!("no due time runs while the cluster is paused{}", until(cx, pause.until));
+        log::info!("{}", after_pause(&pause));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -147,8 +149,11 @@ fn push_job(
     Ok(())
 }
 
-/// `remark`, after what stops `step` at the due time `at`.
-fn with_stop(cx: &CliContext<'_>, remark: String, step: Option<&PlanStep>, at: Wall) -> String {
+/// `remark`, after what stops `step` at the due time `at`, and before what it has left undone.
+fn with_stop(cx: &CliContext<'_>, mut remark: String, step: Option<&PlanStep>, at: Wall) -> String {
+    if let Some(progress) = step.and_then(|step| step.progress.as_ref()) {
+        remark += &format!("; now {}", progress.text);
+    }
     let mut stops = step.into_iter().flat_map(|step| &step.stops);
     let Some(stop) = stops.find(|stop| stop.until.is_none_or(|until| at < until)) else {
         return remark;
@@ -180,9 +185,17 @@ fn hosts(step: &PlanStep) -> String {
         1..=HOSTS_NAMED => all_of(step.nodes.iter().map(ToString::to_string)),
         count => counted(count, "host"),
     };
-    if step.wanted_nodes < step.node_count {
+    let mut text = if step.wanted_nodes < step.node_count {
         format!("on {} of {names}", step.wanted_nodes)
     } else {
         format!("on {names}")
+    };
+    if step.rolling > 0 {
+        text += &format!(", {} at a time", step.rolling);
+    }
+    match step.parent_on.raw() {
+        "failure" => text + ", only after a failure",
+        "always" => text + ", also after a failure",
+        _ => text,
     }
 }

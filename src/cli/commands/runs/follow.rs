@@ -8,8 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use bellwether_api_types::steps::{AWAITS_RELEASE, AWAITS_TURN};
 use bellwether_api_types::types::ExecutionState::Ended;
-use bellwether_api_types::types::Job;
+use bellwether_api_types::types::{Explanation, HostState, Job};
+use bellwether_base::sort::StableSort;
 use bellwether_scheduler::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_sys::file::wait_readable;
 use bellwether_sys::signal::{Signal, SignalPipe};
@@ -53,13 +55,37 @@ pub(super) fn follow_group(
     let mut shown: Vec<String> = Vec::new();
     let job_user = LazyCell::new(|| user_of(cx, job.name.raw()));
     let mut tries_left = RETRY_WITHIN;
+    let mut hosts = Vec::new();
     loop {
         let runs = runs_of(cx, path, group)?;
-        let new = runs.iter().find(|run| !shown.contains(&run.id.to_string()));
-        if let Some(run) = new {
+        let mut unseen = Vec::from_iter(runs.iter());
+        unseen.retain(|run| !shown.contains(&run.id.to_string()));
+        if job.rolling > 0 {
+            unseen.retain(|run| !is_unstarted(run));
+            let has_rest = !unseen.is_empty();
+            // Nobody knows yet which of these is next, or whether any is.
+            unseen.retain(|run| run.reason != AWAITS_TURN && run.reason != AWAITS_RELEASE);
+            unseen.stable_sort_by_key(|run| {
+                (!hosts.contains(&run.node_name), waits(run), run.started_at, run.attempt)
+            });
+            if has_rest && unseen.is_empty() {
+                detach.is_at(job.name.raw());
+                pause();
+                continue;
+            }
+        }
+        if let Some(run) = unseen.first() {
             let id = run.id.to_string();
-            log::info!("run {id} on {}", run.node_name);
-            if waits(run) {
+            let mut place = String::new();
+            if job.rolling > 0 {
+                if !hosts.contains(&run.node_name) {
+                    hosts.push(run.node_name.clone());
+                }
+                let before = hosts.iter().take_while(|host| **host != run.node_name).count();
+                place = format!(", host {} of {}", before + 1, last_attempts(&runs).len());
+            }
+            log::info!("run {id} on {}{place}", run.node_name);
+            if waits(run) && run.reason != AWAITS_RELEASE {
                 log::info!("{}", run.reason);
             }
             detach.is_at(&id);
@@ -87,6 +113,11 @@ pub(super) fn follow_group(
             log::warn!("no run has appeared; see: bellwether why {}", job.name);
             return Ok(NOBODY_KNOWS);
         }
+        if job.rolling > 0
+            && let Some(code) = conclude_roll(cx, path, &last)
+        {
+            return Ok(code);
+        }
         return Ok(conclude(cx, &last));
     }
 }
@@ -98,6 +129,23 @@ fn may_be_retried(run: &Execution, all: &[Execution], job: &Job) -> bool {
     let is_known = matches!(run.state.known(), Some(Ended(Failed | TimedOut)));
     let is_lost = run.state.is(Ended(Lost)) && job.idempotent;
     (is_known || is_lost) && has_retry && !run.final_status
+}
+
+/// Says where a roll has stopped, and what resumes it. Returns the exit code of the host that has
+/// stopped it; `None` if every host has had its turn.
+fn conclude_roll(cx: &CliContext<'_>, path: &str, runs: &[&Execution]) -> Option<u8> {
+    let unstarted = runs.iter().find(|run| is_unstarted(run))?;
+    let target = format!("{path}/why?at={}", in_path(unstarted.id.raw()));
+    let progress = cx.client.get::<Explanation<'_>>(&target).ok()?.progress?;
+    if progress.count(HostState::Stopped) == 0 {
+        return None;
+    }
+    log::error!("the roll has stopped: {}", progress.text);
+    for sentence in progress.advice.to_string().split_terminator(". ") {
+        log::info!("{}", sentence.replacen("To ", "to ", 1));
+    }
+    let busy = runs.iter().filter(|run| !is_unstarted(run) && !run.nothing_to_do);
+    Some(busy.map(|run| exit_code(run)).find(|code| *code != 0).unwrap_or(NOBODY_KNOWS))
 }
 
 /// Says how the job ended on each node if there are several. Returns the first exit code that is
@@ -120,12 +168,24 @@ fn conclude(cx: &CliContext<'_>, runs: &[&Execution]) -> u8 {
                 );
             }
             0 => log::info!("succeeded on all {} nodes", runs.len()),
-            count => log::info!("failed on {count} of {} nodes", runs.len()),
+            count => {
+                let unstarted = busy.iter().filter(|run| is_unstarted(run)).count();
+                log::info!("{} of {} nodes", shortfall(count - unstarted, unstarted), runs.len());
+            }
         }
     }
     match runs.first() {
         Some(run) if busy.is_empty() => exit_code(run),
         Some(_) | None => failed.first().copied().unwrap_or(0),
+    }
+}
+
+/// On how many nodes the job has not succeeded. One that was drained or down has not failed.
+fn shortfall(failed: usize, unstarted: usize) -> String {
+    match (failed, unstarted) {
+        (_, 0) => format!("failed on {failed}"),
+        (0, _) => format!("did not start on {unstarted}"),
+        _ => format!("failed on {failed} and did not start on {unstarted}"),
     }
 }
 

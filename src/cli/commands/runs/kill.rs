@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use bellwether_api_types::steps::AWAITS_TURN;
 use bellwether_api_types::types::Job;
 use bellwether_cron::one_off_time;
 
 use super::leftovers;
-use super::lookup::{Execution, is_open, is_run, run_with_id};
+use super::lookup::{Execution, is_open, is_run, run_with_id, waits};
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, in_path, job_path};
 use crate::context::CliContext;
@@ -44,6 +45,13 @@ pub(crate) fn kill(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         }
         left.extend(found);
     }
+    // The kill of the host that has the turn stops a roll, so that a rerun can resume it.
+    let awaits_turn = |run: &mut Execution| {
+        run.reason == AWAITS_TURN && cx.line.args.iter().all(|word| run.id != word.as_str())
+    };
+    let rolls = BTreeSet::from_iter(runs.extract_if(.., awaits_turn).map(|run| run.job_name));
+    let mut unstopped = rolls.clone();
+    let mut advised = BTreeSet::new();
     let mut seen = BTreeSet::new();
     for run in runs.iter().filter(|run| seen.insert(&run.id)) {
         let job = run.job_name.to_string();
@@ -60,9 +68,21 @@ pub(crate) fn kill(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         let fate = if run.still_running { of_process } else { "" };
         let done = format!("{id} of {job}: {}{fate}", after.state);
         cx.report(&done, &format!("{planned} {id} of {job}"))?;
-        if action == "kill" && is_open(run) && !cx.line.is_dry_run() {
+        if !after.success && !after.nothing_to_do {
+            unstopped.remove(&run.job_name);
+        }
+        // The runs that have waited for their parent may be hundreds.
+        let is_new = advised.insert(run.group) || !waits(run);
+        if action == "kill" && is_open(run) && is_new && !cx.line.is_dry_run() {
             advise(cx, run);
         }
+    }
+    // The turn has passed on in the meantime.
+    if runs.iter().any(|run| unstopped.contains(&run.job_name)) {
+        return kill(cx);
+    }
+    for job in rolls.iter().filter(|_| !cx.line.is_dry_run()) {
+        log::info!("the roll of {job} stops; to resume it: bellwether rerun {job}");
     }
     let mut seen = BTreeSet::new();
     for run in left.iter().filter(|run| seen.insert(&run.id)) {
@@ -82,8 +102,8 @@ fn advise(cx: &CliContext<'_>, run: &Execution) {
     let target = format!("{}?fields={fields}", job_path(run.job_name.raw()));
     let Ok(job) = cx.client.get::<Job>(&target) else { return };
     let Execution { id, job_name, .. } = run;
-    let children =
-        if job.totals.dependent_jobs.is_empty() { "" } else { ", and no dependent job starts" };
+    let has_children = !job.totals.dependent_jobs.is_empty();
+    let children = if has_children { ", and no job starts that needs its success" } else { "" };
     log::info!("the work of {id} is not done{children}");
     log::info!("to repeat it: bellwether rerun {id}");
     let incidents = format!("/v1/incidents?job={}&state=open&_end=1", in_path(job_name.raw()));

@@ -110,7 +110,14 @@ fn run_named(cx: &CliContext<'_>, word: &str) -> Result<Execution, Failure> {
     }
     let all = runs_of(cx, &path, run.group)?;
     let has_failed = |run: &&Execution| matches!(run.state.known(), Some(Ended(Failed | TimedOut)));
-    let run = last_attempts(&all).into_iter().find(has_failed).unwrap_or(run);
+    let last = last_attempts(&all);
+    let mut run = run;
+    // In a roll or a chain, the host that has started last says more than one that waits.
+    if last.iter().any(|it| waits(it) || is_unstarted(it)) {
+        let started = last.iter().copied().filter(|it| !waits(it) && !is_unstarted(it));
+        run = started.max_by_key(|it| it.started_at).unwrap_or(run);
+    }
+    let run = last.into_iter().find(has_failed).unwrap_or(run);
     log::info!("this is {}; for other nodes, see: bellwether runs {}", run.id, run.job_name);
     Ok(run.clone())
 }

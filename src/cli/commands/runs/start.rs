@@ -117,6 +117,16 @@ pub(super) fn conclude_start(
         _ => Vec::new(),
     };
     let mut message = start_message((name, due), &runs);
+    let hosts = runs.iter().filter(|run| !is_unstarted(run) && run.attempt == 1).count();
+    if job.rolling > 0 && hosts > 1 {
+        let width = job.rolling;
+        // That is only the state of the hosts after the one that has stopped the roll.
+        let due = due.replace(" (missed)", "");
+        message = format!(
+            "{name} rolls over {hosts} hosts{due}, {width} at a time; follow it: \
+             bellwether why {name}"
+        );
+    }
     if message.chars().count() > cx.columns() {
         // The command stays on one line, so that it can be copied.
         message = match message.split_once("; follow it") {

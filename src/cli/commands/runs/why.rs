@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use bellwether_api::ErrorCode;
 use bellwether_api_types::types::{
     ChangeSinceSuccess, ExecutionState, Explanation, JobGroup, JsonStr, Offsets, RemedyKind,
-    RerunPreview, Stop,
+    RerunPreview, Stop, StoppedJobs,
 };
 use bellwether_base::text::escape_control;
 use bellwether_cron::{self as cron, Zones};
@@ -162,6 +162,8 @@ fn of_job(cx: &CliContext<'_>, why: &Explanation<'_>) -> String {
         ("Time", if cx.line.args.len() > 1 { understood(cx, why) } else { String::new() }),
         ("Stage", why.stage.as_ref().map(ToString::to_string).unwrap_or_default()),
         ("Late", why.late.clone().unwrap_or_default().to_string()),
+        ("Hosts", why.progress.as_ref().map(|it| it.text.to_string()).unwrap_or_default()),
+        ("Stops", StoppedJobs::in_words(&why.stopped_jobs)),
         ("Hint", why.advice.to_string()),
         ("Schedule", why.schedule.clone().unwrap_or_default().to_string()),
         ("Next run", next),

@@ -8,6 +8,7 @@ use bellwether_base::english::counted;
 use super::lines::{rest_line, shown_max};
 use crate::client::failure::Failure;
 use crate::client::read_json;
+use crate::commands::common::groups;
 use crate::commands::common::receivers::{ReceiverCounts, name_of};
 use crate::commands::common::selection::narrowed;
 use crate::commands::common::states::with_short_time;
@@ -44,13 +45,8 @@ pub(super) fn running(cx: &CliContext<'_>, receivers: &ReceiverCounts) -> Result
     ] {
         let mut alike: Vec<Vec<&Execution<'_>>> = Vec::new();
         for run in runs.iter().filter(|run| activity(run) == wanted) {
-            let is_grouped = !run.job_group.is_empty() && !cx.line.has("all");
-            let is_of_group = |known: &&mut Vec<&Execution<'_>>| {
-                known[0].job_group == run.job_group
-                    && known.iter().all(|it| it.node_name != run.node_name)
-            };
-            match alike.iter_mut().find(is_of_group) {
-                Some(known) if is_grouped => known.push(run),
+            match alike.iter_mut().find(|known| is_alike(known, run)) {
+                Some(known) if !cx.line.has("all") => known.push(run),
                 Some(_) | None => alike.push(vec![run]),
             }
         }
@@ -72,6 +68,20 @@ pub(super) fn running(cx: &CliContext<'_>, receivers: &ReceiverCounts) -> Result
         }
     }
     Ok(lines + &rest_line(cx, count, shown) + &open_calls(cx, receivers))
+}
+
+/// Whether `run` shares the line of `known`: it is of the same group, or waits for the same on
+/// another host.
+fn is_alike(known: &[&Execution<'_>], run: &Execution<'_>) -> bool {
+    let first = known[0];
+    let is_same = if run.job_group.is_empty() {
+        activity(run) == ActivityName::Queued
+            && first.job_name == run.job_name
+            && first.reason == run.reason
+    } else {
+        first.job_group == run.job_group
+    };
+    is_same && known.iter().all(|it| it.node_name != run.node_name)
 }
 
 /// A line for each receiver that has calls which are open or queued.
@@ -109,6 +119,11 @@ fn open_runs(cx: &CliContext<'_>, runs: &[&Execution<'_>]) -> String {
     let run = runs[0];
     let head = match runs.len() {
         1 => format!("{} on {}", run.job_name, run.node_name),
+        _ if run.job_group.is_empty() => {
+            let mut names = Vec::from_iter(runs.iter().map(|it| it.node_name.clone()));
+            names.sort_unstable();
+            format!("{} on {}", run.job_name, groups::hosts(cx, &names))
+        }
         count => format!("{} on {count} hosts, the first", run.job_group),
     };
     let mut reason = with_short_time(cx, run.reason.to_string());
@@ -120,7 +135,9 @@ fn open_runs(cx: &CliContext<'_>, runs: &[&Execution<'_>]) -> String {
         (ActivityName::Running | ActivityName::Terminating, None) => {
             format!("{head} {}{}{reason}", cx.since(run.started_at), usual(run))
         }
-        (ActivityName::Queued | ActivityName::Unknown, None) if runs.len() > 1 => {
+        (ActivityName::Queued | ActivityName::Unknown, None)
+            if runs.len() > 1 && !run.job_group.is_empty() =>
+        {
             format!("{head} on {}{reason}", run.node_name)
         }
         (ActivityName::Queued | ActivityName::Unknown, None) => head + &reason,

@@ -95,10 +95,12 @@ fn height(cx: &CliContext<'_>, text: &str) -> usize {
 
 /// The open problems, if possible in `room` lines.
 fn table(cx: &CliContext<'_>, triage: &Triage, room: usize) -> String {
+    let stopped: usize = triage.open.iter().map(|row| row.stopped_jobs.len()).sum();
+    let room_of_rows = room.saturating_sub(stopped);
     let mut count = triage.open.len();
-    if count >= room && count > ROWS_MIN + 1 {
+    if count >= room_of_rows && count > ROWS_MIN + 1 {
         // The head and the line about the rest need room too.
-        count = count.min(room.saturating_sub(2).max(ROWS_MIN));
+        count = count.min(room_of_rows.saturating_sub(2).max(ROWS_MIN));
     }
     let (shown, rest) = split(&triage.open, count);
     let mut table = StatusTable::of(cx, &shown);
@@ -157,11 +159,18 @@ fn hints(cx: &CliContext<'_>, triage: &Triage) -> String {
     let causes = || triage.open.iter().filter(has_jobs).filter(|row| row.depth == 0);
     // Both are about the same row: whoever reads them takes them for alternatives.
     let undone = causes().find(|row| row.can_rerun || row.can_acknowledge);
-    if let Some(row) = undone.filter(|row| row.can_rerun) {
+    let resumption = |row: &TriageRow| row.progress.clone().unwrap_or_default().advice;
+    if let Some(advice) = triage.open.iter().map(resumption).find(|it| !it.is_empty()) {
+        for sentence in advice.to_string().split(". ") {
+            lines += &format!("  {sentence}\n");
+        }
+    }
+    if let Some(row) = undone.filter(|row| row.can_rerun && resumption(row).is_empty()) {
         let (jobs, part) = arguments(cx, triage, row);
         lines += &hint(cx, &format!("To repeat the work{part}"), &format!("rerun {jobs}"));
     }
     lines += &first_remedy_line(triage, RemedyKind::Run);
+    lines += &first_remedy_line(triage, RemedyKind::Undrain);
     if let Some(row) = undone.filter(|row| row.can_acknowledge) {
         let (jobs, part) = arguments(cx, triage, row);
         let purpose = format!("If nothing is left to do{part}");

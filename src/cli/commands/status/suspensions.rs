@@ -1,6 +1,6 @@
 //! The parts of `status` about a pause, and about silenced and disabled jobs.
 
-use bellwether_api_types::types::{JsonStr, PauseState, Suspension, SuspensionKind};
+use bellwether_api_types::types::{JsonStr, PauseState, StoppedJobs, Suspension, SuspensionKind};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
 use bellwether_base::time::Wall;
@@ -29,7 +29,8 @@ pub(super) fn paused(cx: &CliContext<'_>) -> Result<String, Failure> {
     };
     let details = details(cx, pause.until, &pause.author, &pause.note.unwrap_or_default());
     let line = format!("All schedules have been paused {since}{details}");
-    Ok(cx.wrap(line) + "  To resume: bellwether unpause\n")
+    let fate = if pause.defers { "catch up" } else { "drop the due times since then" };
+    Ok(cx.wrap(line) + &format!("  To resume, and {fate}: bellwether unpause\n"))
 }
 
 /// The jobs that are silenced or disabled: since when, by whom, until when and why. Those without
@@ -60,6 +61,16 @@ pub(super) fn suspended(cx: &CliContext<'_>) -> Result<String, Failure> {
         };
         let names = job_names(jobs);
         lines += &cx.wrap(format!("  {names}  {head}{}", details(cx, *until, author, note)));
+        let mut stopped = Vec::new();
+        for names in jobs.iter().flat_map(|it| &it.stopped_jobs).map(StoppedJobs::names) {
+            // The jobs of a group stop the same group.
+            if !stopped.contains(&names) {
+                stopped.push(names);
+            }
+        }
+        if !stopped.is_empty() {
+            lines += &cx.wrap(format!("    └ stopped: {}", abridged(&stopped, NAMED_MAX)));
+        }
     }
     Ok(lines + &rest_line(cx, count, alike.iter().map(Vec::len).sum()))
 }

@@ -1,7 +1,8 @@
 //! The open problems as a table with one row each.
 
 use bellwether_api_types::types::ExecutionState::Ended;
-use bellwether_api_types::types::{RowKind, TriageRow};
+use bellwether_api_types::types::{JobStateName, RowKind, StoppedJobs, TriageRow};
+use bellwether_job::fields::value::Word;
 use bellwether_scheduler::run::last_lines::last_line;
 use bellwether_scheduler::store::FinalState;
 
@@ -26,11 +27,14 @@ pub(super) struct StatusTable {
     lengths: [usize; HEAD.len()],
 }
 
+#[derive(Default)]
 struct StatusLine {
     cells: [String; HEAD.len()],
     /// What tells most about the cause.
     gist: String,
     whole_cause: String,
+    /// How far a roll or a chain has come on its hosts.
+    progress: String,
     advice: String,
     /// The command that lists the callbacks of its row.
     list_command: Option<String>,
@@ -43,16 +47,22 @@ impl StatusTable {
             cells,
             gist: "CAUSE".into(),
             whole_cause: "CAUSE".into(),
-            advice: String::new(),
-            list_command: None,
+            ..StatusLine::default()
         }];
-        let mut lengths = [0; HEAD.len()];
         for (at, row) in rows.iter().enumerate() {
-            let line = StatusLine::of(cx, row, at < OUTPUTS_MAX);
+            let mut line = StatusLine::of(cx, row, at < OUTPUTS_MAX);
+            // A node and the jobs that it blocks have the same advice.
+            if lines.iter().any(|above| above.advice == line.advice) {
+                line.advice.clear();
+            }
+            lines.push(line);
+            lines.extend(row.stopped_jobs.iter().map(|it| StatusLine::of_stopped(cx, row, it)));
+        }
+        let mut lengths = [0; HEAD.len()];
+        for line in &lines[1..] {
             for (longest, cell) in lengths.iter_mut().zip(&line.cells) {
                 *longest = cell.chars().count().max(*longest);
             }
-            lines.push(line);
         }
         Self { lines, lengths }
     }
@@ -88,6 +98,9 @@ impl StatusTable {
                 cx.wrap(cells.trim_end().into()) + &cx.wrap(format!("    {}", line.whole_cause))
             };
             text += &cx.painted(lines, 0);
+            if !line.progress.is_empty() {
+                text += &cx.wrap(format!("    {}", line.progress));
+            }
             if !line.advice.is_empty() {
                 text += &cx.wrap(format!("    {}", line.advice));
             }
@@ -163,21 +176,41 @@ impl StatusLine {
             _ => String::new(),
         };
         let state = if row.kind.is(RowKind::Node) { "node".into() } else { row.state.to_string() };
-        let cells = [cx.marked(&state), name(row), hosts(row), age.unwrap_or_default(), count];
+        let name = indented(row.depth, &row.name.to_string());
+        let cells = [cx.marked(&state), name, hosts(row), age.unwrap_or_default(), count];
         let set = if cx.line.has("all") { row.callbacks.as_ref() } else { None };
         let list_command =
             set.map(|set| format!("bellwether jobs{}{}", label_words(cx), options_for(set)));
-        Self { cells, gist, whole_cause, advice: row.advice.to_string(), list_command }
+        let progress = row.progress.as_ref().map(|it| it.text.to_string()).unwrap_or_default();
+        Self { cells, gist, whole_cause, progress, advice: row.advice.to_string(), list_command }
+    }
+
+    /// The line below `row` about the `jobs` that it stops.
+    fn of_stopped(cx: &CliContext<'_>, row: &TriageRow, jobs: &StoppedJobs) -> Self {
+        let hosts = match &jobs.nodes[..] {
+            _ if row.kind.is(RowKind::Group) => hosts(row),
+            [] => String::new(),
+            [only] => only.to_string(),
+            several => several.len().to_string(),
+        };
+        let state = cx.marked(JobStateName::Stopped.as_str());
+        let name = indented(row.depth + 1, &jobs.names());
+        let mut gist = format!("until {} succeeds", row.name);
+        if !jobs.nodes.is_empty() {
+            gist += &format!(" on {}", groups::hosts(cx, &jobs.nodes));
+        }
+        let cells = [state, name, hosts, String::new(), String::new()];
+        Self { cells, whole_cause: gist.clone(), gist, ..Self::default() }
     }
 }
 
-fn name(row: &TriageRow) -> String {
-    let branch = match row.depth {
+fn indented(depth: usize, name: &str) -> String {
+    let branch = match depth {
         0 => "",
         1 => "└ ",
         _ => "  └ ",
     };
-    format!("{branch}{}", row.name)
+    format!("{branch}{name}")
 }
 
 fn hosts(row: &TriageRow) -> String {

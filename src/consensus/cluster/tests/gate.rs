@@ -24,6 +24,7 @@ enum Shown {
     Scene(u32, fn(&mut World)),
 }
 
+#[expect(clippy::too_many_lines, reason = "one line for each fault")]
 fn shown_by(fault: InjectedFault) -> Shown {
     use Kind::{Crash, CrashAll, Cut, Delay, Doubled, Loss, Pause, Replay, Slow, Split};
     use Kind::{Stall, Wipe};
@@ -119,6 +120,13 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::RetryKeepsPlace
         | InjectedFault::CancelAfterRelease
         | InjectedFault::MoveKeepsRetry
+        | InjectedFault::ChildWaitsForAllNodes
+        | InjectedFault::ChildFollowsTwice
+        | InjectedFault::FailureBeforeLastRetry
+        | InjectedFault::RetryFreesTurn
+        | InjectedFault::TurnsPerFire
+        | InjectedFault::RollIgnoresFailure
+        | InjectedFault::PauseDropsWork
         | InjectedFault::RerunRepeatsDoneWork
         | InjectedFault::RerunOutlivesRelease
         | InjectedFault::DeletedCallIsOrdered

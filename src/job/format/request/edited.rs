@@ -100,22 +100,45 @@ impl Draft {
         values.any(|value| split_tag(value).1.is_some())
     }
 
-    /// Gives a body without `run_on` that of the `stored` job, if it has the tags of that job.
-    /// Returns whether it did.
+    /// Gives a body without `run_on` that of the `stored` job, if it has the tags of that job and
+    /// does not [outdate](Self::outdates_run_on) it. Returns whether it did.
     pub fn keep_run_on(&mut self, stored: &Spec) -> bool {
-        let tags = self.object.get("tags").and_then(Value::as_object);
-        let tags = tags.into_iter().flatten().map(|(key, value)| (key, value.as_str()));
-        let stored_tags = stored.tags.iter().map(|(key, value)| (key, Some(value.as_str())));
-        if self.sets("run_on") || !BTreeMap::from_iter(tags).into_iter().eq(stored_tags) {
+        if self.sets("run_on")
+            || !self.has_tags_of(stored)
+            || self.outdates_run_on(stored, Mode::Replace)
+        {
             return false;
         }
         let word = match stored.run_on {
             RunOn::All => "all",
             RunOn::Any => "any",
-            RunOn::Count(_) | RunOn::Parent => return false,
+            RunOn::Parent => "parent",
+            RunOn::Count(_) => return false,
         };
         self.set_default("run_on", None, word);
         true
+    }
+
+    /// Whether the `run_on` that a default has given to the `stored` job would be wrong for the
+    /// parent job, the tags or the `rolling` in the body.
+    pub fn outdates_run_on(&self, stored: &Spec, mode: Mode) -> bool {
+        let is_kept = |key| mode == Mode::Merge && !self.has(key);
+        let parent = self.object.get("parent_job").and_then(Value::as_str).unwrap_or_default();
+        let is_moved = !is_kept("parent_job") && parent != stored.parent_job;
+        let is_retagged = !is_kept("tags") && !self.has_tags_of(stored);
+        let rolls = unless_empty(self.object.get("rolling")).is_some_and(|count| *count != 0);
+        match stored.run_on {
+            RunOn::Parent => is_moved || is_retagged || rolls,
+            RunOn::Any => rolls || (is_moved && !parent.is_empty() && stored.tags.is_empty()),
+            RunOn::All | RunOn::Count(_) => false,
+        }
+    }
+
+    fn has_tags_of(&self, stored: &Spec) -> bool {
+        let tags = self.object.get("tags").and_then(Value::as_object);
+        let tags = tags.into_iter().flatten().map(|(key, value)| (key, value.as_str()));
+        let stored_tags = stored.tags.iter().map(|(key, value)| (key, Some(value.as_str())));
+        BTreeMap::from_iter(tags).into_iter().eq(stored_tags)
     }
 
     /// Leaves `run_on` to the default.

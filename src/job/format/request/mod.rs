@@ -205,6 +205,7 @@ impl Draft {
             (Mode::Merge, None) | (Mode::Replace, _) => Spec { name, ..Spec::default() },
         };
         let run_on_given = object.get("run_on").is_some_and(|value| !is_unset(value));
+        let has_run_on = object.contains_key("run_on");
         let names_shell = names_shell(&object);
         let mut warnings = processors::warnings(&object);
         let mut traps = Vec::new();
@@ -234,12 +235,12 @@ impl Draft {
         warnings.extend(warnings::about_request(&spec, &object));
         warnings.extend(warnings::about_values(&spec, context.nodes));
         check_times(&spec)?;
-        let is_anew = stored.is_none() || mode == Mode::Replace;
+        let is_or_was_child = !spec.parent_job.is_empty() || !base.0.parent_job.is_empty();
+        let is_anew = stored.is_none() || mode == Mode::Replace || (has_run_on && is_or_was_child);
         check_targets(&mut spec, run_on_given, is_anew)?;
-        if is_anew && !run_on_given && spec.tags.is_empty() {
-            spec.run_on = context.default_run_on;
-            let nodes = if stored.is_none() { context.nodes } else { 0 };
-            warnings.extend(warnings::about_nodes(spec.run_on, nodes));
+        let is_default = is_anew && !run_on_given;
+        if is_default {
+            warnings.extend(set_default_run_on(&mut spec, stored.is_none(), context));
         }
         let changed = if mode == Mode::Merge { stored } else { None };
         spec.sent.values = sent_values(given, changed, &spec);
@@ -251,11 +252,30 @@ impl Draft {
         traps.extend(new_traps(&spec, edited, names_shell, context.now));
         traps.extend(traps::misspelt_keys(&object));
         let mut job = ValidJob::new(spec, stored)?;
+        job.awaits_parent_hosts =
+            is_default && job.spec.depends_on_parent_hosts(context.default_run_on);
         job.traps = traps;
         job.ignored = listed_keys(&object);
         job.warnings = limited(warnings.into_iter().chain(job.warnings));
         Ok(job)
     }
+}
+
+/// Chooses the nodes of a job without `run_on`, and returns a warning about that.
+fn set_default_run_on(spec: &mut Spec, is_new: bool, context: &Context<'_>) -> Option<String> {
+    if !spec.tags.is_empty() || spec.rolling > 0 {
+        return None;
+    }
+    if spec.depends_on_parent_hosts(context.default_run_on) {
+        spec.run_on = RunOn::Parent;
+        return None;
+    }
+    spec.run_on = context.default_run_on;
+    let is_call_after_parent = !spec.parent_job.is_empty() && spec.run_on == RunOn::Any;
+    if !is_new || is_call_after_parent {
+        return None;
+    }
+    warnings::about_nodes(spec.run_on, context.nodes)
 }
 
 /// Whether a request has a value for `shell`, under either of its keys.

@@ -82,6 +82,8 @@ pub(super) struct Scrape {
     open_runs: OpenRunCounts,
     /// The jobs whose values are still to be computed, in reverse order.
     jobs: Vec<JobId>,
+    /// The jobs that the caller may know.
+    scope: Scope,
     series: Vec<JobSeries>,
 }
 
@@ -134,7 +136,8 @@ impl Responder<'_> {
             return self.reply(request, overloaded_by("too many clients read the metrics"));
         }
         let open_runs = OpenRunCounts::default();
-        let scrape = Scrape { step, open_runs, jobs: Vec::new(), series: Vec::new() };
+        let scope = Scope::default();
+        let scrape = Scrape { step, open_runs, jobs: Vec::new(), scope, series: Vec::new() };
         let stream = self.requests.streams.open(Stream::Scrape(Box::new(scrape)));
         let head = Response::new(200, Body::Stream(stream));
         let head = head.header("Content-Type", "text/plain; version=0.0.4; charset=utf-8");
@@ -217,6 +220,7 @@ impl Responder<'_> {
                 let is_in = |job: &_, budget: &mut _| scope.contains_within(job, budget);
                 if jobs.read_on(state, scheduler, now, &is_in) {
                     scrape.jobs = jobs.finish(state, buf);
+                    scrape.scope = scope.clone();
                     scrape.jobs.reverse();
                     scrape.step = ScrapeStep::Jobs;
                 }
@@ -262,7 +266,10 @@ impl Scrape {
         {
             let Some(job) = view.state().job(id) else { continue };
             budget.read_job(view.scheduler, job);
-            self.series.extend(JobSeries::of(view.state(), view.scheduler, dispatch, id, view.now));
+            let is_visible = &|job: &_| self.scope.contains(job);
+            let state = view.state();
+            let series = JobSeries::of(state, view.scheduler, dispatch, id, view.now, is_visible);
+            self.series.extend(series);
         }
         if self.jobs.is_empty() {
             self.step = ScrapeStep::Series(0, 0);

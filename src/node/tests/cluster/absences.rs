@@ -305,7 +305,7 @@ fn a_run_on_too_few_nodes_is_reported_only_if_no_later_one_has_enough_within_the
 }
 
 #[test]
-fn a_callback_that_is_due_in_a_pause_is_caught_up_or_reported() {
+fn a_callback_that_is_due_in_a_pause_that_skips_is_caught_up_or_reported() {
     for (mut keys, runs, wanted) in [
         (json!({ "schedule": once(30), "ephemeral": true }), 1, &[][..]),
         (json!({ "schedule": once(30), "ephemeral": true, "catchup": "skip" }), 0, &[Missed]),
@@ -315,7 +315,10 @@ fn a_callback_that_is_due_in_a_pause_is_caught_up_or_reported() {
         let mut world = with_one_worker();
         keys["run_on"] = json!("any");
         add_job(&mut world, "a", keys.clone());
-        assert_eq!(request(&mut world, Method::Post, "/v1/pause", &json!({ "for": "5m" })), 200);
+        assert_eq!(
+            request(&mut world, Method::Post, "/v1/pause?skip", &json!({ "for": "5m" })),
+            200
+        );
         pass_until(&mut world, 300);
         assert_eq!(processes(&world).len(), 0, "{keys}");
         pass_until(&mut world, 500);

@@ -56,10 +56,11 @@ fn missed_notifications(world: &World) -> usize {
 #[test]
 fn a_job_that_returns_has_missed_what_it_would_have_owed() {
     let disable = |time| format!(r#"jobs/a.n4/disable {{"for":"{time}"}}"#);
-    let rows: [([&str; 3], &str, &[i64]); 7] = [
+    let rows: [([&str; 3], &str, &[i64]); 8] = [
         (["", "", ""], FILE, &[40, 60, 80]),
-        (["", "pause", "unpause"], FILE, &[40, 80]),
-        (["", "", "pause"], FILE, &[40, 60]),
+        (["", "pause", "unpause"], FILE, &[40, 60, 80]),
+        (["", "pause", "unpause?skip"], FILE, &[40, 80]),
+        (["", "", "pause"], FILE, &[40, 60, 80]),
         ([&disable("25s"), "", ""], FILE, &[60, 80]),
         ([&disable("1h"), "", ""], FILE, &[]),
         (["", "", ""], &FILE.replace("20s", "25s"), &[]),

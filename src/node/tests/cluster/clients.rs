@@ -150,6 +150,9 @@ impl World {
             (7, _) => (Method::Delete, node),
             (8, _) => (Method::Post, format!("{node}/drain")),
             (9, _) => (Method::Post, format!("{node}/undrain")),
+            _ if state.paused().is_some_and(|pause| pause.since.0 % 3 == 0) => {
+                (Method::Post, "/v1/unpause?skip".into())
+            }
             _ if state.paused().is_some() => (Method::Post, "/v1/unpause".into()),
             _ => (Method::Post, "/v1/pause".into()),
         };

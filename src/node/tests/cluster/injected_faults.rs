@@ -18,7 +18,7 @@ const FAULTS: [(InjectedFault, u64, &str); 10] = [
     (InjectedFault::AcceptedNotFsynced, 0, "is asked for, and the runs log has"),
     (InjectedFault::ResumeFromNow, 6, "due times are decided in order"),
     (InjectedFault::MarkNotResetOnEdit, 0, "an edit of the times or an enable moves the mark"),
-    (InjectedFault::SecondTargetRefused, 0, "runs stay open"),
+    (InjectedFault::SecondTargetRefused, 1, "runs stay open"),
     (InjectedFault::BackStepRefires, 10, "no clock was wrong by hours"),
     (InjectedFault::LostIsRetried, 176, "is started a second time"),
     (InjectedFault::SkipWithoutRecord, 10, "due times are decided in order"),
@@ -38,12 +38,13 @@ const OF_VIEWS: [(InjectedFault, &str); 3] = [
 ];
 /// The faults of due times, the first seed with which each one is tested, and the rule of the model
 /// that it breaks.
-const OF_DUE_TIMES: [(InjectedFault, u64, &str); 6] = [
+const OF_DUE_TIMES: [(InjectedFault, u64, &str); 7] = [
     (InjectedFault::OverlapHidesMiss, 2, ledger::ONLY_WAIVERS_SKIP),
     (InjectedFault::ReturnCatchesNothingUp, 23, ledger::IS_CAUGHT_UP),
     (InjectedFault::OwedWorkIsSkipped, 2, ledger::OWED_WORK_WAITS),
     (InjectedFault::OtherWorkDisplaces, 38, ledger::ONLY_WAIVERS_SKIP),
-    (InjectedFault::CorrectedClockRepeats, 20, ledger::NOTHING_RUNS_TWICE),
+    (InjectedFault::CorrectedClockRepeats, 65, ledger::NOTHING_RUNS_TWICE),
+    (InjectedFault::ChildWaitsForAllNodes, 20, ledger::CHILD_IS_PROMPT),
     (InjectedFault::RerunIsGuessed, 297, ledger::SUCCESS_STAYS),
 ];
 /// Likewise, the faults of incidents and of `late`.
@@ -59,8 +60,8 @@ const OF_ATTENTION: [(InjectedFault, u64, &str); 13] = [
     (InjectedFault::AcknowledgedIsCaughtUp, 21, ledger::ACKNOWLEDGED_RESTS),
     (InjectedFault::AcknowledgedIsLate, 84, ledger::LATE_IS_OVERDUE),
     (InjectedFault::IncidentOutlivesNode, 32, ledger::SHOWN_IS_UNDONE),
-    (InjectedFault::LiveRunIsLate, 4, ledger::LATE_IS_OVERDUE),
-    (InjectedFault::LeaderJudgesUnheard, 16, ledger::LATE_IS_OVERDUE),
+    (InjectedFault::LiveRunIsLate, 10, ledger::LATE_IS_OVERDUE),
+    (InjectedFault::LeaderJudgesUnheard, 75, ledger::LATE_IS_OVERDUE),
 ];
 /// Most simulations that may be needed to detect a fault.
 const WORLDS_MAX: u64 = 100;
@@ -80,6 +81,7 @@ pub(super) fn named(name: &str) -> Option<InjectedFault> {
         InjectedFault::ChildLostOnFailover,
         InjectedFault::KillLostOnFailover,
         InjectedFault::PauseIsOwed,
+        InjectedFault::PauseDropsWork,
         InjectedFault::SnapshotWithoutOpenRuns,
         InjectedFault::MoveWithoutWithdrawal,
         InjectedFault::OrderOutlivesLease,
@@ -182,6 +184,11 @@ fn the_model_detects_a_due_time_that_a_corrected_clock_repeats() {
 #[test]
 fn the_model_detects_a_rerun_whose_original_is_guessed() {
     check_model_detects(InjectedFault::RerunIsGuessed);
+}
+
+#[test]
+fn the_model_detects_a_child_that_waits_for_the_other_nodes_of_its_parent() {
+    check_model_detects(InjectedFault::ChildWaitsForAllNodes);
 }
 
 #[test]

@@ -92,11 +92,13 @@ fn a_worker_that_was_frozen_catches_up_too() {
 }
 
 #[test]
-fn a_job_that_is_suspended_when_its_worker_returns_catches_nothing_up() {
-    for (suspend, resume) in
-        [("/v1/pause", "/v1/unpause"), ("/v1/jobs/a/toggle", "/v1/jobs/a/toggle")]
-    {
-        for (resumes_first, wanted) in [(true, [1, 0, 0, 1]), (false, [1, 0, 0, 0])] {
+fn a_job_that_is_suspended_when_its_worker_returns_catches_up_only_what_is_deferred() {
+    for (suspend, resume, deferred) in [
+        ("/v1/pause", "/v1/unpause", 1),
+        ("/v1/pause", "/v1/unpause?skip", 0),
+        ("/v1/jobs/a/toggle", "/v1/jobs/a/toggle", 0),
+    ] {
+        for (resumes_first, wanted) in [(true, [1, 0, 0, 1]), (false, [1, 0, 0, deferred])] {
             let mut world = before_outage(&json!({}));
             begin(&mut world, WORKER, Trouble::Dead);
             world.pass(61 * SECOND);
@@ -151,7 +153,9 @@ fn a_lost_run_that_has_succeeded_is_followed_once() {
         let has_succeeded = wanted == FinalState::Succeeded;
         assert_eq!(parent.due_time_of(run).and_then(|due| due.outcome()), Some(wanted), "{case}");
         assert_eq!(parent.is_failing(), !has_succeeded, "{case}");
-        let child_runs = state.job_named("b").expect("it exists").executions().count();
+        let child = state.job_named("b").expect("it exists");
+        let child_runs = child.executions().filter(|it| world.watch.started.contains(&it.id()));
+        let child_runs = child_runs.count();
         assert_eq!(child_runs, usize::from(has_succeeded), "{case}");
         assert_eq!(world.machines[WORKER].runs_held(), 0, "{case}");
     }

@@ -510,7 +510,7 @@ fn a_drained_node_gets_no_new_runs_after_a_restart_and_its_present_run_continues
 }
 
 /// A job is due each second. The cluster is paused for half a minute, and loses its leader during
-/// the pause.
+/// the pause, which ends with `skip`.
 fn paused_over_a_failover() {
     let mut world = calm(3, 4);
     with_clock_job(&mut world);
@@ -524,7 +524,7 @@ fn paused_over_a_failover() {
     assert_eq!(ask(&mut world, other, (Method::Get, "/ready"), ""), 200);
     assert_eq!(ask(&mut world, other, (Method::Post, "/v1/jobs/a/run"), ""), 409);
     assert_eq!(world.watch.oracle.counts.claims, before.claims, "nothing is fired");
-    assert_eq!(ask(&mut world, other, (Method::Post, "/v1/unpause"), ""), 200);
+    assert_eq!(ask(&mut world, other, (Method::Post, "/v1/unpause?skip"), ""), 200);
     world.pass(4 * SECOND);
     let after = world.watch.oracle.counts;
     let fired = after.claims - before.claims;
@@ -534,12 +534,12 @@ fn paused_over_a_failover() {
 }
 
 #[test]
-fn a_pause_survives_a_change_of_leader_and_its_due_times_are_not_caught_up() {
+fn a_pause_survives_a_change_of_leader_and_can_skip_its_due_times() {
     paused_over_a_failover();
 }
 
 #[test]
-fn a_pause_whose_due_times_are_caught_up_is_detected() {
+fn a_pause_whose_skipped_due_times_are_caught_up_is_detected() {
     let _making = Injection::new(Some(InjectedFault::PauseIsOwed));
     assert!(std::panic::catch_unwind(paused_over_a_failover).is_err());
 }

@@ -4,16 +4,17 @@ use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::{Concurrency, Spec};
 use bellwether_scheduler::store::{
-    Claim, Ending, FinalState, FireTrigger, Job, Queue, Reason, StateChange,
+    Claim, Ending, FinalState, FireTrigger, Job, Origin, Queue, Reason, StateChange,
 };
 
 use super::Oracle;
+use super::chains::Signal;
 use super::due_times::time_of_at;
 use crate::tests::launcher::Launchers;
 use crate::tests::turns::{Admission, Turn};
 
 impl Oracle {
-    /// Whether `run` waited for its offset, its place, its lock or its release before this record.
+    /// Whether `run` waited in any queue before this record.
     pub(super) fn was_queued(&self, run: RunId) -> bool {
         self.turns.is_queued(run)
             || self.slots.was_waiting(run)
@@ -60,14 +61,32 @@ impl Oracle {
     }
 
     /// Checks what becomes of the runs of a new fire.
-    pub(super) fn begin_fire(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
-        let Some(turn) = self.turn_of_claim(claim) else {
-            assert_eq!(self.state.fire(claim.job, index), None, "its parent has not succeeded");
-            return;
+    pub(super) fn begin_fire(&mut self, claim: &Claim, origin: Option<&Origin>, wall: Wall) {
+        let index = self.state.applied();
+        let turn = match (origin, claim.trigger) {
+            (Some(origin), _) => self.turn_after(claim, origin),
+            (None, FireTrigger::Rerun) if claim.is_node_catchup() => Turn::OfNode,
+            (None, FireTrigger::Rerun) => Turn::Rerun,
+            (None, FireTrigger::Catchup) => Turn::CaughtUp,
+            (None, _) if claim.inputs.is_other_work => Turn::Other,
+            (None, _) => Turn::Ordinary,
         };
         self.turn_of.insert(index, turn);
-        if !self.await_offsets(claim, (index, wall)) {
-            self.admit(claim, (index, wall));
+        let mut starting = Claim { targets: Vec::new(), ..claim.clone() };
+        for &node in &claim.targets {
+            let run = RunId { group: index, node, attempt: 1 };
+            let spec = &self.claimed[&index];
+            match origin.map_or(Signal::Start, |origin| self.signal(spec, origin, node)) {
+                Signal::Wait => self.set_aside(claim, node, Queue::Parent, wall),
+                Signal::Stop => assert_eq!(self.state.open_run(run), None, "{run} is stopped"),
+                Signal::Start if spec.rolling == 0 => starting.targets.push(node),
+                // The simulation of steps checks which rolls are refused.
+                Signal::Start if self.state.open_run(run).is_none() => {}
+                Signal::Start => self.set_aside(claim, node, Queue::Turn, wall),
+            }
+        }
+        if !starting.targets.is_empty() && !self.await_offsets(claim, (index, wall)) {
+            self.admit(&starting, (index, wall));
         }
         // `admit` has checked that a claim without runs was to be skipped.
         let job = self.state.job(claim.job).expect("it was claimed");
@@ -78,27 +97,12 @@ impl Oracle {
         }
     }
 
-    /// How the fire of `claim` waits for others; `None` if it is only recorded as missed.
-    fn turn_of_claim(&mut self, claim: &Claim) -> Option<Turn> {
-        match (claim.trigger, claim.parent) {
-            (FireTrigger::Rerun, Some(end)) => {
-                self.pending_turns.remove(&(claim.job, end)).flatten().map(|_| Turn::Rerun)
-            }
-            (FireTrigger::Rerun, _) if claim.is_node_catchup() => Some(Turn::OfNode),
-            (FireTrigger::Rerun, _) => Some(Turn::Rerun),
-            (FireTrigger::Catchup, _) => Some(Turn::CaughtUp),
-            (_, Some(end)) => self.pending_turns.remove(&(claim.job, end)).flatten(),
-            (_, None) if claim.inputs.is_other_work => Some(Turn::Other),
-            (_, None) => Some(Turn::Ordinary),
-        }
-    }
-
     /// Checks which runs of a new fire may start, wait or are skipped.
     fn admit(&mut self, claim: &Claim, (index, wall): (Index, Wall)) {
         let spec = self.claimed[&index].clone();
         let skipped = self.admit_as(claim, &spec, index, wall);
-        let fire = self.state.fire(claim.job, index);
-        let open = fire.map_or(0, |fire| fire.open_runs().count());
+        let open = self.state.fire(claim.job, index).into_iter().flat_map(|fire| fire.open_runs());
+        let open = open.filter(|run| claim.targets.contains(&run.node)).count();
         let what = "overlapping runs are skipped as the job says";
         assert_eq!(open, claim.targets.len() - skipped, "{}: {what}", spec.name);
     }
@@ -223,7 +227,7 @@ impl Oracle {
         }
     }
 
-    fn settle_turns(&mut self, id: JobId, wall: Wall) {
+    pub(super) fn settle_turns(&mut self, id: JobId, wall: Wall) {
         let spec = self.state.job(id).map(|job| Spec::from_bytes(&job.spec).unwrap());
         let newest = |mut run: RunId| {
             while let Some(&next) = self.retried.get(&run) {

@@ -21,7 +21,7 @@ pub(crate) struct Counts {
     pub(crate) retries: u64,
     /// Retries that ended because their job was deleted.
     pub(crate) dropped: u64,
-    /// Fires that followed the success of other jobs, and how many of them were given up.
+    /// Fires that followed other jobs, and how many of them were given up.
     pub(crate) chained: u64,
     pub(crate) unchained: u64,
     /// Decisions of operators.

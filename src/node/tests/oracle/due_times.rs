@@ -50,9 +50,10 @@ impl Oracle {
         schedule.next_after(after, &place).filter(|&due| due <= expires)
     }
 
-    pub(super) fn claim(&mut self, claim: &Claim, job: &Job, wall: Wall) {
+    /// `is_stopped` says that the claim only records what its parent has not let start.
+    pub(super) fn claim(&mut self, claim: &Claim, job: &Job, is_stopped: bool, wall: Wall) {
         self.counts.claims += 1;
-        // The success of a rerun repeats a child that was missed for the same due time.
+        // The success of a rerun repeats the due time of a child.
         if claim.trigger != FireTrigger::Rerun {
             assert_eq!(claim.parent.is_some(), claim.trigger == FireTrigger::Parent);
         }
@@ -60,14 +61,14 @@ impl Oracle {
         let is_bound = Spec::from_bytes(&job.spec).unwrap().run_on == RunOn::Parent;
         let has_other = claim.targets.iter().any(|&node| !self.state.is_drained(node));
         let may_name = (claim.trigger == FireTrigger::Rerun || is_bound) && has_other
-            || is_bound && claim.parent.is_some();
+            || claim.parent.is_some() && (is_bound || is_stopped);
         let is_owed = |node| job.facts.per_node && self.state.drain_end(node).is_some();
         let drained =
             claim.targets.iter().find(|&&node| self.state.is_drained(node) && !is_owed(node));
         assert!(drained.is_none() || may_name, "{}: a drained node gets nothing new", job.name);
         if let Some(end) = claim.parent {
             self.counts.chained += 1;
-            let owed = self.chained.remove(&(job.id, end));
+            let owed = self.chains.pending.remove(&(job.id, end));
             assert!(owed.is_some(), "{}: no fire is expected after the end at {end}", job.name);
         }
         self.counts.reruns += u64::from(claim.trigger == FireTrigger::Rerun);
@@ -86,7 +87,7 @@ impl Oracle {
         assert!(!job.facts.disabled, "a disabled job has no due times");
         if let Some(end) = skip.parent {
             self.counts.unchained += 1;
-            let owed = self.chained.remove(&(job.id, end));
+            let owed = self.chains.pending.remove(&(job.id, end));
             assert!(owed.is_some(), "{}: no fire is expected after the end at {end}", job.name);
             return;
         }
@@ -226,7 +227,8 @@ impl Oracle {
                 && old.expires_at.is_some_and(|at| at.second() < now));
         if put.facts.disabled || spec.parent_job.is_empty() {
             // The end of a parent's run may have been recorded after the decisions for the edit.
-            let mut owed = self.chained.keys().filter(|(id, _)| *id == job.id).count() as u64;
+            let mut owed =
+                self.chains.pending.keys().filter(|(id, _)| *id == job.id).count() as u64;
             owed += u64::from(is_late);
             self.edits.misses = Some((job.id, job.counts().missed_count + owed));
         }
@@ -279,16 +281,17 @@ impl Oracle {
         }
     }
 
-    /// Checks that the due times up to `last` are decided, except those of callbacks.
-    pub(super) fn unpaused(&mut self, last: Second, wall: Wall) {
+    /// Checks that a pause which `skips` has decided the due times up to `last`, except those of
+    /// callbacks.
+    pub(super) fn unpaused(&mut self, last: Second, skips: bool, wall: Wall) {
         self.counts.operations += 1;
         self.counts.expiries += u64::from(last < wall.second());
-        for job in self.state.jobs().filter(|job| job.decided_until < last) {
-            assert!(self.outlasts_pause(job), "due times in a pause are not caught up");
+        for job in self.state.jobs().filter(|job| skips && job.decided_until < last) {
+            assert!(self.outlasts_pause(job), "due times that a pause skips are not caught up");
         }
     }
 
-    /// Whether `job` is a callback, whose due time stays owed when a pause ends.
+    /// Whether `job` is a callback, whose due time stays owed even if a pause skips.
     pub(super) fn outlasts_pause(&self, job: &Job) -> bool {
         let spec = Spec::from_bytes(&job.spec).unwrap();
         spec.ephemeral && spec.schedule.starts_with("@at ")

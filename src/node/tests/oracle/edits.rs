@@ -12,7 +12,8 @@ use super::due_times::time_of_at;
 
 #[derive(Default)]
 pub(super) struct Edits {
-    /// The definitions that each retry has had, and each run that was held.
+    /// The definitions that each retry has had, and each run that has waited for its job to
+    /// be enabled, for its parent or for its turn.
     of_runs: BTreeMap<RunId, Vec<Spec>>,
     pub(super) manual_fires: BTreeSet<Index>,
     /// The runs for the former time of a one-off job.
@@ -61,7 +62,8 @@ impl Oracle {
         }
         for (run, id) in self.state.open_runs() {
             let is_held =
-                self.state.queue_of(run) == Some(Queue::Held) || self.turns.held(id).contains(&run);
+                matches!(self.state.queue_of(run), Some(Queue::Held | Queue::Parent | Queue::Turn))
+                    || self.turns.held(id).contains(&run);
             let is_new = match *change {
                 StateChange::Retried(_, new) | StateChange::Moved(_, _, new) => new == run,
                 _ => false,

@@ -60,8 +60,9 @@ impl Failures {
         }
     }
 
-    /// Handles a run with nothing to do. Its work has moved if its due time succeeds elsewhere.
-    fn was_idle(&mut self, run: RunId) {
+    /// Handles a run with nothing to do, or whose parent had nothing. Its work has moved if its due
+    /// time succeeds elsewhere.
+    pub(super) fn was_idle(&mut self, run: RunId) {
         let fire = self.fires.get_mut(&run.group).expect("it was claimed");
         fire.without_success.retain(|node| *node != run.node);
         // Another fire may have brought that success.

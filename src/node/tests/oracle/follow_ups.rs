@@ -1,4 +1,4 @@
-//! Checks what follows the end of a run: its retry, and the fires of the jobs that run after it.
+//! Checks what follows the end of a run: its retry, and the success of its fire.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,12 +8,11 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_job::spec::RETRY_WAIT_MAX;
 use bellwether_job::{Feature, Spec};
 use bellwether_scheduler::store::{
-    CHAINED_MAX, Claim, Ending, FinalState, FireKind, FireTrigger, Job, Original, Reason, Repeat,
-    Retry, StateChange,
+    Claim, Ending, FinalState, FireTrigger, Original, ParentResult, Reason, Repeat, Retry,
+    StateChange,
 };
 
 use super::Oracle;
-use crate::tests::turns::Turn;
 
 /// Tells one due time from all others.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -30,12 +29,6 @@ impl Oracle {
     pub(crate) fn owes_retry(&self) -> Option<(RunId, Wall)> {
         let all = self.owed.iter().map(|(&run, &(_, since))| (run, since));
         all.min_by_key(|&(_, since)| since)
-    }
-
-    /// The fire that has waited longest after the success of another job, and since when.
-    pub(crate) fn owes_chained(&self) -> Option<(JobId, Index, Wall)> {
-        let all = self.chained.iter().map(|(&(id, end), &since)| (id, end, since));
-        all.min_by_key(|&(.., since)| since)
     }
 
     /// The attempt that `run` retries.
@@ -76,8 +69,8 @@ impl Oracle {
     }
 
     /// Whether the last attempt of one target of the fire `group` has succeeded, and all others
-    /// have too or had nothing to do. `change` is that of the record at `index`.
-    pub(super) fn has_succeeded(&self, group: Index, index: Index, change: &StateChange) -> bool {
+    /// have too or had nothing to do. `change` is that of the last record.
+    pub(super) fn has_succeeded(&self, group: Index, change: &StateChange) -> bool {
         let Some((_, targets)) = self.fires.get(&group) else { return false };
         let mut ends = Vec::new();
         let mut is_certain = true;
@@ -96,21 +89,20 @@ impl Oracle {
             ends.push(ending.filter(|ending| is_done(ending)));
         }
         // A rerun with nothing to do completes the successes that the history still has.
-        let is_followed = matches!(change, StateChange::Completed(..))
-            || self.state.chained().any(|(_, end)| end == index);
+        let is_deleted = matches!(change, StateChange::Completed(..));
         if !has_done_work {
             return false;
         }
         if !is_certain {
-            return is_followed;
+            return is_deleted;
         }
         let Some(ends) = ends.into_iter().collect::<Option<Vec<_>>>() else { return false };
         // The failure counts unless the rerun has taken its place, or the history has dropped it.
         if self.leaves_a_failure(group) {
-            return is_followed;
+            return is_deleted;
         }
         ends.iter().any(|ending| ending.end == FinalState::Succeeded)
-            || self.fires_before.contains_key(&group) && is_followed
+            || self.fires_before.contains_key(&group) && is_deleted
     }
 
     fn last_attempt(&self, mut run: RunId) -> RunId {
@@ -187,86 +179,11 @@ impl Oracle {
         has_succeeded.values().any(|has| !has)
     }
 
-    /// Handles the success of the fire `group` of `job`. Each job that runs after it must get a
-    /// fire, if it may run.
-    pub(super) fn succeeded(&mut self, job: JobId, group: Index, (index, wall): (Index, Wall)) {
-        let spec = &self.claimed[&group];
-        let is_of_file = !spec.source_file.is_empty();
-        let returned = self.state.job_named(&spec.name).filter(|it| it.source().is_some());
-        let parent = if is_of_file { returned } else { self.state.job(job) };
-        let Some(parent) = parent else { return };
-        let now = wall.second();
-        // With many jobs, it would take long to read each definition for each success.
-        let follows = |child: &&Job| !child.timing.parent.is_empty();
-        let may_run = |child: &&Job| {
-            let spec = Spec::from_bytes(&child.spec).unwrap();
-            let begun = spec.starts_at.is_none_or(|at| at.second() <= now);
-            let over = spec.expires_at.is_some_and(|at| at.second() < now);
-            let paused = self.state.paused().is_some();
-            *spec.parent_job == *parent.name && !child.facts.disabled && begun && !over && !paused
-        };
-        for child in self.state.jobs_by_name().filter(follows).filter(may_run) {
-            let id = child.id;
-            // A rerun of such a child may have done the work. The model of due times checks that.
-            let mut dues = self.starts.dues.get(&group).into_iter().flatten();
-            let was_passed_over = dues.any(|due| self.passed_over.contains(&(id, *due)));
-            if was_passed_over && !self.state.chained_of(id).any(|end| end == index) {
-                continue;
-            }
-            let owed = self.chained.range((id, Index(0))..=(id, Index(u64::MAX))).count();
-            if owed < CHAINED_MAX {
-                self.chained.insert((id, index), wall);
-                let turn = match self.turn_of[&group] {
-                    Turn::OfNode => Turn::Rerun,
-                    turn => turn,
-                };
-                self.pending_turns.insert((id, index), Some(turn));
-                if !was_passed_over {
-                    let followed =
-                        self.followed(&Spec::from_bytes(&child.spec).unwrap(), job, group);
-                    self.starts.followed.insert((id, index), followed);
-                }
-            }
-        }
-    }
-
-    /// Takes from the state what follows a success on only some nodes, after a waiver or a removal
-    /// of the others. The model of due times checks that.
-    pub(super) fn accept_partial_successes(&mut self, wall: Wall) {
-        for (id, end) in self.state.chained() {
-            let Some(origin) = self.state.origin(id, end) else { continue };
-            if (origin.is_missed || self.has_removed_node) && !self.chained.contains_key(&(id, end))
-            {
-                let turn = match origin.kind {
-                    FireKind::Ordinary => Turn::Ordinary,
-                    FireKind::CaughtUp => Turn::CaughtUp,
-                    FireKind::Rerun | FireKind::NodeCatchup => Turn::Rerun,
-                    FireKind::OtherWork => Turn::Other,
-                };
-                if origin.is_missed {
-                    self.passed_over.insert((id, origin.due));
-                }
-                self.chained.insert((id, end), wall);
-                self.pending_turns.insert((id, end), (!origin.is_missed).then_some(turn));
-            }
-        }
-    }
-
-    /// Takes from the state whether the late report about `run` counts, and what follows it.
-    pub(super) fn accept_late_success(
-        &mut self,
-        job: JobId,
-        run: RunId,
-        (index, wall): (Index, Wall),
-    ) {
+    /// Takes from the state whether the late report about `run` counts.
+    pub(super) fn accept_late_success(&mut self, job: JobId, run: RunId) {
         let ending = self.state.job(job).and_then(|job| job.execution(run)?.run.outcome());
-        let Some(ending) = ending.filter(|it| it.end == FinalState::Succeeded) else { return };
-        self.ended.insert(run, ending);
-        for (id, end) in self.state.chained().filter(|(_, end)| *end == index) {
-            if self.state.origin(id, end).is_some_and(|origin| !origin.is_missed) {
-                self.chained.insert((id, end), wall);
-                self.pending_turns.insert((id, end), Some(Turn::Rerun));
-            }
+        if let Some(ending) = ending.filter(|it| it.end == FinalState::Succeeded) {
+            self.ended.insert(run, ending);
         }
     }
 
@@ -312,5 +229,6 @@ impl Oracle {
 }
 
 fn is_done(ending: &Ending) -> bool {
-    ending.end == FinalState::Succeeded || ending.reason == Some(Reason::SkipCode)
+    ending.end == FinalState::Succeeded
+        || matches!(ending.reason, Some(Reason::SkipCode | Reason::Parent(ParentResult::Idle)))
 }

@@ -6,6 +6,7 @@
 //! checked.
 
 mod admission;
+mod chains;
 mod counts;
 mod due_times;
 mod edits;
@@ -27,6 +28,7 @@ use bellwether_scheduler::store::{
     Record, State, StateChange,
 };
 
+use self::chains::Chains;
 use self::edits::Edits;
 use self::failures::Failures;
 use self::follow_ups::DueKey;
@@ -71,14 +73,9 @@ pub(super) struct Oracle {
     fires_before: BTreeMap<Index, Vec<Index>>,
     /// The earlier fires in the second of each rerun.
     repeated: BTreeMap<Index, Vec<Index>>,
-    /// Fires that must follow because another job has succeeded, and since when.
-    chained: BTreeMap<(JobId, Index), Wall>,
-    /// How these fires will wait, unless they are missed, and how each claimed fire does.
-    pending_turns: BTreeMap<(JobId, Index), Option<Turn>>,
+    chains: Chains,
+    /// How each fire waits for others.
     turn_of: BTreeMap<Index, Turn>,
-    has_removed_node: bool,
-    /// The children that were missed because their parent was partly waived, with its due time.
-    passed_over: BTreeSet<(JobId, Wall)>,
     /// The latest time until which any job was decided when the clock was set back.
     decided_before_step: Second,
     schedules: BTreeMap<String, Schedule>,
@@ -114,11 +111,8 @@ impl Oracle {
             due_fires: BTreeMap::new(),
             fires_before: BTreeMap::new(),
             repeated: BTreeMap::new(),
-            chained: BTreeMap::new(),
-            pending_turns: BTreeMap::new(),
+            chains: Chains::default(),
             turn_of: BTreeMap::new(),
-            has_removed_node: false,
-            passed_over: BTreeSet::new(),
             decided_before_step: Second(0),
             schedules: BTreeMap::new(),
             killed: BTreeSet::new(),
@@ -167,7 +161,16 @@ impl Oracle {
         let meant = self.meant(&record);
         let open = self.state.open_runs().map(|(run, _)| run);
         let unfinished = Vec::from_iter(open.chain(self.owed.keys().copied()));
-        if let Record::Operation(Operation::Unpause) = &record {
+        let origin = match &record {
+            Record::Claim(Claim { job, parent: Some(end), .. }) => {
+                self.state.origin(*job, *end).cloned()
+            }
+            _ => None,
+        };
+        let skips = matches!(record, Record::Operation(Operation::UnpauseSkipping))
+            || self.state.paused().is_some_and(|pause| pause.skips || !pause.defers());
+        let unpauses = matches!(&record, Record::Operation(operation) if operation.unpauses());
+        if unpauses && skips {
             let all: Vec<Job> =
                 self.state.jobs().filter(|job| !self.outlasts_pause(job)).cloned().collect();
             let owed = all.iter().find_map(|job| self.owes(job).filter(|&due| due <= paused_until));
@@ -223,6 +226,9 @@ impl Oracle {
             let what = "neither leaderships nor ends nor retries nor what is staged move a mark";
             assert_eq!(marks(&self.state), marks_before, "{what}");
         }
+        if unpauses && !skips {
+            assert_eq!(marks(&self.state), marks_before, "a pause drops no due time");
+        }
         if matches!(change, StateChange::Void(_) | StateChange::Unlinked(_) | StateChange::Staged) {
             return change;
         }
@@ -248,14 +254,14 @@ impl Oracle {
                 }
                 self.replace_retries(claim, (index, wall));
                 self.fires.insert(index, (job.id, claim.targets.clone()));
-                if claim.trigger == FireTrigger::Rerun && actor == "scheduler" {
+                if claim.is_node_catchup() {
                     self.catch_ups.insert(index);
                 }
                 self.failures.claimed(claim, (index, wall));
                 self.note_due_time(claim, (index, wall));
-                self.claim(claim, &job, wall);
-                self.check_origin(claim, (index, wall));
-                self.begin_fire(claim, (index, wall));
+                self.claim(claim, &job, self.state.fire(job.id, index).is_none(), wall);
+                self.check_origin(claim, origin.as_ref(), wall);
+                self.begin_fire(claim, origin.as_ref(), wall);
             }
             (Record::Release(run), _) if self.were_waiting.contains(run) => {}
             (Record::Release(run), _) => self.release(*run, wall),
@@ -272,19 +278,19 @@ impl Oracle {
                     if finished.ending.end == FinalState::Succeeded {
                         self.failures.succeeded(run);
                     }
-                    self.accept_late_success(job, run, (index, wall));
+                    self.accept_late_success(job, run);
                 } else {
                     self.finished(finished, launchers);
                     self.owe((job, run), &finished.ending, wall);
-                    let has_succeeded = self.has_succeeded(finished.run.group, index, &change);
+                    let has_succeeded = self.has_succeeded(finished.run.group, &change);
                     let is_completed = has_succeeded && is_ephemeral;
                     let what = "an ephemeral job is deleted when it succeeds, and no other one";
                     let is_deleted = matches!(change, StateChange::Completed(..));
                     assert_eq!(is_deleted, is_completed, "{run}: {what}");
                     assert!(!is_deleted || self.state.job(job).is_none(), "{run}: {what}");
                     self.counts.completed += u64::from(is_completed);
+                    self.check_followers(job, run, has_succeeded, wall);
                     if has_succeeded {
-                        self.succeeded(job, run.group, (index, wall));
                         self.fires.remove(&finished.run.group);
                     }
                 }
@@ -295,7 +301,7 @@ impl Oracle {
             (Record::Notifications(changes), _) => self.failures.notified(&changes.decided),
             (Record::HistoryCleared(job), _) => self.cleared(*job),
             (Record::JobDelete { .. }, _) => self.killed.extend(meant.iter().map(|(run, _)| run)),
-            (Record::Operation(Operation::Unpause), _) => self.unpaused(paused_until, wall),
+            (Record::Operation(_), _) if unpauses => self.unpaused(paused_until, skips, wall),
             (Record::Operation(operation), _) => self.operate(operation, &meant, wall),
             _ => {}
         }
@@ -307,22 +313,14 @@ impl Oracle {
             self.state.job(*job).is_some() && !is_over
         });
         self.note_recoveries(wall);
-        self.check_offsets(&record, wall);
+        self.check_waiting(&record, wall);
         self.take_turns(&change, wall);
         self.check_misses(&unfinished);
         for ended in self.state.ended().iter().filter(|it| it.execution.run.is_retry()) {
             let run = ended.execution.id();
             assert!(self.ended.contains_key(&run), "{run} {UNEXPECTED_END}: {ended:?}");
         }
-        self.chained.retain(|(id, _), _| {
-            let job = self.state.job(*id);
-            job.is_some_and(|job| !job.facts.disabled && !job.timing.parent.is_empty())
-        });
-        self.accept_partial_successes(wall);
-        let owed = Vec::from_iter(self.chained.keys().copied());
-        let told = Vec::from_iter(self.state.chained());
-        let what = "each success of a job gives each that runs after it a fire";
-        assert_eq!(owed, told, "{what}: {index}, {record:?}");
+        self.check_pending(wall);
         let owed = self.owed.keys();
         let told = self.state.owed_retries().map(|(run, _)| run);
         assert!(owed.copied().eq(told), "a failed run is retried if its job allows that");
@@ -400,7 +398,6 @@ impl Oracle {
             }
             Operation::Remove(node) => {
                 assert_eq!(self.state.member(*node), None);
-                self.has_removed_node = true;
                 self.failures.node_removed(*node);
                 for &(run, job) in meant {
                     let is_bound = self.claimed[&run.group].runs_on_each()
@@ -422,12 +419,15 @@ impl Oracle {
                 self.failures.dismissed(*job);
                 let ending = Ending::decided(FinalState::Skipped, Reason::Killed, wall);
                 self.ended.extend(meant.iter().map(|&(run, _)| (run, ending)));
+                self.settle_turns(*job, wall);
             }
             Operation::Drain(..)
             | Operation::DrainUntil(..)
             | Operation::Pause(_)
             | Operation::PauseUntil(..)
+            | Operation::PauseSkipping(..)
             | Operation::Unpause
+            | Operation::UnpauseSkipping
             | Operation::Silence(..)
             | Operation::KillLeftovers(..)
             | Operation::PlanSilence(..)

@@ -1,5 +1,6 @@
-//! Releases a run when its offset has passed. Limits how long a run waits for the run that it
-//! replaces, for its lock, for the enabling of its job, or for a slot at its receiver.
+//! Releases a run when its offset has passed, or when it is ready. Limits how long a run waits for
+//! the run that it replaces, for its lock, for the enabling of its job, or for a slot at its
+//! receiver.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,12 +25,12 @@ impl QueueDeadlines {
         self.in_order.first().map(|&(at, _)| at)
     }
 
-    /// Gives up no run before `until`. One that waits for its offset is still released in time.
+    /// Gives up no run before `until`. Releases still come in time.
     pub(super) fn extend_to(&mut self, state: &State, until: Mono) {
         let early: Vec<_> =
             self.in_order.iter().take_while(|(at, _)| *at < until).copied().collect();
         for (_, run) in early {
-            if state.queue_of(run) != Some(Queue::Offset) {
+            if !matches!(state.queue_of(run), Some(Queue::Offset | Queue::Parent | Queue::Turn)) {
                 self.set(run, Some(until));
             }
         }
@@ -110,7 +111,7 @@ impl Dispatch {
         }
     }
 
-    /// Releases the runs whose offset has passed, and ends those that have waited too long.
+    /// Releases the runs whose time has come, and ends those that have waited too long.
     pub(super) fn end_late_waits(&mut self, state: &State, now: Now) {
         while self.tasks.len() < ORDERS_PER_TURN {
             let Some(run) = self.queued.pop_due(now.mono) else { return };
@@ -119,7 +120,7 @@ impl Dispatch {
                 continue;
             }
             let ending = match state.queue_of(run) {
-                Some(Queue::Offset) => {
+                Some(Queue::Offset | Queue::Parent | Queue::Turn) => {
                     self.append(Record::Release(run));
                     continue;
                 }

@@ -38,7 +38,7 @@ impl Dispatch {
         self.replace(state, job, fire.runs_in(Queue::Job), now);
     }
 
-    /// Orders `run`, whose offset has passed, unless it must wait for others.
+    /// Orders `run`, which was just released, unless it must wait for others.
     pub(super) fn released(
         &mut self,
         state: &State,
@@ -57,6 +57,8 @@ impl Dispatch {
             let batch = FireRuns { job, fire, runs: vec![run], was_queued: false };
             self.start(state, scheduler, batch, now);
         }
+        // An unpause or an edit may have set the timer for this release again.
+        self.limit_wait(state, job, run, now);
         self.replace(state, job, [run], now);
     }
 

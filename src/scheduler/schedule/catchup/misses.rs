@@ -17,7 +17,7 @@ use bellwether_job::Catchup;
 use super::policy::CatchupPolicy;
 use crate::schedule::{PastTimes, rules};
 use crate::store::{
-    DueRun, DueTime, Execution, FinalState, FireTrigger, Hindrance, IncidentEnd, Job, MemberState,
+    DueRun, DueTime, Execution, FireTrigger, Hindrance, IncidentEnd, Job, MemberState,
     OWED_WAITING_MAX, Reason, Role, RunState, SkipReason, State,
 };
 
@@ -49,24 +49,7 @@ pub(super) struct Miss {
     pub(super) must_wait: bool,
 }
 
-/// Whether `execution` is an attempt that its node has kept from starting.
-pub(super) fn is_node_miss(execution: &Execution) -> bool {
-    let RunState::Ended(ending) = execution.run.state else { return false };
-    let is_of_node = matches!(
-        ending.reason,
-        Some(
-            Reason::Unreachable
-                | Reason::Unable(_)
-                | Reason::Drained
-                | Reason::NodeRemoved
-                | Reason::StoreReplaced
-                | Reason::Hindered(Hindrance::StuckRun)
-        )
-    );
-    ending.end == FinalState::Missed && is_of_node
-}
-
-/// Like [`is_node_miss`], for due times without a run.
+/// Like [`Run::is_node_miss`](crate::store::Run::is_node_miss), for due times without a run.
 pub(super) fn is_node_skip(reason: SkipReason) -> bool {
     matches!(
         reason,
@@ -97,7 +80,8 @@ pub(super) fn owed<'a>(
     now: Wall,
 ) -> Vec<OwedDueTime<'a>> {
     let max = policy.count().min(OWED_WAITING_MAX);
-    if max == 0 {
+    // A node that returns after a roll has stopped would run the command that has stopped it.
+    if max == 0 || job.rolling().is_some() {
         return Vec::new();
     }
     let only_latest = policy.spec.catchup == Catchup::Latest;
@@ -108,9 +92,14 @@ pub(super) fn owed<'a>(
         // A cache of `wanted_until` by the number of newer misses, which is the same at most
         // places.
         let mut ends = BTreeMap::<usize, Option<Second>>::new();
+        let is_per_node = due.is_open() && past.state.has_independent_nodes(job, &due);
         for (place, runs) in by_place(past.state, job, &due) {
             let newer = places.entry(place).or_default();
-            let is_open = runs.iter().any(|run| run.role == Role::Pending);
+            let is_open = if is_per_node {
+                runs.iter().any(|run| job.is_unfinished(&run.execution))
+            } else {
+                runs.iter().any(|run| run.role == Role::Pending)
+            };
             if was_missed(past.state, &due, &runs) {
                 let until = *ends
                     .entry(newer.misses)
@@ -198,6 +187,11 @@ fn is_unstarted(execution: &Execution, has_started: &dyn Fn(RunId) -> bool) -> b
 fn is_done(execution: &Execution) -> bool {
     execution.run.outcome().is_some_and(|ending| ending.is_done())
         && !has_reason(execution, Reason::Transient)
+        && !is_stopped_by_parent(execution)
+}
+
+fn is_stopped_by_parent(execution: &Execution) -> bool {
+    execution.run.outcome().is_some_and(|ending| ending.parent_result().is_some())
 }
 
 fn has_reason(execution: &Execution, reason: Reason) -> bool {
@@ -279,9 +273,9 @@ fn is_for_new_nodes(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
     }
     let Some(first) = due.first_execution() else { return false };
     let mut original = due.executions().filter(|it| it.group == first.group);
-    original
-        .all(|it| (is_node_miss(it) || has_reason(it, Reason::Transient)) && is_gone(it.run.node))
-        && !job.runs_on_parent()
+    original.all(|it| {
+        (it.run.is_node_miss() || has_reason(it, Reason::Transient)) && is_gone(it.run.node)
+    }) && !job.runs_on_parent()
 }
 
 /// Whether the place with these `runs` has missed `due` because of its nodes.
@@ -293,8 +287,9 @@ fn was_missed(state: &State, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
     if first.trigger.is_requested() || !state.may_catch_up(first.group) {
         return false;
     }
-    runs.iter()
-        .any(|DueRun { execution, .. }| execution.group == first.group && is_node_miss(execution))
+    runs.iter().any(|DueRun { execution, .. }| {
+        execution.group == first.group && execution.run.is_node_miss()
+    })
 }
 
 /// The miss of `due` at `place`. `None` if it is acknowledged, if a rerun has been tried there, or
@@ -321,7 +316,7 @@ fn still_owed(
         // A missed retry is superseded, because the failure before it remains the result. The retry
         // is still to be caught up, unless the due time is done.
         let stands = role != Role::Superseded || (execution.run.is_retry() && !due.is_done());
-        if stands && is_node_miss(&execution) {
+        if stands && execution.run.is_node_miss() {
             recorded = recorded.max(execution.run.outcome().map(|ending| ending.finished));
             is_behind_stuck_run |= has_reason(&execution, Reason::Hindered(stuck));
             missed_runs.push(execution);
@@ -351,9 +346,11 @@ fn still_owed(
 /// Whether `due` was rerun at the place with these `runs`. A rerun that its node has missed does
 /// not count. A rerun that the history has dropped does.
 fn was_rerun(job: &Job, due: &DueTime<'_>, runs: &[DueRun]) -> bool {
-    let is_rerun = |run: &DueRun| run.execution.trigger == FireTrigger::Rerun;
+    let is_rerun = |DueRun { execution, .. }: &DueRun| {
+        execution.trigger == FireTrigger::Rerun && !is_stopped_by_parent(execution)
+    };
     if runs.iter().any(is_rerun) {
-        runs.iter().any(|run| is_rerun(run) && !is_node_miss(&run.execution))
+        runs.iter().any(|run| is_rerun(run) && !run.execution.run.is_node_miss())
     } else {
         due.skip.is_some_and(|entry| job.was_rerun_in(entry, due.at))
     }

@@ -20,10 +20,10 @@ use super::{
 };
 use crate::store::selection::{has_node, is_node_of};
 use crate::store::{
-    Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Record, State, StateChange,
-    TARGETS_MAX, Unapplied,
+    Claim, DueTime, FireTrigger, InterruptionCause, Job, MemberState, Paused, Record, State,
+    StateChange, TARGETS_MAX, Unapplied,
 };
-use misses::{Miss, OwedDueTime, is_node_miss, is_node_skip};
+use misses::{Miss, OwedDueTime, is_node_skip};
 use policy::CatchupPolicy;
 
 /// After a catch-up of a job that runs on several nodes, the job is not examined for this long. The
@@ -70,8 +70,11 @@ pub struct NodeCatchups {
     /// When the `earlier_misses` are examined, which gives the nodes time to connect. `None` if
     /// there are none.
     earlier_misses_at: Option<Mono>,
-    /// The jobs that wait for an open fire, an unapplied record, or their file.
+    /// The jobs that wait for an open fire, an unapplied record, their file or the end of a pause.
     deferred: BTreeSet<JobId>,
+    /// The `deferred` jobs that have ended on a node, and are open on others. They are examined
+    /// after [`GATHER_FOR`], so that the ends on many nodes share one search.
+    advanced: BTreeSet<JobId>,
     /// The jobs that wait for further returning nodes: see [`GATHER_FOR`].
     gathering: BTreeSet<JobId>,
     /// Until when each `gathering` job waits, soonest first.
@@ -101,14 +104,18 @@ impl NodeCatchups {
     /// Must be called after each applied record. Queues or defers the jobs for which the record may
     /// have caused a miss or ended a wait.
     pub fn applied(&mut self, state: &State, change: &StateChange) {
-        for run in state.ended().iter().filter(|run| is_node_miss(&run.execution)) {
+        for run in state.ended().iter().filter(|run| run.execution.run.is_node_miss()) {
             self.deferred.insert(run.job);
         }
         for skipped in state.skipped().iter().filter(|it| is_node_skip(it.skip.reason)) {
             self.queue.insert(skipped.skip.job);
         }
         match *change {
-            StateChange::Ended(job, run) if state.fire(job, run.group).is_some() => {}
+            StateChange::Ended(job, run) if state.fire(job, run.group).is_some() => {
+                if self.deferred.contains(&job) && !self.gathering.contains(&job) {
+                    self.advanced.insert(job);
+                }
+            }
             StateChange::Members | StateChange::Paused | StateChange::Restored(_) => {
                 self.queue.append(&mut self.deferred);
                 self.queue.append(&mut self.unbound);
@@ -138,7 +145,8 @@ impl NodeCatchups {
     /// When [`NodeCatchups::poll`] must be called at the latest, if a claim is possible.
     pub fn poll_timeout(&self, node_changes: u64, now: Mono) -> Option<Mono> {
         let may_have_returned = !self.awaited.is_empty() && self.node_changes != node_changes;
-        if may_have_returned || !self.queue.is_empty() || !self.ordered.is_empty() {
+        let has_jobs = !self.queue.is_empty() || !self.ordered.is_empty();
+        if may_have_returned || has_jobs || !self.advanced.is_empty() {
             return Some(now);
         }
         let gathered_at = self.gather_until.front().map(|(at, _)| *at);
@@ -147,6 +155,9 @@ impl NodeCatchups {
 
     /// Examines the next jobs. Returns the claims to append, for about `room` runs at most.
     pub fn poll(&mut self, view: &CatchupView<'_>, room: usize) -> Vec<Record> {
+        for job in std::mem::take(&mut self.advanced) {
+            self.gather(job, view.now.mono);
+        }
         self.end_waits(view.now.mono);
         self.find_returned(view);
         let state = view.past.state;
@@ -170,7 +181,7 @@ impl NodeCatchups {
             if self.gathering.contains(&id) || !examined.insert(id) {
                 continue;
             }
-            if !view.unapplied.is_settled(id, state) {
+            if !view.unapplied.is_settled(id, state) || state.paused().is_some_and(Paused::defers) {
                 self.deferred.insert(id);
             } else if rules::nodes_catch_up() {
                 budget.read_state(view.scheduler, job);
@@ -269,10 +280,15 @@ impl NodeCatchups {
             }
         }
         if !claims.is_empty() && job.facts.per_node && !spec.tags.contains_key(NODE_TAG) {
-            self.gathering.insert(job.id);
-            self.gather_until.push_back((view.now.mono + GATHER_FOR, job.id));
+            self.gather(job.id, view.now.mono);
         }
         claims
+    }
+
+    fn gather(&mut self, job: JobId, now: Mono) {
+        if self.gathering.insert(job) {
+            self.gather_until.push_back((now + GATHER_FOR, job));
+        }
     }
 
     /// The earliest return among the `nodes` that can work now; `None` if none of them can.
@@ -409,7 +425,7 @@ fn is_wanted(
     possible_since.second() <= miss.until
 }
 
-/// When `job` was last enabled again or the last pause ended, whichever is later.
+/// When `job` was last enabled again or a pause has last dropped due times, whichever is later.
 fn last_suspension(state: &State, job: &Job) -> Option<Wall> {
     let disabled = job.revisions().iter().rfind(|revision| revision.disabled);
     let pause = state.interruptions().rfind(|it| matches!(it.cause, InterruptionCause::Pause(_)));

@@ -19,6 +19,8 @@ use crate::store::record::{
 };
 use crate::store::{Execution, State};
 
+/// The note in the entry of a pause, or of its end, with `--skip`.
+const SKIPS_DUE_TIMES: &str = "skips its due times";
 /// Maximum length of the note of a pause in an entry, in bytes.
 const NOTE_MAX_BYTES: usize = 256;
 
@@ -219,10 +221,14 @@ impl State {
             Operation::DrainUntil(node, _) => {
                 self.about_to(AuditAction::Drain, self.node_text(*node))
             }
-            Operation::Pause(note) | Operation::PauseUntil(note, _) => {
+            Operation::Pause(note)
+            | Operation::PauseUntil(note, _)
+            | Operation::PauseSkipping(note, _) => {
                 self.about_to(AuditAction::Pause, shortened(note, NOTE_MAX_BYTES).to_owned())
             }
-            Operation::Unpause => self.about_to(AuditAction::Unpause, String::new()),
+            Operation::Unpause | Operation::UnpauseSkipping => {
+                self.about_to(AuditAction::Unpause, String::new())
+            }
         }
     }
 
@@ -311,6 +317,12 @@ fn details_of(record: &Record) -> AuditDetails {
         }
         Record::Operation(Operation::PauseUntil(_, until) | Operation::DrainUntil(_, until)) => {
             AuditDetails { until: Some(*until), ..none }
+        }
+        Record::Operation(Operation::PauseSkipping(_, until)) => {
+            AuditDetails { until: *until, note: SKIPS_DUE_TIMES.to_owned(), ..none }
+        }
+        Record::Operation(Operation::UnpauseSkipping) => {
+            AuditDetails { note: SKIPS_DUE_TIMES.to_owned(), ..none }
         }
         Record::Operation(Operation::Silence(_, until, note)) => {
             AuditDetails { until: Some(*until), note: note.clone(), ..none }

@@ -151,7 +151,8 @@ impl State {
     pub(in crate::store) fn note_successes(&mut self, id: JobId, group: Index, wall: Wall) {
         let nodes = self.incident_nodes(id);
         self.change_incidents(id, wall, |list, cx| {
-            if let Some(due) = cx.job.ended_due_time_of(group) {
+            let due = cx.job.ended_due_time_of(group).or_else(|| cx.job.rerun_part(group));
+            if let Some(due) = due {
                 list.note_successes(&due, group, &nodes, cx);
             }
         });
@@ -165,10 +166,13 @@ impl State {
             return nodes;
         }
         let Ok(spec) = Spec::from_bytes(&job.spec) else { return nodes };
+        let above = self.job_for_all_nodes_above(job);
         for node in job.incidents().open().iter().filter_map(|incident| incident.node) {
             let successor = self.successor(node);
-            // A child goes where its parent has succeeded, so only a drain says that it comes back.
-            let is_wanted = spec.run_on != RunOn::Parent || self.is_drained(successor);
+            // A child goes where its parent goes, so it comes back only to some nodes.
+            let is_wanted = spec.run_on != RunOn::Parent
+                || self.is_drained(successor)
+                || above.as_ref().is_some_and(|above| has_node(self, above, successor));
             let owes_work = is_wanted
                 && has_node(self, &spec, successor)
                 && rules::absent_node_keeps_incident();
@@ -176,6 +180,15 @@ impl State {
             nodes.insert(node, IncidentNode { successor, owes_work, is_transient });
         }
         nodes
+    }
+
+    /// The job that chooses the nodes of the child `job`, if it runs on all of its own.
+    pub(crate) fn job_for_all_nodes_above(&self, job: &Job) -> Option<Spec> {
+        let first = self.ancestors(job).find(|above| !above.runs_on_parent())?;
+        if !first.facts.per_node || !self.has_steps(self.applying()) {
+            return None;
+        }
+        Spec::from_bytes(&first.spec).ok()
     }
 
     fn has_node_rules(&self) -> bool {

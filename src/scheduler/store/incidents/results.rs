@@ -15,6 +15,7 @@ use bellwether_job::{SpecReader, Status};
 use super::list::{Incidents, Undone};
 use super::{Cause, Closure, Incident, IncidentEnd, IncidentKind, Occurrence, WorkValues};
 use crate::store::jobs::Job;
+use crate::store::record::step::ParentResult;
 use crate::store::record::{DueRange, Ending, FinalState, FireTrigger, Reason, Skip};
 use crate::store::rules;
 use crate::store::runs::due_times::DueTime;
@@ -257,7 +258,9 @@ impl<'a> DoneWork<'a> {
         nodes: &'a IncidentNodes,
         cx: &'a Context<'a>,
     ) -> Option<Self> {
-        let done = due.results().filter(|(it, ending)| it.group == group && ending.is_done());
+        let done = due.results().filter(|(it, ending)| {
+            it.group == group && ending.is_done() && ending.parent_result().is_none()
+        });
         let (last, ending) = done.max_by_key(|(it, ending)| (!ending.is_idle(), it.run.record))?;
         let has_miss = due.results().any(|(_, ending)| ending.end == FinalState::Missed);
         let mut moved_work = None;
@@ -289,6 +292,10 @@ impl<'a> DoneWork<'a> {
             && rules::nodes_are_apart()
         {
             if let Some((execution, ending)) = self.results.get(&self.node_for(node)) {
+                // Only a parent with nothing to do says that the work has moved to another node.
+                if ending.parent_result().is_some_and(|result| result != ParentResult::Idle) {
+                    return None;
+                }
                 let is_done = if is_miss { ending.is_done() } else { ends_failure(ending) };
                 if is_done {
                     return (execution.group == self.last.group).then(|| execution.id());

@@ -1,25 +1,22 @@
 //! Jobs that run after a parent job, and the fires that are pending for them.
 //!
 //! Each of these jobs names its parent. A parent can't be deleted while it has children, and no job
-//! may be its own ancestor. When all targets of a parent's fire succeed, each child gets a pending
-//! fire. A claim or skip record that names the end of the parent's fire decides the pending fire,
-//! once.
+//! may be its own ancestor. `steps` decides when a child gets a pending fire. A claim or skip
+//! record that names the pending fire decides it, once.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bellwether_base::ident::{Index, JobId, NodeId};
+use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Wall;
 use bellwether_job::Feature;
 
 use super::Job;
-use super::origins::{FollowUp, Origin, SettledDueTime};
+use super::origins::Origin;
 use crate::store::State;
 use crate::store::record::change::{ChainError, StateChange};
-use crate::store::record::hindrance::Hindrance;
 use crate::store::record::{JobPut, Skip, SkipReason};
-use crate::store::runs::fires::FireKind;
 
-/// Maximum number of pending fires of one job. They add up while there is no leader to decide them.
+/// Maximum number of pending fires of one job. They add up without a leader, and in a pause.
 pub const CHAINED_MAX: usize = 100;
 /// Maximum number of jobs above a child that are searched for what delays or places it.
 pub(crate) const ANCESTORS_MAX: usize = 16;
@@ -29,9 +26,9 @@ pub(crate) const ANCESTORS_MAX: usize = 16;
 #[cfg_attr(any(test, feature = "testing"), derive(PartialEq, Eq))]
 pub(in crate::store) struct Chains {
     /// The children, by the name of the parent.
-    children: BTreeMap<String, BTreeSet<JobId>>,
-    /// The pending fires of each job. A fire is identified by the record that ended the parent's
-    /// fire, or by the claim of that fire if one record has ended several.
+    pub(in crate::store) children: BTreeMap<String, BTreeSet<JobId>>,
+    /// The pending fires of each job. A fire is identified by a record of the parent's fire: its
+    /// claim, its end, or a late success.
     owed: BTreeMap<JobId, VecDeque<Index>>,
     /// The origin of each pending fire that was added while all servers had `Feature::Inputs`.
     origins: BTreeMap<(JobId, Index), Origin>,
@@ -118,6 +115,10 @@ impl Chains {
     /// What the pending fires follow, in order.
     pub(in crate::store) fn origins(&self) -> impl Iterator<Item = (&(JobId, Index), &Origin)> {
         self.origins.iter()
+    }
+
+    pub(super) fn origin_mut(&mut self, id: JobId, end: Index) -> Option<&mut Origin> {
+        self.origins.get_mut(&(id, end))
     }
 
     /// Adds an origin from a snapshot. Returns false if it is out of order or has no pending fire.
@@ -225,43 +226,34 @@ impl State {
     }
 
     /// Whether a success of its parent at `wall` starts `child`. It does not if the child is
-    /// disabled, not started yet or expired, or if the cluster is paused.
+    /// disabled, not started yet or expired, or in a pause that skips.
     pub fn follows_parent(&self, child: &Job, wall: Wall) -> bool {
-        self.paused.is_none() && child.is_enabled_at(wall.second())
+        self.paused().is_none_or(|pause| pause.defers()) && child.is_enabled_at(wall.second())
     }
 
-    /// Adds a pending fire to each child of `parent` that `follow_up` concerns. `end` identifies
-    /// that fire.
-    pub(in crate::store) fn follow(
+    /// Gives the child `id` the pending fire `end`, or a skip if it has too many.
+    pub(in crate::store) fn give_fire(
         &mut self,
-        parent: &str,
-        follow_up: &FollowUp,
+        id: JobId,
         end: Index,
+        origin: &Origin,
         index: Index,
         wall: Wall,
     ) {
-        let Some(children) = self.chains.children.get(parent).cloned() else { return };
-        for id in children {
-            let Some(child) = self.enabled_job(id, wall) else { continue };
-            let Some(origin) = follow_up.origin_for(self, child) else { continue };
-            // A fire that is only recorded as missed starts nothing, so a pause does not hinder it.
-            if self.paused.is_some() && !origin.is_missed {
-                if self.supports(Feature::OwedWork) {
-                    let reason = SkipReason::Hindered(Hindrance::Pause);
-                    let skip = self.skip_of_origin(child, &origin, reason, end, wall);
-                    self.add_skip(skip, 1, false, index, wall);
-                }
-            } else if self.has_room_for_pending(id) {
-                self.add_pending(id, end, &origin);
-            } else {
-                let skip = self.skip_of_origin(child, &origin, SkipReason::Backlog, end, wall);
-                self.add_skip(skip, 1, false, index, wall);
+        if self.has_room_for_pending(id) {
+            self.add_pending(id, end, origin);
+        } else if let Some(child) = self.job(id) {
+            // The child misses no work, and a rerun of that miss would ignore the parent's result.
+            if !origin.is_missed && origin.is_complete() && origin.starts_nothing(child) {
+                return;
             }
+            let skip = self.skip_of_origin(child, origin, SkipReason::Backlog, end, wall);
+            self.add_skip(skip, 1, false, index, wall);
         }
     }
 
     /// The skip of `child` that takes the place of its fire after `origin`.
-    fn skip_of_origin(
+    pub(in crate::store) fn skip_of_origin(
         &self,
         child: &Job,
         origin: &Origin,
@@ -276,64 +268,24 @@ impl State {
         skip
     }
 
-    fn enabled_job(&self, id: JobId, wall: Wall) -> Option<&Job> {
-        self.job(id).filter(|job| job.is_enabled_at(wall.second()))
-    }
-
-    /// Gives children a fire for each due time of their parent that was waiting only for the
-    /// removed `node`. Only the fire for the newest due time starts. The others are recorded as
-    /// missed, so that a rerun can start them.
-    pub(in crate::store) fn follow_removal(&mut self, node: NodeId, index: Index, wall: Wall) {
-        for (parent_name, children) in self.chains.children.clone() {
-            let Some(parent) = self.job_named(&parent_name) else { continue };
-            let settled = self.settled_by_removal(parent, node);
-            for id in children {
-                self.follow_settled(id, &settled, index, wall);
-            }
-        }
-    }
-
-    /// Gives the child `id` a pending fire for each of the `settled` due times of its parent, which
-    /// are newest first. At most one of these fires starts.
-    fn follow_settled(&mut self, id: JobId, settled: &[SettledDueTime], index: Index, wall: Wall) {
-        let Some(child) = self.enabled_job(id, wall) else { return };
-        let created = child.created;
-        let mut may_start = self.paused.is_none();
-        let mut dropped = 0;
-        for due in settled.iter().filter(|due| due.finished >= Some(created)) {
-            let starts = may_start && !due.origin.is_missed && self.may_catch_up(due.group);
-            if starts {
-                may_start = false;
-            }
-            if self.has_room_for_pending(id) {
-                let origin =
-                    Origin { kind: FireKind::Rerun, is_missed: !starts, ..due.origin.clone() };
-                self.add_pending(id, due.group, &origin);
-            } else {
-                dropped += 1;
-            }
-        }
-        if dropped > 0 {
-            self.miss(id, dropped, SkipReason::Backlog, index, wall);
-        }
-    }
-
     /// Whether the job has fewer than [`CHAINED_MAX`] pending fires.
-    fn has_room_for_pending(&self, id: JobId) -> bool {
+    pub(in crate::store) fn has_room_for_pending(&self, id: JobId) -> bool {
         self.chained_of(id).len() < CHAINED_MAX
     }
 
     /// Gives the job the pending fire `end`.
-    fn add_pending(&mut self, id: JobId, end: Index, origin: &Origin) {
+    pub(in crate::store) fn add_pending(&mut self, id: JobId, end: Index, origin: &Origin) {
         let owed = self.chains.owed.entry(id).or_default();
         if let Err(position) = owed.binary_search(&end) {
             owed.insert(position, end);
         }
         self.events.followers.push(id);
         if self.supports(Feature::Inputs) {
-            let needs_nodes = self.job(id).is_some_and(Job::runs_on_parent);
-            let nodes = if needs_nodes { origin.nodes.clone() } else { Vec::new() };
-            self.chains.origins.insert((id, end), Origin { nodes, ..*origin });
+            let mut origin = origin.clone();
+            if origin.step.is_none() && !self.job(id).is_some_and(Job::runs_on_parent) {
+                origin.nodes.clear();
+            }
+            self.chains.origins.insert((id, end), origin);
         }
     }
 
@@ -366,7 +318,14 @@ impl State {
     }
 
     /// Counts `count` fires of a child as missed, and adds a skip to its history.
-    fn miss(&mut self, id: JobId, count: u32, reason: SkipReason, index: Index, wall: Wall) {
+    pub(in crate::store) fn miss(
+        &mut self,
+        id: JobId,
+        count: u32,
+        reason: SkipReason,
+        index: Index,
+        wall: Wall,
+    ) {
         let skip = Skip { count, ..self.child_skip(id, reason, index, wall) };
         self.add_skip(skip, count.into(), false, index, wall);
     }

@@ -1,8 +1,9 @@
 //! Jobs, and the records that create, replace and delete them.
 //!
-//! `facts` is what the state knows of a definition. `dependencies` links parents and children, and
-//! `origins` says which success a child follows. `revisions` keeps former schedules, and `versions`
-//! former definitions. `controls` has the `silences` and the rerun skips of a job. `restore`
+//! `facts` is what the state knows of a definition. `dependencies` links parents and children,
+//! `steps` passes results from one to the other, and `origins` says which due time a child follows.
+//! `revisions` keeps former schedules, and `versions` former definitions.
+//! `controls` has the `silences` and the rerun skips of a job. `restore`
 //! replaces many jobs at once, and `returns` continues a job whose file was absent. `sets` finds
 //! the jobs of a set or a group, and `cursor` scans all jobs in steps. `marks` remembers how far a
 //! job was decided before the clock was set back, and `one_offs` which one-off times have run.
@@ -20,6 +21,7 @@ pub(super) mod returns;
 pub(super) mod revisions;
 pub(super) mod sets;
 pub(super) mod silences;
+mod steps;
 pub(super) mod versions;
 mod withdrawals;
 
@@ -664,8 +666,9 @@ impl State {
         }
         let begun = job.open_fires().filter(|fire| fire.runs.iter().any(|run| !run.is_open()));
         let cut_fires: Vec<Index> = begun.map(|fire| fire.group).collect();
+        let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
+        self.pass_on_deletion(&job, skipped, wall);
         if let Some(past) = &mut job.past {
-            let skipped = Ending::decided(FinalState::Skipped, Reason::JobDeleted, wall);
             for execution in past.history.end_waiting(skipped) {
                 self.events.note_if_ended(id, &job.name, execution, Vec::new());
             }

@@ -20,7 +20,7 @@ use super::facts::JobTiming;
 use super::{Definition, Job, JobPast, Timings};
 use crate::store::record::change::{ChainError, Restored, StateChange};
 use crate::store::record::{JobPut, RestoreCommit, RestorePart};
-use crate::store::{JOBS_MAX, RequestKey, State};
+use crate::store::{JOBS_MAX, Paused, RequestKey, State};
 
 /// Maximum size of all staged jobs, in bytes: enough for the largest restore request, 1 GiB, with
 /// the maximum number of jobs.
@@ -386,7 +386,12 @@ impl State {
         }
         let decided_in_backup = definition.mark;
         let start = definition.timing.starts.map(|starts| starts.plus(-1));
-        definition.mark = [Some(now), definition.mark, start, decided].into_iter().flatten().max();
+        // A deployment during a pause must not drop the due times that the pause defers.
+        let keeps_due_times = self.paused().is_some_and(Paused::defers)
+            && stored.is_some_and(|job| !job.facts.disabled && !has_other_timing(job));
+        let floor = if keeps_due_times { self.owed_until(now) } else { now };
+        definition.mark =
+            [Some(floor), definition.mark, start, decided].into_iter().flatten().max();
         let audited = self.audited_put(&name, &definition.spec, definition.facts.disabled);
         let id = self.put_job_as(new, Rc::clone(&name), definition, index, wall);
         self.add_audit(audited, index, wall);

@@ -6,8 +6,8 @@ use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder};
 const MARKER: u8 = 255;
 
 /// Encodes nothing for the default value, so that the struct then has the bytes of the earlier
-/// schemas. The next field must never begin with [`MARKER`]: it is a truth value, an option or an
-/// enum.
+/// schemas. The next field must never begin with [`MARKER`]: it is a truth value, an option, an
+/// enum or the tag of a snapshot's next entry.
 pub(in crate::store) enum Added {}
 
 impl Added {
@@ -20,7 +20,7 @@ impl Added {
     pub(in crate::store) fn decode<T: Codec + Default + PartialEq>(
         input: &mut Decoder<'_>,
     ) -> Decoded<T> {
-        if input.clone().u8()? != MARKER {
+        if input.remaining() == 0 || input.clone().u8()? != MARKER {
             return Ok(T::default());
         }
         input.u8()?;

@@ -49,8 +49,8 @@ use crate::store::runs::lost::Lost;
 /// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
 /// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Feature::NodeIncidents`] and
 /// [`Feature::Callbacks`]. Schema 13 is [`Feature::WaitingRuns`] and [`Feature::Endings`].
-/// Schema 14 is [`Feature::Bash`], [`Feature::Origins`], [`Feature::JobProblems`] and
-/// [`Feature::UnsentCalls`].
+/// Schema 14 is [`Feature::Bash`], [`Feature::Origins`], [`Feature::JobProblems`],
+/// [`Feature::UnsentCalls`] and [`Feature::Steps`].
 pub const SCHEMA: u16 = 14;
 /// The oldest schema with which a node may be in a cluster: that of version 0.7.0. A leader decides
 /// nothing while [`State::schema`] is lower.
@@ -139,6 +139,11 @@ impl Record {
             Self::LatePut(late) => late.put.schema().max(Feature::Endings.schema()),
             Self::RestorePart(part) => part.put.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
+            Self::Claim(claim) if claim.inputs.step().is_some() => Feature::Steps.schema(),
+            Self::Skip(Skip { reason: SkipReason::Paused, .. })
+            | Self::Operation(Operation::PauseSkipping(..) | Operation::UnpauseSkipping) => {
+                Feature::Steps.schema()
+            }
             Self::Claim(claim)
                 if claim.inputs.repeats().is_some() || claim.inputs.is_other_work =>
             {
@@ -423,6 +428,7 @@ variants!(Reason "reason" {
     Rerun = 29 "rerun",
     Unsent = 30 "unsent",
     Edited = 31 "edited",
+    Parent = 32 "parent" (result as "parent"),
 });
 
 variants!(LockMiss "reason of a lock" { Timeout = 0 "timeout", QueueFull = 1 "queue_full" });
@@ -445,6 +451,7 @@ variants!(SkipReason "reason of a skip" {
     Hindered = 10 "hindered" (cause as "hindered"),
     Drained = 11 "drained",
     FullNode = 12 "full_node" (node, limit as "max_running"),
+    Paused = 13 "paused",
 });
 
 fields!(RestorePart { restore, put as .., counts as _, created, updated });
@@ -466,6 +473,8 @@ variants!(Operation "operation" {
     DrainUntil = 12 "node_drain_until" (node, until),
     AcknowledgeNode = 13 "acknowledge_node"
         (job as "job_id", node, seen, reason: PauseNote as (reason.show())),
+    PauseSkipping = 14 "pause_skipping" (note: PauseNote as (note.show()), until),
+    UnpauseSkipping = 15 "unpause_skipping",
 });
 
 // The formats below are only used in snapshots.
@@ -473,7 +482,8 @@ variants!(Operation "operation" {
 // The header of a snapshot: the state without its jobs, responses and staged jobs.
 fields!(State {
     applied, epoch, newest_wall, clock_era, servers, owed_since: Added, checkpoint,
-    members: Registry, chains: OwedEnds, drained, former_wall: Added, paused, ..Self::default()
+    members: Registry, chains: OwedEnds, drained, former_wall: Added, paused, steps_since: Added,
+    ..Self::default()
 } check State::check_drained);
 
 impl State {
@@ -553,6 +563,7 @@ fields!(Fire {
     retries,
     edits: Added,
     idempotent,
+    followers: Added,
     per_node,
     spec: OwnDefinition,
     runs
@@ -564,6 +575,7 @@ variants!(FireKind "kind of a fire" {
     Rerun = 2,
     NodeCatchup = 3,
     OtherWork = 4,
+    AfterRerun = 5,
 });
 
 /// A placeholder for the definition of a fire that equals the definition of its job. It is not
@@ -598,6 +610,8 @@ impl Codec for RunState {
             Self::Queued(Queue::Offset) => out.u8(4),
             Self::Queued(Queue::Start) => out.u8(5),
             Self::Queued(Queue::Held) => out.u8(6),
+            Self::Queued(Queue::Parent) => out.u8(7),
+            Self::Queued(Queue::Turn) => out.u8(8),
         };
     }
 
@@ -610,6 +624,8 @@ impl Codec for RunState {
             4 => Ok(Self::Queued(Queue::Offset)),
             5 => Ok(Self::Queued(Queue::Start)),
             6 => Ok(Self::Queued(Queue::Held)),
+            7 => Ok(Self::Queued(Queue::Parent)),
+            8 => Ok(Self::Queued(Queue::Turn)),
             _ => Err(DecodeError::Invalid("state of a run")),
         }
     }

@@ -22,7 +22,7 @@ pub enum Hindrance {
     Limit,
     /// The parent job has succeeded only on some of its nodes.
     PartialParent,
-    /// The parent job has succeeded during a pause.
+    /// The parent job has succeeded during a pause that does not defer.
     Pause,
     /// No file of its node defined the job.
     AbsentFile,
@@ -30,6 +30,8 @@ pub enum Hindrance {
     OtherWork,
     /// Its one-off time had passed when the job was stored.
     StoredLate,
+    /// The roll has stopped at another node before its turn.
+    Stopped,
 }
 
 variants!(Hindrance "hindrance" {
@@ -45,4 +47,5 @@ variants!(Hindrance "hindrance" {
     AbsentFile = 9 "absent_file",
     OtherWork = 10 "other_work",
     StoredLate = 11 "stored_late",
+    Stopped = 12 "stopped",
 });

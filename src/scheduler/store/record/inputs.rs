@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use bellwether_base::codec::{
-    Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, variants,
-};
-use bellwether_base::ident::Index;
+use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields};
 use bellwether_base::time::Wall;
 use bellwether_job::fields::params::{NAME_MAX_BYTES, PARAMS_MAX, VALUES_MAX_BYTES};
 use bellwether_job::fields::value::Texts;
 
 use super::added::Added;
+use super::step::{Original, Step};
 
 /// The inputs of a fire. Its retries and reruns have the same ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -24,6 +22,8 @@ pub struct Inputs {
     /// Whether a user has given the parameters other values than scheduled runs get, so that the
     /// fire does not do the work of the schedule. Always false in schemas before 10.
     pub is_other_work: bool,
+    /// The results of the parent job. Schemas before 14 do not have them.
+    pub(in crate::store) step: Option<Box<Step>>,
 }
 
 /// What a rerun repeats, and why.
@@ -35,23 +35,7 @@ pub struct Repeat {
     pub is_node_catchup: bool,
 }
 
-/// The entry of the history that has decided a due time.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Original {
-    /// There is none, as in a backfill.
-    Absent,
-    /// The fire that was claimed at this index.
-    Fire(Index),
-    /// The entry of the skips with this index.
-    Skip(Index),
-}
-
 fields!(Repeat { original, is_node_catchup as "node_catchup" });
-variants!(Original "original of a rerun" {
-    Absent = 0 "absent",
-    Fire = 1 "fire" (claim),
-    Skip = 2 "skip" (skip),
-});
 
 impl Inputs {
     /// The inputs with these values of parameters, which the job has checked.
@@ -68,6 +52,16 @@ impl Inputs {
     /// What the fire repeats, if it is a rerun that says so.
     pub fn repeats(&self) -> Option<Repeat> {
         self.repeats.as_deref().copied()
+    }
+
+    /// These inputs for a fire that follows `step`.
+    pub fn following(self, step: Option<Step>) -> Self {
+        Self { step: step.map(Box::new), ..self }
+    }
+
+    /// The results of the parent job that the fire follows.
+    pub fn step(&self) -> Option<&Step> {
+        self.step.as_deref()
     }
 
     /// Whether there is no input, as for most fires.
@@ -99,6 +93,7 @@ impl Codec for Inputs {
         });
         Added::encode(&self.repeats, out);
         out.put(&self.parent_due);
+        Added::encode(&self.step, out);
     }
 
     fn decode(input: &mut Decoder<'_>) -> Decoded<Self> {
@@ -106,13 +101,14 @@ impl Codec for Inputs {
         let params: Vec<(String, String)> = input.get()?;
         let repeats = Added::decode(input)?;
         let parent_due = input.get()?;
+        let step = Added::decode(input)?;
         let bytes: usize = params.iter().map(|(_, value)| value.len()).sum();
         let is_valid = params.len() <= PARAMS_MAX
             && bytes <= VALUES_MAX_BYTES
             && params.iter().all(|(name, _)| name.len() <= NAME_MAX_BYTES)
             && params.is_sorted_by(|one, next| one.0 < next.0);
         let plain = Self::new(params.into_iter().collect(), parent_due);
-        let inputs = Self { repeats, is_other_work, ..plain };
+        let inputs = Self { repeats, is_other_work, step, ..plain };
         if is_valid && !inputs.is_empty() {
             Ok(inputs)
         } else {
@@ -127,6 +123,7 @@ impl Codec for Inputs {
         }
         fields.extend(self.parent_due.map(|due| ("parent_due".to_owned(), due.show())));
         fields.extend(self.repeats().map(|repeat| ("repeats".to_owned(), repeat.show())));
+        fields.extend(self.step().map(|step| ("step".to_owned(), step.show())));
         if self.is_other_work {
             fields.push(("other_work".to_owned(), true.show()));
         }

@@ -1,5 +1,6 @@
-//! Decides when a run may start. Every run passes here at its claim, or, if it has an offset, when
-//! the offset has passed. [The parent module](super) defines fire, claim and group.
+//! Decides when a run may start. Every run passes here at its claim, or at its release if it
+//! has waited for its offset, its parent or its turn. [The parent module](super) defines fire,
+//! claim and group.
 //!
 //! A run first needs its *place*. A job has one place, or one on each node if it runs on all nodes.
 //! The runs of one fire share a place; `concurrency` says what happens if another fire holds it.
@@ -69,6 +70,13 @@ struct Occupants {
 }
 
 impl Occupants {
+    fn add_holder(&mut self, kind: FireKind, is_stuck: bool) {
+        self.has_ordinary_holder |= kind == FireKind::Ordinary;
+        self.has_rerun_holder |= kind.is_serial();
+        self.has_other_work_holder |= kind == FireKind::OtherWork;
+        self.has_stuck_holder |= is_stuck;
+    }
+
     /// What becomes of a further run that may not wait.
     fn refusal(&self) -> Admission {
         if self.has_stuck_holder {
@@ -114,10 +122,7 @@ impl TakenPlaces {
                 let place = job.facts.place(run.node);
                 let occupants = places.entry(place).or_default();
                 if run.has_place() {
-                    occupants.has_ordinary_holder |= fire.kind == FireKind::Ordinary;
-                    occupants.has_rerun_holder |= fire.kind.is_serial();
-                    occupants.has_other_work_holder |= fire.kind == FireKind::OtherWork;
-                    occupants.has_stuck_holder |= state.is_stuck(run.node);
+                    occupants.add_holder(fire.kind, state.is_stuck(run.node));
                 } else if fire.kind == FireKind::CaughtUp {
                     occupants.has_caught_up_waiter = true;
                 } else if !counted_places.contains(&place) {
@@ -169,7 +174,7 @@ struct EarlierReruns {
 impl EarlierReruns {
     fn add(&mut self, facts: Facts, fire: &Fire) {
         if fire.kind.is_serial() {
-            let runs = fire.unfinished().filter(|run| !run.is_held());
+            let runs = fire.unfinished().filter(|run| !run.stands_aside());
             self.places.extend(runs.map(|run| facts.place(run.node)));
         }
     }
@@ -180,7 +185,7 @@ impl EarlierReruns {
             FireKind::Ordinary | FireKind::CaughtUp | FireKind::OtherWork => false,
             FireKind::Rerun => !self.places.is_empty(),
             // Unlike `CaughtUp`, this repeats a due time, for nodes that were away.
-            FireKind::NodeCatchup => self.places.contains(&place),
+            FireKind::NodeCatchup | FireKind::AfterRerun => self.places.contains(&place),
         }
     }
 }
@@ -267,7 +272,10 @@ impl Job {
         self.open_fires().filter(|fire| match fire.kind {
             FireKind::Ordinary => true,
             FireKind::CaughtUp => self.facts.overlap == Overlap::Replace,
-            FireKind::Rerun | FireKind::NodeCatchup | FireKind::OtherWork => false,
+            FireKind::Rerun
+            | FireKind::NodeCatchup
+            | FireKind::AfterRerun
+            | FireKind::OtherWork => false,
         })
     }
 
@@ -279,7 +287,8 @@ impl Job {
     /// Whether [`OWED_WAITING_MAX`] fires of owed work wait for their turn.
     fn is_owed_queue_full(&self) -> bool {
         let owed = self.open_fires().filter(|fire| fire.kind != FireKind::Ordinary);
-        owed.filter(|fire| fire.has_run_in(Queue::Job)).count() >= OWED_WAITING_MAX
+        owed.filter(|fire| fire.has_run_in(Queue::Job) || fire.has_run_in(Queue::Turn)).count()
+            >= OWED_WAITING_MAX
     }
 
     /// An invariant: no queued run could start, and `forbid` has no ordinary run in the queue.
@@ -310,8 +319,30 @@ impl State {
         targets: &[NodeId],
         wall: Wall,
     ) -> Vec<RunState> {
+        if job.rolling().is_some() {
+            return vec![self.admission_of_roll(job, kind, wall); targets.len()];
+        }
         let taken = TakenPlaces::of(self, job, None);
-        self.admission_among(&taken, job, kind, targets, wall)
+        self.admission_among(&taken, job, kind, None, targets, wall)
+    }
+
+    /// The state of each run of a new roll. The open fires of its job refuse it, as under `forbid`.
+    fn admission_of_roll(&self, job: &Job, kind: FireKind, wall: Wall) -> RunState {
+        if kind != FireKind::Ordinary && job.is_owed_queue_full() {
+            return RunState::Ended(self.refusal(Hindrance::Limit, wall));
+        }
+        if kind != FireKind::Ordinary || !job.has_open_fire() {
+            return RunState::Queued(Queue::Turn);
+        }
+        let mut occupants = Occupants::default();
+        for fire in job.open_fires() {
+            let is_stuck = fire.unfinished().any(|run| run.has_place() && self.is_stuck(run.node));
+            occupants.add_holder(fire.kind, is_stuck);
+        }
+        match occupants.refusal() {
+            Admission::Miss(hindrance) => RunState::Ended(self.refusal(hindrance, wall)),
+            _ => RunState::Ended(skipped_for_overlap(wall)),
+        }
     }
 
     /// The runs that a current fire of `job` on `targets` replaces. A drained node gets no run that
@@ -350,12 +381,12 @@ impl State {
         self.job(self.open_run(run)?)
     }
 
-    /// The state of `run` of the job `id`, whose offset has passed.
+    /// The state of `run` of the job `id` at its release.
     pub(super) fn late_admission(&self, id: JobId, run: RunId, wall: Wall) -> RunState {
         let Some(job) = self.job(id) else { unreachable!("a deleted job has no queue") };
         let Some(fire) = job.fire(run.group) else { unreachable!("a queued run has an open fire") };
         let taken = TakenPlaces::for_late_run(self, job, fire.group);
-        self.admission_among(&taken, job, fire.kind, &[run.node], wall)[0]
+        self.admission_among(&taken, job, fire.kind, Some(run.group), &[run.node], wall)[0]
     }
 
     /// Whether the place of the ordinary `run`, which stands aside, is free for it.
@@ -365,11 +396,13 @@ impl State {
         matches!(taken.admission(run.node, FireKind::Ordinary), Admission::Start)
     }
 
+    /// `own` is the group of the fire, if it has one yet.
     fn admission_among(
         &self,
         taken: &TakenPlaces,
         job: &Job,
         kind: FireKind,
+        own: Option<Index>,
         targets: &[NodeId],
         wall: Wall,
     ) -> Vec<RunState> {
@@ -377,7 +410,7 @@ impl State {
         let exceeds_owed_limit = self.exceeds_owed_limit(job, kind);
         let mut earlier_reruns = EarlierReruns::default();
         if kind.is_serial() {
-            for fire in job.open_fires() {
+            for fire in job.open_fires().take_while(|fire| Some(fire.group) != own) {
                 earlier_reruns.add(job.facts, fire);
             }
         }
@@ -560,7 +593,7 @@ impl State {
         self.end_queued(queued, skipped_for_overlap(wall), index, wall);
         for run in active {
             if self.owed_retry(run).is_some() {
-                self.end_retries(id, run, index, wall);
+                self.give_way(id, run, index, wall);
                 continue;
             }
             let (fire, at) = self.fire_of(id, run);

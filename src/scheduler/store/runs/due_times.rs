@@ -18,7 +18,8 @@ use bellwether_job::Status;
 
 use super::fires::{Execution, verdict_of};
 use crate::store::jobs::{Job, RecordedSkip};
-use crate::store::record::inputs::Original;
+use crate::store::record::step::Original;
+use crate::store::record::step::ParentResult;
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 
 /// One due time, or the range of a skip.
@@ -237,7 +238,7 @@ impl<'a> DueTime<'a> {
     }
 
     /// The runs of each of its fires, in order of claim. No slice is empty.
-    pub(super) fn fires(&self) -> impl Iterator<Item = &[DueRun]> {
+    pub(in crate::store) fn fires(&self) -> impl Iterator<Item = &[DueRun]> {
         self.runs.chunk_by(|run, next| run.execution.group == next.execution.group)
     }
 
@@ -286,11 +287,11 @@ impl<'a> DueTime<'a> {
         self.runs.append(&mut fire);
     }
 
-    /// The due time of `job` as it was without its fire `group`.
-    pub(in crate::store) fn without_fire(&self, job: &Job, group: Index) -> Self {
+    /// The due time of `job` with only the fires whose claim `is_kept`.
+    pub(in crate::store) fn with_fires(&self, job: &Job, is_kept: impl Fn(Index) -> bool) -> Self {
         let mut before = Self::new(self.at, self.skip);
         for fire in self.fires() {
-            if fire[0].execution.group != group {
+            if is_kept(fire[0].execution.group) {
                 before.add_fire(with_roles(job, fire.to_vec()));
             }
         }
@@ -336,6 +337,12 @@ struct EarlierResults {
     /// The nodes that the rerun adds to those with a result. After a result on A, a rerun on A and
     /// B adds B. After results on A and B, a rerun on A and C adds none: C stands in for B.
     added_nodes: BTreeSet<NodeId>,
+    /// The nodes on which the parent job has not started the run.
+    stopped_nodes: BTreeSet<NodeId>,
+    /// Whether these are all its nodes, as for a barrier, whose rerun may be on any node.
+    is_stopped: bool,
+    /// Those of them on which an earlier step has failed.
+    broken_nodes: BTreeSet<NodeId>,
 }
 
 impl EarlierResults {
@@ -347,13 +354,28 @@ impl EarlierResults {
         if !result_nodes.is_empty() && result_nodes.is_subset(rerun_nodes) {
             added_nodes.extend(rerun_nodes.difference(&result_nodes));
         }
-        Self { has_error, unstarted_nodes, added_nodes }
+        let stopped_nodes = due.nodes_with(|ending| ending.parent_result().is_some());
+        let is_stopped = !stopped_nodes.is_empty() && stopped_nodes == result_nodes;
+        let broken_nodes =
+            due.nodes_with(|ending| ending.parent_result().is_some_and(ParentResult::is_failure));
+        Self { has_error, unstarted_nodes, added_nodes, stopped_nodes, is_stopped, broken_nodes }
     }
 
     /// Whether `execution`, a run of the rerun, becomes a result.
     fn accepts(&self, execution: &Execution) -> bool {
         let Some(ending) = execution.run.outcome() else { return false };
         let node = execution.run.node;
+        // A rerun of the parent that has nothing to do does not mend its failure.
+        if ending.parent_result() == Some(ParentResult::Idle) && self.broken_nodes.contains(&node) {
+            return false;
+        }
+        // Such a skip says only that the parent was not ready, so it must hide no other result.
+        if self.is_stopped || self.stopped_nodes.contains(&node) {
+            return true;
+        }
+        if ending.parent_result().is_some() {
+            return false;
+        }
         // A run on an added node replaces no result, so it counts even if it did not start.
         if self.added_nodes.contains(&node) {
             return true;

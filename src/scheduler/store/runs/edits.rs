@@ -6,7 +6,8 @@
 //!
 //! While the job is disabled, its queued runs are in [`Queue::Held`], without their place and their
 //! lock. When it is enabled, they pass the admission again, with the definition of that moment: a
-//! job is often disabled in order to correct it.
+//! job is often disabled in order to correct it. For the same reason, a run that waits for its
+//! parent or its turn has the current definition.
 
 use std::rc::Rc;
 
@@ -94,10 +95,11 @@ impl State {
         }
     }
 
-    /// Gives `run` the current definition, and the lock of that, if it is held or a queued retry.
+    /// Gives `run` the current definition, and the lock of that, if it is a queued retry, or waits
+    /// for its job to be enabled, for its parent or for its turn.
     fn follow_edit(&mut self, id: JobId, run: RunId, wall: Wall) {
         let Some(queue) = self.queue_of(run) else { return };
-        if run.attempt == 1 && queue != Queue::Held {
+        if run.attempt == 1 && !matches!(queue, Queue::Held | Queue::Parent | Queue::Turn) {
             return;
         }
         let former = Rc::clone(self.fire_of(id, run).0.spec_of(run));
@@ -138,7 +140,7 @@ impl State {
     }
 
     /// Gives the queued `run` this `state`. Its wait begins anew, but a retry keeps its backoff.
-    fn requeue(&mut self, id: JobId, run: RunId, state: RunState, wall: Wall) {
+    pub(super) fn requeue(&mut self, id: JobId, run: RunId, state: RunState, wall: Wall) {
         self.events.enqueued.push((id, run));
         self.dequeue(id, run, state, wall);
     }

@@ -5,10 +5,11 @@
 
 use std::rc::Rc;
 
-use bellwether_base::ident::{Index, NodeId, RunId};
+use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::Status;
 
+use crate::store::record::hindrance::Hindrance;
 use crate::store::record::report::RunReport;
 use crate::store::record::{Ending, FinalState, FireTrigger, Reason, SkipReason};
 
@@ -38,6 +39,8 @@ pub struct Fire {
     pub idempotent: bool,
     /// Whether each node has its own run, which no other node may take over.
     pub per_node: bool,
+    /// The children that have got their fire while this one was open.
+    pub followers: Vec<JobId>,
     /// The runs, in order of node and attempt.
     pub runs: Vec<Run>,
 }
@@ -52,30 +55,28 @@ pub enum FireKind {
     /// It is caught up after an outage, or is the child of such a fire. It waits where `forbid` or
     /// a full queue would refuse another one.
     CaughtUp,
-    /// It is a rerun, or the child of one. It waits for all earlier reruns, and is never refused.
+    /// It is a rerun. It waits for all earlier reruns, and is never refused.
     Rerun,
     /// It is a rerun for nodes that have returned. It waits only for the reruns on these nodes.
     NodeCatchup,
     /// It is a manual run with other values of the parameters, or the child of one. It waits only
     /// for its place.
     OtherWork,
+    /// It follows a rerun, a catch-up or a late success of its parent. It waits only for the reruns
+    /// on its own nodes.
+    AfterRerun,
 }
 
 impl FireKind {
     /// Whether such fires run one after another, whatever `concurrency` says.
     pub(crate) fn is_serial(self) -> bool {
-        matches!(self, Self::Rerun | Self::NodeCatchup)
+        matches!(self, Self::Rerun | Self::NodeCatchup | Self::AfterRerun)
     }
 
     /// Whether such a fire does the regular work of the schedule, and is neither a rerun nor other
     /// work. Only such fires replace each other under `concurrency = replace`.
     pub fn is_current(self) -> bool {
         matches!(self, Self::Ordinary | Self::CaughtUp)
-    }
-
-    /// The kind of a child's fire, if the fire of its parent has this kind.
-    pub(in crate::store) fn of_children(self) -> Self {
-        if self.is_serial() { Self::Rerun } else { self }
     }
 }
 
@@ -95,8 +96,8 @@ pub struct Run {
     pub version: u64,
     /// Whether the run was retried: another attempt exists.
     pub retried: bool,
-    /// The earliest start of a retry or of a run with an offset, or when the run last left a queue.
-    /// Not kept after the fire has ended.
+    /// The earliest start of a retry or of a run with an offset, or when the run became ready or
+    /// last left a queue. Not kept after the fire has ended.
     pub not_before: Option<Wall>,
     /// Whether the run must end before its time. Not kept after the fire has ended.
     pub killed: Killed,
@@ -162,6 +163,10 @@ pub enum Queue {
     Start,
     /// The enabling of its job. Until then, it hinders no other run.
     Held,
+    /// The end of its parent job on its node, and then its release. It hinders no other run.
+    Parent,
+    /// Its turn in a roll, and then its release. It hinders no other run.
+    Turn,
 }
 
 impl RunState {
@@ -211,9 +216,28 @@ impl Run {
         self.state == RunState::Queued(Queue::Held)
     }
 
+    /// Whether the parent job has not ended on the node of the run.
+    pub fn awaits_parent(&self) -> bool {
+        self.state == RunState::Queued(Queue::Parent) && !self.is_ready()
+    }
+
+    /// Whether other nodes of its roll come first.
+    pub fn awaits_turn(&self) -> bool {
+        self.state == RunState::Queued(Queue::Turn) && !self.is_ready()
+    }
+
+    /// Whether the run has waited for its parent or its turn, and now needs only its release.
+    pub fn is_ready(&self) -> bool {
+        matches!(self.state, RunState::Queued(Queue::Parent | Queue::Turn))
+            && self.not_before.is_some()
+    }
+
     /// Whether the run neither has its place nor waits for it.
     pub fn stands_aside(&self) -> bool {
-        self.awaits_offset() || self.is_held()
+        matches!(
+            self.state,
+            RunState::Queued(Queue::Offset | Queue::Held | Queue::Parent | Queue::Turn)
+        )
     }
 
     /// Whether the run is a retry that a rerun can replace.
@@ -234,6 +258,23 @@ impl Run {
     /// Whether the run has ended with [`Reason::Unsent`].
     pub fn is_unsent_call(&self) -> bool {
         matches!(self.state, RunState::Ended(ending) if ending.reason == Some(Reason::Unsent))
+    }
+
+    /// Whether its node has kept the run from starting, so that it may be caught up.
+    pub(crate) fn is_node_miss(&self) -> bool {
+        let RunState::Ended(ending) = self.state else { return false };
+        let is_of_node = matches!(
+            ending.reason,
+            Some(
+                Reason::Unreachable
+                    | Reason::Unable(_)
+                    | Reason::Drained
+                    | Reason::NodeRemoved
+                    | Reason::StoreReplaced
+                    | Reason::Hindered(Hindrance::StuckRun)
+            )
+        );
+        ending.end == FinalState::Missed && is_of_node
     }
 
     /// Whether the run is a retry that has ended without a process.
@@ -259,7 +300,9 @@ impl Run {
         if was_killed && self.killed == Killed::Replaced {
             ending.reason = Some(Reason::Replaced);
         }
-        Self { state: RunState::Ended(ending), record, version: 0, ..self }
+        // A run that ends before its release has not had its turn.
+        let not_before = if self.is_ready() { None } else { self.not_before };
+        Self { state: RunState::Ended(ending), record, version: 0, not_before, ..self }
     }
 
     /// The outcome of the target if this is its last attempt. A retry that never started leaves the
@@ -355,7 +398,8 @@ impl Fire {
 
     /// Whether a user has requested the fire.
     pub fn is_requested(&self) -> bool {
-        self.trigger.is_requested() && self.kind != FireKind::NodeCatchup
+        self.trigger.is_requested()
+            && !matches!(self.kind, FireKind::NodeCatchup | FireKind::AfterRerun)
     }
 
     /// The outcome of each target that has one.
@@ -455,18 +499,31 @@ impl Fire {
         }
     }
 
+    /// Cancels the retries, and ends the queued runs with `ending`. Returns these runs.
+    pub(in crate::store) fn end_waiting(&mut self, ending: Ending) -> Vec<Execution> {
+        let mut ended = Vec::new();
+        self.retries = 0;
+        for at in 0..self.runs.len() {
+            if self.runs[at].is_queued() {
+                self.runs[at].state = RunState::Ended(ending);
+                ended.push(self.execution(&self.runs[at]));
+            }
+        }
+        ended
+    }
+
     /// The number of targets.
     pub fn targets(&self) -> usize {
         self.last_attempts().count()
     }
 
     /// The runs that have not ended or need a retry.
-    pub(super) fn unfinished(&self) -> impl Iterator<Item = &Run> {
+    pub(in crate::store) fn unfinished(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(|run| self.is_unfinished(run))
     }
 
     /// Whether `run` has not ended or needs a retry.
-    pub(super) fn is_unfinished(&self, run: &Run) -> bool {
+    pub(in crate::store) fn is_unfinished(&self, run: &Run) -> bool {
         run.is_open() || self.owes_retry(run)
     }
 

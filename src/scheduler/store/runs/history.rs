@@ -12,6 +12,7 @@ use bellwether_base::time::Wall;
 use super::fires::{Execution, Fire, RunState};
 use super::summary::Summary;
 use crate::store::record::inputs::Inputs;
+use crate::store::record::step::Step;
 use crate::store::record::{Ending, FinalState, FireTrigger};
 use crate::store::rules;
 
@@ -154,6 +155,11 @@ impl History {
         self.inputs.get(&group)
     }
 
+    /// The results of the parent that the fire of the claim at `group` follows.
+    pub(in crate::store) fn step_mut(&mut self, group: Index) -> Option<&mut Step> {
+        self.inputs.get_mut(&group)?.step.as_deref_mut()
+    }
+
     /// The inputs of all fires, in order of claim.
     pub(in crate::store) fn all_inputs(&self) -> impl Iterator<Item = (&Index, &Inputs)> {
         self.inputs.iter()
@@ -206,13 +212,7 @@ impl History {
     pub(in crate::store) fn end_waiting(&mut self, ending: Ending) -> Vec<Execution> {
         let mut ended = Vec::new();
         for fire in &mut self.open {
-            fire.retries = 0;
-            for at in 0..fire.runs.len() {
-                if fire.runs[at].is_queued() {
-                    fire.runs[at].state = RunState::Ended(ending);
-                    ended.push(fire.execution(&fire.runs[at]));
-                }
-            }
+            ended.extend(fire.end_waiting(ending));
         }
         let over: Vec<Index> =
             self.open.iter().filter(|fire| fire.is_over()).map(|fire| fire.group).collect();

@@ -178,7 +178,9 @@ impl Locks {
                 let state = match run.state {
                     RunState::Open | RunState::Queued(Queue::Start) => RequestState::Holding,
                     RunState::Queued(Queue::Lock) => RequestState::Waiting,
-                    RunState::Queued(Queue::Offset | Queue::Job | Queue::Held)
+                    RunState::Queued(
+                        Queue::Offset | Queue::Job | Queue::Held | Queue::Parent | Queue::Turn,
+                    )
                     | RunState::Ended(_) => continue,
                 };
                 let run = fire.run_id(run);

@@ -119,7 +119,7 @@ impl State {
     }
 
     /// Counts the late success of `run`, sets the job's status and starts its children. If the fire
-    /// is still open, the last two are left to the end of the fire.
+    /// is still open, the status is left to its end.
     fn count_late_success(
         &mut self,
         id: JobId,
@@ -131,6 +131,7 @@ impl State {
         let Some(job) = self.job(id) else { return };
         let name = job.name.clone();
         let mut status = job.counts().status;
+        let has_steps = self.fire_has_steps(job, run.group);
         let mut follow_up = None;
         let mut done = None;
         if let Some(due) = job.due_time_of(run).filter(|due| !due.is_open()) {
@@ -148,7 +149,9 @@ impl State {
         if let Some(at) = done {
             self.one_offs.note_success(&name, at);
         }
-        if let Some(follow_up) = follow_up {
+        if has_steps {
+            self.pass_on_late_success(id, run, wall);
+        } else if let Some(follow_up) = follow_up {
             self.follow(&name, &follow_up, index, index, wall);
         }
     }

@@ -9,77 +9,115 @@
 //! 4. `reader` joins these into `due_times` with outcomes; `verdicts` finds the last result.
 //!
 //! The rest are special cases: `waiting` holds retries and callbacks back, `yields` cancels retries
-//! for a newer run, `edits` adapts waiting runs to a new definition, `offsets` delays runs, `moves`
-//! gives a run another node, and `lost` keeps the runs whose node could not be reached.
+//! for a newer run, `edits` adapts waiting runs to a new definition, `offsets` and `turns` delay
+//! runs until their `releases`, `hosts` reads a due time that is open on some nodes, `moves` gives
+//! a run another node, and `lost` keeps the runs whose node could not be reached.
 
 pub(super) mod admission;
 pub(super) mod due_times;
 mod edits;
 pub(super) mod fires;
 pub(super) mod history;
+mod hosts;
 pub(super) mod locks;
 pub(super) mod lost;
 mod moves;
 mod offsets;
 mod reader;
+mod releases;
 mod skips;
 pub(super) mod summary;
+mod turns;
 pub(super) mod verdicts;
 mod waiting;
 pub(super) mod yields;
 
 use std::rc::Rc;
 
-use super::jobs::Job;
-use super::jobs::origins::FollowUp;
+use super::compat::follow_ups::FollowUp;
+use super::jobs::origins::Origin;
+use super::jobs::{Job, JobPast};
 use super::record::hindrance::Hindrance;
-use super::record::inputs::Original;
+use super::record::step::Original;
 use super::record::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Retry};
 use super::{State, StateChange, rules};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Wall;
 use bellwether_job::{Feature, Status};
-use fires::{Execution, Fire, FireKind, Queue, Run, RunState};
+use fires::{Execution, Fire, FireKind, Killed, Queue, Run, RunState};
 use yields::Newcomer;
+
+/// What the end of a fire means for its job.
+#[derive(Default)]
+struct Closing {
+    /// Whether its due time has succeeded, or had nothing to do, on every node.
+    is_success: bool,
+    /// What the children follow by the rules before [`Feature::Steps`].
+    follow_up: Option<FollowUp>,
+}
+
+impl Closing {
+    fn of(follow_up: Option<FollowUp>) -> Self {
+        Self { is_success: follow_up.as_ref().is_some_and(|it| it.is_success), follow_up }
+    }
+}
 
 impl State {
     /// Applies the claim record at `group`.
-    pub(super) fn claim(&mut self, claim: Claim, group: Index, wall: Wall) -> StateChange {
+    pub(super) fn claim(&mut self, mut claim: Claim, group: Index, wall: Wall) -> StateChange {
         let id = claim.job;
         if !self.claim_applies(&claim) {
             return StateChange::Void(Some(id));
         }
         self.replace_retries(&claim, group, wall);
         let kind = self.kind_of(&claim);
-        let mut has_partial_parent = false;
+        let mut origin = None;
         if let Some(end) = claim.parent {
-            has_partial_parent = self.origin(id, end).is_some_and(|origin| origin.is_missed);
+            origin = self.origin(id, end).cloned();
             self.chains.decide(id, end);
         }
         self.save_before(id);
-        let offset_runs = self.offset_runs(&claim, wall);
-        if !has_partial_parent && offset_runs.is_none() {
+        let mut runs = self.runs_aside(&mut claim, origin, wall);
+        let mut starting = claim.targets.clone();
+        starting.retain(|node| runs.binary_search_by_key(node, |run| run.node).is_err());
+        if !starting.is_empty() {
             let newcomer = Newcomer { kind, ..Newcomer::of(claim.trigger, &claim.inputs) };
-            self.cancel_retries(id, &newcomer, &claim.targets, group, wall);
+            self.cancel_retries(id, &newcomer, &starting, group, wall);
+            if runs.is_empty()
+                && let Some(skip) = self.skip_for_claim(&claim, kind, wall)
+            {
+                self.skip_claim(&claim, skip, group, wall);
+                return StateChange::Skipped(id);
+            }
+            runs.extend(self.first_attempts(id, kind, &starting, group, wall));
+            runs.sort_unstable_by_key(|run| run.node);
         }
-        let runs = if has_partial_parent {
-            let reason = Reason::Hindered(Hindrance::PartialParent);
-            let missed = RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
-            claim.targets.iter().map(|&node| Run::new(node, 1, missed)).collect()
-        } else if let Some(runs) = offset_runs {
-            runs
-        } else if let Some(skip) = self.skip_for_claim(&claim, kind, wall) {
-            self.skip_claim(&claim, skip, group, wall);
-            return StateChange::Skipped(id);
-        } else {
-            self.first_attempts(&claim, kind, group, wall)
-        };
         if claim.trigger == FireTrigger::Rerun {
             self.note_rerun(&claim);
         }
         self.note_one_off(id, wall);
         self.add_fire(claim, kind, runs, group, wall);
         StateChange::Claimed(id, group)
+    }
+
+    /// The runs of `claim` that do not pass the admission now, because of their parent or their
+    /// offset; in order of node. Gives the claim the results of the parent.
+    fn runs_aside(&self, claim: &mut Claim, origin: Option<Origin>, wall: Wall) -> Vec<Run> {
+        let Some(Origin { nodes, is_missed, mut step, .. }) = origin else {
+            return self.offset_runs(claim, wall).unwrap_or_default();
+        };
+        let mut runs = Vec::new();
+        if is_missed {
+            let reason = Reason::Hindered(Hindrance::PartialParent);
+            let missed = RunState::Ended(Ending::decided(FinalState::Missed, reason, wall));
+            runs.extend(claim.targets.iter().map(|&node| Run::new(node, 1, missed)));
+        } else if let Some(step) = &mut step
+            && let Some(job) = self.job(claim.job)
+        {
+            runs = self.runs_behind_parent(job, &claim.targets, &nodes, step, wall);
+        }
+        claim.inputs.step = step.map(Box::new);
+        runs
     }
 
     /// Decides the due time of `claim`, and adds its fire with these `runs` to the history.
@@ -101,6 +139,7 @@ impl State {
             retries: retries_left(job, &claim),
             idempotent: job.facts.ends.is_idempotent(),
             per_node: job.facts.per_node,
+            followers: Vec::new(),
             runs,
         };
         for run in fire.open_runs() {
@@ -114,10 +153,18 @@ impl State {
         let keep = usize::from(job.facts.keep);
         let past = job.past_mut();
         past.count_missed(refused.len() as u64);
+        let is_roll = fire.is_roll();
+        let with_ends = if refused.is_empty() { None } else { Some(fire.clone()) };
         past.history.push(fire);
         past.history.keep_inputs(group, claim.inputs);
         for execution in &refused {
             self.note_attempt(claim.job, execution, wall);
+        }
+        if let Some(progress) = with_ends.and_then(|fire| self.progress(claim.job, &fire, wall)) {
+            self.pass_on(progress, group, wall);
+        }
+        if is_roll {
+            self.give_turns(claim.job, wall);
         }
         if let Some(job) = self.job_mut(claim.job) {
             job.past_mut().history.trim(keep, has_outcomes);
@@ -126,7 +173,7 @@ impl State {
 
     /// The kind of the fire that `claim` creates, which decides how it waits for other fires.
     pub fn kind_of(&self, claim: &Claim) -> FireKind {
-        if claim.trigger == FireTrigger::Rerun {
+        if claim.trigger == FireTrigger::Rerun && self.step_origin(claim).is_none() {
             return if claim.is_node_catchup() { FireKind::NodeCatchup } else { FireKind::Rerun };
         }
         if !rules::owed_work_waits() {
@@ -146,6 +193,11 @@ impl State {
         FireKind::Ordinary
     }
 
+    /// The origin of `claim`, if it follows its parent by the rules of [`Feature::Steps`].
+    pub(super) fn step_origin(&self, claim: &Claim) -> Option<&Origin> {
+        self.origin(claim.job, claim.parent?).filter(|origin| origin.step.is_some())
+    }
+
     /// Remembers that a skipped due time is rerun, if `claim` repeats one.
     fn note_rerun(&mut self, claim: &Claim) {
         let Some(due) = claim.due else { return };
@@ -159,25 +211,25 @@ impl State {
         }
     }
 
-    /// Admits the runs of a claim that applies.
+    /// Admits the runs of the job `id` on `targets`, which the record at `group` claims.
     fn first_attempts(
         &mut self,
-        claim: &Claim,
+        id: JobId,
         kind: FireKind,
+        targets: &[NodeId],
         group: Index,
         wall: Wall,
     ) -> Vec<Run> {
         if kind.is_current() {
-            self.replace_runs(claim.job, group, &claim.targets, group, wall);
+            self.replace_runs(id, group, targets, group, wall);
         }
-        let Some(job) = self.job(claim.job) else { unreachable!("the claim applies") };
-        let states = self.admission(job, kind, &claim.targets, wall);
+        let Some(job) = self.job(id) else { unreachable!("the claim applies") };
+        let states = self.admission(job, kind, targets, wall);
         let spec = Rc::clone(&job.spec);
-        let mut runs = Vec::with_capacity(claim.targets.len());
-        for (&node, mut state) in claim.targets.iter().zip(states) {
+        let mut runs = Vec::with_capacity(targets.len());
+        for (&node, mut state) in targets.iter().zip(states) {
             if state == RunState::Open {
-                let run = RunId { group, node, attempt: 1 };
-                state = self.request_lock(claim.job, run, &spec);
+                state = self.request_lock(id, RunId { group, node, attempt: 1 }, &spec);
             }
             runs.push(Run::new(node, 1, state));
         }
@@ -239,7 +291,12 @@ impl State {
         let (fire, at) = self.fire_of(id, run);
         let last_attempt = fire.execution(&fire.runs[at]);
         let kind = fire.kind;
+        let is_roll = fire.is_roll();
         self.note_attempt(id, &last_attempt, wall);
+        if let Some(progress) = self.fire(id, run.group).and_then(|it| self.progress(id, it, wall))
+        {
+            self.pass_on(progress, index, wall);
+        }
         let has_outcomes = self.supports(Feature::Outcomes);
         let is_deleted = !self.jobs.contains_key(&id);
         let Some(job) = self.job_mut(id) else { unreachable!("an open run belongs to a job") };
@@ -250,11 +307,12 @@ impl State {
             past.count(run.group, &outcome, now);
         }
         let mut follow_up = None;
+        let mut is_success = false;
         let mut is_last_fire = false;
         if let Some(closed) = past.history.close(run.group) {
             is_last_fire = self.job(id).is_some_and(|job| self.ends_with(job, &closed));
-            follow_up = self.keep_closed(id, &closed, index, wall);
-            if follow_up.as_ref().is_some_and(|it| it.is_success) {
+            Closing { is_success, follow_up } = self.keep_closed(id, &closed, index, wall);
+            if is_success {
                 self.note_one_off_success(id, &closed);
             }
         }
@@ -264,11 +322,14 @@ impl State {
             if !has_returned {
                 return;
             }
-        } else if is_last_fire && follow_up.as_ref().is_some_and(|it| it.is_success) {
+        } else if is_last_fire && is_success {
             self.audit_completion(&name, &last_attempt);
             self.remove_job(id, false, wall);
             return;
         } else {
+            if is_roll {
+                self.pass_turn(id, &last_attempt.run, index, wall);
+            }
             self.start_queued(id, kind, run.node, wall);
         }
         if let Some(follow_up) = follow_up {
@@ -279,26 +340,23 @@ impl State {
         }
     }
 
-    /// Moves `fire`, which is over, to the history. Returns what follows for the children.
-    fn keep_closed(
-        &mut self,
-        id: JobId,
-        fire: &Fire,
-        index: Index,
-        wall: Wall,
-    ) -> Option<FollowUp> {
+    /// Moves `fire`, which is over, to the history.
+    fn keep_closed(&mut self, id: JobId, fire: &Fire, index: Index, wall: Wall) -> Closing {
         let schema = self.schema();
         let has_outcomes = Feature::Outcomes.is_in(schema);
-        let job = self.job_or_deleted(id)?;
+        let Some(job) = self.job_or_deleted(id) else { unreachable!("a fire belongs to a job") };
         let keep = usize::from(job.facts.keep);
         let skip = self.skip_for_fire(job, fire, index);
+        let has_steps = self.fire_has_steps(job, fire.group);
         // What follows a rerun depends on the earlier runs of its due time. So the follow-up is
         // computed after the rerun is added to the history, and before the history is trimmed.
         let joins_earlier_runs = has_outcomes && fire.is_rerun();
-        let mut follow_up =
-            if joins_earlier_runs { None } else { self.follow_up_of_fire(job, fire) };
+        let mut closing = Closing::default();
+        if !has_steps && !joins_earlier_runs {
+            closing = Closing::of(self.follow_up_of_fire(job, fire));
+        }
         let may_end_incidents = skip.is_none() && !job.incidents().open().is_empty();
-        let past = self.job_mut(id)?.past_mut();
+        let past = self.past_of(id);
         // Other work does not set the stored status, because its failures are read from the
         // history. A job that keeps no history is the exception.
         if !past.is_other_work(fire.group)
@@ -310,11 +368,37 @@ impl State {
         if may_end_incidents {
             self.note_successes(id, fire.group, wall);
         }
-        if joins_earlier_runs {
-            follow_up = self.follow_up_of_rerun(self.job_or_deleted(id)?, fire);
+        if has_steps {
+            closing.is_success = self.judge_with_reruns(id, fire);
+        } else if joins_earlier_runs && let Some(job) = self.job_or_deleted(id) {
+            closing = Closing::of(self.follow_up_of_rerun(job, fire));
         }
-        self.job_mut(id)?.past_mut().history.trim(keep, has_outcomes);
-        follow_up
+        self.past_of(id).history.trim(keep, has_outcomes);
+        closing
+    }
+
+    /// Returns whether the due time of `fire`, which has just closed, has succeeded. Corrects the
+    /// status of the job if a rerun on some node has ended before its original.
+    fn judge_with_reruns(&mut self, id: JobId, fire: &Fire) -> bool {
+        let newest = self.past_of(id).history.newest_ended();
+        if !fire.is_rerun() && (!fire.per_node || newest <= Some(fire.group)) {
+            let is_done = fire.results().all(|(_, ending)| ending.is_done());
+            return is_done && fire.verdict() == Some(Status::Success);
+        }
+        let due = self.job_or_deleted(id).and_then(|job| job.ended_due_time_of(fire.group));
+        let Some(due) = due else { return false };
+        let is_success = due.success().is_some();
+        if let Some(verdict) = due.verdict()
+            && self.past_of(id).judged == fire.group
+        {
+            self.past_of(id).counts.status = verdict;
+        }
+        is_success
+    }
+
+    fn past_of(&mut self, id: JobId) -> &mut JobPast {
+        let Some(job) = self.job_mut(id) else { unreachable!("a fire belongs to a job") };
+        job.past_mut()
     }
 
     /// Marks each run that `node` may have started as lost, because the node is gone. Also cancels
@@ -338,7 +422,7 @@ impl State {
             }
         }
         for (run, id) in impossible_retries {
-            self.end_retries(id, run, index, wall);
+            self.end_retries(id, run, Killed::OnRequest, index, wall);
         }
     }
 

@@ -12,13 +12,13 @@ use bellwether_base::ident::Index;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Second;
 
-use super::due_times::{DueRun, DueTime, FireRuns, Role, with_roles};
+use super::due_times::{DueRun, DueTime, FireRuns, Role, roles, with_roles};
 use super::fires::Execution;
 use super::summary::Summary;
 use crate::store::compat::guessed::Candidates;
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::FireTrigger;
-use crate::store::record::inputs::Original;
+use crate::store::record::step::Original;
 use crate::store::rules;
 
 impl Job {
@@ -28,10 +28,22 @@ impl Job {
         DueTimes::new(self, self.newest_executions())
     }
 
-    /// Like [`Job::due_times`], without the open fires, of which a job may have thousands.
+    /// Like [`Job::due_times`], without the open fires, of which a job may have thousands, and
+    /// without their reruns.
     pub fn ended_due_times(&self) -> impl Iterator<Item = DueTime<'_>> {
         let ended = self.past.iter().flat_map(|past| past.history.summaries().rev());
-        DueTimes::new(self, ended.map(Summary::execution))
+        DueTimes::new(
+            self,
+            ended.map(Summary::execution).filter(|run| !self.repeats_open_fire(run)),
+        )
+    }
+
+    fn repeats_open_fire(&self, run: &Execution) -> bool {
+        if run.trigger != FireTrigger::Rerun {
+            return false;
+        }
+        let Original::Fire(first) = self.original_of_fire(run.group) else { return false };
+        self.fire(first).is_some()
     }
 
     /// The one of [`Job::ended_due_times`] that has the fire `group`.
@@ -160,7 +172,20 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
             let remaining = self.candidates.add_to_fire(&mut due, unnamed);
             self.put_back(at, remaining);
         }
-        self.add_named(&mut due, Original::Fire(last.group));
+        let reruns = self.take_reruns(at, Some(Original::Fire(last.group)));
+        // Some nodes may be rerun while others are still open. The due time has no outcome yet.
+        let is_pending = !reruns.is_empty() && due.is_open();
+        if is_pending {
+            due.runs = roles(due.runs, Role::Result);
+        }
+        for rerun in reruns.into_iter().rev() {
+            due.add_fire(rerun);
+        }
+        if is_pending {
+            for run in due.runs.iter_mut().filter(|run| run.role == Role::Result) {
+                run.role = Role::Pending;
+            }
+        }
         due
     }
 

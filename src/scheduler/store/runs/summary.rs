@@ -46,15 +46,14 @@ const HAS_DUE: u8 = 0b0100_0000;
 /// A snapshot does not have this bit, because it follows from the other runs.
 const RETRIED: u8 = 0b1000_0000;
 
-// The bits of the reason byte. The fifth bit of the reason came later, so it stands apart.
+// The bits of the reason byte. The upper two bits of the reason came later, so they stand apart.
 const LOW_REASON_MASK: u8 = 0b0000_1111;
 const NUMBER_TYPE_MASK: u8 = 0b0011_0000;
 const IS_EXIT_CODE: u8 = 0b0001_0000;
 const IS_SIGNAL: u8 = 0b0010_0000;
 const IS_RESPONSE: u8 = 0b0011_0000;
-const HIGH_REASON: u8 = 0b0100_0000;
-/// What [`HIGH_REASON`] adds to the number of the reason.
-const HIGH_REASON_VALUE: u8 = 16;
+const HIGH_REASON_MASK: u8 = 0b1100_0000;
+const HIGH_REASON_SHIFT: u8 = 2;
 
 /// An ended run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -233,10 +232,9 @@ impl PackedCause {
     fn of(ending: &Ending) -> Self {
         let mut packed = Self { reason_byte: 0, detail: 0, number: 0 };
         let Some(reason) = ending.reason else { return packed.with_status(ending) };
-        packed.reason_byte = reason.kind() & LOW_REASON_MASK;
-        if reason.kind() >= HIGH_REASON_VALUE {
-            packed.reason_byte |= HIGH_REASON;
-        }
+        let kind = reason.kind();
+        packed.reason_byte =
+            kind & LOW_REASON_MASK | (kind << HIGH_REASON_SHIFT) & HIGH_REASON_MASK;
         match reason {
             Reason::Process(failure) => {
                 let (stage, errno) = failure.to_numbers();
@@ -245,6 +243,7 @@ impl PackedCause {
             Reason::Lock(miss) => Self { detail: miss.kind(), ..packed },
             Reason::Unable(cause) => Self { detail: cause.kind(), ..packed },
             Reason::Hindered(cause) => Self { detail: cause.kind(), ..packed },
+            Reason::Parent(result) => Self { detail: result.kind(), ..packed },
             Reason::FullNode(limit) => {
                 let [low, high] = limit.to_le_bytes();
                 Self { detail: low, number: high.into(), ..packed }
@@ -269,10 +268,8 @@ impl PackedCause {
     }
 
     fn reason(&self) -> Decoded<Option<Reason>> {
-        let mut kind = self.reason_byte & LOW_REASON_MASK;
-        if self.reason_byte & HIGH_REASON != 0 {
-            kind += HIGH_REASON_VALUE;
-        }
+        let high = (self.reason_byte & HIGH_REASON_MASK) >> HIGH_REASON_SHIFT;
+        let kind = high | self.reason_byte & LOW_REASON_MASK;
         if kind == 0 {
             return Ok(None);
         }

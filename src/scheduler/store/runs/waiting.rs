@@ -15,7 +15,6 @@ use bellwether_job::callback::is_callback;
 
 use super::due_times::{DueTime, Role, roles};
 use super::fires::{Fire, Killed, Queue, Run, RunState};
-use crate::store::record::inputs::Original;
 use crate::store::record::{Claim, Ending, FinalState, Reason};
 use crate::store::{Job, State, StateChange, rules};
 
@@ -73,49 +72,51 @@ impl State {
         self.is_queued(run) || fire.is_some_and(|fire| is_retry_or_callback(run, fire.spec_of(run)))
     }
 
-    /// Whether the retry that the rerun `claim` was to replace has been released meanwhile.
-    pub(in crate::store) fn repeats_released_retry(&self, claim: &Claim) -> bool {
-        let Some(job) = self.job(claim.job) else { return false };
-        job.fires_repeated_by(claim).into_iter().any(|fire| !fire.has_only_waiting_retries())
+    /// Whether the rerun `claim` would do the work of a run that goes on, such as a retry that has
+    /// been released meanwhile.
+    pub fn repeats_open_run(&self, claim: &Claim) -> bool {
+        self.runs_repeated_by(claim).iter().any(|(_, run)| !run.is_waiting_retry())
             && self.supports(Feature::WaitingRuns)
     }
 
     /// Skips the waiting retries whose place the rerun `claim` takes.
     pub(super) fn replace_retries(&mut self, claim: &Claim, index: Index, wall: Wall) {
-        let Some(job) = self.job(claim.job) else { return };
-        self.end_queued(job.retries_replaced_by(claim), replaced_retry(wall), index, wall);
+        self.end_queued(self.retries_replaced_by(claim), replaced_retry(wall), index, wall);
+    }
+
+    /// The waiting retries whose place the rerun `claim` takes.
+    pub fn retries_replaced_by(&self, claim: &Claim) -> Vec<RunId> {
+        let repeated = self.runs_repeated_by(claim).into_iter();
+        repeated.filter(|(_, run)| run.is_waiting_retry()).map(|(id, _)| id).collect()
+    }
+
+    /// The unfinished runs of the due time that a user repeats with `claim`. If each node has its
+    /// own run, those on other nodes go on.
+    fn runs_repeated_by(&self, claim: &Claim) -> Vec<(RunId, &Run)> {
+        let mut runs = Vec::new();
+        let (Some(job), Some(repeat)) = (self.job(claim.job), claim.inputs.repeats()) else {
+            return runs;
+        };
+        if repeat.is_node_catchup || self.step_origin(claim).is_some() {
+            return runs;
+        }
+        for fire in job.open_fires().filter(|fire| Some(fire.due_second()) == claim.due) {
+            if job.original_of_fire(fire.group) != repeat.original {
+                continue;
+            }
+            let is_apart =
+                fire.per_node && job.facts.per_node && self.fire_has_steps(job, fire.group);
+            for run in fire.unfinished() {
+                if !is_apart || claim.targets.contains(&self.successor(run.node)) {
+                    runs.push((fire.run_id(run), run));
+                }
+            }
+        }
+        runs
     }
 }
 
 impl Job {
-    /// The waiting retries whose place the rerun `claim` takes.
-    pub fn retries_replaced_by(&self, claim: &Claim) -> Vec<RunId> {
-        let mut retries = Vec::new();
-        for fire in self.fires_repeated_by(claim) {
-            let waiting = fire.runs.iter().filter(|run| run.is_waiting_retry());
-            retries.extend(waiting.map(|run| fire.run_id(run)));
-        }
-        retries
-    }
-
-    /// The open fires of the due time that a user repeats with `claim`.
-    fn fires_repeated_by(&self, claim: &Claim) -> Vec<&Fire> {
-        let mut fires = Vec::new();
-        let Some(repeat) = claim.inputs.repeats().filter(|it| !it.is_node_catchup) else {
-            return fires;
-        };
-        for fire in self.open_fires().filter(|fire| Some(fire.due_second()) == claim.due) {
-            let original = match self.repeat_of(fire.group) {
-                Some(own) => own.original,
-                None => Original::Fire(fire.group),
-            };
-            if original == repeat.original {
-                fires.push(fire);
-            }
-        }
-        fires
-    }
-
     /// `due` as a rerun at `now` finds it, after it has skipped the waiting retries. `None` if
     /// `due` has no such retry, or has another run that is not over.
     pub fn without_waiting_retries<'a>(&self, due: &DueTime<'a>, now: Wall) -> Option<DueTime<'a>> {

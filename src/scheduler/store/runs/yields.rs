@@ -14,7 +14,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::Feature;
 use bellwether_job::fields::value::Texts;
 
-use super::fires::{Fire, FireKind, Run};
+use super::fires::{Fire, FireKind, Killed, Run};
 use crate::store::jobs::facts::Overlap;
 use crate::store::record::{Ending, FinalState, FireTrigger, Reason};
 use crate::store::{Inputs, Job, State, rules};
@@ -67,6 +67,7 @@ impl State {
             && job.facts.overlap != Overlap::Replace
             && (is_forbidden || newcomer.trigger == FireTrigger::Manual)
             && self.supports(Feature::YieldingRetries)
+            && job.rolling().is_none()
             && rules::retry_gives_way();
         let mut retries = Vec::new();
         if !may_cancel {
@@ -110,12 +111,18 @@ impl State {
         // The newest comes first, so that the end of an older one admits none of them.
         for run in self.yielding_retries(job, newcomer, &is_target).into_iter().rev() {
             if self.owed_retry(run).is_some() {
-                self.end_retries(id, run, index, wall);
+                self.give_way(id, run, index, wall);
             } else {
                 let replaced = Ending::decided(FinalState::Skipped, Reason::Replaced, wall);
                 self.end_queued(vec![run], replaced, index, wall);
             }
         }
+    }
+
+    /// Cancels the retry that the failed `run` needs, because a newer run does its work.
+    pub(super) fn give_way(&mut self, id: JobId, run: RunId, index: Index, wall: Wall) {
+        let why = if self.has_steps(run.group) { Killed::Replaced } else { Killed::OnRequest };
+        self.end_retries(id, run, why, index, wall);
     }
 }
 

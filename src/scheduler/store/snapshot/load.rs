@@ -29,6 +29,7 @@ use crate::store::jobs::{Job, JobPast, REVISIONS_MAX, RecordedSkip, Revision, SK
 use crate::store::members::FORMER_NAMES_MAX;
 use crate::store::notifications::NotificationEntry;
 use crate::store::record::RestorePart;
+use crate::store::record::added::Added;
 use crate::store::record::codec::OF_JOB;
 use crate::store::record::condition::Condition;
 use crate::store::runs::fires::{Fire, FireKind, Queue};
@@ -126,7 +127,7 @@ impl SnapshotLoader {
             match tag {
                 HEADER => self.header(&mut input)?,
                 AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
-                PAUSE => self.add_pause(input.get()?, input.get()?)?,
+                PAUSE => self.add_pause(&mut input)?,
                 ABSENCES => self.add_absences(input.get()?, input.get()?)?,
                 DRAIN_TIME => self.add_drain_time(input.get()?, input.get()?)?,
                 CONDITION => self.add_condition(input.get()?, input.get()?)?,
@@ -197,6 +198,9 @@ impl SnapshotLoader {
         }
         if !self.state.locks.is_settled() {
             return Err(SnapshotError::Order("a run that waits for a free lock"));
+        }
+        if !self.state.steps_are_sound() || !self.state.turns_are_sound() {
+            return Err(SnapshotError::Order("a run whose parent or turn never comes"));
         }
         if self.state.link_all() {
             Ok(self.state)
@@ -320,7 +324,9 @@ impl SnapshotLoader {
         }
         if fire.is_rerun() && fire.kind == FireKind::Ordinary {
             fire.kind = FireKind::Rerun;
-        } else if fire.is_rerun() != (fire.kind == FireKind::NodeCatchup) {
+        } else if fire.kind != FireKind::AfterRerun
+            && fire.is_rerun() != (fire.kind == FireKind::NodeCatchup)
+        {
             return Err(DecodeError::Invalid("kind of a fire").into());
         }
         let past = self.past(LoadPosition::OpenFires)?;
@@ -488,8 +494,8 @@ impl SnapshotLoader {
         let mut origin: Origin = input.get()?;
         origin.kind = input.get()?;
         origin.is_missed = input.get()?;
-        let is_plain = origin.kind == FireKind::Ordinary && !origin.is_missed;
-        if is_plain || origin.kind == FireKind::NodeCatchup {
+        origin.step = Added::decode(input)?;
+        if origin.is_plain() || origin.kind == FireKind::NodeCatchup {
             return Err(DecodeError::Invalid("kind of a pending fire").into());
         }
         self.add_origin(key, origin)
@@ -518,21 +524,19 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    fn add_pause(&mut self, until: Option<Second>, author: String) -> Result<(), SnapshotError> {
+    fn add_pause(&mut self, input: &mut Decoder<'_>) -> Result<(), SnapshotError> {
         let is_first = self.position == LoadPosition::Header && self.state.former.is_empty();
-        let is_empty = |until: Option<Second>, author: &str| until.is_none() && author.is_empty();
-        match &mut self.state.paused {
-            Some(paused)
-                if is_first
-                    && is_empty(paused.until, &paused.author)
-                    && !is_empty(until, &author) =>
-            {
-                paused.until = until;
-                paused.author = author;
-                Ok(())
+        if is_first
+            && let Some(paused) = &mut self.state.paused
+            && !paused.has_details()
+        {
+            (paused.until, paused.author) = input.get()?;
+            (paused.began, paused.skips) = Added::decode(input)?;
+            if paused.has_details() {
+                return Ok(());
             }
-            Some(_) | None => Err(SnapshotError::Order("the details of a pause out of order")),
         }
+        Err(SnapshotError::Order("the details of a pause out of order"))
     }
 
     fn add_interruption(&mut self, interruption: Interruption) -> Result<(), SnapshotError> {

@@ -23,11 +23,13 @@ use super::audit::entry::AuditEntry;
 use super::audit::{AuditCounts, AuditTrail};
 use super::idempotency::StoredResponse;
 use super::incidents::list::AddedFacts;
+use super::interruptions::Paused;
 use super::jobs::Job;
 use super::jobs::one_offs::ClaimedOneOffs;
 use super::jobs::origins::Origin;
 use super::jobs::versions::FormerVersion;
 use super::record::RestorePart;
+use super::record::added::Added;
 use super::record::codec::OF_JOB;
 use super::runs::fires::{Fire, FireKind};
 use super::{State, rules};
@@ -359,8 +361,7 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let header = std::iter::once(Encoder::new().u8(HEADER).put(state).take());
     let counts = Some(state.audit.counts).filter(|counts| *counts != AuditCounts::default());
     let counts = counts.map(|counts| Encoder::new().u8(AUDIT_COUNTS).put(&counts).take());
-    let pause = state.paused().filter(|pause| pause.until.is_some() || !pause.author.is_empty());
-    let pause = pause.map(|it| Encoder::new().u8(PAUSE).put(&it.until).put(&it.author).take());
+    let pause = state.paused().filter(|pause| pause.has_details()).map(pause_entry);
     let drains = state.drain_times.iter();
     let drains = drains.map(|(node, at)| Encoder::new().u8(DRAIN_TIME).put(node).put(at).take());
     let conditions = state
@@ -375,6 +376,13 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);
     let incidents = state.stores_incidents.then(|| vec![STORES_INCIDENTS]);
     of_cluster.chain(notifications).chain(origins).chain(one_off_entries(state)).chain(incidents)
+}
+
+fn pause_entry(pause: &Paused) -> Vec<u8> {
+    let mut out = Encoder::new();
+    out.u8(PAUSE).put(&pause.until).put(&pause.author);
+    Added::encode(&(pause.began, pause.skips), &mut out);
+    out.take()
 }
 
 fn one_off_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
@@ -452,10 +460,12 @@ fn job_entries(job: &Job, deleted: bool, emit: &mut dyn FnMut(Vec<u8>)) {
 
 fn origin_entry(key: &(JobId, Index), origin: &Origin) -> Vec<u8> {
     let mut out = Encoder::new();
-    if origin.kind == FireKind::Ordinary && !origin.is_missed {
+    if origin.is_plain() {
         return out.u8(ORIGIN).put(key).put(origin).take();
     }
-    out.u8(OWED_ORIGIN).put(key).put(origin).put(&origin.kind).put(&origin.is_missed).take()
+    out.u8(OWED_ORIGIN).put(key).put(origin).put(&origin.kind).put(&origin.is_missed);
+    Added::encode(&origin.step, &mut out);
+    out.take()
 }
 
 fn response_entry(index: Index, response: &StoredResponse) -> Vec<u8> {

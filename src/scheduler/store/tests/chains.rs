@@ -165,6 +165,17 @@ fn the_number_of_pending_fires_is_limited_and_the_rest_is_recorded() {
     assert!(loaded == world.state);
 }
 
+#[test]
+fn a_fire_that_would_only_be_skipped_is_not_missed_for_lack_of_room() {
+    let mut world = outcomes::world(SCHEMA, "put a; put b after=a");
+    for _ in 0..CHAINED_MAX + 2 {
+        world.line("claim 3 hand");
+        world.line(&format!("end {}.1 failed", world.state.applied().0));
+    }
+    assert_eq!(world.state.chained().count(), CHAINED_MAX);
+    assert_eq!(world.state.job(JobId(4)).unwrap().counts().missed_count, 0);
+}
+
 /// A state that is loaded from a snapshot always has valid chains.
 #[test]
 fn a_snapshot_includes_parents_and_pending_fires() {

@@ -25,6 +25,7 @@ mod retries;
 mod script;
 mod skips;
 mod snapshots;
+mod steps;
 mod versions;
 mod waiting;
 

@@ -127,7 +127,7 @@ fn a_suspension_skips_the_runs_that_wait_for_their_offset() {
 }
 
 #[test]
-fn a_child_follows_the_nodes_on_which_its_parent_had_work() {
+fn beside_an_older_server_a_child_follows_the_nodes_on_which_its_parent_had_work() {
     for (ends, wanted) in [
         (["succeeded", "succeeded"], "4: 500 on [1, 2], 5: 500 on []"),
         (["skipped why=idle", "succeeded"], "4: 500 on [2], 5: 500 on []"),
@@ -137,7 +137,7 @@ fn a_child_follows_the_nodes_on_which_its_parent_had_work() {
     ] {
         let mut world = World::default();
         for line in [
-            "node 1 a",
+            "node 1 a schema=13",
             "vote 1",
             "put a each",
             "put b after=a on=parent each",

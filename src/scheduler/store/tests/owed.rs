@@ -85,8 +85,8 @@ fn other_work_neither_waives_scheduled_work_nor_gives_way_to_it() {
         let lines = format!("put a {overlap}; {lines}; outcomes 4");
         assert_eq!(answer(SCHEMA, &lines), wanted, "{lines}");
     }
-    let child = "put a; put b forbid after=a; claim 4 hand other; end 6.1 succeeded; claim 5 for=7";
-    let lines = format!("{child}; {due}; end 9.1 succeeded; claim 5 for=10; outcomes 5");
+    let child = "put a; put b forbid after=a; claim 4 hand other; end 6.1 succeeded; claim 5 for=6";
+    let lines = format!("{child}; {due}; end 9.1 succeeded; claim 5 for=9; outcomes 5");
     assert_eq!(answer(SCHEMA, &lines), "open missed");
 }
 
@@ -168,6 +168,9 @@ fn the_children_of_reruns_run_one_after_another() {
         let start = format!("put a; put b after=a {overlap}; {reruns}");
         check_rows(&[(&format!("{start}; outcomes 5"), "open waits", formerly)]);
         let end = format!("{start}; end 8.1 succeeded; outcomes 5");
+        assert_eq!(answer(SCHEMA_MIN, &end), "succeeded open", "{overlap}");
+        // A pending fire now has the index of the parent's claim.
+        let end = end.replace("for=7", "for=6").replace("for=10", "for=9");
         assert_eq!(answer(SCHEMA, &end), "succeeded open", "{overlap}");
     }
 }

@@ -111,7 +111,7 @@ fn what_interrupts_the_schedule_is_kept() {
     run(&mut world, &["lead 1", "pause", "pause", "put a", "unpause", "unpause"]);
     assert_eq!(
         interruptions(&world),
-        "102-103 NoLeader(NodeId(1)), 103-104 NoLeader(NodeId(1)), 105-108 Pause(\"why\")"
+        "102-103 NoLeader(NodeId(1)), 103-104 NoLeader(NodeId(1)), 105-108 Deferral(\"why\")"
     );
     let at = |second| Second(second).wall();
     for (from, until) in [(500, 600), (600, 600)] {

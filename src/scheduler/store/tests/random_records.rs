@@ -61,6 +61,7 @@ fn any_ending(rng: &mut Rng) -> Ending {
         Reason::FinalStatus,
         Reason::FullReceiver,
         Reason::Hindered(Hindrance::StuckRun),
+        Reason::Parent(ParentResult::TimedOut),
     ];
     let reason = maybe(rng, |rng| any(rng, &reasons));
     let number = (!matches!(reason, Some(Reason::Process(_)))).then(|| rng.next_u64() as i32);
@@ -91,7 +92,8 @@ pub(super) const KINDS: [u8; 29] = [
     28, 29, 30,
 ];
 
-const SKIP_REASONS: [SkipReason; 8] = [
+const SKIP_REASONS: [SkipReason; 9] = [
+    SkipReason::Paused,
     SkipReason::WindowPassed,
     SkipReason::NoNode,
     SkipReason::Lost,
@@ -350,6 +352,8 @@ pub(super) fn any_operation(rng: &mut Rng, run: RunId) -> Operation {
         2 if rng.chance(1, 4) => Operation::Remove(run.node),
         2 | 3 => Operation::Drain(run.node, rng.chance(1, 2)),
         4 => Operation::Pause(any_text(rng, 9)),
+        5 if rng.chance(1, 4) => Operation::PauseSkipping(any_text(rng, 9), maybe(rng, any_second)),
+        5 if rng.chance(1, 3) => Operation::UnpauseSkipping,
         _ => Operation::Unpause,
     }
 }

@@ -95,7 +95,12 @@ fn a_due_time_replaces_no_run_of_a_drained_node() {
         (SCHEMA, "drain 2; claim 5 for=12 on=1,2", [true, false]),
         (12, "drain 2; claim 5 for=12 on=1,2", [true, true]),
     ] {
-        let world = outcomes::world(schema, &format!("{OPEN_AND_OWED}; {script}"));
+        let mut script = format!("{OPEN_AND_OWED}; {script}");
+        if schema == SCHEMA {
+            // A pending fire now has the index of the parent's claim.
+            script = script.replace("for=8", "for=6").replace("for=12", "for=10");
+        }
+        let world = outcomes::world(schema, &script);
         let run = |number: u32| RunId { group: Index(9), node: node(number), attempt: 1 };
         let is_replaced = [world.state.is_to_end(run(1)), world.state.is_to_end(run(2))];
         assert_eq!(is_replaced, wanted, "{schema}: {script}");

@@ -152,6 +152,7 @@ const TYPED: &[(&str, &str, &str)] = &[
     ("command", "one\ntwo", r#""one\ntwo""#),
     ("timezone", "Europe/Paris", r#""Europe/Paris""#),
     ("parent_job", "first", r#""first""#),
+    ("parent_on", "always", r#""always""#),
     // The clocks of Paris go forward at 01:00 UTC on this day.
     ("starts_at", "2100-03-28T01:30", r#""2100-03-28T00:30:00Z""#),
     ("expires_at", "2100-03-28T03:30", r#""2100-03-28T01:30:00Z""#),
@@ -265,6 +266,42 @@ fn every_control_stores_its_value_shows_it_again_and_is_duplicated() {
 }
 
 #[test]
+fn the_agent_chooses_the_nodes_of_a_child_or_a_roll_unless_the_user_does() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::builder().flag("--default-run-on", "any").start();
+    add_job(&agent, "one", json!({"command": "true", "run_on": "any"}));
+    add_job(&agent, "each", json!({"command": "true", "run_on": "all"}));
+    let tab = open(&browser, &agent, "#/new");
+    // The fields, what "Run on" then shows, the user's choice, and a fact on the page of the job.
+    for (name, is_new, fields, shown, chosen, fact) in [
+        ("plain", true, &[][..], "any", "", "one node"),
+        ("all", true, &[], "any", "all", "every node"),
+        ("roll", true, &[("rolling", "2")], "all", "", "2 nodes at a time"),
+        ("child", true, &[("parent_job", "one")], "parent", "", "those of the parent"),
+        ("child", false, &[("parent_on", "failure")], "parent", "", "after a failure of one"),
+        ("child", false, &[("parent_job", "each")], "", "parent", "after a failure of each"),
+        ("once", true, &[("parent_job", "each")], "", "any", "after each"),
+    ] {
+        unfold(&tab, &if is_new { "#/new".into() } else { format!("#/jobs/{name}/edit") });
+        let essentials = [("name", name), ("schedule", "@manually"), ("command", "true")];
+        for (field, text) in essentials.iter().filter(|_| is_new).chain(fields) {
+            fill(&tab, field, text);
+        }
+        if shown.is_empty() {
+            click(&tab, "Save");
+            tab.sees("“The nodes of the parent job” for each host, or “One node” for once");
+        }
+        tab.wait(&format!("{}.value === '{shown}'", find("run_on")));
+        if !chosen.is_empty() {
+            fill(&tab, "run_on", chosen);
+        }
+        let wanted = if chosen.is_empty() { shown } else { chosen };
+        assert_eq!(save(&tab, &agent, name)["run_on"], wanted, "{name}");
+        assert!(tab.texts(".facts").concat().contains(fact), "{}", tab.text());
+    }
+}
+
+#[test]
 fn parameters_are_declared_in_the_form_and_asked_for_before_a_run() {
     let Some(browser) = Browser::start() else { return };
     let agent = Agent::start();
@@ -310,6 +347,8 @@ pub(super) fn check_looks(tab: &Tab<'_>, name: &str) {
     if let Ok(axe) = std::fs::read_to_string(concat!(env!("CARGO_TARGET_TMPDIR"), "/axe.min.js")) {
         tab.eval(&axe);
     }
+    // Otherwise the result depends on which field the footer happens to cover.
+    tab.eval("document.querySelector('footer').style.position = 'static'");
     for (width, is_dark) in [(360, true), (1280, false)] {
         tab.resize(width, is_dark);
         tab.eval("scrollTo(0, 0)");

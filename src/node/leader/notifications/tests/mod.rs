@@ -739,6 +739,7 @@ fn a_job_on_all_nodes_that_misses_a_dead_one_is_told_once_with_its_blocked_child
     let [text] = &office.texts()[..] else { panic!("one message is wanted") };
     // No worker of an office sends heartbeats.
     let end = "w0 does not respond, which blocks the child jobs of a. No worker responds; check \
-               their connection to the leader.";
+               their connection to the leader. Hosts: done on w1; missed on w0. Stopped until a or \
+               its rerun succeeds: b.";
     assert!(text.ends_with(end), "{text}");
 }

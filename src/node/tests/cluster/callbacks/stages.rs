@@ -37,7 +37,7 @@ impl Story {
             "runoncreate" => self.post("/v1/jobs?runoncreate", &job(rest)),
             "restore" => self.post("/v1/restore", &json!([job(rest)])),
             "apply" => self.post("/v1/restore?apply", &json!([job(rest)])),
-            "pause" | "unpause" => self.post(&format!("/v1/{verb}"), &Value::Null),
+            "pause" | "unpause" => self.post(&format!("/v1/{verb}?{rest}"), &Value::Null),
             "delete" => {
                 let path = format!("/v1/jobs/a?{rest}");
                 assert_eq!(self.fleet.request(Method::Delete, &path, &Value::Null).0, 200);
@@ -149,9 +149,11 @@ fn each_stage_follows_from_what_has_happened() {
         ("post 60; disable; time 65; enable; advice", DELIVERED, 1, ""),
         ("post 60; disable; time 65; advice", DELIVERED, 1, ""),
         ("post 60; pause; time 65", "waiting", 0, ""),
-        ("post 60 kept; pause; time 65; unpause", "cancelled: the cluster was paused", 0, ""),
-        ("post 60 kept; pause; time 65; unpause; advice", "succeeded", 1, ""),
-        ("post 60 kept; pause; time 65; advice", "succeeded", 1, ""),
+        ("post 60 kept; pause; time 65", "waiting", 0, ""),
+        ("post 60 kept; pause; time 65; unpause", "succeeded", 1, ""),
+        ("post 60 kept; pause; time 65; unpause skip", "cancelled: the cluster was paused", 0, ""),
+        ("post 60 kept; pause; time 65; unpause skip; advice", "succeeded", 1, ""),
+        ("post 60 kept; pause skip; time 65; advice", "succeeded", 1, ""),
         ("post 60; run; time 65", DELIVERED, 1, ""),
         ("post 60 refused; time 65; post 300", "waiting", 0, "failure"),
     ]);

@@ -6,6 +6,8 @@
 //! the same due times, and leave the same work open. Faults stay away from all deadlines, so that
 //! the moment between the two forms decides nothing.
 //!
+//! In every third history, each form is a chain, with the further [`STEPS`].
+//!
 //! `FORM_SEEDS=n` runs n histories, from `FORM_FROM` on, and `FORM_SEED=n` repeats one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +25,7 @@ use super::super::fleet::{Fleet, HOUR_MS, Message, items, ms_of, node_name, text
 use super::super::machine::MS;
 use super::super::plan::Fault;
 use crate::tests::witness::{EDITION, ENDS, FAILS_PERCENT, FATE_SEED, IDLE_CODE};
-use crate::tests::witness::{LASTS_MAX_MS, LASTS_MIN_MS};
+use crate::tests::witness::{LASTS_MAX_MS, LASTS_MIN_MS, Witness};
 
 const SEEDS: u64 = 48;
 /// Further ones in CI.
@@ -47,10 +49,16 @@ const RETURN_MS: u64 = 12_000;
 const OPERATOR_MS: u64 = 21_000;
 const DEPARTURE_MS: u64 = 27_500;
 
+/// The suffix of a step's name, that of its parent, and its `parent_on`.
+const STEPS: [(&str, &str, &str); 3] =
+    [("-next", "", "success"), ("-last", "-next", "always"), ("-mend", "", "failure")];
+
 const POWER_LOSSES: &str = "power losses during a run";
+const STEPS_AFTER_RERUNS: &str = "steps after a rerun or a catch-up";
 
 /// The least that the fixed seeds must have exercised: about a third of what they do.
-const MINIMUMS: [(&str, u64); 12] = [
+const MINIMUMS: [(&str, u64); 13] = [
+    (STEPS_AFTER_RERUNS, 4),
     ("comparisons with open work", 100),
     ("incidents that have lasted an hour", 24),
     ("messages about further nodes", 4),
@@ -83,8 +91,8 @@ struct History {
     complaints: BTreeMap<&'static str, String>,
 }
 
-/// The node, the kind, and the period of the last due time unless that was missed.
-type OpenWork = BTreeSet<(String, String, Option<u64>)>;
+/// The node, the step, the kind, and the period of the last due time unless that was missed.
+type OpenWork = BTreeSet<(String, String, String, Option<u64>)>;
 
 #[test]
 fn a_job_for_all_nodes_does_what_a_file_on_each_node_does() {
@@ -198,12 +206,26 @@ impl History {
         let lines: String = keys.iter().map(|(key, value)| format!("|{key} = {value}")).collect();
         self.say(&lines);
         self.fleet.pass_seconds(5);
-        for at in 0..self.fleet.nodes() {
-            reload(&mut self.fleet.world, at, &[("own.conf", &format!("[own]{lines}"))]);
+        let mut own = format!("[own]{lines}");
+        let mut all = format!("[all]|command = true|run_on = all{lines}");
+        if seed % 3 == 1 {
+            for (step, parent, on) in STEPS {
+                let keys = format!(
+                    "|parent_on = {on}|start_deadline = 8s|env.{EDITION} = 0\
+                     |env.{FAILS_PERCENT} = 0|env.{LASTS_MIN_MS} = 100|env.{LASTS_MAX_MS} = 100"
+                );
+                own += &format!("|[own{step}]|command = true|parent_job = own{parent}{keys}");
+                all += &format!("|[all{step}]|command = true|parent_job = all{parent}{keys}");
+                all += "|run_on = parent";
+            }
         }
-        let file = format!("[all]|command = true|run_on = all{lines}").replace('|', "\n");
-        let sections = bellwether_job::format::file::parse(file.as_bytes()).expect(&file);
-        self.fleet.post("/v1/jobs", &Value::Object(sections[0].keys.clone()));
+        for at in 0..self.fleet.nodes() {
+            reload(&mut self.fleet.world, at, &[("own.conf", &own)]);
+        }
+        let file = all.replace('|', "\n");
+        for section in bellwether_job::format::file::parse(file.as_bytes()).expect(&file) {
+            self.fleet.post("/v1/jobs", &Value::Object(section.keys));
+        }
     }
 
     fn live_through(&mut self, begin: u64) {
@@ -321,6 +343,9 @@ impl History {
             self.fleet.pass_seconds(5);
         }
         self.compare();
+        let is_late_step = |it: &Witness| it.job.starts_with("all-") && it.trigger == "rerun";
+        let has_late_step = self.fleet.processes().any(is_late_step);
+        self.tally(STEPS_AFTER_RERUNS, has_late_step);
         self.fleet.deliver_all();
         self.fleet.step_clocks(HOUR_MS);
         self.fleet.deliver_all();
@@ -335,10 +360,12 @@ impl History {
             let kind = text(&incident["kind"]);
             let last = ms_of(text(&incident["scheduled_for"])) as u64;
             let period = if kind == "missed" { None } else { Some(last / PERIOD_MS) };
-            match text(&incident["job_name"]).strip_prefix("own.") {
-                Some(node) => of_files.insert((node.into(), kind.into(), period)),
-                None => of_all.insert((text(&incident["node_name"]).into(), kind.into(), period)),
+            let job = text(&incident["job_name"]);
+            let (work, node) = match job.split_once('.') {
+                Some((_, node)) => (&mut of_files, node),
+                None => (&mut of_all, text(&incident["node_name"])),
             };
+            work.insert((node.into(), step_of(job).into(), kind.into(), period));
         }
         self.tally("comparisons with open work", !of_files.is_empty());
         let case = format!("all: {of_all:?}, own: {of_files:?}");
@@ -351,15 +378,17 @@ impl History {
         }
 
         // How many more processes `all` has had.
-        let mut surplus = BTreeMap::<(String, i64, u64), i64>::new();
-        for process in self.fleet.processes() {
+        let mut surplus = BTreeMap::new();
+        for it in self.fleet.processes() {
             // The manual runs of the forms differ by a moment.
-            let tens = ms_of(&process.scheduled_for) / 10_000 * 10;
-            let key = (process.node.clone(), tens, process.attempt);
-            *surplus.entry(key).or_default() += if process.job == "all" { 1 } else { -1 };
+            let due = it.parent_scheduled_for.as_ref().unwrap_or(&it.scheduled_for);
+            let tens = ms_of(due) / 10_000 * 10;
+            let key = (&it.node, step_of(&it.job), tens, it.attempt, &it.parent_result);
+            *surplus.entry(key).or_insert(0) += if it.job.starts_with("all") { 1 } else { -1 };
         }
         surplus.retain(|_, count| *count != 0);
-        self.check(SAME_WORK_STARTS, surplus.is_empty(), format!("{surplus:?}"));
+        let (are_equal, case) = (surplus.is_empty(), format!("{surplus:?}"));
+        self.check(SAME_WORK_STARTS, are_equal, case);
     }
 
     fn check_messages(&mut self) {
@@ -426,6 +455,11 @@ impl History {
             self.complaints.entry(rule).or_insert(format!("at {now} ms: {case}"));
         }
     }
+}
+
+/// The suffix of one of the [`STEPS`] in the name of `job`; empty for the first job of a form.
+fn step_of(job: &str) -> &'static str {
+    STEPS.iter().map(|(step, ..)| *step).find(|step| job.contains(step)).unwrap_or("")
 }
 
 /// Whether `message` makes its reader look at `incident`: it is about the due time with which the

@@ -269,7 +269,7 @@ impl History {
                 Vec::new()
             }
             // They only read.
-            ["nodes"] | ["status", "on", _] => Vec::new(),
+            ["nodes"] | ["status", "on", _] | ["why", _] => Vec::new(),
             ["voters", "transfer"] => vec![post("/v1/voters/transfer".to_owned())],
             // It only asks a recipient that has failed, and may fail again.
             ["job", "notify-test", job] if JOBS.contains(&job) => Vec::new(),

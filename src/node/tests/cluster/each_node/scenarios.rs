@@ -13,7 +13,7 @@ use bellwether_base::fault::Injection;
 use bellwether_http::Method;
 
 use super::super::files::reload;
-use super::super::fleet::{Fleet, HOUR_MS, Message, text};
+use super::super::fleet::{Fleet, HOUR_MS, Message, items, text};
 use super::super::machine::SECOND;
 use super::super::plan::Fault;
 use crate::tests::witness::{EDITION, ENDS, FAILS_PERCENT, IDLE_CODE, LASTS_MAX_MS, LASTS_MIN_MS};
@@ -184,7 +184,7 @@ fn a_child_waits_for_a_reinstalled_node_even_if_the_old_entry_is_removed() {
     for steps in ["wait 1", "remove 2"] {
         let mut fleet = with_job(json!({ "schedule": DAILY }));
         add(&mut fleet, "child", json!({ "parent_job": "a", "run_on": "any" }));
-        let runs = |fleet: &Fleet| fleet.processes().filter(|it| it.trigger == "parent").count();
+        let runs = |fleet: &Fleet| fleet.processes().filter(|it| it.job == "child").count();
         act(&mut fleet, &format!("next SFS, until 65, reinstall 2, wait 120, {steps}, wait 5"));
         assert_eq!(runs(&fleet), 0, "{steps}");
         act(&mut fleet, rerun);
@@ -247,26 +247,26 @@ fn a_run_that_hangs_is_sent_when_the_failure_that_hid_it_is_over() {
 }
 
 #[test]
-fn a_reboot_is_not_sent_if_its_catch_up_waits_for_the_long_runs_of_other_nodes() {
+fn a_node_catches_up_after_its_reboot_while_the_others_still_run() {
     let reboot = "next SSS 800, until 55, stop 3 100, until 90, next SSS, until 200";
-    for (catchup, wanted) in [("latest", ""), ("skip", "missed; missed on n3")] {
+    for (catchup, runs, wanted) in [("latest", 1, ""), ("skip", 0, "missed; missed on n3")] {
         let keys = json!({ "schedule": DAILY, "start_deadline": "10s", "catchup": catchup });
         let mut fleet = with_job(keys);
         act(&mut fleet, reboot);
-        let undone = &fleet.get("/v1/jobs/a/rerun")["undone"];
-        assert!(undone["open"] == 1 && undone["incomplete"] != true, "{undone}");
+        assert_eq!(fleet.processes().filter(|it| it.node == "n3").count(), runs, "{catchup}");
         act(&mut fleet, "until 900");
         assert_eq!(outcome(&mut fleet), wanted, "{catchup}");
     }
 }
 
 #[test]
-fn a_rerun_of_a_period_counts_a_miss_whose_due_time_is_open_on_other_nodes() {
+fn a_rerun_of_a_period_offers_a_miss_whose_due_time_is_open_on_other_nodes() {
     for (fault, wanted) in [("wait 1", 0), ("crash 2", 1)] {
         let mut fleet = with_job(json!({ "schedule": DAILY, "start_deadline": "10s" }));
         act(&mut fleet, &format!("next SSS 600, until 50, {fault}, until 200"));
         let preview = fleet.get("/v1/jobs/a/rerun?since=2026-06-01T00:00:00Z");
-        assert_eq!(preview["open"].as_u64().unwrap_or(0), wanted, "{preview}");
+        assert_eq!(items(&preview["due_times"]).len(), wanted, "{preview}");
+        assert_eq!(preview["open"], 0, "{preview}");
     }
 }
 
@@ -279,7 +279,7 @@ fn why_names_the_disabled_job_above_a_child() {
         act(&mut fleet, steps);
         for child in ["b", "c"] {
             let why = fleet.get(&format!("/v1/jobs/{child}/why"));
-            assert_eq!(text(&why["text"]).contains("a, which is disabled"), is_named, "{why}");
+            assert_eq!(text(&why["text"]).contains("a is disabled"), is_named, "{why}");
         }
     }
 }

@@ -3,7 +3,7 @@
 //! There are two faults: silence about undone work, and a message that no rule allows. The rules
 //! are those of "Events" in `docs/notices.md`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use super::books::{Balance, NOTIFY_MS};
@@ -32,6 +32,7 @@ const MISSED_IS_NEWS: &str = "missed is sent once for an open incident, and once
 const LONG_IS_LONG: &str = "long is sent only for a process that takes too long";
 const UNSTABLE_CHANGES: &str = "only a job that fails and succeeds in turn is unstable";
 const END_IS_TRUE: &str = "an alert ends only with its cause, and recovers only by a success";
+const STOPPED_IS_TRUE: &str = "a job is stopped while one above it is disabled or holds it up";
 const IS_SELECTED: &str = "only the selected events are sent";
 const NODE_HAS_FAULT: &str = "a node or a standing problem is reported only for a fault or a drain";
 
@@ -47,6 +48,7 @@ struct Attention<'a> {
     works: &'a [Work],
     outcomes: &'a [Outcome],
     incidents: Vec<Incident<'a>>,
+    of_ancestors: BTreeMap<usize, Vec<Incident<'a>>>,
     alerts: Vec<Alert>,
     messages: &'a [Message],
 }
@@ -63,7 +65,10 @@ pub(super) fn check(
     let incidents = undone::incidents(story, job);
     let alerts = incidents.iter().flat_map(|it| it.alerts(outcomes)).collect();
     let messages = &account.messages;
-    let attention = Attention { story, job, works, outcomes, incidents, alerts, messages };
+    let ancestors = std::iter::successors(story.jobs[job].parent, |&job| story.jobs[job].parent);
+    let of_ancestors = ancestors.map(|it| (it, undone::incidents(story, it))).collect();
+    let attention =
+        Attention { story, job, works, outcomes, incidents, of_ancestors, alerts, messages };
     attention.check_told(balance);
     for incident in &attention.incidents {
         let mut acks = story.jobs[job].acks.iter();
@@ -77,6 +82,7 @@ pub(super) fn check(
     }
     for sight in &account.sights {
         attention.check_shown(sight, balance);
+        attention.check_stopped(sight, balance);
     }
 }
 
@@ -243,7 +249,10 @@ impl Attention<'_> {
         }
         // By a wrong clock, a job is late or long since before its last success.
         let is_misdated = alert.event != "failure" && self.story.has_wrong_clock(span(0, new.at));
-        let since = if alert.event == "unstable" || is_misdated { 0 } else { alert.at - SLACK_MS };
+        // A leader that distrusts its clock sends a failure only after the success that follows it.
+        let reported = self.outcomes.iter().find(|it| alert.reports(it));
+        let began = reported.map_or(alert.at - SLACK_MS, |it| it.at.when.from);
+        let since = if alert.event == "unstable" || is_misdated { 0 } else { began };
         let mut successes = self.outcomes.iter().filter(|it| it.end == End::Succeeded);
         !lasts && successes.any(|it| it.at.when.meets(span(since, now.until)))
     }
@@ -326,6 +335,36 @@ impl Attention<'_> {
         balance.check(self.job, UNDONE_IS_SHOWN, is_complete, &case);
         let is_true = sight.states.is_subset(&states) && sight.incidents.is_subset(&undone);
         balance.check(self.job, SHOWN_IS_UNDONE, is_true, &case);
+    }
+
+    fn check_stopped(&self, sight: &Sight, balance: &mut Balance) {
+        let jobs = &self.story.jobs;
+        let now = moment(sight.at).widened(NOTIFY_MS);
+        let mut must = false;
+        let mut may = false;
+        for (&above, incidents) in &self.of_ancestors {
+            let open = incidents.iter().filter(|it| it.is_open_after(sight.index));
+            for incident in open.filter(|it| it.first().value.is_none()) {
+                may = true;
+                // The parent may have gone on without that node.
+                let since = span(incident.may_be_open().from, sight.at);
+                let is_away = |node: &Node| node.removed.is_some() || node.drained.may_be_on(since);
+                if incident.first().node.is_some_and(|node| is_away(&self.story.nodes[node])) {
+                    continue;
+                }
+                // The children have gone on if newer work has succeeded there.
+                let mut runs = self.story.runs.iter().filter(|run| run.job == above);
+                must |= !runs.any(|run| incident.is_overtaken_by(run, sight.at));
+            }
+            must |= jobs[above].disabled.is_on(now);
+            may |= jobs[above].disabled.may_be_on(now);
+        }
+        let disabled = &jobs[self.job].disabled;
+        must &= !disabled.may_be_on(now);
+        may &= !disabled.is_on(now);
+        balance.count("looks at a stopped job", must);
+        let is_true = if sight.is_stopped { may } else { !must };
+        balance.check(self.job, STOPPED_IS_TRUE, is_true, sight);
     }
 }
 

@@ -7,7 +7,7 @@ use super::attention::{self, UNTOLD};
 use super::catch_up::{self, Duty};
 use super::evidence::{Account, Line};
 use super::model;
-use super::story::{Concurrency, End, Outcome, Run, RunOn, Story, Trigger};
+use super::story::{Concurrency, End, Outcome, Run, RunOn, SLACK_MS, Story, Trigger};
 use super::time::{FOREVER, Span, moment, span};
 use super::work::{Ending, Rank, Work};
 use crate::tests::witness::ProcessEnd;
@@ -27,6 +27,8 @@ const NO_MORE_IS_CAUGHT_UP: &str = "the leader reruns only what catchup selects"
 const MISS_NAMES_NODE: &str = "the miss of a job that is bound to a node names that node";
 const IS_NOTICED: &str = "the cluster notices each miss and each failure in time";
 pub(crate) const ACKNOWLEDGED_RESTS: &str = "the leader reruns no work that was acknowledged";
+pub(crate) const CHILD_IS_PROMPT: &str = "a child starts as soon as its parent has succeeded";
+const STOP_IS_RECORDED: &str = "a child is recorded as skipped where its parent has failed";
 const NOTHING_IS_LEFT: &str = "after the last reruns, each due time has a success or a waiver";
 
 /// How long the leader may take to decide a notification.
@@ -81,6 +83,7 @@ pub(super) fn balance(story: &Story, works: &[Work], accounts: &[Account]) -> Ba
             books.check_end(run);
         }
         books.check_ranges();
+        books.check_stops();
         attention::check(story, job, works, account, &mut balance);
     }
     balance
@@ -125,6 +128,7 @@ impl<'a> Books<'a> {
     fn lines_of(&self, work: &Work) -> Vec<&'a Line> {
         let is_there = |line: &&Line| {
             !line.is_rerun
+                && !line.is_stopped
                 && line.attempt == 1
                 && (line.node.is_none() || work.place.is_none() || line.node == work.place)
         };
@@ -139,7 +143,7 @@ impl<'a> Books<'a> {
         }
         let mut when = moment(work.due);
         if self.is_child() {
-            when = span(work.turn.from - 1_000, work.waits_until.unwrap_or(work.turn.until));
+            when = span(work.own_due.from - 1_000, work.waits_until.unwrap_or(work.turn.until));
         }
         let is_unnamed = |line: &&Line| line.count > Some(u64::from(line.parent_due.is_some()));
         there().filter(is_unnamed).filter(|line| line.times.meets(when)).collect()
@@ -151,10 +155,16 @@ impl<'a> Books<'a> {
         let lines = self.lines_of(work);
         let is_once = !self.story.may_follow_twice(self.job, work.due);
         let runs = lines.iter().filter(|line| line.count.is_none()).count();
-        self.check(HAS_ONE_ENDING, runs <= 1 || !is_once, &(work, &lines));
+        // A user may cancel a run that waits for its parent, whose rerun then brings another.
+        let was_cancelled = self.is_child() && self.story.was_killed(self.job, work.due);
+        let has_one = runs <= 1 + usize::from(was_cancelled);
+        self.check(HAS_ONE_ENDING, has_one || !is_once, &(work, &lines));
         if work.endings.contains(&Ending::Ran) {
             self.count("Ran", true);
             self.check(ONLY_DUE_RUNS, work.may_start || !is_once, work);
+            if let Some(run) = self.runs_for(work).iter().find(|it| it.trigger == Trigger::Parent) {
+                self.check_follows(work, run);
+            }
             return None;
         }
         let is_waived = work.may_lack_record() || work.may_be_skipped();
@@ -203,6 +213,44 @@ impl<'a> Books<'a> {
         Some(shown)
     }
 
+    /// The claim of a child for any node may wait for one.
+    fn check_follows(&mut self, work: &Work, run: &Run) {
+        let story = self.story;
+        let is_prompt = run.claimed.meets(work.turn.widened(SLACK_MS))
+            || !story.is_calm(self.job, None, span(work.turn.until, run.claimed.until))
+            || story.may_follow_twice(self.job, work.due)
+            || work.may_lack_record();
+        self.check(CHILD_IS_PROMPT, is_prompt, &(work, run));
+    }
+
+    /// Checks that each last attempt of the parent that has failed is in the history of a child
+    /// that follows each node.
+    fn check_stops(&mut self) {
+        let story = self.story;
+        let job = &story.jobs[self.job];
+        let Some(parent) = job.parent.filter(|_| job.keys.run_on == RunOn::Parent) else { return };
+        for run in story.runs.iter().filter(|run| run.job == parent && !run.is_former) {
+            let last = run.last();
+            let waits = story.resumed(span(last.alive.until, story.may_be_open(run).until));
+            let waits = span(last.alive.until - SLACK_MS, waits.until);
+            if last.end == Some(ProcessEnd::Failed)
+                && last.attempt > story.jobs[parent].keys.retries
+                && job.created.until < waits.from
+                && !job.disabled.may_be_on(waits)
+                && story.nodes[last.node].removed.is_none()
+                && !story.was_killed(self.job, run.due)
+            {
+                let is_recorded = self.account.history.iter().any(|line| {
+                    line.is_stopped
+                        && line.parent_due == Some(run.due)
+                        && line.node == Some(last.node)
+                });
+                self.count("stopped runs", true);
+                self.check(STOP_IS_RECORDED, is_recorded, run);
+            }
+        }
+    }
+
     /// Whether a wrong clock has given the work another time. One that is ahead also passes the
     /// due times before they come.
     fn is_obscured(&self, work: &Work) -> bool {
@@ -223,8 +271,7 @@ impl<'a> Books<'a> {
     fn check_catch_up(&mut self, work: &Work, shown: Option<Shown>) {
         let runs = self.runs_for(work);
         let duty = catch_up::duty(self.story, self.works, work);
-        let is_once = !self.story.may_follow_twice(self.job, work.due)
-            && !self.story.follows_skip(self.job, work.due);
+        let is_once = !self.story.may_follow_twice(self.job, work.due);
         for run in runs.iter().filter(|run| run.trigger == Trigger::Leader && is_once) {
             self.count("reruns by the leader", true);
             let is_allowed = !matches!(duty, Duty::MustNot(_));
@@ -260,8 +307,7 @@ impl<'a> Books<'a> {
         let is_last = |run: &&Run| run.claimed.from >= self.story.made_up;
         self.count("due times that were made up at the end", runs.iter().any(is_last));
         let is_gone = work.place.is_some_and(|node| self.story.nodes[node].removed.is_some());
-        let mut kills = self.story.kills.iter();
-        let was_killed = kills.any(|kill| kill.job == self.job && kill.due == work.due);
+        let was_killed = self.story.was_killed(self.job, work.due);
         let since = runs.last().map_or(work.due, |run| run.claimed.from);
         let is_acknowledged = self.story.jobs[self.job].may_be_acknowledged(span(since, FOREVER));
         let is_exempt = is_gone
@@ -354,10 +400,6 @@ impl<'a> Books<'a> {
                 let is_done = before.is_some_and(|before| story.is_done(before));
                 self.check(SUCCESS_STAYS, !is_done || !is_once, &case);
             }
-            Trigger::Leader if story.follows_skip(run.job, run.due) => {
-                let is_done = before.is_some_and(|before| story.is_done(before));
-                self.check(NOTHING_RUNS_TWICE, !is_done || !is_once, &case);
-            }
             // A missed retry is caught up with the attempts that are left.
             Trigger::Leader if before.is_some_and(has_failed) => {
                 let so_far = all.iter().filter(|other| other.group <= run.group);
@@ -375,7 +417,9 @@ impl<'a> Books<'a> {
             error_ms > 0 && run.due > when.from
                 || when.widened(30_000).covers(moment(run.due - error_ms))
         };
-        let has_excuse = !is_true && story.wrong_clocks.iter().any(is_wrong) || !is_once;
+        let has_excuse = !is_true && story.wrong_clocks.iter().any(is_wrong)
+            || !is_once
+            || story.jobs[self.job].is_created_after(run.due);
         self.check(ONLY_DUE_RUNS, is_known || is_asked || has_excuse, run);
     }
 
@@ -386,7 +430,7 @@ impl<'a> Books<'a> {
         let open = story.may_be_open(run);
         match last.end {
             Some(ProcessEnd::Killed) => {
-                let is_asked = story.kills.iter().any(|it| it.job == run.job && it.due == run.due);
+                let is_asked = story.was_killed(run.job, run.due);
                 let work = Work { place: run.place, ..Work::new(run.job, run.due, run.claimed) };
                 let may_be_replaced = story.rank_of(run) != Rank::Owed
                     && job.versions.may(open, |it| it.concurrency == Concurrency::Replace)
@@ -415,7 +459,7 @@ impl<'a> Books<'a> {
         let takes_over =
             |other: &&Run| other.trigger == Trigger::Backfill && other.claimed.meets(retry_waits);
         let is_taken_over = story.runs_for(self.job, run.due, run.place).iter().any(takes_over);
-        let is_excused = story.kills.iter().any(|kill| kill.job == self.job && kill.due == run.due)
+        let is_excused = story.was_killed(self.job, run.due)
             || run.last().attempt <= job.keys.retries
                 && (is_taken_over || self.may_replace(span(ended, known)))
             || !story.wrong_clocks.is_empty();
@@ -442,7 +486,8 @@ impl<'a> Books<'a> {
                     || error_ms > 0
                         && line.recorded.max(line.times.from) > story.made_up + 3_600_000
             };
-            if story.wrong_clocks.iter().any(is_wrong) {
+            let is_late = story.jobs[self.job].is_created_after(line.times.from);
+            if story.wrong_clocks.iter().any(is_wrong) || is_late && count == 1 {
                 continue;
             }
             let within = self.works.iter().filter(|work| line.times.covers(moment(work.due)));

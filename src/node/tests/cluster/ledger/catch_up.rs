@@ -10,7 +10,7 @@ use super::undone;
 use super::work::{Cause, Ending, Rank, Work};
 
 /// The default window of a short period, and that of a child.
-const WINDOW_MS: i64 = 60_000;
+pub(super) const WINDOW_MS: i64 = 60_000;
 const CHILD_WINDOW_MS: i64 = 12 * 3_600_000;
 /// How long the leader may take to act on the return of a node.
 const REACTION_MS: i64 = 2_000;
@@ -50,19 +50,18 @@ fn bar(story: &Story, of_job: &[Work], work: &Work) -> Option<&'static str> {
     if story.has_wrong_clock(later) {
         return None;
     }
-    if back.from - due_at(story, work).until > window(story, work).until + 1_000 {
+    if back.from - work.own_due.until > window(story, work).until + 1_000 {
         return Some("it is older than the window");
     }
     let after = span(back.from - SLACK_MS, back.until + REACTION_MS);
-    let is_suspended = story.paused.is_on(after) || job.disabled.is_on(after);
     let is_over = !story.shaky.meets(later) && is_only_absence(story, work, back);
-    if is_over && is_suspended && back.from > last_end(story, of_job, work) {
+    if is_over && story.is_suspended(work.job, after) {
         return Some("the node has returned during a suspension");
     }
     if job.keys.valid.is_some_and(|valid| valid.until + 1_000 < back.from) {
         return Some("the job has expired");
     }
-    let is_newer = |it: &&Work| it.place == work.place && it.turn.from > work.turn.until;
+    let is_newer = |it: &&Work| it.place == work.place && it.own_due.from > work.own_due.until;
     let is_eligible = |it: &&Work| is_eligible(story, it) && absence(story, it) == Some(back);
     // A leader that comes after the deadline may find the node back, and so see no absence.
     let is_judged = |it: &&Work| {
@@ -121,15 +120,15 @@ pub(super) fn is_acknowledged(story: &Story, rerun: &Run) -> bool {
 fn is_selected(story: &Story, of_job: &[Work], work: &Work) -> bool {
     let job = &story.jobs[work.job];
     let Some(back) = absence(story, work) else { return false };
-    let ready = back.until.max(last_end(story, of_job, work)) + REACTION_MS;
+    let ready = back.until + REACTION_MS;
     let quiet = quiet_from(story, work, ready);
     let whole = span(work.turn.from - SLACK_MS, quiet);
     let after = span(back.until, quiet);
     let is_newer = |it: &&Work| {
-        let is_later = due_at(story, it).until >= due_at(story, work).from;
+        let is_later = it.own_due.until >= work.own_due.from;
         it.place == work.place && it.due != work.due && is_later
     };
-    let newer = of_job.iter().filter(is_newer).filter(|it| due_at(story, it).from <= ready).count();
+    let newer = of_job.iter().filter(is_newer).filter(|it| it.own_due.from <= ready).count();
     let is_chosen = job.versions.always(whole, |version| match version.catchup {
         _ if work.rank == Rank::CaughtUp && version.concurrency == Concurrency::Replace => false,
         Catchup::Latest => newer == 0,
@@ -140,13 +139,14 @@ fn is_selected(story: &Story, of_job: &[Work], work: &Work) -> bool {
     let mut requests = story.kills.iter().chain(&story.reruns);
     is_eligible(story, work)
         && is_chosen
-        && ready - due_at(story, work).from < window(story, work).from
+        && ready - work.own_due.from < window(story, work).from
         && story.is_calm(work.job, work.place, after)
         && (work.rank == Rank::CaughtUp || !story.shaky.meets(span(whole.from - NOTICE_MS, quiet)))
         && back.until - back.from < NOTICE_MS
         && !has_just_started(story, work)
         && !story.nodes_of(work.job, work.place).into_iter().any(is_drained)
-        && !story.may_be_suspended(work.job, span(back.from - SLACK_MS, quiet))
+        && !job.disabled.may_be_on(span(back.from - SLACK_MS, quiet))
+        && !story.paused.may_be_on(span(back.from - SLACK_MS, quiet))
         && !story.has_wrong_clock(whole)
         && !may_be_passed(story, work)
         && !job.may_become_forbid(whole)
@@ -228,20 +228,6 @@ fn is_only_absence(story: &Story, work: &Work, back: Span) -> bool {
         && !nodes.iter().any(|&node| story.nodes[node].drained.may_be_on(later))
 }
 
-/// By when the due time of `work` has ended on the other nodes.
-fn last_end(story: &Story, of_job: &[Work], work: &Work) -> i64 {
-    let mut end = work.turn.until;
-    for other in of_job.iter().filter(|it| it.due == work.due && it.place != work.place) {
-        end = end.max(other.waits_until.unwrap_or(other.turn.until));
-        for run in story.runs_for(other.job, other.due, other.place) {
-            if !run.is_rerun() {
-                end = end.max(story.may_be_open(run).until);
-            }
-        }
-    }
-    end
-}
-
 /// The first time from `at` on at which the job has no run at the place of `work`.
 fn quiet_from(story: &Story, work: &Work, mut at: i64) -> i64 {
     for run in story.runs.iter().filter(|run| run.job == work.job) {
@@ -251,11 +237,6 @@ fn quiet_from(story: &Story, work: &Work, mut at: i64) -> i64 {
         }
     }
     at + REACTION_MS
-}
-
-/// A child is due when its parent has succeeded.
-pub(super) fn due_at(story: &Story, work: &Work) -> Span {
-    if story.jobs[work.job].parent.is_some() { work.turn } else { moment(work.due) }
 }
 
 /// The shortest and the longest window that the work may have.

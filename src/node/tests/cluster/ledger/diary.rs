@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Second;
 use bellwether_scheduler::store::{
-    EndedRun, Entry, FinalState, FireTrigger, Job, Reason, Skip, State,
+    EndedRun, Entry, FinalState, FireTrigger, Job, ParentResult, Reason, Skip, State,
 };
 use serde_json::Value;
 
@@ -140,10 +140,13 @@ impl Diary<'_> {
             (_, Some((_, ProcessEnd::Succeeded))) => End::Succeeded,
             (_, Some((_, ProcessEnd::Idle))) => End::Idle,
             (_, Some((_, ProcessEnd::Failed | ProcessEnd::TimedOut))) => End::Failed,
+            _ if ended.ending.parent_result() == Some(ParentResult::Idle) => End::Unneeded,
             (FinalState::Skipped, None) => End::Skipped,
             (_, None) => End::Missed,
         };
-        let given = witness.map_or_else(|| self.claimed_value(state, run), |it| it.value.clone());
+        let inputs = state.job(self.id).and_then(|job| job.inputs(run.group));
+        let claimed = inputs.and_then(|it| it.params().get(PARAMETER).cloned());
+        let given = witness.map_or(claimed, |it| it.value.clone());
         Outcome {
             at,
             end,
@@ -152,6 +155,7 @@ impl Diary<'_> {
             given,
             group: run.group.0,
             due: moment(ms_of(ended.execution.due_second())),
+            parent_due: inputs.and_then(|it| it.parent_due).map(|due| due.0 - BEGIN),
             count: 1,
             is_rerun: ended.execution.trigger == FireTrigger::Rerun,
             run: Some(run),
@@ -167,14 +171,11 @@ impl Diary<'_> {
             given: None,
             group: at.index,
             due: span(ms_of(skip.first), ms_of(skip.until)),
+            parent_due: None,
             count: u64::from(skip.count),
             is_rerun: false,
             run: None,
         }
-    }
-
-    fn claimed_value(&self, state: &State, run: RunId) -> Option<String> {
-        state.job(self.id)?.inputs(run.group)?.params().get(PARAMETER).cloned()
     }
 
     fn place(&self, node: NodeId) -> Place {

@@ -49,6 +49,7 @@ pub(super) struct Sight {
     pub(super) index: u64,
     pub(super) at: i64,
     pub(super) states: BTreeSet<End>,
+    pub(super) is_stopped: bool,
     /// The kind, the node and the value of each open incident.
     pub(super) incidents: BTreeSet<(End, Place, Option<String>)>,
 }
@@ -60,7 +61,10 @@ pub(super) struct Line {
     pub(super) node: Option<usize>,
     pub(super) attempt: u64,
     pub(super) state: String,
+    /// False for the first run of a child after a rerun of its parent.
     pub(super) is_rerun: bool,
+    /// Whether an earlier step of its chain has not let it start.
+    pub(super) is_stopped: bool,
     /// The first and the last due time. Those of a child are when it was to start.
     pub(super) times: Span,
     pub(super) parent_due: Option<i64>,
@@ -101,7 +105,8 @@ impl Trial {
                 let value = incident["params"][PARAMETER].as_str().map(str::to_owned);
                 incidents.insert((kind, node, value));
             }
-            self.sights.push((job, Sight { index, at, states, incidents }));
+            let is_stopped = items(&shown["states"]).iter().any(|it| it["state"] == "stopped");
+            self.sights.push((job, Sight { index, at, states, is_stopped, incidents }));
         }
     }
 
@@ -121,6 +126,7 @@ impl Trial {
             shaky: self.shaky.clone(),
             stalled: self.stalled.clone(),
             paused: Track::new(false),
+            pauses_skip: self.swarm.pauses_skip,
             stops: self.stops.clone(),
             voters: self.swarm.voters,
             wrong_clocks: self.wrong_clocks.clone(),
@@ -281,7 +287,7 @@ impl Trial {
                     story.removals.insert(node, journal.stamp(index));
                 }
                 Wish::Ack(job) => story.jobs[job].acks.push(journal.ack(index)),
-                Wish::Rerun { job, at: due, scope } => {
+                Wish::Rerun { job, at: due, scope, .. } => {
                     story.reruns.push(Request { scope, ..request(job, due) });
                 }
                 Wish::Kill { job, due, .. } => story.kills.push(request(job, due)),
@@ -309,7 +315,7 @@ impl Trial {
         let name = self.name_of(job);
         let path = format!("/v1/jobs/{name}/executions?state=all&output_size_limit=0&_end=1000");
         let list = self.get(&path).expect("the history");
-        let history = items(&list).iter().rev().map(Line::of).collect();
+        let history = items(&list).iter().rev().map(|it| Line::of(it, journal)).collect();
         let mut account = Account { history, ..Account::default() };
         for at in 0..self.swarm.nodes {
             let is_missed = |line: &Line| line.state == "missed" && line.node == Some(at);
@@ -344,7 +350,7 @@ impl Trial {
                 "schedule" => Trigger::Schedule,
                 "catchup" => Trigger::Catchup,
                 "manual" => Trigger::Manual,
-                "parent" => Trigger::Parent,
+                _ if journal.follows_parent(group) => Trigger::Parent,
                 _ => by_users.get(&group).copied().unwrap_or(Trigger::Leader),
             };
             let due = witness.parent_scheduled_for.as_ref().unwrap_or(&witness.scheduled_for);
@@ -357,7 +363,7 @@ impl Trial {
                 trigger,
                 value: witness.value.clone().filter(|value| value != DEFAULT_VALUE),
                 is_former: group < id,
-                claimed: journal.time_of(group),
+                claimed: journal.admission_of(RunId { attempt: 1, ..*run }),
                 processes: Vec::new(),
             };
             let mut process = self.process_of(*node, witness);
@@ -426,23 +432,41 @@ impl Journal {
         Ack { at: self.stamp(index), seen: seen.0 }
     }
 
+    fn follows_parent(&self, group: u64) -> bool {
+        let (entry, _) = &self.entries[group as usize - 1];
+        matches!(&entry.record, Record::Claim(claim) if claim.parent.is_some())
+    }
+
+    /// The time of the claim of `run`, or of its release if it has waited for its parent.
+    fn admission_of(&self, run: RunId) -> Span {
+        if self.follows_parent(run.group.0)
+            && let Some(release) =
+                self.entries.iter().rfind(|it| it.0.record == Record::Release(run))
+        {
+            return release.1;
+        }
+        self.time_of(run.group.0)
+    }
+
     fn time_of(&self, index: u64) -> Span {
         self.entries[index as usize - 1].1
     }
 }
 
 impl Line {
-    fn of(shown: &Value) -> Self {
+    fn of(shown: &Value, journal: &Journal) -> Self {
         let name = shown["node_name"].as_str().expect("a name");
         let last = time_of(&shown["scheduled_for"]).expect("a time");
         let count = &shown["skipped_count"];
         let is_range = name.is_empty() || !count.is_null();
+        let group = shown["group"].as_u64().expect("a group");
         Self {
-            group: shown["group"].as_u64().expect("a group"),
+            group,
             node: node_of(name),
             attempt: shown["attempt"].as_u64().expect("an attempt"),
             state: shown["state"].as_str().expect("a state").to_owned(),
-            is_rerun: shown["trigger"] == "rerun",
+            is_rerun: shown["trigger"] == "rerun" && !journal.follows_parent(group),
+            is_stopped: shown["reason"].as_str().is_some_and(|it| it.contains("earlier step")),
             times: span(time_of(&shown["skipped_from"]).unwrap_or(last), last),
             recorded: time_of(&shown["started_at"]).expect("a time"),
             parent_due: time_of(&shown["parent_scheduled_for"]),

@@ -69,6 +69,8 @@ pub(super) struct Swarm {
     pub(super) nodes: usize,
     /// The node that has the files, and to which jobs are pinned.
     pub(super) home: usize,
+    /// Whether its users ask each pause to skip its due times.
+    pub(super) pauses_skip: bool,
     features: Vec<Feature>,
     pub(super) events: Vec<Event>,
 }
@@ -141,7 +143,8 @@ impl Swarm {
             }
         }
         let home = if rng.chance(1, 4) { rng.below(nodes as u64) as usize } else { nodes - 1 };
-        let mut swarm = Self { course, voters, nodes, home, features, events };
+        let pauses_skip = features.len().is_multiple_of(3);
+        let mut swarm = Self { course, voters, nodes, home, pauses_skip, features, events };
         if matches!(course, Course::Slow | Course::Healthy) {
             swarm.simplify();
         }
@@ -194,7 +197,7 @@ impl Swarm {
                 Course::Slow => Self::make_slow(rng, &mut job),
                 Course::Unattended | Course::Attended => {}
             }
-            // A child is missed if `forbid` skips its parent on only some of the nodes.
+            // A barrier is missed if `forbid` skips its parent on only some of the nodes.
             if self.course == Course::Healthy
                 && let Some(parent) = parent
                 && jobs[parent].keys.run_on == RunOn::All

@@ -1,10 +1,11 @@
 //! Checks what becomes of each due time against a model of the rules in `docs/jobs.md`.
 //!
 //! `generator` draws jobs for a seed, `users` and `faults` act on the simulated cluster, and
-//! `evidence` writes down the `story`. From that alone, `owed`, `model` and `catch_up` say how each
-//! due time may have ended. `books` compares this with the history and the reruns of the cluster.
-//! `undone` and `overdue` say when a job needs attention, and `attention` compares this with the
-//! states and the messages. A third of the simulations only follow a healthy `routine`.
+//! `evidence` writes down the `story`. From that alone, `owed`, `chains`, `model` and `catch_up`
+//! say how each due time may have ended. `books` compares this with the history and the reruns of
+//! the cluster. `undone` and `overdue` say when a job needs attention, and `attention` compares
+//! this with the states and the messages. A third of the simulations only follow a healthy
+//! `routine`.
 //!
 //! `LEDGER_SEEDS=n` runs n simulations, from `LEDGER_FROM` on. `LEDGER_SEED=n` repeats one, and
 //! prints the story of the jobs that break a rule. `CLUSTER_TELL` and `CLUSTER_MISTAKE` work as for
@@ -13,6 +14,7 @@
 mod attention;
 mod books;
 mod catch_up;
+mod chains;
 mod coverage;
 mod diary;
 mod evidence;
@@ -39,8 +41,8 @@ pub(super) use attention::{LATE_IS_OVERDUE, SHOWN_IS_UNDONE, UNDONE_IS_SHOWN};
 use attention::{NEEDLESS, UNTOLD};
 use books::Balance;
 pub(super) use books::{
-    ACKNOWLEDGED_RESTS, IS_CAUGHT_UP, NOTHING_RUNS_TWICE, ONLY_WAIVERS_SKIP, OWED_WORK_WAITS,
-    SUCCESS_STAYS,
+    ACKNOWLEDGED_RESTS, CHILD_IS_PROMPT, IS_CAUGHT_UP, NOTHING_RUNS_TWICE, ONLY_WAIVERS_SKIP,
+    OWED_WORK_WAITS, SUCCESS_STAYS,
 };
 use coverage::Coverage;
 use evidence::Account;
@@ -54,10 +56,11 @@ const SEEDS: u64 = 90;
 /// Further ones in CI.
 const FRESH_SEEDS: u64 = 18;
 /// The least that the fixed seeds must have exercised: about a third of what they do.
-const MINIMUMS: [(&str, u64); 28] = [
+const MINIMUMS: [(&str, u64); 30] = [
     ("due times", 1_000),
     ("Waived(Overlap)", 8),
     ("Waived(Suspension)", 60),
+    ("Waived(Deferred)", 3),
     ("Waived(Drained)", 5),
     ("Missed(Node)", 20),
     ("Missed(Outage)", 3),
@@ -65,7 +68,6 @@ const MINIMUMS: [(&str, u64); 28] = [
     ("Missed(BehindOwedWork)", 3),
     ("Missed(AbsentFile)", 1),
     ("Missed(Lock)", 5),
-    ("Missed(Suspension)", 4),
     ("misses that must be caught up", 2),
     ("misses that must not be caught up", 50),
     (attention::MISS_IS_TOLD, 35),
@@ -73,6 +75,8 @@ const MINIMUMS: [(&str, u64); 28] = [
     (attention::VALUES_ARE_TOLD, 15),
     (attention::LOSS_IS_TOLD, 4),
     ("looks at a job with undone work", 250),
+    ("looks at a stopped job", 80),
+    ("stopped runs", 4),
     ("acknowledged incidents", 8),
     ("long absences of the leader", 2),
     ("deployments", 40),
@@ -105,24 +109,27 @@ fn the_books_balance_in_rare_cases() {
         (788, "a blackout follows a clock that was ahead"),
         (1_260, "a pause begins on a full disk, after the last one has expired"),
         (1_599, "a due time of a clock that was ahead is missed after a success"),
-        (1_739, "a rerun comes to a drained node after a removal has settled its due time"),
+        (1_739, "a removal loses a parent, and takes away the only node of its child"),
         (1_792, "the parent has two fires for one due time"),
         (2_567, "the first due time after `starts_at` is open when the host boots in 1970"),
     ] {
-        let audit = Audit::of(Trial::of(seed, Course::Unattended));
-        audit.print_complaints(seed);
-        assert!(audit.balance.complaints.is_empty(), "{case}");
+        Audit::of(Trial::of(seed, Course::Unattended)).assert_balance(seed, case);
     }
 }
 
 #[test]
 fn the_books_balance_in_rare_cases_with_an_operator() {
     for (seed, case) in [
+        (72, "a catch-up closes a due time that was replaced on its other nodes"),
         (191, "a job is disabled and enabled while its run waits for a lock"),
+        (266, "a barrier is stopped by a miss whose catch-up is missed too"),
         (431, "a fire begins an alert, and fails on another node after a change of the defaults"),
+        (573, "a rerun repeats a parent whose retry has given way"),
+        (692, "a user reruns a child that has two fires in one second"),
         (852, "the defaults change between the failures of one fire on two nodes"),
         (863, "a child that was disabled misses the backfill of its parent"),
         (879, "a leader restarts after the end of a silence, which has no record"),
+        (923, "a rerun has nothing to do where the first step of a chain has failed"),
         (1_014, "a child that was disabled misses the rerun of its parent"),
         (1_052, "a miss is sent while the clock is ahead, beside an older one"),
         (1_175, "the misses of a clock that was ahead are acknowledged, and then missed again"),
@@ -130,12 +137,16 @@ fn the_books_balance_in_rare_cases_with_an_operator() {
         (1_617, "a backfill moves to another node, and has nothing to do there"),
         (1_691, "a silence ends, and the incidents of two nodes have the same last fire"),
         (1_728, "a miss with other values has the same millisecond as the message before it"),
+        (1_955, "a file returns during a pause that defers"),
+        (2_159, "the end of a pause and a release into the queue are decided together"),
         (2_330, "a backfill replaces the retry of its due time"),
+        (2_697, "two fires of a child share a second, and one is missed"),
+        (2_789, "a leader that distrusts its clock sends a failure together with its recovery"),
+        (5_171, "an acknowledgement cancels a catch-up, whose place a child then gets"),
+        (6_197, "the newest due time of a parent is missed on one node, and open on another"),
         (1_696_740_485, "the clock steps past an offset, and the next due time is caught up"),
     ] {
-        let audit = Audit::of(Trial::new(seed));
-        audit.print_complaints(seed);
-        assert!(audit.balance.complaints.is_empty(), "{case}");
+        Audit::of(Trial::new(seed)).assert_balance(seed, case);
     }
 }
 
@@ -216,6 +227,14 @@ impl Audit {
             balance.count(chore, true);
         }
         Self { trial, story, works, accounts, balance }
+    }
+
+    fn assert_balance(&self, seed: u64, case: &str) {
+        if !self.balance.complaints.is_empty() {
+            self.print_complaints(seed);
+            self.print_story();
+            panic!("{case}");
+        }
     }
 
     fn print_complaints(&self, seed: u64) {

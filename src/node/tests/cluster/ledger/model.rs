@@ -1,16 +1,16 @@
 //! The model: what may become of each due time at each place.
 //!
 //! It follows "Runs that would overlap" and "After an outage" in `docs/jobs.md`, and knows only the
-//! [`Story`]. `owed` says which work there is, and `catch_up` what the leader must repeat. Work
-//! that has got a process has run. For other work, the model collects each waiver and each cause of
-//! a miss that may have applied. If it finds none, the work must have run.
+//! [`Story`]. `owed` and `chains` say which work there is, and `catch_up` what the leader must
+//! repeat. Work that has got a process has run. For other work, the model collects each waiver and
+//! each cause of a miss that may have applied. If it finds none, the work must have run.
 
 use std::collections::BTreeSet;
 
-use super::owed;
 use super::story::{Concurrency, KILL_GRACE_MS, NOTICE_MS, Process, Run, RunOn, SLACK_MS, Story};
 use super::time::{Span, Track, moment, span};
 use super::work::{Cause, Ending, Rank, Waiver, Work};
+use super::{chains, owed};
 
 /// A run that may be open when other work has its turn.
 struct Rival {
@@ -28,7 +28,7 @@ pub(super) fn judge(story: &Story) -> Vec<Work> {
     for job in 0..story.jobs.len() {
         let mut works = match story.jobs[job].parent {
             None => owed::scheduled(story, job),
-            Some(_) => owed::following(story, job, &judged),
+            Some(_) => chains::following(story, job, &judged),
         };
         works.sort_by_key(|work| work.turn);
         let first = judged.len();
@@ -44,7 +44,8 @@ pub(super) fn judge(story: &Story) -> Vec<Work> {
 
 fn decide(story: &Story, of_job: &[Work], work: &mut Work) {
     if !work.may_start {
-        if !work.endings.contains(&Ending::Missed(Cause::AbsentFile)) {
+        let is_recorded = |cause| work.endings.contains(&Ending::Missed(cause));
+        if !is_recorded(Cause::AbsentFile) && !is_recorded(Cause::ParentWaived) {
             work.endings = [Ending::Waived(Waiver::Suspension)].into();
         }
     } else if work.is_left_out {
@@ -56,7 +57,7 @@ fn decide(story: &Story, of_job: &[Work], work: &mut Work) {
         work.endings = [Ending::Ran].into();
         return;
     }
-    if story.kills.iter().any(|kill| kill.job == work.job && kill.due == work.due) {
+    if story.was_killed(work.job, work.due) {
         work.endings.insert(Ending::Waived(Waiver::Kill));
     }
     if !work.may_start {
@@ -80,19 +81,19 @@ fn decide(story: &Story, of_job: &[Work], work: &mut Work) {
     }
 }
 
-/// A suspension cancels the runs that wait for their offset.
+/// Disabling cancels the runs that wait for their offset.
 fn cancel_before_offset(story: &Story, work: &mut Work) {
     let job = &story.jobs[work.job];
     if job.keys.spread_ms.is_none() || work.is_manual {
         return;
     }
-    if story.may_be_suspended(work.job, span(work.due, work.turn.until)) {
+    if job.disabled.may_be_on(span(work.due, work.turn.until)) {
         work.endings.insert(Ending::Missed(Cause::Suspension));
     }
     let waits = span(work.due, work.turn.from).widened(-SLACK_MS);
     let is_claimed = story.is_calm(work.job, work.place, span(work.due, work.turn.until));
     let is_claimed = is_claimed && !absences(story, work, work.turn).contains(&Cause::Drained);
-    if is_claimed && (story.paused.is_ever_on(waits) || job.disabled.is_ever_on(waits)) {
+    if is_claimed && job.disabled.is_ever_on(waits) {
         work.may_start = false;
     }
 }
@@ -100,7 +101,7 @@ fn cancel_before_offset(story: &Story, work: &mut Work) {
 /// Adds the endings if `forbid` or a full `queue` refuses the work. Returns whether it surely does.
 fn refuse(story: &Story, work: &mut Work, rivals: &[Rival]) -> bool {
     let job = &story.jobs[work.job];
-    let is_calm = !story.shaky.meets(work.turn);
+    let is_calm = !story.shaky.meets(work.turn) && !may_be_caught_up(story, work);
     let mut is_certain = is_calm && work.rank == Rank::Ordinary;
     for version in job.versions.during(work.turn.widened(SLACK_MS)) {
         let room = match version.concurrency {
@@ -129,6 +130,11 @@ fn refuse(story: &Story, work: &mut Work, rivals: &[Rival]) -> bool {
     is_certain && (job.keys.run_on != RunOn::Any || !may_lack_node(story, work, work.turn))
 }
 
+/// Whether a pause may have deferred the due time that `work` has or follows.
+fn may_be_caught_up(story: &Story, work: &Work) -> bool {
+    !work.is_manual && story.may_be_deferred(moment(work.due).widened(SLACK_MS))
+}
+
 /// Only an ordinary run on a node that works waives the due times behind it.
 fn behind(story: &Story, work: &mut Work, holder: &Rival, backlog: &[&Rival]) {
     if holder.nodes.iter().any(|&node| story.nodes[node].shaky.meets(work.turn)) {
@@ -153,8 +159,10 @@ fn admit(story: &Story, of_job: &[Work], work: &mut Work, rivals: &[Rival]) {
     let job = &story.jobs[work.job];
     let may = |when, concurrency| job.versions.may(when, |it| it.concurrency == concurrency);
     let turn = work.turn.widened(SLACK_MS);
-    let may_queue =
-        may(turn, Concurrency::Queue) || work.rank != Rank::Ordinary || story.shaky.meets(turn);
+    let may_queue = may(turn, Concurrency::Queue)
+        || work.rank != Rank::Ordinary
+        || story.shaky.meets(turn)
+        || may_be_caught_up(story, work);
     let is_behind = !rivals.is_empty() && (may_queue || may(turn, Concurrency::Replace));
     let mut waits = work.turn;
     if is_behind {

@@ -27,17 +27,22 @@ pub(super) fn may_be_late(story: &Story, job: usize, works: &[Work], at: i64) ->
             }
         }
     }
-    for ack in own.acks.iter().filter(|ack| ack.at.when.until < at) {
-        settled = settled.max(ack.at.when.from);
-        kills_settled = kills_settled.max(ack.at.when.from);
-    }
+    let acks = own.acks.iter().filter(|ack| ack.at.when.until < at);
+    let acknowledged = acks.map(|ack| ack.at.when.from).max().unwrap_or(-FOREVER);
+    // A run that its node has never reported is no incident yet, so nobody can acknowledge it.
+    let is_unheard = |work: &Work| {
+        let mut outcomes = own.outcomes.iter().filter(|it| it.due == moment(work.due));
+        outcomes.any(|it| it.end == End::Lost && it.at.when.until > acknowledged)
+    };
     let is_overdue = |work: &Work| {
-        let was_killed = story.kills.iter().any(|it| it.job == job && it.due == work.due);
+        let was_killed = story.was_killed(job, work.due);
         let settled = if was_killed { kills_settled } else { settled };
         !work.is_manual
             && settled < work.due
+            && (acknowledged < work.due || is_unheard(work))
             && work.due + own.keys.deadline_ms + SPARE_MS <= at + ROUNDING_MS
     };
+    let settled = settled.max(acknowledged);
     let awaited = || processes(story, job).filter(|(it, _)| it.value.is_none() && it.due > settled);
     let first_start = awaited().map(|(_, it)| it.alive.from).min().unwrap_or(at);
     let is_postponed = awaited().any(|(_, it)| is_live(story, it, at))

@@ -6,7 +6,7 @@ use super::super::machine::{MS, NEVER, SECOND};
 use super::super::plan::Fault;
 use super::generator::{Course, Draft, Event, Swarm, between, pick};
 use super::owed::GRID_MS;
-use super::story::{Concurrency, RunOn, Schedule, Version};
+use super::story::{Concurrency, Schedule, Version};
 use super::time::{FOREVER, moment, span};
 use super::trial::{Trial, Wish};
 
@@ -121,12 +121,7 @@ impl Trial {
     fn scale(&mut self) {
         let at = self.swarm.last();
         let now = self.now();
-
-        // A child that is bound to this node waits for its parent on all others.
-        let has_bound = self.jobs.iter().any(|job| job.keys.run_on == RunOn::Parent);
-        let awaited = &self.world.machines[if has_bound { 0 } else { at }..];
-        let is_idle = awaited.iter().all(|machine| !machine.launcher.has_processes());
-
+        let is_idle = !self.world.machines[at].launcher.has_processes();
         if self.nodes[at].joined.from == FOREVER {
             self.world.machines[at].agent_at = self.world.t;
             self.nodes[at].joined = span(now, now + GRID_MS);

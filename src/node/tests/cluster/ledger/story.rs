@@ -33,6 +33,8 @@ pub(super) struct Story {
     /// When there was none because it was frozen.
     pub(super) stalled: Periods,
     pub(super) paused: Track<bool>,
+    /// Whether the pauses drop their due times. Otherwise, they defer them.
+    pub(super) pauses_skip: bool,
     /// When all clocks were wrong, and by how much.
     pub(super) wrong_clocks: Vec<(Span, i64)>,
     /// When nodes have announced a stop. No simulation outlasts the grace of one.
@@ -118,6 +120,8 @@ pub(super) struct Outcome {
     pub(super) group: u64,
     /// The first and the last due time, and their number. A child has its own.
     pub(super) due: Span,
+    /// That of its parent, which tells the fires of a child in one second apart.
+    pub(super) parent_due: Option<i64>,
     pub(super) count: u64,
     pub(super) is_rerun: bool,
     pub(super) run: Option<RunId>,
@@ -128,6 +132,8 @@ pub(super) enum End {
     Succeeded,
     Idle,
     Skipped,
+    /// Its parent has had nothing to do on its node.
+    Unneeded,
     Killed,
     Replaced,
     Failed,
@@ -214,6 +220,7 @@ pub(super) struct Run {
     pub(super) value: Option<String>,
     /// Whether it belongs to a deleted job of the same name.
     pub(super) is_former: bool,
+    /// For a child that has waited for its parent on its node, this is its release.
     pub(super) claimed: Span,
     /// The attempts, of which there is at least one.
     pub(super) processes: Vec<Process>,
@@ -224,6 +231,7 @@ pub(super) enum Trigger {
     Schedule,
     Catchup,
     Manual,
+    /// It follows a run of its parent, even a rerun.
     Parent,
     /// A user has asked for what lacks a success, or for the whole due time.
     Rerun,
@@ -268,13 +276,35 @@ impl Story {
         }
     }
 
-    /// Whether `node` has work of its own in `job` at the record `index`. A child follows its
-    /// parent to other nodes, unless only a drain keeps that away.
+    /// Whether `node` has work of its own in `job` at the record `index`. A child follows a parent
+    /// for any node to other nodes, unless only a drain keeps that away.
     pub(super) fn belongs_to(&self, job: usize, node: usize, index: u64) -> bool {
         let is_removed = self.removals.get(&node).is_some_and(|it| it.index <= index);
         let last_drain = self.drains.range((node, 0)..=(node, index)).next_back();
         let is_drained = last_drain.is_some_and(|(_, is_on)| *is_on);
-        !is_removed && (self.jobs[job].keys.run_on != RunOn::Parent || is_drained)
+        let first = self.chooser_of(job);
+        let is_fixed = self.jobs[first].keys.run_on == RunOn::All
+            && self.nodes_of(first, None).contains(&node);
+        !is_removed && (first == job || is_fixed || is_drained)
+    }
+
+    /// The job that chooses the nodes of `job`: itself, or one above it.
+    pub(super) fn chooser_of(&self, job: usize) -> usize {
+        match self.jobs[job].parent {
+            Some(parent) if self.jobs[job].keys.run_on == RunOn::Parent => self.chooser_of(parent),
+            Some(_) | None => job,
+        }
+    }
+
+    /// When work goes on that is ready at some time in `when`, and that a pause holds up.
+    pub(super) fn resumed(&self, mut when: Span) -> Span {
+        let from = if self.paused.is_on(when) { self.paused.next_change(when.until) } else { 0 };
+        let mut checked = when.from;
+        while self.paused.may_be_on(span(checked, when.until)) {
+            checked = self.paused.off_after(span(checked, when.until));
+            when.until = when.until.max(self.known_by(&[], checked + SLACK_MS));
+        }
+        span(when.from.max(from - SLACK_MS), when.until)
     }
 
     /// Whether neither the cluster nor any of the nodes of `place` has a fault.
@@ -310,8 +340,22 @@ impl Story {
         })
     }
 
+    /// Whether the due times of `job` may be dropped during `when`.
     pub(super) fn may_be_suspended(&self, job: usize, when: Span) -> bool {
-        self.paused.may_be_on(when) || self.jobs[job].disabled.may_be_on(when)
+        self.pauses_skip && self.paused.may_be_on(when) || self.jobs[job].disabled.may_be_on(when)
+    }
+
+    pub(super) fn is_suspended(&self, job: usize, when: Span) -> bool {
+        self.pauses_skip && self.paused.is_on(when) || self.jobs[job].disabled.is_on(when)
+    }
+
+    pub(super) fn may_be_deferred(&self, when: Span) -> bool {
+        !self.pauses_skip && self.paused.may_be_on(when)
+    }
+
+    /// Whether a user has killed a run of `job` for `due`.
+    pub(super) fn was_killed(&self, job: usize, due: i64) -> bool {
+        self.kills.iter().any(|kill| kill.job == job && kill.due == due)
     }
 
     pub(super) fn has_wrong_clock(&self, when: Span) -> bool {
@@ -332,18 +376,50 @@ impl Story {
         last.is_none_or(|last| last.has_succeeded())
     }
 
-    /// Whether a user has asked that a job before `job` in its chain does the work of `due` again.
+    /// Whether a user has asked for a rerun of `due` above `job` that may start it a second time: a
+    /// backfill, or for a barrier, one that adds a success after the barrier was decided.
     pub(super) fn may_follow_twice(&self, job: usize, due: i64) -> bool {
         let Some(parent) = self.jobs[job].parent else { return false };
+        let is_barrier = self.chooser_of(job) == job;
         self.reruns.iter().any(|it| it.job == parent && it.due == due && it.scope == Scope::All)
+            || is_barrier && self.has_rerun_skip(parent, due)
+            || is_barrier && self.has_rerun_elsewhere(self.chooser_of(parent), due)
             || self.may_follow_twice(parent, due)
     }
 
-    /// Whether a user has rerun the skipped part of the parent's due time. The child may have been
-    /// missed for that skip, and is then repeated.
-    pub(super) fn follows_skip(&self, job: usize, due: i64) -> bool {
-        let mut requests = self.reruns.iter().filter(|it| it.scope == Scope::Skipped);
-        requests.any(|it| Some(it.job) == self.jobs[job].parent && it.due == due)
+    /// Whether the rerun for a removed node may have gone to one that was drained at first.
+    fn has_rerun_elsewhere(&self, job: usize, due: i64) -> bool {
+        let mut own = self.runs.iter().filter(|it| it.job == job && it.due == due);
+        own.any(|run| {
+            let since = span(due - SLACK_MS, run.claimed.from);
+            run.trigger == Trigger::Rerun
+                && self.removals.values().any(|removal| removal.index < run.group)
+                && self.nodes[run.last().node].drained.may_be_on(since)
+        })
+    }
+
+    /// Whether a rerun may have repeated a run of `job` that was skipped, or has given way to
+    /// another. For a job on the nodes of its parent, those of the parent count too.
+    pub(super) fn has_rerun_skip(&self, job: usize, due: i64) -> bool {
+        let own = &self.jobs[job];
+        let is_repeated = |run: &Run| {
+            self.may_have_given_way(run)
+                && self.runs_for(job, due, run.place).iter().any(|it| it.group > run.group)
+        };
+        self.reruns.iter().any(|it| it.scope == Scope::Skipped && it.job == job && it.due == due)
+            || self.runs.iter().any(|it| it.job == job && it.due == due && is_repeated(it))
+            || self.chooser_of(job) != job
+                && own.parent.is_some_and(|it| self.has_rerun_skip(it, due))
+    }
+
+    /// Whether `run` has failed or is lost, and a newer one may have replaced it or its retry.
+    pub(super) fn may_have_given_way(&self, run: &Run) -> bool {
+        let job = &self.jobs[run.job];
+        let last = run.last();
+        let replaces = |version: &Version| version.concurrency == Concurrency::Replace;
+        matches!(last.end, Some(ProcessEnd::Failed) | None)
+            && (last.attempt <= job.keys.retries
+                || job.versions.may(self.may_be_open(run), replaces))
     }
 
     /// From when on, and until when, `run` may have been open.
@@ -353,6 +429,12 @@ impl Story {
         let mut until = self.known_by(&[last.node], last.alive.until);
         let may_be_retried = matches!(last.end, Some(ProcessEnd::Failed) | None);
         if may_be_retried && last.attempt <= keys.retries {
+            // Disabling holds the retry.
+            let backoff = span(last.alive.until, until + 3 * keys.backoff_ms);
+            let disabled = &self.jobs[run.job].disabled;
+            if disabled.may_be_on(backoff) {
+                until = until.max(disabled.off_after(backoff));
+            }
             until += 3 * keys.backoff_ms + keys.lock_timeout_ms.unwrap_or(0) + keys.deadline_ms;
             until = self.known_by(&self.nodes_of(run.job, run.place), until);
         }
@@ -377,6 +459,7 @@ impl Story {
         let due = if is_early { span(0, run.claimed.until) } else { span(run.due, run.due) };
         let from = run.claimed.from.max(due.from + offset.from - SLACK_MS);
         let until = self.known_by(&[], run.claimed.until.max(due.until + offset.until));
+        let until = self.resumed(span(from, until)).until;
         let started = run.processes[0].alive.from;
         span(from.min(started), until.min(started))
     }
@@ -396,6 +479,12 @@ impl Stamp {
 impl Job {
     pub(super) fn catchup_at(&self, index: u64) -> Catchup {
         *self.catchups.range(..=index).next_back().expect("the job exists").1
+    }
+
+    /// Whether it is a one-off job for `due` that is created later. It runs late, or is missed.
+    pub(super) fn is_created_after(&self, due: i64) -> bool {
+        let is_its_time = |version: &Version| version.schedule == Schedule::At(due);
+        due < self.created.from && self.versions.may(self.created, is_its_time)
     }
 
     pub(super) fn may_be_acknowledged(&self, when: Span) -> bool {

@@ -122,6 +122,11 @@ impl Track<bool> {
         changes.chain([when.from]).any(|at| when.covers(moment(at)) && self.is_on(moment(at)))
     }
 
+    /// The earliest time after `at` at which it may change.
+    pub(super) fn next_change(&self, at: i64) -> i64 {
+        self.changes.iter().map(|(change, _)| change.from).find(|it| *it > at).unwrap_or(FOREVER)
+    }
+
     /// The first time from `at` on at which it is certainly off.
     pub(super) fn off_from(&self, at: i64) -> i64 {
         self.off_after(moment(at))

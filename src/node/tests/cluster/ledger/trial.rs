@@ -87,6 +87,8 @@ pub(super) enum Wish {
         job: usize,
         at: i64,
         scope: Scope,
+        /// A run of that due time, because the fires of a child may share a second.
+        id: Option<String>,
     },
     Kill {
         job: usize,

@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use super::story::{Catchup, End, Outcome, Place, Stamp, Story};
+use super::story::{Catchup, End, Outcome, Place, Run, SLACK_MS, Stamp, Story};
 use super::time::{Span, span};
+use crate::tests::witness::ProcessEnd;
 
 /// Failures, losses or misses of the same work that nothing has ended in between.
 #[derive(Debug)]
@@ -45,7 +46,7 @@ pub(super) fn incidents(story: &Story, job: usize) -> Vec<Incident<'_>> {
                     incident.take_success(story, job, new);
                 }
             }
-            End::Killed | End::Replaced | End::Skipped => {}
+            End::Killed | End::Replaced | End::Skipped | End::Unneeded => {}
         }
     }
     all
@@ -91,6 +92,15 @@ impl<'a> Incident<'a> {
         (self.first().at.index..self.ended.index).contains(&index)
     }
 
+    /// Whether `run` has done newer work at its place, or the same work, by the time `at`.
+    pub(super) fn is_overtaken_by(&self, run: &Run, at: i64) -> bool {
+        let first = self.first();
+        matches!(run.last().end, Some(ProcessEnd::Succeeded | ProcessEnd::Idle))
+            && run.last().alive.until <= at + SLACK_MS
+            && (first.node.is_none() || run.place == first.node)
+            && (run.group > first.group || run.due > first.parent_due.unwrap_or(first.due.until))
+    }
+
     fn is_of(&self, work: &Outcome) -> bool {
         self.first().value == work.value && self.first().node == work.node
     }
@@ -102,7 +112,7 @@ impl<'a> Incident<'a> {
         let has_failed = own.outcomes.iter().any(|it| {
             it.end == End::Failed
                 && it.at < success.at
-                && it.due == success.due
+                && it.has_due_time_of(success)
                 && it.node == success.node
         });
         let is_done =
@@ -112,9 +122,10 @@ impl<'a> Incident<'a> {
         let is_done_without = !whole.contains_key(node)
             && node.is_none_or(|node| !story.belongs_to(job, node, success.at.index))
             && (is_miss || !has_error(&whole));
-        let is_there = success.node == *node || is_done_without;
+        let is_unneeded = is_miss && whole.get(node) == Some(&End::Unneeded);
+        let is_there = success.node == *node || is_done_without || is_unneeded;
         let has_moved = !is_miss
-            && whole.get(node) == Some(&End::Idle)
+            && matches!(whole.get(node), Some(End::Idle | End::Unneeded))
             && whole.values().any(|end| *end == End::Succeeded)
             && !has_error(&whole);
         let has_value = success.value == *value || (value.is_some() && success.given == *value);
@@ -141,8 +152,14 @@ impl<'a> Incident<'a> {
     }
 
     fn is_made_up(&self, undone: &Outcome) -> bool {
-        let is_for_it = |it: &&&Outcome| it.at > undone.at && undone.due.covers(it.due);
-        self.made_up.iter().filter(is_for_it).count() as u64 >= undone.count
+        let is_for_it = |it: &&&Outcome| it.at > undone.at && it.has_due_time_of(undone);
+        // The ranges of a child may share a second, and name no due time of its parent.
+        let is_alike = |it: &&&Outcome| {
+            let is_near = it.at < undone.at && undone.at.when.from - it.at.when.until < 1_000;
+            it.run.is_none() && undone.run.is_none() && it.due == undone.due && is_near
+        };
+        let needed = undone.count + self.outcomes.iter().filter(is_alike).count() as u64;
+        self.made_up.iter().filter(is_for_it).count() as u64 >= needed
     }
 
     pub(super) fn alerts(&self, of_job: &[Outcome]) -> Vec<Alert> {
@@ -199,9 +216,9 @@ impl Outcome {
     fn whole_due_time(&self, of_job: &[Self]) -> BTreeMap<Place, End> {
         let mut ends = BTreeMap::new();
         for other in of_job.iter().filter(|it| it.at <= self.at && it.run.is_some()) {
-            if other.group == self.group || self.is_rerun && other.due == self.due {
+            if other.group == self.group || self.is_rerun && other.has_due_time_of(self) {
                 let is_void = match other.end {
-                    End::Missed | End::Skipped => ends.contains_key(&other.node),
+                    End::Missed | End::Skipped | End::Unneeded => ends.contains_key(&other.node),
                     End::Idle => ends.get(&other.node).is_some_and(is_error),
                     _ => false,
                 };
@@ -211,6 +228,11 @@ impl Outcome {
             }
         }
         ends
+    }
+
+    /// Whether its due time is that of `other`, or in its range.
+    fn has_due_time_of(&self, other: &Self) -> bool {
+        other.due.covers(self.due) && (other.run.is_none() || other.parent_due == self.parent_due)
     }
 
     /// Whether this success is later work than `undone`, or repeats it.

@@ -262,6 +262,7 @@ impl Trial {
         let member = |node: usize| format!("/v1/members/{}", self.world.machines[node].name);
         let definition = |job: usize| self.jobs[job].definition(&self.jobs).to_string();
         let post = |path: String| (Method::Post, path, String::new());
+        let skip = if self.swarm.pauses_skip { "?skip" } else { "" };
         let (method, path, body) = match wish {
             Wish::Create(job) => (Method::Post, "/v1/jobs".to_owned(), definition(job)),
             Wish::Edit(job) => (Method::Patch, path, definition(job)),
@@ -276,12 +277,13 @@ impl Trial {
             Wish::Run(..) => post(format!("{path}/run")),
             Wish::Disable(_, end) => (Method::Post, format!("{path}/disable"), until(end)),
             Wish::Enable(_) => post(format!("{path}/enable")),
-            Wish::Pause(end) => (Method::Post, "/v1/pause".to_owned(), until(end)),
+            Wish::Pause(end) => (Method::Post, format!("/v1/pause{skip}"), until(end)),
             Wish::Unpause => post("/v1/unpause".to_owned()),
             Wish::Silence(_, end) => (Method::Post, format!("{path}/silence"), until(Some(end))),
             Wish::Drain(node, true) => post(format!("{}/drain", member(node))),
             Wish::Drain(node, false) => post(format!("{}/undrain", member(node))),
             Wish::Remove(node) => (Method::Delete, self.member_path(node), String::new()),
+            Wish::Rerun { id: Some(ref id), .. } => post(format!("{path}/executions/{id}/rerun")),
             Wish::Rerun { at, scope, .. } => {
                 let all = if scope == Scope::All { "&all" } else { "" };
                 post(format!("{path}/rerun?at={}{all}", time_text(at)))
@@ -392,7 +394,11 @@ impl Trial {
         let offered = items(&plan["due_times"]);
         for due in offered.iter().take(most) {
             let at = time_of(&due["scheduled_for"]).expect("a time");
-            let wish = Wish::Rerun { job, at, scope: Scope::Lacking };
+            // The ID of a lost run would ask for that run too, and not only for what is lacking.
+            let id =
+                due["execution_id"].as_str().filter(|id| !id.is_empty() && due["state"] != "lost");
+            let id = self.jobs[job].parent.and(id).map(str::to_owned);
+            let wish = Wish::Rerun { job, at, scope: Scope::Lacking, id };
             self.wish_for(Event::Rerun, wish, self.now(), None);
         }
         offered.len()
@@ -407,7 +413,7 @@ impl Trial {
         let Some(list) = self.get(&path) else { return };
         let newest = items(&list).first().and_then(|line| time_of(&line["scheduled_for"]));
         if let Some(at) = newest.filter(|at| at % GRID_MS == 0) {
-            let wish = Wish::Rerun { job, at, scope: Scope::Skipped };
+            let wish = Wish::Rerun { job, at, scope: Scope::Skipped, id: None };
             self.wish_for(Event::Rerun, wish, self.now(), None);
         }
     }
@@ -418,7 +424,7 @@ impl Trial {
         let past: Vec<i64> = past.collect();
         let first = past.len().saturating_sub(between(&mut self.rng, 1, 6) as usize);
         for &at in past[first..].iter().take(between(&mut self.rng, 1, 3) as usize) {
-            let wish = Wish::Rerun { job, at, scope: Scope::All };
+            let wish = Wish::Rerun { job, at, scope: Scope::All, id: None };
             self.wish_for(Event::Backfill, wish, self.now(), None);
         }
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::story::{Place, Run, Story, Trigger};
-use super::time::Span;
+use super::story::{Place, Run, RunOn, Story, Trigger};
+use super::time::{Span, moment};
 
 /// What a job owes for one due time at one place.
 #[derive(Clone, Debug)]
@@ -12,6 +12,8 @@ pub(super) struct Work {
     /// The due time; for a child, that of the first job of its chain.
     pub(super) due: i64,
     pub(super) place: Place,
+    /// Its own due time. A child is due when its parent has ended on the first node.
+    pub(super) own_due: Span,
     /// When `concurrency` is applied to it.
     pub(super) turn: Span,
     pub(super) rank: Rank,
@@ -43,6 +45,8 @@ pub(super) enum Waiver {
     Overlap,
     Replaced,
     Kill,
+    /// A pause has deferred it, and `catchup` wants no such due time, or a newer one.
+    Deferred,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -57,8 +61,8 @@ pub(super) enum Cause {
     Lock,
     ChangeToForbid,
     Suspension,
-    /// A removal has settled the due time of the parent, but also a newer one.
-    Settled,
+    /// A pause has deferred it, `catchup` leaves it out, and no newer due time does its work.
+    Deferred,
     /// The parent has succeeded on some nodes, and was waived on the others.
     ParentWaived,
 }
@@ -79,6 +83,7 @@ impl Work {
             job,
             due,
             place: None,
+            own_due: moment(due),
             turn,
             rank: Rank::Ordinary,
             is_manual: false,
@@ -117,16 +122,10 @@ impl Story {
                 let parent = self.jobs[run.job].parent;
                 let before = self.runs.iter().filter(|it| Some(it.job) == parent);
                 let before = before.filter(|it| it.due == run.due && it.group < run.group);
-                let Some(last) = before.max_by_key(|it| it.last().alive.until) else {
-                    return Rank::Ordinary;
-                };
-                let known = self.known_by(&[last.last().node], last.last().alive.until);
-                let mut removals = self.nodes.iter().filter_map(|node| node.removed);
-                if removals.any(|at| known < at.from && at.from <= run.claimed.until) {
-                    Rank::Owed
-                } else {
-                    self.rank_of(last)
-                }
+                let is_barrier = self.jobs[run.job].keys.run_on != RunOn::Parent;
+                let before = before.filter(|it| is_barrier || Some(it.last().node) == run.place);
+                let last = before.max_by_key(|it| it.last().alive.until);
+                last.map_or(Rank::Ordinary, |last| self.rank_of(last))
             }
         }
     }

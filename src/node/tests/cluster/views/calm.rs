@@ -164,7 +164,9 @@ impl Trial {
             self.count(counted, is_shown);
             self.check(rule, holds, || format!("{word} in {object} with {:?}", history.ranges));
         }
-        let is_idle = states.iter().all(|it| ["failing", "lost", "missed", "late"].contains(it));
+        let lasts = |it: &&str| ["failing", "lost", "missed", "late"].contains(it);
+        let is_idle =
+            states.iter().all(|it| lasts(it) || *it == "stopped" && history.job.name == CHILD);
         let is_first = object["state"] == *states.first().unwrap_or(&"idle");
         self.check(PRESENT_IS_TRUE, is_idle && is_first, || object.to_string());
     }
@@ -379,8 +381,9 @@ fn names<'a>(list: impl Iterator<Item = &'a Value>, key: &str) -> BTreeSet<&'a s
 fn problems<'a>(list: &'a [Value], key: &str) -> BTreeMap<&'a str, Vec<&'a str>> {
     let of_job = |job: &'a Value| {
         let mut states = states_of(job);
+        let is_stopped = states.contains(&"stopped");
         states.retain(|state| PROBLEMS.contains(state));
-        if states.len() > 1 {
+        if states.len() > 1 || is_stopped {
             states.retain(|state| *state != "late");
         }
         (text(job, key), states)

@@ -29,6 +29,8 @@ pub(super) struct Run {
     pub(super) state: String,
     /// Whether it is lost, or was until its node has reported a success.
     pub(super) was_lost: bool,
+    /// Whether its parent has not let it start. Any rerun takes the place of such a run.
+    is_stopped: bool,
     pub(super) finished: i64,
     /// The place of its end in the journal. The clocks of the nodes differ.
     pub(super) ended: u64,
@@ -244,7 +246,7 @@ impl History {
         {
             due.groups.push(first.group);
             for (node, part) in new.parts {
-                if part.may_have_started() {
+                if part.may_have_started() || due.parts.get(&node).is_some_and(|it| it.is_stopped) {
                     due.parts.insert(node, part);
                 }
             }
@@ -380,6 +382,7 @@ impl Run {
             attempt: number(shown, "attempt"),
             state: text(shown, "state").to_owned(),
             was_lost: shown["state"] == "lost" || is_late_success(shown),
+            is_stopped: shown["reason"].as_str().is_some_and(|it| it.contains("earlier step")),
             finished: ms_of(text(shown, "finished_at")),
             ended: 0,
             exit_code: shown["exit_code"].as_i64(),

@@ -27,7 +27,7 @@ pub(super) use live::NO_PROCESS_IS_NOT_LONG;
 use trial::Trial;
 
 /// Number of simulations in an ordinary test run.
-const SEEDS: u64 = 8;
+const SEEDS: u64 = 12;
 /// Further ones in CI.
 const FRESH_SEEDS: u64 = 3;
 

@@ -1,0 +1,62 @@
+//! Finds the due times that wait for the end of the current pause. The rules are in "Pause the
+//! cluster" in `docs/incidents.md`.
+
+use bellwether_base::ident::Index;
+use bellwether_base::time::Second;
+use bellwether_cron::civil::format_utc;
+use bellwether_scheduler::store::{Job, ParentResult, Paused, State};
+
+use crate::ApiView;
+
+/// Whether the due times of `pause` follow `catchup` when it ends.
+pub(crate) fn keeps_due_times(pause: &Paused) -> bool {
+    pause.defers() && !pause.skips
+}
+
+/// Whether the current pause, or one that begins now, lets chains, rolls and offsets wait.
+pub(crate) fn pause_defers(state: &State) -> bool {
+    state.paused().map_or(state.has_steps(Index(state.applied().0 + 1)), Paused::defers)
+}
+
+/// The first due time of `job` that has passed, and is left to `catchup` when the pause ends.
+pub(crate) fn first(view: &ApiView<'_>, job: &Job) -> Option<Second> {
+    let pause = view.state.paused()?;
+    let now = view.now.wall.second();
+    if !keeps_due_times(pause) {
+        return view.state.owed_after_pause(job, now);
+    }
+    let due = view.scheduler.planned_runs(job)?.next_after(pause.since)?;
+    if due <= now { Some(due) } else { None }
+}
+
+/// Whether the parent of `job` has ended, so that only the pause keeps `job` from starting.
+pub(crate) fn has_step(state: &State, job: &Job) -> bool {
+    if !state.paused().is_some_and(Paused::defers) {
+        return false;
+    }
+    let mut origins = state.chained_of(job.id).filter_map(|end| state.origin(job.id, end));
+    origins.any(|origin| {
+        let Some(step) = &origin.step else { return false };
+        if job.runs_on_parent() {
+            return step.results.iter().any(|(_, result)| result.starts(job.parent_on()));
+        }
+        step.results.len() == origin.nodes.len()
+            && ParentResult::start_barrier(&step.results, job.parent_on())
+    })
+}
+
+/// The warning for a change that drops the deferred due times of `job`, if it has any.
+pub(crate) fn about_dropped(view: &ApiView<'_>, job: &Job) -> Option<String> {
+    let first = first(view, job)?;
+    let later = view.scheduler.planned_runs(job)?.count(first, view.now.wall.second());
+    let at = format_utc(first.wall());
+    let which = match later {
+        0 => format!("the due time {at}"),
+        _ => format!("{} due times from {at} on", later + 1),
+    };
+    Some(format!(
+        "this drops {which}, which the pause has deferred; to do that work after the pause: \
+         bellwether run {}",
+        job.name
+    ))
+}
