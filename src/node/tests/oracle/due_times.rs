@@ -266,8 +266,14 @@ impl Oracle {
                 continue;
             }
             let job = self.state.job(*id).cloned().expect("it is restored");
+            // A pause keeps what it has deferred, unless the job gets another schedule.
+            let is_same = |old: &Job| !old.facts.disabled && old.timing == job.timing;
+            let decided = match self.state.paused() {
+                Some(pause) if pause.defers() && old.is_some_and(is_same) => pause.since.min(now),
+                Some(_) | None => now,
+            };
             assert!(
-                job.decided_until >= now,
+                job.decided_until >= decided,
                 "{name}: due times from before a restore don't count"
             );
             let Some(old) = old else { continue };
