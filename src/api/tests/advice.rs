@@ -138,6 +138,26 @@ fn a_stopped_roll_has_only_advice_that_works() {
 }
 
 #[test]
+fn the_refusal_after_a_clean_up_names_no_job_outside_the_scope() {
+    let clean_up = ("c", r#""parent_job":"b","run_on":"parent","parent_on":"always""#);
+    for (scope, refusal, remedies) in [
+        ("a,b,c", "~ c may have undone | ~ to begin with a", "~ since c has cleaned up"),
+        ("a,b", "~ a job may have undone | ~ to begin with a", "~ since a job has cleaned up"),
+        ("b,c", "~ c may have undone | ! to begin", "! To begin again"),
+    ] {
+        let mut world = cluster(1, &[FIRST, EACH, clean_up]);
+        act(&mut world, &[RUN, "a n1 ok", "b n1 failed", "c n1 ok"]);
+        let id = world.body("GET /v1/jobs/b/executions", 200)[0]["id"].take();
+        let rerun = format!("POST /v1/jobs/b/executions/{}/rerun", id.as_str().unwrap());
+        world.peer.set_scope(Scope::default().with_jobs(scope).unwrap());
+        world.talk(&[
+            (&rerun, &format!("409 | {refusal}")),
+            ("GET /v1/jobs/b/rerun", &format!("200 | {remedies}")),
+        ]);
+    }
+}
+
+#[test]
 fn a_roll_between_two_steps_is_resumed_only_until_its_clean_up_has_run() {
     let roll = ("b", r#""parent_job":"a","rolling":1"#);
     let clean_up = ("c", r#""parent_job":"b","run_on":"any","parent_on":"always""#);

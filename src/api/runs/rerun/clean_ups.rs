@@ -22,8 +22,9 @@ pub(super) struct Restart<'a> {
     /// The job with `parent_on = always` that has run.
     pub(super) clean_up: &'a str,
     /// The first job of the chain.
-    pub(super) first: &'a str,
-    pub(super) command: String,
+    first: &'a str,
+    /// `None` if the caller may not know that job.
+    pub(super) command: Option<String>,
 }
 
 impl<'a> Restart<'a> {
@@ -41,15 +42,23 @@ impl<'a> Restart<'a> {
         let time = job.due_for_children(due);
         let mut below = state.descendants(job.id).into_iter().filter_map(|id| state.job(id));
         let clean_up = below.find(|it| has_cleaned_up(view, it, time, &undone))?;
-        let command = command(view, job, time, &undone, first);
-        Some(Self { clean_up: &clean_up.name, first: &first.name, command })
+        let clean_up = if view.scope.contains(clean_up) { &*clean_up.name } else { "a job" };
+        let mut restart = Self { clean_up, first: &first.name, command: None };
+        if view.scope.contains(first) {
+            restart.command = Some(command(view, job, time, &undone, first));
+        }
+        Some(restart)
     }
 }
 
 impl fmt::Display for Restart<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { clean_up, first, command } = self;
-        write!(out, "{clean_up} may have undone earlier steps; to begin with {first}: {command}")
+        write!(out, "{clean_up} may have undone earlier steps")?;
+        match command {
+            Some(command) => write!(out, "; to begin with {first}: {command}"),
+            None => Ok(()),
+        }
     }
 }
 

@@ -55,9 +55,11 @@ pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
     let name = &job.name;
     if can_rerun_undone(view, job) {
         add(RemedyKind::Rerun, "To repeat the work".into(), format!("bellwether rerun {name}"));
-    } else if let Some(restart) = restart_of_undone(view, job) {
+    } else if let Some(restart) = restart_of_undone(view, job)
+        && let Some(command) = restart.command
+    {
         let purpose = format!("To begin again, since {} has cleaned up", restart.clean_up);
-        add(RemedyKind::Run, purpose, restart.command);
+        add(RemedyKind::Run, purpose, command);
     } else if may_have_moved(view, job) {
         let purpose = "If another node has taken over the work".into();
         add(RemedyKind::Run, purpose, format!("bellwether run {name}"));
@@ -137,7 +139,7 @@ pub(crate) fn of_due_time(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> O
     if view.state.paused().is_none()
         && let Some(restart) = work.restart(view, job, &due)
     {
-        return Some(NextStep::Rerun(restart.command));
+        return restart.command.map(NextStep::Rerun);
     }
     if work.repeated.is_empty() || !starts(view, job, &due, &work, false) {
         return None;
