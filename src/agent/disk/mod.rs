@@ -302,7 +302,7 @@ impl Thread {
             Ok(()) => {}
             Err(WriteError::NoSpace) => {
                 self.stuck = Some(group);
-                let change = self.room.exhausted();
+                let change = self.room.exhausted(&self.files.storage, begun);
                 self.report_space(change);
                 return Ok(false);
             }
@@ -327,7 +327,8 @@ impl Thread {
     fn check_space(&mut self) {
         self.has_written = false;
         let before = self.room.runs_left();
-        let change = self.room.check(&mut self.files.storage, self.files.journal.newest_segment());
+        let segment = self.files.journal.newest_segment();
+        let change = self.room.check(&mut self.files.storage, segment, clock::mono());
         if self.room.runs_left() != before {
             self.report(Ok(Input::RunsLeft(self.room.runs_left())));
         }

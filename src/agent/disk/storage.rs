@@ -25,6 +25,8 @@ const EXTENTS_MAX_BYTES: u64 = 64 * 1024;
 
 /// The types of btrfs, ZFS, bcachefs and NILFS in statfs(2).
 const COPY_ON_WRITE: [u64; 4] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e, 0x3434];
+/// The type of overlayfs, which does not tell on which file system it writes.
+const OVERLAY: u64 = 0x794c_7630;
 
 /// One data directory.
 #[derive(Debug)]
@@ -256,8 +258,11 @@ impl Blocks for FileStorage {
         Ok(())
     }
 
-    fn copies_on_write(&self) -> bool {
-        self.top.file_system().is_some_and(|found| COPY_ON_WRITE.contains(&found))
+    fn copies_on_write(&self) -> Option<bool> {
+        match self.top.file_system()? {
+            OVERLAY => None,
+            found => Some(COPY_ON_WRITE.contains(&found)),
+        }
     }
 }
 

@@ -95,9 +95,9 @@ pub trait Blocks: Storage {
     /// Allocates `bytes` more beyond the end of `file`.
     fn allocate_beyond(&mut self, file: &str, bytes: u64) -> Stored<()>;
 
-    /// Whether even a write into allocated space needs free space.
-    fn copies_on_write(&self) -> bool {
-        false
+    /// Whether even a write into allocated space needs free space; `None` if that is hidden.
+    fn copies_on_write(&self) -> Option<bool> {
+        Some(false)
     }
 }
 

@@ -154,7 +154,7 @@ impl Life {
                 (Err(WriteError::NoSpace), _) if files.storage.is_dead() => return End::Failed,
                 (Err(WriteError::NoSpace), false) => {
                     assert!(!room.has_ballast, "it is given up before anything waits");
-                    room.exhausted();
+                    room.exhausted(&files.storage, Mono(0));
                     // Somebody makes room while it waits; at the first time not enough.
                     let used = files.storage.used_bytes();
                     let more = if self.was_full { 1 << 20 } else { 100 };
@@ -177,7 +177,7 @@ impl Life {
         let mut room = Room::open(&mut files.storage, LARGE_BALLAST_BYTES);
         let mut groups = 0;
         let result = loop {
-            room.check(&mut files.storage, files.journal.newest_segment());
+            room.check(&mut files.storage, files.journal.newest_segment(), Mono(0));
             assert_ne!(room.space(), DiskSpace::Enough);
             let next = files.journal.last().index.0 + 1;
             self.given = Acked { index: next, epoch: next };
@@ -281,7 +281,7 @@ fn a_crash_at_any_step_of_a_full_disk_loses_nothing_that_was_acknowledged() {
 fn a_crash_at_any_step_on_the_reserve_loses_neither_a_record_nor_the_reserve() {
     let mut disk = born();
     let segment = start(&mut disk).unwrap().files.journal.newest_segment().to_owned();
-    Room::open(&mut disk, LARGE_BALLAST_BYTES).check(&mut disk, &segment);
+    Room::open(&mut disk, LARGE_BALLAST_BYTES).check(&mut disk, &segment, Mono(0));
     // Root has taken so much that the ballast frees nothing.
     disk.set_capacity(Some(0));
     let mut whole = Life::new(&disk);

@@ -7,8 +7,11 @@
 
 mod reserve;
 
+use std::time::Duration;
+
 use log::warn;
 
+use bellwether_base::time::Mono;
 use bellwether_consensus::journal::{Blocks, StorageError};
 use bellwether_node::DiskSpace;
 
@@ -16,6 +19,8 @@ use reserve::Reserve;
 
 /// The file's name in the data directory.
 const BALLAST: &str = "ballast";
+/// How long a disk without a reserve to rely on is full at least, after a write has failed.
+const FULL_MIN: Duration = Duration::from_secs(10);
 
 /// The free space on the disk of one data directory.
 #[derive(Debug)]
@@ -28,17 +33,20 @@ pub(crate) struct Room {
     may_make: bool,
     reserve: Reserve,
     space: DiskSpace,
+    /// While the disk is full without a reserve to rely on: when the last write has failed, and
+    /// how many bytes were free.
+    failure: Option<(Mono, u64)>,
 }
 
 impl Room {
     /// The free space on `disk`, with the ballast that an earlier start has left there.
     pub(crate) fn open(disk: &mut dyn Blocks, ballast_bytes: u64) -> Self {
         let copies_on_write = disk.copies_on_write();
-        if copies_on_write && ballast_bytes > 0 {
+        if copies_on_write == Some(true) && ballast_bytes > 0 {
             let what = "if it fills up, neither runs nor the commands that stop them may work";
             warn!(what; "the file system copies on write, so it keeps no reserve");
         }
-        let reserve = Reserve::new(ballast_bytes, !copies_on_write);
+        let reserve = Reserve::new(ballast_bytes, copies_on_write == Some(false));
         let mut has_ballast = false;
         let mut may_make = ballast_bytes > 0;
         match disk.reserved_bytes(BALLAST) {
@@ -55,7 +63,8 @@ impl Room {
                 warn!(why:% = error; "the ballast is not used");
             }
         }
-        Self { ballast_bytes, has_ballast, may_make, reserve, space: DiskSpace::Enough }
+        let space = DiskSpace::Enough;
+        Self { ballast_bytes, has_ballast, may_make, reserve, space, failure: None }
     }
 
     /// The result of the last check.
@@ -70,7 +79,16 @@ impl Room {
 
     /// Refills the reserves of the runs log and of the journal's newest `segment`, and checks the
     /// free space. Returns the new classification if it has changed.
-    pub(super) fn check(&mut self, disk: &mut dyn Blocks, segment: &str) -> Option<DiskSpace> {
+    pub(super) fn check(
+        &mut self,
+        disk: &mut dyn Blocks,
+        segment: &str,
+        now: Mono,
+    ) -> Option<DiskSpace> {
+        if self.is_still_full(disk, now) {
+            return None;
+        }
+        self.failure = None;
         let mut is_refilled = self.reserve.refill(disk, segment);
         if !is_refilled && self.release(disk) {
             is_refilled = self.reserve.refill(disk, segment);
@@ -78,10 +96,20 @@ impl Room {
         if is_refilled {
             self.look(disk)
         } else if self.reserve.is_used_up(self.space == DiskSpace::Full) {
-            self.exhausted()
+            self.change(DiskSpace::Full)
         } else {
             self.change(DiskSpace::Low)
         }
+    }
+
+    /// A full btrfs lets a write succeed now and then, and its reserve looks whole all the time.
+    /// Even its free space comes and goes while another program fills it.
+    fn is_still_full(&self, disk: &dyn Blocks, now: Mono) -> bool {
+        let Some((failed_at, before)) = self.failure else { return false };
+        let free = disk.free_bytes().unwrap_or(u64::MAX);
+        let has_room = free >= before.saturating_add(self.reserve.bytes_to_go_on())
+            || judge(free, self.ballast_bytes, self.space) == DiskSpace::Enough;
+        !has_room || now.since(failed_at) < FULL_MIN
     }
 
     /// Checks the free space of a disk that has a whole reserve.
@@ -107,9 +135,12 @@ impl Room {
         std::mem::take(&mut self.has_ballast) && release(disk)
     }
 
-    /// Records that the disk is full, even with the ballast and the reserve. Returns the new
+    /// Records that a write has failed, even with the ballast and the reserve. Returns the new
     /// classification if it has changed.
-    pub(super) fn exhausted(&mut self) -> Option<DiskSpace> {
+    pub(super) fn exhausted(&mut self, disk: &dyn Blocks, now: Mono) -> Option<DiskSpace> {
+        if self.reserve.runs_left() == 0 {
+            self.failure = Some((now, disk.free_bytes().unwrap_or(0)));
+        }
         self.change(DiskSpace::Full)
     }
 

@@ -69,8 +69,13 @@ impl Reserve {
     /// Whether runs must stop. They go on only when there is room for many, so that this does not
     /// change with every record.
     pub(super) fn is_used_up(&self, was_used_up: bool) -> bool {
-        let needed = if was_used_up { 2 * self.last_part } else { self.last_part };
+        let needed = if was_used_up { self.bytes_to_go_on() } else { self.last_part };
         self.left < needed
+    }
+
+    /// How much room it takes for stopped runs to go on.
+    pub(super) fn bytes_to_go_on(&self) -> u64 {
+        2 * self.last_part
     }
 
     /// For how many more runs the reserve lasts, rounded down to two digits. 0 if none can be

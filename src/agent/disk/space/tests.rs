@@ -54,7 +54,7 @@ fn with_logs(ballast: u64) -> (SimStorage, Room) {
         disk.create_new(log).unwrap();
     }
     let mut room = Room::open(&mut disk, ballast);
-    assert_eq!(room.check(&mut disk, "old"), None);
+    assert_eq!(room.check(&mut disk, "old", Mono(0)), None);
     (disk, room)
 }
 
@@ -64,7 +64,7 @@ fn the_reserve_grows_with_the_ballast_and_lasts_for_5000_runs_by_default() {
     for (ballast, bytes, runs) in [(0, 0, 0), (MIB, 384 << 10, 360), (default, 6 * MIB, 5_800)] {
         let (mut disk, mut room) = with_logs(ballast);
         assert_eq!(room.runs_left(), runs, "{ballast}");
-        assert_eq!(room.check(&mut disk, "new"), None);
+        assert_eq!(room.check(&mut disk, "new", Mono(0)), None);
         let reserves = ["old", "new", RUNS_FILE].map(|log| disk.bytes_beyond(log).unwrap());
         assert_eq!(reserves, [0, bytes, bytes], "{ballast}");
     }
@@ -88,7 +88,7 @@ fn runs_stop_at_the_last_part_of_the_reserve_and_go_on_with_room_for_many() {
         // Root has taken more than the agent can free.
         disk.set_capacity(Some(if freed == 0 { 0 } else { disk.used_bytes() + freed * KIB }));
         disk.append(log, &vec![0; (written * KIB) as usize]).unwrap();
-        room.check(&mut disk, "old");
+        room.check(&mut disk, "old", Mono(0));
         assert_eq!((room.space(), room.runs_left()), (space, runs), "{written} KiB, {freed} KiB");
     }
 }
@@ -105,6 +105,30 @@ fn nothing_is_promised_where_a_write_needs_new_space() {
     assert_eq!(messages, "there is no reserve, so runs stop on a full disk\n");
     assert!(is_refilled && reserve.runs_left() == 0);
     assert!(reserve.refill(&mut disk, "new") && reserve.runs_left() > 0, "it tries again");
+}
+
+#[test]
+fn without_a_reserve_to_rely_on_a_disk_stays_full_until_it_has_more_space() {
+    use DiskSpace::{Enough, Full, Low};
+    // The free KiB when a write fails, and after so many seconds, when a write has succeeded.
+    for (at_failure, later, seconds, wanted) in [
+        (0, 0, 60, Full),
+        (0, 127, 60, Full),
+        (0, 128, 9, Full),
+        (0, 128, 10, Low),
+        (500, 627, 10, Full),
+        (500, 628, 10, Low),
+        (0, 9_000, 9, Full),
+        (1_270, 1_280, 10, Enough),
+    ] {
+        let (mut disk, mut room) = with_logs(MIB);
+        room.reserve = Reserve::new(MIB, false);
+        disk.set_capacity(Some(disk.used_bytes() + (at_failure << 10)));
+        assert_eq!(room.exhausted(&disk, Mono(0)), Some(Full));
+        disk.set_capacity(Some(disk.used_bytes() + (later << 10)));
+        room.check(&mut disk, "old", Mono(0) + Duration::from_secs(seconds));
+        assert_eq!(room.space(), wanted, "{at_failure} KiB, {later} KiB, {seconds} s");
+    }
 }
 
 fn data_dir() -> (tempfile::TempDir, Dir, FileStorage) {
@@ -124,8 +148,8 @@ fn a_ballast_is_made_kept_given_up_and_made_again() {
     assert!(is_there());
     assert!(room.release(&mut disk) && !is_there());
     assert!(!room.release(&mut disk), "there is none");
-    assert_eq!(room.exhausted(), Some(DiskSpace::Full));
-    assert_eq!(room.exhausted(), None, "no news");
+    assert_eq!(room.exhausted(&disk, Mono(0)), Some(DiskSpace::Full));
+    assert_eq!(room.exhausted(&disk, Mono(0)), None, "no news");
     assert_eq!(room.look(&mut disk), Some(DiskSpace::Enough));
     assert!(is_there());
     // The next start finds it, unless it is to have another size, or none.
