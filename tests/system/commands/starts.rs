@@ -190,6 +190,26 @@ fn a_holiday_is_skipped_without_a_retry_a_child_or_a_problem() {
 }
 
 #[test]
+fn no_payment_is_sent_if_the_holidays_cannot_be_read_or_were_written_on_windows() {
+    if !has(&[Need::TimeZones]) {
+        return;
+    }
+    let agent = Agent::start();
+    let sent = agent.home().join("sent");
+    apply(&agent, "payments", &[("send-payments", &format!("touch {}", sent.display()))]);
+    let holidays = agent.home().join("holidays");
+    check(&agent, &["run", "payments", "-f"], 1, &["holidays"], &[]);
+    fs::create_dir(&holidays).expect("room");
+    check(&agent, &["run", "payments", "-f"], 1, &["holidays"], &[]);
+    fs::remove_dir(&holidays).expect("it is ours");
+    let now = jiff::Timestamp::now().as_millisecond();
+    let day = |hours: i64| format_utc(Wall(now + hours * 3_600_000))[..10].to_owned();
+    fs::write(&holidays, format!("{}\r\n{}\r\n", day(10), day(12))).expect("room");
+    check(&agent, &["run", "payments", "-f"], 75, &[], &[]);
+    assert!(!sent.exists());
+}
+
+#[test]
 fn a_child_runs_where_its_parent_has_worked_and_finds_its_file() {
     let home = tempfile::tempdir().expect("a directory can be made");
     let servers = Net::draw().found(3, home.path(), |agent| agent);
