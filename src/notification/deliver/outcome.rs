@@ -22,6 +22,8 @@ const QUOTE_MAX_BYTES: usize = 300;
 const SECRET_MIN_BYTES: usize = 8;
 /// Begins each line in which a command that succeeds names what it could not deliver.
 const NOT_DELIVERED: &str = "not delivered: ";
+/// Begins the last line of a command that fails, but can deliver other messages.
+const SET_ASIDE: &str = "set aside: ";
 /// Most rejected recipients that one line names.
 const REJECTED_MAX: usize = 10;
 
@@ -91,6 +93,15 @@ pub fn is_rejection(process: &ListedRun) -> bool {
     };
     let status = CallResult::read(&exit.tail).status.unwrap_or(0);
     status >= 400 && !matches!(status, 408 | 429 | 502..=504)
+}
+
+/// Whether the failed command of `recipient` asks that later messages do not wait for this one.
+pub fn is_set_aside(process: &ListedRun, recipient: &Recipient) -> bool {
+    let (ListedRun::Ended(exit), Recipient::Command(_)) = (process, recipient) else {
+        return false;
+    };
+    let output = String::from_utf8_lossy(&exit.tail);
+    output.lines().next_back().is_some_and(|line| line.starts_with(SET_ASIDE))
 }
 
 /// The caveat about a `process` whose [`outcome`] is a success, if there is one.

@@ -874,12 +874,22 @@ fn only_known_names_are_allowed_in_templates() {
 }
 
 #[test]
+fn a_job_of_which_nothing_is_left_counts_as_one_off() {
+    let mut world = World::new();
+    let backup = world.job(named("backup"));
+    for (job, wanted) in [(backup, false), (JobId(999), true)] {
+        let json = world.json(&[notification(job, NotificationKind::Success, "03:31", None)], 0);
+        assert_eq!(json["one_off"], wanted, "{json}");
+    }
+}
+
+#[test]
 fn templates_can_have_all_keys_of_the_json() {
     let mut world = World::new();
     let job = world.job(named("backup"));
     let json = world.json(&[notification(job, NotificationKind::Late, "03:31", None)], 0);
     let keys: Vec<&String> = json.as_object().unwrap().keys().collect();
-    assert_eq!(keys.len(), 14, "{keys:?}");
+    assert_eq!(keys.len(), 16, "{keys:?}");
     for key in keys {
         assert!(Template::read(&format!("{{{{ .{key} }}}}")).is_ok(), "{key}");
     }

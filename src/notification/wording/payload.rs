@@ -4,9 +4,12 @@ use serde::Serialize;
 
 use bellwether_api_types::execution::execution_object;
 use bellwether_api_types::types::{Execution, StandingProblemItem};
+use bellwether_base::ident::RecipientId;
 use bellwether_base::text::shortened;
 use bellwether_base::time::Wall;
+use bellwether_cron::one_off_time;
 use bellwether_json::rfc3339;
+use bellwether_scheduler::store::{Job, State, Subject};
 
 use super::cluster::ClusterFacts;
 use super::escaping::TemplateValue;
@@ -43,6 +46,10 @@ struct JobEvent<'a> {
     text_without_output: String,
     /// Whether it is a report of one run, which begins no alert even if it is a `failure`.
     standalone: bool,
+    /// Whether the job still has a problem that the recipient is told of, whatever the event is.
+    alert_open: bool,
+    /// Whether the job is not meant to run again. Of many delivered callbacks, nothing is left.
+    one_off: bool,
     job_name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     node_name: Option<&'a str>,
@@ -118,6 +125,10 @@ impl<'a> JobEvent<'a> {
                 facts.text(false)
             },
             standalone: notification.report.is_some(),
+            alert_open: facts.job.is_some_and(|job| {
+                is_alert_open(message.context.state, job, notification.recipient)
+            }),
+            one_off: about.is_none() && facts.job.is_none_or(is_one_off),
             job_name: if about.is_some() { "" } else { &facts.name },
             node_name: about.filter(|about| about.is_node()).map(|node| &*node.name),
             problem: about.and_then(ClusterFacts::problem),
@@ -130,6 +141,21 @@ impl<'a> JobEvent<'a> {
             execution,
         }
     }
+}
+
+/// Missed runs count until a newer due time succeeds in their place. No message would end them
+/// after that.
+fn is_alert_open(state: &State, job: &Job, to: RecipientId) -> bool {
+    let known = state.notifications();
+    let has_alert = known.alert(Subject::Job(job.id), to).is_some_and(|it| it.kind.is_alert());
+    let knows_misses = known.notified_misses(job.id).any(|((_, knows), _)| knows == to);
+    let still_misses =
+        job.active_incidents().iter().any(|it| it.is_unstarted() && !it.is_overtaken);
+    has_alert || (knows_misses && still_misses)
+}
+
+fn is_one_off(job: &Job) -> bool {
+    job.facts.ends.is_ephemeral() || one_off_time(&job.timing.schedule).is_some()
 }
 
 /// The message as a JSON object. A summary has an object for each notification in `jobs`.

@@ -26,12 +26,14 @@ const DKRON_NAMES: [&str; 8] = [
 ];
 
 /// The keys of the object about a single notification.
-const PAYLOAD_KEYS: [&str; 15] = [
+const PAYLOAD_KEYS: [&str; 17] = [
     "id",
     "event",
     "text",
     "text_without_output",
     "standalone",
+    "alert_open",
+    "one_off",
     "job_name",
     "node_name",
     "note",

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::Write;
+use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
 use bellwether_needs::{Need, has};
@@ -9,8 +10,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::incidents::acknowledge;
-use super::notice;
-use crate::common::{Agent, DEADLINE, wait_until};
+use super::{notice, output_of};
+use crate::common::{Agent, DEADLINE, free_address, wait_until};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/notify/alertmanager");
 
@@ -123,6 +124,33 @@ fn an_alert_ends_although_the_clock_of_the_sender_is_ahead() {
             writeln!(script.stdin.take().expect("an input"), "{notice}").expect("the script reads");
             assert!(script.wait().expect("the script ends").success());
             assert_eq!(alertmanager.firing(), firing, "{event} at {offset}");
+        }
+    }
+}
+
+#[test]
+fn each_instance_is_told_although_the_first_one_is_dead_or_hangs() {
+    if !has(&[Need::Program("curl"), Need::Program("jq"), Need::Program("prometheus-alertmanager")])
+    {
+        return;
+    }
+    let instances = [Alertmanager::start(), Alertmanager::start()];
+    let lines = String::from_iter(instances.iter().map(|it| format!("url = \"{}\"\n", it.url)));
+    let hangs = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let dead = free_address();
+    for (first, is_done) in
+        [(None, true), (Some(dead), false), (Some(hangs.local_addr().expect("an address")), false)]
+    {
+        let first = first.map_or(String::new(), |it| format!("url = \"http://{it}/\"\n"));
+        for (event, firing) in [("failure", 1), ("recovery", 0)] {
+            let mut notice = notice(event, "backup", "x");
+            notice["since"] = "2020-01-01T00:00:00.5Z".into();
+            let output = output_of("alertmanager", &(first.clone() + &lines), &notice);
+            assert_eq!(instances.each_ref().map(Alertmanager::firing), [firing; 2], "{first}");
+            assert_eq!(output.status.success(), is_done, "{output:?}");
+            let said = String::from_utf8_lossy(&output.stderr);
+            let last = said.lines().last().unwrap_or_default();
+            assert_eq!(last.starts_with("set aside: 2 of 3 instances"), !is_done, "{said}");
         }
     }
 }

@@ -2,6 +2,7 @@
 //! servers on this host.
 
 mod alertmanager;
+mod healthchecks;
 pub(crate) mod incidents;
 mod outages;
 pub(crate) mod outputs;
@@ -123,7 +124,8 @@ fn output_of(words: &str, config: &str, json: &Value) -> Output {
 
 fn notice(event: &str, job_name: &str, text: &str) -> Value {
     json!({
-        "id": "17-00000000000000c5", "event": event, "text": text, "job_name": job_name,
+        "id": "17-00000000000000c5", "event": event, "job_name": job_name,
+        "text": text, "text_without_output": text,
         "since": "2026-12-17T03:31:00Z", "url": "http://a.example/ui/#/", "cluster": "c5",
         "execution": { "output": "no space\n\"left\"" },
     })
@@ -136,7 +138,8 @@ fn each_script_sends_what_its_service_wants() {
     }
     let text = "a \"b\" \\ <!channel> & @/etc/passwd é";
     let summary = json!({
-        "id": "18-00000000000000c5", "event": "summary", "text": text, "cluster": "c5", "url": "",
+        "id": "18-00000000000000c5", "event": "summary", "cluster": "c5", "url": "",
+        "text": text, "text_without_output": text,
         "jobs": [notice("failure", "Backup.1", text), notice("recovery", "b", "b works again.")],
     });
     let escaped = r#"{"text":"a \"b\" \\ &lt;!channel&gt; &amp; @/etc/passwd é","mrkdwn":false}"#;
@@ -267,18 +270,36 @@ fn each_script_fails_if_its_service_does_not_take_the_notice() {
 }
 
 #[test]
+fn a_script_fails_if_the_first_of_two_addresses_fails() {
+    if !has(&[Need::Program("curl"), Need::Program("jq")]) {
+        return;
+    }
+    for script in ["slack", "ntfy", "matrix", "alertmanager"] {
+        let (bad, _requests) = serve_with(&["503 No\r\nContent-Length: 0"]);
+        let (good, _requests) = serve();
+        let config = format!("url = \"http://{bad}/x\"\nurl = \"http://{good}/x\"\n");
+        let output = output_of(script, &config, &notice("failure", "backup", "x"));
+        assert!(!output.status.success(), "{script}: {output:?}");
+    }
+}
+
+#[test]
 fn a_refused_check_holds_up_no_other() {
     if !has(&[Need::Program("curl"), Need::Program("jq")]) {
         return;
     }
     const GONE: &str = "404 Not Found\r\n\r\nnot found";
     let summary = json!({"jobs": [notice("success", "a", "x"), notice("failure", "b", "x")]});
-    for (answers, is_done) in
-        [(&[GONE][..], true), (&[GONE, GONE], false), (&[GONE, "503 No"], false)]
-    {
+    for (answers, is_done, is_set_aside) in [
+        (&[GONE][..], true, false),
+        (&[GONE, GONE], false, true),
+        (&[GONE, "503 No"], false, false),
+    ] {
         let (address, requests) = serve_with(answers);
         let output = output_of("healthchecks", &format!("url = \"http://{address}\"\n"), &summary);
         assert_eq!(output.status.success(), is_done, "{output:?}");
+        let last = b"\nset aside: b: error: 404: not found\n";
+        assert_eq!(output.stderr.ends_with(last), is_set_aside, "{output:?}");
         assert!(output.stderr.starts_with(b"not delivered: a: error: 404: not found\n"));
         for wanted in ["POST /a?", "POST /b/fail?"] {
             assert!(requests.recv_timeout(DEADLINE).expect("a request").0.starts_with(wanted));
@@ -344,11 +365,17 @@ fn a_check_learns_only_the_last_thing_that_has_happened() {
         notice["execution"]["finished_at"] = format!("2026-12-17T04:{minute}:00Z").into();
         notice
     };
+    let mut elsewhere = at("success", 20);
+    elsewhere["alert_open"] = true.into();
     for (jobs, last) in [
         ([at("failure", 20), at("success", 10)], "/fail"),
         ([at("failure", 10), at("success", 20)], ""),
         // It has worked since, although its trouble began before.
         ([at("missed", 10), at("recovery", 20)], ""),
+        // What sets no check up or down hides nothing.
+        ([at("failure", 10), at("start", 20)], "/fail"),
+        ([at("success", 10), at("output", 20)], ""),
+        ([at("failure", 10), elsewhere], "/fail"),
     ] {
         let (address, requests) = serve();
         let summary = json!({ "id": "1-c5", "event": "summary", "jobs": jobs });

@@ -342,15 +342,13 @@ impl Leader {
                 }
                 continue;
             };
-            let is_rejected = cx
-                .runner
-                .deliveries()
-                .processes()
-                .get(&run)
-                .is_some_and(notification::is_rejection);
+            let process = cx.runner.deliveries().processes().get(&run);
+            let is_rejected = process.is_some_and(notification::is_rejection);
+            let is_set_aside =
+                process.is_some_and(|it| notification::is_set_aside(it, &message.recipient));
             let is_first = message.attempt == 1;
             let goes_on = message.attempted(result.is_ok(), now);
-            if let Some(process) = cx.runner.deliveries().processes().get(&run) {
+            if let Some(process) = process {
                 message.obey_retry_after(process, now);
             }
             let Err(reason) = result else {
@@ -368,6 +366,10 @@ impl Leader {
             let fields = vec![("to", message.recipient.label()), ("reason", reason)];
             if is_rejected && message.reject() {
                 cx.effects.log(Level::Warn, "a webhook rejected a notification", fields);
+            } else if is_set_aside {
+                // As after an hour, its open alerts and its ends wait again, behind the others.
+                message.set_step(DeliveryStep::Ended { delivered: false });
+                cx.effects.log(Level::Warn, "a command has set a notification aside", fields);
             } else if !goes_on {
                 cx.effects.log(Level::Error, "a notification was dropped after an hour", fields);
             } else if is_first {

@@ -224,7 +224,7 @@ fn changes_since(office: &Office, first: usize) -> impl Iterator<Item = &Notific
 #[test]
 fn more_ends_of_alerts_than_one_record_repeats_all_wait_again() {
     // With fewer programs, the jobs would not fit into one summary.
-    const PROGRAMS: usize = 32;
+    const PROGRAMS: usize = 35;
     const JOBS: usize = REPEATED_MAX / (PROGRAMS - 3) + 1;
     let jobs = numbered(JOBS, plain);
     let mut office = Office::new(&jobs);

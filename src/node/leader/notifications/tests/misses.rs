@@ -145,3 +145,37 @@ fn a_scheduled_run_whose_node_is_drained_while_it_waits_is_told() {
     office.wait(61);
     assert_eq!(office.sent.len(), 1);
 }
+
+#[test]
+fn a_success_on_one_node_says_whether_the_job_is_still_in_trouble() {
+    let [good, partial, bad] = [[Succeeded; 2], [Succeeded, Missed], [Succeeded, Failed]];
+    for (fires, is_open) in [
+        (&[good, good][..], false),
+        (&[bad, bad, bad], true),
+        (&[bad, bad, good], false),
+        (&[partial, partial, partial], true),
+        (&[bad, partial, partial], true),
+        (&[partial, partial, good], false),
+    ] {
+        let mut spec = job("a");
+        spec.notify[0].on = {
+            use NotificationKind::{Failure, Missed, Recovery, Success};
+            vec![Failure, Recovery, Missed, Success]
+        };
+        let mut office = Office::new(&[spec]);
+        for ends in fires {
+            office.run_on_both(*ends);
+        }
+        office.wait(61);
+        let mut last = None;
+        for sent in &office.sent {
+            let json: serde_json::Value = serde_json::from_str(&sent.text).expect("JSON");
+            for one in json["jobs"].as_array().map_or(std::slice::from_ref(&json), |all| all) {
+                if one["event"] == "success" {
+                    last = one["alert_open"].as_bool();
+                }
+            }
+        }
+        assert_eq!(last, Some(is_open), "{fires:?}");
+    }
+}

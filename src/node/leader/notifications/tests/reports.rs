@@ -328,3 +328,31 @@ fn a_rule_with_only_recovery_fires_after_failures() {
         office.restart(office.journal.len());
     }
 }
+
+#[test]
+fn a_message_that_a_command_sets_aside_holds_up_no_other_and_comes_again() {
+    let told = |office: &mut Office| {
+        let mut told = Vec::new();
+        for json in office.sent.drain(..).map(|sent| json_of(&sent)) {
+            for one in json["jobs"].as_array().map_or(std::slice::from_ref(&json), |all| all) {
+                told.push(format!("{} {}", one["job_name"], one["event"]).replace('"', ""));
+            }
+        }
+        told.sort_unstable();
+        told
+    };
+    let mut office = Office::new(&[job("a"), job("b")]);
+    office.dialogue = |_| Some((1, "set aside: 1 of 2 were told\n".into()));
+    office.run("a", Failed);
+    office.run("b", Failed);
+    office.wait(61);
+    assert_eq!(told(&mut office), ["a failure", "a failure", "b failure"]);
+    office.run("a", Succeeded);
+    office.wait(7_200);
+    let attempts = office.sent.len();
+    assert!((100..=250).contains(&attempts), "{attempts}");
+    office.sent.clear();
+    office.dialogue = |_| None;
+    office.wait(600);
+    assert_eq!(told(&mut office), ["a recovery", "b failure"]);
+}
