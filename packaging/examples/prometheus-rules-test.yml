@@ -153,6 +153,40 @@ tests:
     - {labels: '{alertname="BellwetherRunsUnaccounted",job_name="c"}', value: 1}
     - {labels: '{alertname="BellwetherJobRunningLong",job_name="d"}', value: 1}
     - {labels: '{alertname="BellwetherJobSuccessOverdue",job_name="f"}', value: 1}
+# Each callback to the shop has another problem, and a second node serves the first one too. Those to
+# the bank are silenced, held, or not due yet. The failure of a job keeps its own alert.
+- interval: 1m
+  input_series:
+  - {series: 'bellwether_job_callback{job_name="a",receiver="https://shop"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{job_name="b",receiver="https://shop"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{job_name="c",receiver="https://shop"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{job_name="d",receiver="https://shop"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{job_name="e",receiver="https://shop"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{instance="b",job_name="a",receiver="https://shop"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{job_name="f",receiver="https://bank"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{job_name="g",receiver="https://bank"}', values: '1x9'}
+  - {series: 'bellwether_job_callback{job_name="h",receiver="https://bank"}', values: '1x9'}
+  - {series: 'bellwether_job_incidents{job_name="a",kind="failed"}', values: '1x9'}
+  - {series: 'bellwether_job_incidents{job_name="b",kind="lost"}', values: '1x9'}
+  - {series: 'bellwether_job_incidents{job_name="c",kind="missed"}', values: '1x9'}
+  - {series: 'bellwether_job_incidents{job_name="f",kind="failed"}', values: '1x9'}
+  - {series: 'bellwether_job_incidents{job_name="g",kind="missed"}', values: '1x9'}
+  - {series: 'bellwether_job_incidents{job_name="backup",kind="failed"}', values: '1x9'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="a"}', values: '60x9'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="d"}', values: '60x9'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="g"}', values: '60x9'}
+  - {series: 'bellwether_job_success_due_timestamp_seconds{job_name="h"}', values: '9000x9'}
+  - {series: 'bellwether_job_end_due_timestamp_seconds{job_name="e"}', values: '60x9'}
+  - {series: 'bellwether_job_silenced_until_timestamp_seconds{job_name="f"}', values: '9000x9'}
+  - {series: 'bellwether_job_alerts_held{job_name="g"}', values: '1x9'}
+  alert_rule_test:
+  - eval_time: 5m
+    alertname: BellwetherCallbacksInTrouble
+    exp_alerts: [{exp_labels: {severity: warning, receiver: "https://shop"}, exp_annotations: {summary: "5 of the callbacks to https://shop failed, or are missed or late; see: bellwether status"}}]
+  promql_expr_test:
+  - expr: count by (alertname, job_name) (ALERTS{job_name!=""})
+    eval_time: 5m
+    exp_samples: [{labels: '{alertname="BellwetherJobFailing",job_name="backup"}', value: 1}]
 # A user is missing in a policy for eight minutes.
 - interval: 1m
   input_series:

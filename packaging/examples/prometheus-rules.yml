@@ -20,18 +20,21 @@ groups:
       unless on (job, job_name) bellwether_job_alerts_held
       unless on (job, job_name) bellwether_job_end_due_timestamp_seconds < time()
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
+      unless on (job, job_name) bellwether_job_callback
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} has not succeeded in time, {{ $value | humanizeDuration }} late"}
   - alert: BellwetherJobFailing
     expr: >-
       max by (job, job_name) (bellwether_job_incidents{kind="failed"}) > 0
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
+      unless on (job, job_name) bellwether_job_callback
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} has failed; see: bellwether why {{ $labels.job_name }}"}
   - alert: BellwetherJobRunningLong
     expr: >-
       max by (job, job_name) (time() - bellwether_job_end_due_timestamp_seconds) > 0
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
+      unless on (job, job_name) bellwether_job_callback
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.job_name }} runs much longer than it usually does"}
   - alert: BellwetherRunsUnaccounted
@@ -41,8 +44,26 @@ groups:
       ) > 0
       unless on (job, job_name, outcome) label_replace(bellwether_job_alerts_held, "outcome", "missed", "", "")
       unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
+      unless on (job, job_name) bellwether_job_callback
     labels: {severity: warning}
     annotations: {summary: "A run of {{ $labels.job_name }} was {{ $labels.outcome }}; see: bellwether why {{ $labels.job_name }}"}
+  # The four alerts above leave out the callbacks, so that one broken receiver is one alert.
+  - alert: BellwetherCallbacksInTrouble
+    expr: >-
+      count by (job, receiver) (
+        max by (job, job_name, receiver) (bellwether_job_callback)
+        and on (job, job_name) (
+          bellwether_job_incidents{kind!="missed"}
+          or bellwether_job_end_due_timestamp_seconds < time()
+          or (
+            (bellwether_job_incidents or bellwether_job_success_due_timestamp_seconds < time())
+            unless on (job, job_name) bellwether_job_alerts_held
+          )
+        )
+        unless on (job, job_name) bellwether_job_silenced_until_timestamp_seconds
+      )
+    labels: {severity: warning}
+    annotations: {summary: "{{ $value }} of the callbacks to {{ $labels.receiver }} failed, or are missed or late; see: bellwether status"}
   - alert: BellwetherNotReady
     expr: max by (instance, reason) (bellwether_not_ready) == 1
     for: 2m

@@ -72,6 +72,7 @@ pub use router::source::{LEADER_WAIT, STALE_FIELD};
 pub use runs::leftovers::{LeftoverQuery, NodeLeftovers};
 pub use runs::output::{OutputHead, OutputRequest, output_head};
 pub use runs::rerun::remedies::can_rerun;
+pub use status::callbacks::is_folded;
 pub use status::groups::group_status;
 pub use status::standing::problems_by_kind;
 

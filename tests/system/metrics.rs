@@ -2,7 +2,7 @@
 //! board that go with them.
 
 use crate::callbacks::callback;
-use crate::common::{Agent, Client, DEADLINE, wait_until};
+use crate::common::{Agent, Client, DEADLINE, free_address, wait_until};
 use bellwether_needs::{Need, has};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -112,6 +112,51 @@ fn prometheus_accepts_the_metrics_and_nothing_else_is_a_label() {
     }
     agent.delete("/v1/jobs/bad.%C3%A9-1", "").expect(200);
     assert!(!metrics(&tcp, "/metrics").contains("bad.é-1"), "the series of a deleted job end");
+}
+
+/// The rules get the series that the agent serves.
+#[test]
+fn a_broken_receiver_is_one_alert_and_hides_no_other_job() {
+    if !has(&[Need::Program("promtool")]) {
+        return;
+    }
+    let agent = Agent::builder().flag("--metrics-jobs", "5").start();
+    let receiver = format!("http://{}", free_address());
+    for number in 0..8 {
+        let mut call = callback(&format!("{receiver}/{number}"), Timestamp::now());
+        call["name"] = format!("call-{number}").into();
+        call["retries"] = 0.into();
+        agent.post("/v1/jobs", call).expect(201);
+    }
+    let after_failures = |count: usize| {
+        let line = format!("bellwether_runs_total{{outcome=\"failed\"}} {count}\n");
+        wait_until(DEADLINE, "the runs have failed", || {
+            Some(metrics(&agent.tcp(), "/metrics")).filter(|text| text.contains(&line))
+        })
+    };
+    after_failures(8);
+    let job = json!({"name": "backup", "schedule": "@manually", "command": "false"});
+    agent.post("/v1/jobs?runoncreate", job).expect(201);
+    let text = after_failures(9);
+    let samples = text.lines().filter(|line| line.starts_with("bellwether_job_"));
+    let samples = samples.filter_map(|line| line.rsplit_once(' '));
+    let series = Vec::from_iter(samples.map(|(name, it)| json!({"series": name, "values": it})));
+    let alerts = [
+        r#"{alertname="BellwetherJobFailing",job_name="backup"}"#.to_owned(),
+        format!(r#"{{alertname="BellwetherCallbacksInTrouble",receiver="{receiver}"}}"#),
+    ];
+    let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/examples/prometheus-rules.yml");
+    let test = json!({
+        "rule_files": [rules],
+        "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [{
+            "expr": r#"count by (alertname, job_name, receiver) (ALERTS{severity="warning"})"#,
+            "eval_time": "1m",
+            "exp_samples": alerts.map(|labels| json!({"labels": labels, "value": 1})),
+        }]}],
+    });
+    let file = agent.home().join("test.yml");
+    std::fs::write(&file, test.to_string()).expect("it can be written");
+    promtool(&["test", "rules", &file.display().to_string()], "");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::callback::{is_callback, receiver, short_receiver};
 use bellwether_job::fields::value::Word;
 use bellwether_scheduler::run::last_lines::gist;
-use bellwether_scheduler::store::Job;
+use bellwether_scheduler::store::{Job, State};
 
 use super::fold::{Fold, FoldedJobs};
 use crate::ApiView;
@@ -31,8 +31,8 @@ const NAMED_MAX: usize = 10;
 pub(super) const RETRYING: &str = "running,retrying";
 
 /// Whether `job` is folded with others. The jobs of a group have their own row already.
-pub(crate) fn is_folded(view: &ApiView<'_>, job: &Job) -> bool {
-    is_callback(&job.spec) && view.state.group_of(job.id).is_none()
+pub fn is_folded(state: &State, job: &Job) -> bool {
+    is_callback(&job.spec) && state.group_of(job.id).is_none()
 }
 
 /// Callbacks in parts. `S` is what tells their states apart, the worst first.

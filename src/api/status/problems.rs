@@ -211,7 +211,7 @@ impl ProblemList {
             self.silenced.insert(id);
         }
         budget.scan_entries(4);
-        if let Some(job) = view.state.job(id).filter(|job| is_folded(view, job)) {
+        if let Some(job) = view.state.job(id).filter(|job| is_folded(view.state, job)) {
             return self.examine_callback(view, job, kind == CandidateKind::Silenced, budget);
         }
         let progress = self.progress.entry(kind).or_default();

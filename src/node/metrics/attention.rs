@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bellwether_api::is_folded;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Second;
 
@@ -20,9 +21,13 @@ pub(super) struct Attention {
     cursor: JobCursor,
     disabled: BTreeSet<JobId>,
     times: BTreeMap<JobId, [Option<Second>; 4]>,
-    /// The entries of `times`, by kind and time.
-    in_order: [BTreeSet<(Second, JobId)>; 4],
+    /// The entries of `times` for callbacks, and for all other jobs.
+    callbacks: InOrder,
+    others: InOrder,
 }
+
+/// Jobs by the kind and the time of their problems.
+type InOrder = [BTreeSet<(Second, JobId)>; 4];
 
 impl Default for Attention {
     fn default() -> Self {
@@ -30,7 +35,8 @@ impl Default for Attention {
             cursor: JobCursor::START,
             disabled: BTreeSet::new(),
             times: BTreeMap::new(),
-            in_order: Default::default(),
+            callbacks: InOrder::default(),
+            others: InOrder::default(),
         }
     }
 }
@@ -99,9 +105,10 @@ impl Attention {
 
     fn read(&mut self, state: &State, scheduler: &Scheduler, id: JobId) {
         let before = self.times.remove(&id).unwrap_or_default();
-        for (times, at) in self.in_order.iter_mut().zip(before) {
+        for (kind, at) in before.into_iter().enumerate() {
             if let Some(at) = at {
-                times.remove(&(at, id));
+                self.callbacks[kind].remove(&(at, id));
+                self.others[kind].remove(&(at, id));
             }
         }
         self.disabled.remove(&id);
@@ -110,10 +117,12 @@ impl Attention {
             self.disabled.insert(id);
         }
         let after = attention_times(state, scheduler, job, false);
-        if after != [None; 4] {
-            self.times.insert(id, after);
+        if after == [None; 4] {
+            return;
         }
-        for (times, at) in self.in_order.iter_mut().zip(after) {
+        self.times.insert(id, after);
+        let in_order = if is_folded(state, job) { &mut self.callbacks } else { &mut self.others };
+        for (times, at) in in_order.iter_mut().zip(after) {
             times.extend(at.map(|at| (at, id)));
         }
     }
@@ -125,16 +134,18 @@ impl Attention {
 
     /// At most `max` jobs that need someone at `now`: those that fail, then those with other
     /// incidents, then those that are late, then those with a run that takes too long. Of each
-    /// kind, the oldest come first.
+    /// kind, the oldest come first. Callbacks follow all other jobs, because one broken receiver
+    /// can fail thousands of them.
     pub(super) fn worst(&self, state: &State, now: Second, max: usize) -> Vec<JobId> {
-        let [failing, others, late, long] = &self.in_order;
+        let begun = ..(now.plus(1), JobId(0));
         let none = BTreeSet::new();
-        let late = if state.paused().is_some() { &none } else { late };
-        let late = late.range(..(now.plus(1), JobId(0)));
-        let others = others.iter().chain(late).chain(long.range(..(now.plus(1), JobId(0))));
+        let all = [&self.others, &self.callbacks].map(|[failing, undone, late, long]| {
+            let late = if state.paused().is_some() { &none } else { late };
+            failing.iter().chain(undone).chain(late.range(begun)).chain(long.range(begun))
+        });
         let mut known = BTreeSet::new();
         let mut worst = Vec::new();
-        for &(_, job) in failing.iter().chain(others) {
+        for &(_, job) in all.into_iter().flatten() {
             if worst.len() == max {
                 break;
             }

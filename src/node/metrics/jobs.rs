@@ -3,9 +3,11 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use bellwether_api::is_folded;
 use bellwether_api_types::steps::{Holdup, IsVisible};
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second, Wall};
+use bellwether_job::callback::receiver;
 
 use super::text::Metric;
 use bellwether_scheduler::run::dispatch::Dispatch;
@@ -16,6 +18,13 @@ const INCIDENTS: Metric = Metric::gauge(
     "bellwether_job_incidents",
     "Open incidents of the job. Missing if it has none of this kind, or is disabled.",
 );
+
+const CALLBACK: Metric = Metric::gauge(
+    "bellwether_job_callback",
+    "1 for a callback, with its receiver. Missing for other jobs.",
+);
+/// How many metrics have a second label.
+const LABELLED: usize = 2;
 
 /// The metrics of a job with one value each. The last ones are those of Dkron.
 const METRICS: [Metric; 13] = [
@@ -80,6 +89,8 @@ pub struct JobSeries {
     values: [Option<f64>; METRICS.len()],
     /// In the order of [`IncidentKind::ALL`].
     incidents: [usize; IncidentKind::ALL.len()],
+    /// The receiver by which the alerts of a callback are folded.
+    receiver: Option<String>,
 }
 
 impl JobSeries {
@@ -120,20 +131,23 @@ impl JobSeries {
         let open = job.active_incidents();
         let incidents =
             IncidentKind::ALL.map(|kind| open.iter().filter(|it| it.kind == kind).count());
-        Some(Self { name: Rc::clone(&job.name), values, incidents })
+        let receiver = if is_folded(state, job) { receiver(&job.spec) } else { None };
+        Some(Self { name: Rc::clone(&job.name), values, incidents, receiver })
     }
 
     /// The number of metrics that [`JobSeries::write`] knows, with those of Dkron or without them.
     pub fn metrics(with_dkron: bool) -> usize {
-        let all = 1 + METRICS.len();
+        let all = LABELLED + METRICS.len();
         if with_dkron { all } else { all - OF_DKRON }
     }
 
     /// Appends the metric with the number `metric` for these of the `jobs`. The description comes
     /// before the first one.
     pub fn write(jobs: &[Self], metric: usize, range: Range<usize>, out: &mut Vec<u8>) {
-        let Some(metric) = metric.checked_sub(1) else {
-            return Self::write_incidents(jobs, range, out);
+        let metric = match metric {
+            0 => return Self::write_incidents(jobs, range, out),
+            1 => return Self::write_callbacks(jobs, range, out),
+            _ => metric - LABELLED,
         };
         if range.start == 0 {
             METRICS[metric].describe(out);
@@ -141,6 +155,17 @@ impl JobSeries {
         for Self { name, values, .. } in &jobs[range] {
             if let Some(value) = values[metric] {
                 METRICS[metric].sample(out, &[("job_name", name)], value);
+            }
+        }
+    }
+
+    fn write_callbacks(jobs: &[Self], range: Range<usize>, out: &mut Vec<u8>) {
+        if range.start == 0 {
+            CALLBACK.describe(out);
+        }
+        for job in &jobs[range] {
+            if let Some(receiver) = &job.receiver {
+                CALLBACK.sample(out, &[("job_name", &job.name), ("receiver", receiver)], 1.0);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The metrics for a caller that may see only some jobs. The leader keeps its counts for all jobs
 //! together, so each scrape finds these jobs anew.
 
+use bellwether_api::is_folded;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::Now;
 
@@ -17,8 +18,9 @@ pub struct ScopedJobs {
     max: usize,
     count: usize,
     disabled: usize,
-    /// The first `max` of the jobs, and of those that need someone.
+    /// The first `max` of all jobs, and of the callbacks and the other jobs that need someone.
     first: Vec<JobId>,
+    callbacks: Vec<JobId>,
     unhealthy: Vec<JobId>,
 }
 
@@ -26,8 +28,9 @@ impl ScopedJobs {
     /// A scan that finds at most `max` jobs for metrics of their own.
     pub fn new(max: usize) -> Self {
         let first = Vec::new();
+        let callbacks = Vec::new();
         let unhealthy = Vec::new();
-        Self { cursor: JobCursor::START, max, count: 0, disabled: 0, first, unhealthy }
+        Self { cursor: JobCursor::START, max, count: 0, disabled: 0, first, callbacks, unhealthy }
     }
 
     /// Reads the next jobs, and counts those that `is_in` accepts. Returns whether all are read.
@@ -54,8 +57,10 @@ impl ScopedJobs {
             }
             let times = attention_times(state, scheduler, job, state.paused().is_some());
             let needs_attention = times.into_iter().flatten().any(|at| at <= now.wall.second());
-            if needs_attention && self.unhealthy.len() < self.max {
-                self.unhealthy.push(job.id);
+            let list =
+                if is_folded(state, job) { &mut self.callbacks } else { &mut self.unhealthy };
+            if needs_attention && list.len() < self.max {
+                list.push(job.id);
             }
         }
         false
@@ -64,6 +69,8 @@ impl ScopedJobs {
     /// Appends the metrics of these jobs together. Returns the jobs that get metrics of their own:
     /// all of them, or if there are too many, those that need someone.
     pub fn finish(&mut self, state: &State, out: &mut Vec<u8>) -> Vec<JobId> {
+        self.unhealthy.append(&mut self.callbacks);
+        self.unhealthy.truncate(self.max);
         let shown = if self.count <= self.max { &mut self.first } else { &mut self.unhealthy };
         write_job_counts(self.count, self.disabled, shown.len(), out);
         write_paused(state, out);

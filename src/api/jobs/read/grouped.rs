@@ -148,7 +148,7 @@ impl Items {
     fn push(&mut self, view: &ApiView<'_>, entry: RankedJob, is_troubled: bool) {
         if !is_troubled {
             self.others.push(entry);
-        } else if view.state.job(entry.id).is_some_and(|job| is_folded(view, job)) {
+        } else if view.state.job(entry.id).is_some_and(|job| is_folded(view.state, job)) {
             self.troubled_callbacks.push(entry);
         } else {
             self.troubled.push(entry);

@@ -67,7 +67,7 @@ impl EndedList {
             })?;
             let Some(next) = next_within(budget, unread)? else { break };
             budget.scan_entries(6);
-            if let Some(job) = view.state.job(next.id).filter(|job| is_folded(view, job)) {
+            if let Some(job) = view.state.job(next.id).filter(|job| is_folded(view.state, job)) {
                 self.add_callback(view, job, budget);
             } else if !self.shown.contains(&next.id) {
                 self.tally = Some(Tally::new(view, next.id, budget));

@@ -56,7 +56,8 @@ impl TriageList {
     ) -> Result<(), Pending> {
         while let Some(group) = next_within(budget, &mut problems.groups[self.read..].iter())? {
             self.read += 1;
-            if view.state.job_named(group.name.raw()).is_some_and(|job| is_folded(view, job)) {
+            if view.state.job_named(group.name.raw()).is_some_and(|job| is_folded(view.state, job))
+            {
                 continue;
             }
             for part in group.problems() {
