@@ -52,6 +52,7 @@ pub use client::http::ClientResponse;
 use command::{Command, CommandLine};
 use commands::host::{check_config, keygen, reload};
 use commands::jobs::{check, next};
+use commands::status::check as plugin;
 use datadir::{journal, reset, survivor};
 pub use help::completion::InteractiveShell;
 use help::{completion, usage};
@@ -77,6 +78,8 @@ pub enum Invocation {
     Launcher(launcher::LauncherSettings, Option<PathBuf>),
     /// Run a command that sends requests to an agent.
     Remote(CommandLine),
+    /// Tell a monitor why its line of `status --check` is wrong.
+    WrongCheck(String),
     /// Print a crontab as a file of jobs.
     Import(crontab::ImportCommand),
     /// Check files of jobs.
@@ -145,6 +148,19 @@ pub fn try_parse_from(args: impl IntoIterator<Item = OsString>) -> Result<Invoca
     if words == exec::CALLER[1..] {
         return Ok(Invocation::JobCaller);
     }
+    // A monitor would take the usual exit codes for CRITICAL and OK.
+    match invocation_of(&words) {
+        Err(error) if plugin::is_meant(&words) => {
+            Ok(Invocation::WrongCheck(error.errors.join("; ")))
+        }
+        Ok(Invocation::Help(_)) if plugin::is_meant(&words) => {
+            Ok(Invocation::WrongCheck("--check cannot be used with --help".into()))
+        }
+        other => other,
+    }
+}
+
+fn invocation_of(words: &[String]) -> Result<Invocation, UsageError> {
     let Some((first, rest)) = words.split_first() else {
         return Err(UsageError::of(None, "a command is missing, such as agent or jobs"));
     };
@@ -177,6 +193,11 @@ pub fn commands() -> impl Iterator<Item = &'static Command> + Clone {
 pub fn start_log(action: &Invocation) {
     match action {
         Invocation::Agent(_) | Invocation::Launcher(..) => {}
+        // Icinga mixes standard error into the one line.
+        Invocation::Remote(line)
+            if line.command.is_named("status")
+                && line.has("check")
+                && !line.has(command::VERBOSE.name) => {}
         Invocation::Remote(line) => messages::start(line.has(command::VERBOSE.name)),
         _ => messages::start(false),
     }
@@ -206,6 +227,7 @@ pub fn run(
             Some(Action::Remote(handler)) => Ok(commands::run(handler, &line, world, stdout)),
             _ => Err(format!("{} sends no request to an agent", line.command.name)),
         },
+        Invocation::WrongCheck(why) => Ok(plugin::report_unknown(&why, out)),
         Invocation::Import(command) => import(&command, world, out),
         Invocation::CheckJobs(line) => Ok(check::run(&line, world, out)),
         Invocation::Next(line) => Ok(next::run(&line, out, err)),

@@ -1,6 +1,7 @@
 //! Parses the address of an agent: the path of a socket, `HOST:PORT`, or a URL.
 
 use std::net::{Ipv6Addr, TcpStream};
+use std::time::{Duration, Instant};
 
 use bellwether_base::text::escape_control;
 use bellwether_http_client::tcp::{self, Deadline};
@@ -71,9 +72,9 @@ impl Address {
 }
 
 impl AgentUrl {
-    pub(super) fn connect(&self) -> std::io::Result<TcpStream> {
-        let never = Deadline(None);
-        tcp::connect(&tcp::resolve(&self.host, self.port, never)?, never)
+    pub(super) fn connect(&self, timeout: Option<Duration>) -> std::io::Result<TcpStream> {
+        let deadline = Deadline(timeout.map(|timeout| Instant::now() + timeout));
+        tcp::connect(&tcp::resolve(&self.host, self.port, deadline)?, deadline)
     }
 }
 

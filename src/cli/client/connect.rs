@@ -76,7 +76,7 @@ impl<'a> Connector<'a> {
     }
 
     /// Connects to `known`, or else to the address in `--addr` or `BELLWETHER_ADDR`, or else to the
-    /// agent of this host. Later reads fail after `timeout` without a byte.
+    /// agent of this host. It gives up after `timeout`, as do later reads without a byte.
     ///
     /// # Errors
     /// A message that says what to do.
@@ -159,7 +159,7 @@ impl<'a> Connector<'a> {
             (true, _, Some(why)) => return Err(about(why).into()),
             _ => {}
         }
-        let socket = url.connect().map_err(ConnectError::Absent)?;
+        let socket = url.connect(timeout).map_err(ConnectError::Absent)?;
         let limit = |socket: &TcpStream, timeout| {
             socket.set_read_timeout(timeout).map_err(ConnectError::Absent)
         };

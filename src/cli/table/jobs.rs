@@ -34,6 +34,7 @@ pub(super) const INSPECT: &[CommandRow] = &[
             Opt::flag("quiet")
                 .short('q')
                 .help("Prints nothing if the exit code is 0. For health checks."),
+            Opt::flag("check").help("Prints one line, as a plugin for Nagios, Icinga or Zabbix."),
             Opt::flag("all").help("Shows all problems, hosts, suspensions and open runs in full."),
             Opt::value("since", "TIME")
                 .sent()
@@ -67,7 +68,10 @@ A worker shows only its own state and the names of the servers.
 
 The exit code is 1 if this node is not ready, has found an error in one of its files, has not
 stored the jobs of its job files, or has an incomplete audit log. It does not depend on runs, and
-callers without a role get it too.",
+callers without a role get it too.
+
+With --check, the exit code also covers the jobs and the other nodes: 0 is OK, 1 WARNING,
+2 CRITICAL, and 3 UNKNOWN, if nothing could be checked. See docs/monitoring.md.",
         )
         .remote(status::status),
     reads("jobs", "list the jobs with their next run and state")

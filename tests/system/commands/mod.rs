@@ -11,6 +11,7 @@ mod mistakes;
 mod morning;
 mod on_call;
 mod pauses;
+mod plugin;
 mod selectors;
 mod starts;
 mod verbose;

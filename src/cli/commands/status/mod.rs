@@ -1,8 +1,10 @@
 //! `bellwether status`: how the cluster is, what needs attention, what runs, and what is next.
 
+pub(crate) mod check;
 mod cluster;
 mod ended;
 mod lines;
+mod node;
 mod omitted;
 mod runs;
 mod screen;
@@ -12,11 +14,10 @@ mod table;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use bellwether_api::ErrorCode;
 use bellwether_api::host::ProblemKind;
-use bellwether_api::{ErrorCode, NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST};
-use bellwether_api_types::types::{JsonStr, Readiness, Summary};
+use bellwether_api_types::types::{Readiness, Summary};
 use bellwether_base::english::counted;
-use bellwether_base::text::escape_control;
 use bellwether_scheduler::store::ProblemCause;
 
 use crate::client::failure::Failure;
@@ -27,30 +28,19 @@ use crate::context::CliContext;
 use crate::format::table::{Format, copy};
 use crate::terminal::Content;
 use cluster::{cluster, worker};
+use node::{messages, not_ready};
 use suspensions::paused;
 
 /// How long the agent may say nothing: less than a health check may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the codes of `/ready` mean that come without a message.
-const REASONS: [(&str, &str); 11] = [
-    ("starting", "it does not have the current journal yet"),
-    ("no_leader", "it reaches no leader"),
-    ("not_registered", "it has no connection that a leader has accepted"),
-    ("no_launcher", "the process that starts the jobs is missing"),
-    ("clock", "its clock is wrong"),
-    ("zone_missing", "the system lacks the time zone of a job; see the log"),
-    ("overdue", "jobs are more than five seconds late"),
-    ("disk_full", "the disk of the data directory is full or nearly full"),
-    ("leaving", "the agent is stopping"),
-    ("clock_set_back", "the clock was set back; jobs at fixed times wait until it has caught up"),
-    ("anonymous", "callers without a token have a role; see the setting anonymous"),
-];
-
 /// Shows the state of the jobs and the cluster. The exit code is 1 if the node is not ready, or
 /// could not load one of its files.
 pub(crate) fn status(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     cx.client.timeout.set(TIMEOUT);
+    if cx.line.has("check") {
+        return Ok(check::check(cx));
+    }
     let ready: Readiness<'_> = read_json(cx.client.exchange(ApiRequest::get("/ready"))?)?;
     let is_ready = ready.ready;
     let faults = [ProblemKind::AuditLog, ProblemKind::JobFilesPending].map(ProblemKind::code);
@@ -67,8 +57,7 @@ pub(crate) fn status(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     }
     let ended = if cx.line.has("since") { ended::ended(cx)? } else { String::new() };
     if !is_ready {
-        let reasons = messages(&ready, &ready.reasons).join("; ");
-        cx.print(cx.wrap(format!("This node is not ready: {reasons}")).as_bytes())?;
+        cx.print(cx.wrap(not_ready(&ready)).as_bytes())?;
     }
     if cx.line.has("quiet") {
         cx.print(warnings(cx, &ready, &[]).as_bytes())?;
@@ -161,21 +150,4 @@ fn report_denial(cx: &CliContext<'_>, is_ready: bool, failure: &Failure) -> Resu
         );
     }
     Ok(())
-}
-
-/// The messages for some of the `codes` in the response of `/ready`. A pause and the other nodes
-/// have their own lines.
-fn messages(ready: &Readiness<'_>, codes: &[JsonStr<'_>]) -> Vec<String> {
-    let mut messages = Vec::new();
-    let own_lines = ["paused", NODE_FAILED, NODE_IMPAIRED, REDUNDANCY_LOST];
-    for code in codes.iter().map(JsonStr::raw).filter(|code| !own_lines.contains(code)) {
-        let before = messages.len();
-        let sent = ready.problems.iter().filter(|problem| problem.code == code);
-        messages.extend(sent.map(|problem| problem.message.to_string()));
-        if messages.len() == before {
-            let known = REASONS.iter().find(|(known, _)| *known == code);
-            messages.push(escape_control(known.map_or(code, |(_, message)| message)));
-        }
-    }
-    messages
 }
