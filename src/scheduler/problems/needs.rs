@@ -48,7 +48,7 @@ struct IndexedJob {
     moved_line: Option<u64>,
 }
 
-/// The enabled jobs that may have a problem.
+/// The jobs that may have a problem. Of a disabled one it has only the tags, for rebuilt hosts.
 #[derive(Debug, Default)]
 pub(super) struct NeedIndex {
     jobs: BTreeMap<JobId, IndexedJob>,
@@ -85,10 +85,16 @@ impl NeedIndex {
 
     /// Adds `job`, which is not in the index. Returns whether its definition had to be parsed.
     pub(super) fn add(&mut self, job: &Job) -> bool {
-        if job.facts.disabled || !may_have_problem(job) {
+        if (job.facts.disabled && !job.facts.per_node) || !may_have_problem(job) {
             return false;
         }
         let Ok(spec) = Spec::from_bytes(&job.spec) else { return true };
+        if job.facts.disabled {
+            let needs = Needs { tags: spec.tags, subjects: Vec::new(), expects_cron: false };
+            let needs = self.join_group(job.id, needs);
+            self.jobs.insert(job.id, IndexedJob { needs, cron_line: None, moved_line: None });
+            return true;
+        }
         if let Some(trap) = traps::lasting(&spec).first() {
             // The message is a part of the stored ID, so another one would end an open alert.
             let (cause, message) = match traps::missing_shell(&spec) {
@@ -115,15 +121,19 @@ impl NeedIndex {
         subjects.extend(spec.metadata.get(CRONTAB_KEY).map(|it| ProblemSubject::crontab(it)));
         subjects.extend(node_count(&spec).map(ProblemSubject::NodeCount));
         let expects_cron = spec.metadata.contains_key(BESIDE_CRON.0);
-        let needs = Needs { tags: spec.tags, subjects, expects_cron };
+        let needs = self.join_group(job.id, Needs { tags: spec.tags, subjects, expects_cron });
+        let moved_line = spec.metadata.get(LINE_KEY).map(|it| moved_line(job.name.as_bytes(), it));
+        self.jobs.insert(job.id, IndexedJob { needs, cron_line, moved_line });
+        true
+    }
+
+    fn join_group(&mut self, id: JobId, needs: Needs) -> Rc<Needs> {
         let needs = match self.groups.get_key_value(&needs) {
             Some((shared, _)) => Rc::clone(shared),
             None => Rc::new(needs),
         };
-        self.groups.entry(Rc::clone(&needs)).or_default().insert(job.id);
-        let moved_line = spec.metadata.get(LINE_KEY).map(|it| moved_line(job.name.as_bytes(), it));
-        self.jobs.insert(job.id, IndexedJob { needs, cron_line, moved_line });
-        true
+        self.groups.entry(Rc::clone(&needs)).or_default().insert(id);
+        needs
     }
 
     /// Whether any job was moved from a crontab.

@@ -4,13 +4,15 @@
 //! missed, since db2 owes none now. But its old entry still has the tag, and so tells what is lost.
 //!
 //! The old entry may stay for years, while the role of the host changes on purpose. So a problem
-//! begins only right after the host has joined.
+//! begins only right after the host has joined. That is also why disabled jobs count: when one is
+//! enabled again, it would be too late to compare.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::ident::{JobId, NodeId};
 use bellwether_base::time::Mono;
+use bellwether_cron::one_off_time;
 use bellwether_job::fields::value::Texts;
 use bellwether_job::{RunOn, Spec};
 
@@ -51,6 +53,7 @@ impl RebuiltHosts {
             for job in state.deleted_jobs() {
                 if job.deletion().is_some_and(|it| it.until + RECORDED_WITHIN >= problem.since)
                     && job.source().is_some_and(|source| source.node == *host)
+                    && is_enabled_in_file(job)
                 {
                     lost.add(host, &job.name, job.id);
                 }
@@ -70,7 +73,7 @@ impl RebuiltHosts {
         });
         if let Some((old, _)) = rebuilt_hosts(state).find(|(_, new)| new.id == node)
             && !has_started
-            && !job.facts.disabled
+            && is_enabled_in_file(job)
         {
             self.add(&old.name, &job.name, job.id);
         }
@@ -115,6 +118,10 @@ impl RebuiltHosts {
         live_name: LiveName<'_>,
         now: Mono,
     ) -> BTreeMap<NodeId, Finding> {
+        let name_if_wanted = |id: JobId| match state.job(id) {
+            Some(job) if job.facts.disabled && !has_ended(state, job) => Some(&*job.name),
+            _ => live_name(id),
+        };
         let mut findings = BTreeMap::new();
         for (old, new) in self.compared(state, now) {
             let untagged = index.jobs_with_tags(|tags| has_lost_tags(state, old, new, tags));
@@ -124,7 +131,7 @@ impl RebuiltHosts {
             });
             let of_files = self.file_jobs.get(&old.name).into_iter().flat_map(BTreeMap::keys);
             let deleted = of_files.map(String::as_str).filter(|it| state.job_named(it).is_none());
-            let mut names: Vec<&str> = of_tags.filter_map(live_name).take(2).collect();
+            let mut names: Vec<&str> = of_tags.filter_map(name_if_wanted).take(2).collect();
             names.extend(deleted);
             if let Some(finding) = with_jobs(finding_of(old), names.into_iter()) {
                 findings.entry(new.id).or_insert(finding);
@@ -165,11 +172,21 @@ pub fn old_entry<'s>(state: &'s State, problem: &StandingProblem) -> Option<&'s 
 /// Whether the job `spec` ran on the host of the entry `old`, and lacks its tags there now.
 pub(super) fn has_lost_job(state: &State, old: &Member, spec: &Spec) -> bool {
     let Some(new) = state.member(state.successor(old.id)) else { return false };
-    !spec.disabled && is_for_all_nodes(spec) && has_lost_tags(state, old, new, &spec.tags)
+    is_for_all_nodes(spec) && has_lost_tags(state, old, new, &spec.tags)
 }
 
 fn has_lost_tags(state: &State, old: &Member, new: &Member, tags: &Texts) -> bool {
     has_tags(state, old, tags) && !has_tags(state, new, tags)
+}
+
+fn is_enabled_in_file(job: &Job) -> bool {
+    Spec::from_bytes(&job.spec).is_ok_and(|spec| !spec.source_disabled)
+}
+
+/// Whether `job` would never be due again, even if it were enabled.
+fn has_ended(state: &State, job: &Job) -> bool {
+    let ends = [one_off_time(&job.timing.schedule), job.timing.expires];
+    ends.into_iter().flatten().any(|end| end.wall() <= state.newest_wall())
 }
 
 fn is_for_all_nodes(spec: &Spec) -> bool {

@@ -87,6 +87,14 @@ pub(super) fn act(fleet: &mut Fleet, steps: &str) {
                 fleet.world.fault(Fault::Stop(node(), SECOND));
             }
             ["file", _] => reload(&mut fleet.world, node(), &[("f.conf", "[f]|schedule = @daily")]),
+            ["file", _, "disabled"] => {
+                let text = "[f]|schedule = @daily|disabled = true";
+                reload(&mut fleet.world, node(), &[("f.conf", text)]);
+            }
+            ["off" | "on", job] => {
+                let verb = if words[0] == "off" { "disable" } else { "enable" };
+                fleet.post(&format!("/v1/jobs/{job}/{verb}"), &Value::Null);
+            }
             ["unfile", _] => reload(&mut fleet.world, node(), &[]),
             [verb @ ("kill" | "rerun"), node] => {
                 let runs = fleet.get(&format!("/v1/executions?job=a&node=n{node}"));

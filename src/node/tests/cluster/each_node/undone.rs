@@ -9,6 +9,7 @@ use bellwether_http::Method;
 use super::super::fleet::{Fleet, items, text};
 use super::super::plan::Fault;
 use super::scenarios::{DAILY, about_job, act, check, outcome, with_job};
+use crate::Input;
 
 /// The run on n2 hangs, and is killed before the job is late.
 const KILLED: &str = "next SSS 600, until 70, next SSS, kill 2";
@@ -87,8 +88,25 @@ fn a_host_that_returns_without_its_jobs_is_a_standing_problem() {
         ("file 2, reinstall 2 other, wait 900, crash 1 5, wait 900", both, "problem"),
         (r#"edit {"run_on":"any"}, reinstall 2 other, wait 200"#, "", ""),
         ("transient, file 2, reinstall 2 other, wait 200", "", ""),
+        ("off a, reinstall 2 other, wait 900, on a", of_tag, "problem"),
+        ("off a, reinstall 2 other, wait 100, crash 1 5, wait 900, on a", of_tag, "problem"),
+        ("reinstall 2 other, wait 900, off a, wait 200, on a", of_tag, "problem"),
+        ("reinstall 2 other, wait 900, off a, crash 1 5, wait 200", of_tag, "problem"),
+        ("off a, reinstall 2 other, wait 200, role 4 web", "", "problem problem_recovery"),
+        ("off a, reinstall 2 other, wait 200, remove 2", "", "problem problem_recovery"),
+        ("file 2, off f.n2, reinstall 2 web, wait 900", of_file, "problem"),
+        ("file 2, off f.n2, reinstall 2 web, wait 200, crash 1 5", of_file, "problem"),
+        ("file 2, off f.n2, reinstall 2 web, wait 200, file 4", "", "problem problem_recovery"),
+        ("off a, reinstall 2 web, wait 700, role 4 other, wait 20, on a", "", ""),
+        ("file 2 disabled, reinstall 2 web, wait 200", "", ""),
+        (r#"edit {"run_on":"any"}, off a, reinstall 2 other, wait 200"#, "", ""),
+        (r#"edit {"expires_at":"2026-06-01T00:00:20Z"}, off a, reinstall 2 other"#, "", ""),
+        ("transient, off a, reinstall 2 other, wait 200, on a", "", ""),
     ] {
         let mut fleet = with_job(json!({ "tags": { "role": "web" } }));
+        // As an agent does. Without any report, the leader would not look at a new node.
+        fleet.world.machines[0].host = Some(Box::default());
+        fleet.world.input(0, Input::Host(Box::default()));
         if steps.starts_with("transient") {
             fleet.world.watch.is_passive = true;
             fleet.world.machines[1].remove_after = Some(Duration::from_secs(3_600));
