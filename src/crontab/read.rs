@@ -12,6 +12,7 @@ use bellwether_base::time::Second;
 use bellwether_cron::{Zone, Zones, check_zone_name};
 use bellwether_job::format::file;
 use bellwether_job::guard;
+use bellwether_job::node_files::{NODE_JOBS_MAX, NODE_JOBS_MAX_BYTES};
 use bellwether_job::script::about_script;
 use bellwether_job::spec::NOTE_MAX_BYTES;
 use bellwether_job::warnings::about_redirections;
@@ -60,23 +61,24 @@ pub fn read_crontab(bytes: &[u8], rules: &ImportRules) -> Crontab {
 /// Like [`read_crontab`]. `follows_cron` says that the jobs will get [`ImportedJob::follow_cron`],
 /// and need no remark on what that mends.
 pub fn read_lines(bytes: &[u8], rules: &ImportRules, follows_cron: bool) -> Crontab {
-    let mut reader = CrontabReader {
-        rules,
-        follows_cron,
-        found: Crontab::default(),
-        variables: Variables::new(rules),
-        above: Comments::default(),
-        free_bytes: JOBS_MAX_BYTES,
-    };
-    if let Some((line, why)) = unreadable(bytes) {
-        reader.found.leave_out(line, &why);
-        return reader.found;
-    }
-    let ignored = if rules.reads_past_errors { None } else { why_ignored(bytes, rules) };
-    for raw in lines(bytes) {
-        reader.line(&raw, ignored.as_ref());
-    }
-    reader.found
+    CrontabReader::new(rules, follows_cron).read(bytes, |_| false).found
+}
+
+/// Like [`read_lines`], for a file in `cron-dir`. It stops after the job with which the file alone
+/// exceeds the limits of a node, and then also returns the line of that job. A file is no crontab
+/// if as many of its lines are wrong, so that ends the reading too.
+pub fn read_for_node(bytes: &[u8], rules: &ImportRules) -> (Crontab, Option<usize>) {
+    let is_enough = |it: &CrontabReader<'_>| it.exceeds_node() || it.wrong_lines > NODE_JOBS_MAX;
+    let reader = CrontabReader::new(rules, true).read(bytes, is_enough);
+    let excess = if reader.exceeds_node() { reader.found.jobs.last() } else { None };
+    let line = excess.map(|job| job.line);
+    (reader.found, line)
+}
+
+/// Whether any line of a crontab would become a job.
+pub fn has_job(bytes: &[u8], rules: &ImportRules) -> bool {
+    let has_job = |reader: &CrontabReader<'_>| !reader.found.jobs.is_empty();
+    has_job(&CrontabReader::new(rules, false).read(bytes, has_job))
 }
 
 /// The users that the lines of a system crontab name, each with the number of its line.
@@ -181,9 +183,47 @@ struct CrontabReader<'a> {
     above: Comments,
     /// What is left of [`JOBS_MAX_BYTES`].
     free_bytes: usize,
+    /// The length of the keys and values of all jobs. The stored jobs are longer.
+    text_bytes: usize,
+    /// The entries that no job can have, except those for the boot.
+    wrong_lines: usize,
 }
 
-impl CrontabReader<'_> {
+impl<'a> CrontabReader<'a> {
+    fn new(rules: &'a ImportRules, follows_cron: bool) -> Self {
+        Self {
+            rules,
+            follows_cron,
+            found: Crontab::default(),
+            variables: Variables::new(rules),
+            above: Comments::default(),
+            free_bytes: JOBS_MAX_BYTES,
+            text_bytes: 0,
+            wrong_lines: 0,
+        }
+    }
+
+    /// Reads the lines of `bytes` until what it has `is_enough`.
+    fn read(mut self, bytes: &[u8], is_enough: impl Fn(&Self) -> bool) -> Self {
+        if let Some((line, why)) = unreadable(bytes) {
+            self.found.leave_out(line, &why);
+            return self;
+        }
+        let rules = self.rules;
+        let ignored = if rules.reads_past_errors { None } else { why_ignored(bytes, rules) };
+        for raw in lines(bytes) {
+            self.line(&raw, ignored.as_ref());
+            if is_enough(&self) {
+                break;
+            }
+        }
+        self
+    }
+
+    fn exceeds_node(&self) -> bool {
+        self.found.jobs.len() > NODE_JOBS_MAX || self.text_bytes > NODE_JOBS_MAX_BYTES
+    }
+
     fn line(&mut self, raw: &RawLine<'_>, ignored: Option<&(usize, String)>) {
         let RawLine { number, ref text, .. } = *raw;
         if text.trim().contains('\r') {
@@ -208,9 +248,13 @@ impl CrontabReader<'_> {
                 return self.passive_line(raw, &other);
             }
         };
+        let known = self.found.jobs.len() + self.found.boot_units.len();
         match (entry, why_not) {
             (Some(entry), None) => self.entry(raw, entry, false),
             (_, why) => self.inactive(raw, text, &why.unwrap_or_default()),
+        }
+        if self.found.jobs.len() + self.found.boot_units.len() == known {
+            self.wrong_lines += 1;
         }
         self.above = Comments::default();
     }
@@ -292,6 +336,8 @@ impl CrontabReader<'_> {
                 for remark in &remarks {
                     self.found.remark(raw.number, remark);
                 }
+                let lengths = job.keys.iter().map(|(key, value)| key.len() + value.len());
+                self.text_bytes += lengths.sum::<usize>();
                 self.found.jobs.push(job);
             }
             Err(why) => self.found.leave_out(raw.number, &why),

@@ -10,7 +10,7 @@ use bellwether_job::format::file::{FileJob, add};
 use super::CheckedFile;
 use bellwether_crontab::files::installed_dialect;
 use bellwether_crontab::names::{JobNames, short_hash};
-use bellwether_crontab::read::read_lines;
+use bellwether_crontab::read::read_for_node;
 use bellwether_crontab::session::{StricterUmasks, session_env};
 use bellwether_crontab::{Dialect, ImportRules, ImportedJob, Remark};
 
@@ -55,7 +55,11 @@ pub(super) fn sections(
     found: &mut CheckedFile,
 ) -> Vec<FileJob> {
     let bytes = bellwether_base::text::without_bom(bytes);
-    let crontab = read_lines(bytes, rules, true);
+    let (crontab, excess) = read_for_node(bytes, rules);
+    if let Some(line) = excess {
+        *found = CheckedFile::too_large(line);
+        return Vec::new();
+    }
     let at_boot = BTreeSet::from_iter(crontab.boot_units.iter().map(|(line, _)| *line));
     for Remark { line, text, is_left_out, is_comment } in crontab.remarks {
         if is_left_out && at_boot.contains(&line) {

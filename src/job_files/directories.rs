@@ -3,7 +3,7 @@
 //! Whatever cannot be read, is not safe or has an error keeps its former jobs. Only a file that is
 //! certainly gone loses them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -19,7 +19,9 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
 use bellwether_crontab::session::{ENVIRONMENT_FILE, StricterUmasks};
 use bellwether_job::format::file::{FileError, FileJob, parse_partly};
-use bellwether_job::node_files::{FileFault, NodeFile, NodeFiles, Source, check_path, is_job_file};
+use bellwether_job::node_files::{
+    FileFault, NodeFile, NodeFiles, Source, check_path, first_beyond_limits, is_job_file,
+};
 use bellwether_job::{Context, DefinitionError, Spec};
 use bellwether_scheduler::store::JOBS_MAX;
 use bellwether_settings::Settings;
@@ -57,6 +59,10 @@ pub struct Reading {
     pub files: NodeFiles,
     /// The jobs of each of these files.
     jobs: Vec<Vec<(FileJob, Spec)>>,
+    /// The bytes of each of these jobs for the leader.
+    sizes: Vec<usize>,
+    /// The file with which the limits of a node are exceeded. No later one is read.
+    excess: Option<PathBuf>,
     /// The hashes of the job files that were taken although their last line has no end.
     unterminated: BTreeSet<u64>,
     /// The only such files that may be taken; `None` if all may.
@@ -140,16 +146,22 @@ impl JobDirs {
         if let Some(dir) = &self.jobs {
             reading.add_directory(dir, FileKind::Jobs, node, context);
         }
-        if let Some(dir) = &self.cron {
+        if let Some(dir) = &self.cron
+            && reading.excess.is_none()
+        {
             let rules = rules_of_host();
             reading.umasks = umasks_of_host(&rules);
             reading.add_directory(dir, FileKind::Cron(&rules), node, context);
         }
-        if !reading.files.is_valid() {
+        if reading.excess.is_some() || !reading.files.is_valid() {
+            let mut why = FileFault::of_size().detail;
+            if let Some(path) = &reading.excess {
+                why += &format!("; {} passes that limit", escape_control(&path.to_string_lossy()));
+            }
             reading.files = NodeFiles::default();
             reading.jobs.clear();
             for dir in [&self.jobs, &self.cron].into_iter().flatten() {
-                reading.keep(dir, None, FileFault::of_size().detail);
+                reading.keep(dir, None, why.clone());
             }
         }
         reading
@@ -194,12 +206,14 @@ impl Reading {
     /// `shown` was last passed here.
     pub fn new_warnings(&self, shown: &mut BTreeSet<u64>) -> Vec<&FileProblem> {
         let before = std::mem::take(shown);
+        let mut jobs = BTreeMap::new();
+        for (path, line, spec) in self.jobs() {
+            jobs.insert((escape_control(path), Some(line)), spec);
+        }
         let mut new = Vec::new();
         for warning in &self.warnings {
-            let is_above = |(path, line, _): &(&str, usize, &Spec)| {
-                Some(*line) <= warning.line && escape_control(path) == warning.path
-            };
-            let Some((_, _, spec)) = self.jobs().filter(is_above).last() else {
+            let above = (warning.path.clone(), None)..=(warning.path.clone(), warning.line);
+            let Some((_, spec)) = jobs.range(above).next_back() else {
                 new.push(warning);
                 continue;
             };
@@ -247,6 +261,9 @@ impl Reading {
                 let source = Source { node: node.into(), path: text };
                 self.add_file(&path, check(&bytes, &source, kind, &self.umasks, context), source);
             }
+            if self.excess.is_some() {
+                return;
+            }
             if self.files.kept.len() > known_kept && kind == FileKind::Jobs {
                 self.keep_sections(&bytes);
             }
@@ -267,11 +284,19 @@ impl Reading {
     }
 
     fn add_file(&mut self, path: &Path, checked: CheckedFile, source: Source) {
+        if checked.is_too_large {
+            self.excess = Some(path.to_owned());
+            return;
+        }
         if !checked.traps.is_empty() && !source.is_crontab() {
             self.files.kept.push(source.path);
         } else if checked.errors.is_empty() && !checked.jobs.is_empty() {
             let json = |(job, _): &(FileJob, Spec)| serde_json::to_vec(&job.delivered_keys()).ok();
-            let jobs = checked.jobs.iter().filter_map(json).collect();
+            let jobs: Vec<Vec<u8>> = checked.jobs.iter().filter_map(json).collect();
+            self.sizes.extend(jobs.iter().map(Vec::len));
+            if first_beyond_limits(&self.sizes).is_some() {
+                self.excess = Some(path.to_owned());
+            }
             self.files.files.push(NodeFile { path: source.path, jobs });
             self.jobs.push(checked.jobs);
         }

@@ -14,8 +14,8 @@ pub mod watch;
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::Wall;
 use bellwether_cron::Zones;
-use bellwether_job::format::file::{FileError, FileJob, parse_partly};
-use bellwether_job::node_files::{Source, check_together};
+use bellwether_job::format::file::{FileError, FileJob, parse_at_most};
+use bellwether_job::node_files::{FileFault, NODE_JOBS_MAX, Source, check_together};
 use bellwether_job::{Context, DefinitionError, Draft, Mode, RunOn, Spec, ValidJob};
 use serde_json::{Map, Value};
 
@@ -51,6 +51,16 @@ pub struct CheckedFile {
     /// What can be read, but would not do what it says. A job file is then refused. The other
     /// lines of a crontab run.
     pub traps: Vec<FileError>,
+    /// Whether it exceeds the limits of a node by itself. Then that is its only error.
+    is_too_large: bool,
+}
+
+impl CheckedFile {
+    /// A file that was not read beyond `line`, where it exceeds the limits of a node.
+    fn too_large(line: usize) -> Self {
+        let errors = vec![(line, FileFault::of_size().detail)];
+        Self { errors, is_too_large: true, ..Self::default() }
+    }
 }
 
 /// What a check needs on a host with these `zones`, apart from any cluster.
@@ -81,7 +91,11 @@ pub fn check(
             cron::sections(bytes, source.file_name(), rules, umasks, &mut checked)
         }
         FileKind::Applied | FileKind::Jobs => {
-            let (jobs, errors) = parse_partly(bytes);
+            let jobs_max = if kind == FileKind::Jobs { NODE_JOBS_MAX } else { usize::MAX };
+            let (jobs, errors) = parse_at_most(bytes, jobs_max);
+            if let Some(excess) = jobs.get(jobs_max) {
+                return CheckedFile::too_large(excess.line);
+            }
             checked.errors = errors;
             jobs
         }

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
-use bellwether_job::format::file::{FileJob, parse_partly};
+use bellwether_job::format::file::{FileJob, parse_at_most};
+use bellwether_job::node_files::NODE_JOBS_MAX;
 
 use super::cron::rules_of;
-use bellwether_crontab::{Dialect, read_crontab};
+use bellwether_crontab::Dialect;
+use bellwether_crontab::read::has_job;
 
 /// Words with which people, editors and packages set a file or a directory aside.
 const SET_ASIDE: [&str; 22] = [
@@ -31,8 +33,8 @@ pub(super) fn is_set_aside(path: &Path) -> bool {
 pub(super) fn has_jobs(bytes: &[u8]) -> bool {
     let is_job =
         |job: &FileJob| ["schedule", "parent_job"].iter().any(|it| job.keys.contains_key(*it));
-    parse_partly(bytes).0.iter().any(is_job)
-        || !read_crontab(bytes, &rules_of(Dialect::Debian)).jobs.is_empty()
+    parse_at_most(bytes, NODE_JOBS_MAX).0.iter().any(is_job)
+        || has_job(bytes, &rules_of(Dialect::Debian))
 }
 
 #[cfg(test)]

@@ -227,6 +227,50 @@ fn a_directory_with_too_many_entries_keeps_its_jobs() {
     assert!(reading.errors[0].message.contains("more than 4096"), "{:?}", reading.errors);
 }
 
+/// The line after the jobs has an error, which shows whether it was read.
+#[test]
+fn nothing_is_read_beyond_the_limits_of_a_node() {
+    let lines = |count| String::from_iter((0..count).map(|at| format!("@daily root a {at}\n")));
+    let section = |at| format!("[j{at}]\nschedule = @daily\ncommand = a\n");
+    let sections = |count| String::from_iter((0..count).map(section));
+    let variables = String::from_iter((0..90).map(|at| format!("V{at}={}\n", "x".repeat(100))));
+    let wrong = "61 * * * * root a\n";
+    for (files, excess, wrong_lines) in [
+        (vec![("a", lines(1_000) + "@reboot root a\n")], None, 0),
+        (vec![("a", lines(1_000) + wrong)], None, 1),
+        (vec![("a", lines(1_001) + wrong)], Some("a"), 0),
+        (vec![("a", variables + &lines(100) + wrong)], Some("a"), 0),
+        (vec![("a", lines(600)), ("b", lines(401)), ("c", wrong.into())], Some("b"), 0),
+        (vec![("a", lines(600)), ("b", lines(401) + wrong)], None, 1),
+        (vec![("a", wrong.repeat(5_000))], None, 1_001),
+        (vec![("a.conf", sections(1_000) + wrong)], None, 1),
+        (vec![("a.conf", sections(1_001) + wrong), ("b", wrong.into())], Some("a.conf"), 0),
+    ] {
+        let [jobs, cron] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        for (name, text) in &files {
+            let dir = if name.ends_with(".conf") { jobs.path() } else { cron.path() };
+            fs::write(dir.join(name), text).unwrap();
+            fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o644)).unwrap();
+        }
+        for dir in [&jobs, &cron] {
+            fs::set_permissions(dir, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        let dirs = JobDirs { jobs: Some(jobs.path().into()), cron: Some(cron.path().into()) };
+        let reading = dirs.read("n", None, &context());
+        let case = Vec::from_iter(files.iter().map(|(name, text)| (name, text.lines().count())));
+        let (of_lines, of_dirs): (Vec<_>, Vec<_>) =
+            reading.errors.iter().partition(|error| error.line.is_some());
+        assert_eq!(of_lines.len(), wrong_lines, "{case:?}");
+        let Some(name) = excess else {
+            assert!(of_dirs.is_empty(), "{case:?}: {of_dirs:?}");
+            continue;
+        };
+        assert!(reading.files.files.is_empty() && reading.files.kept.len() == 2, "{case:?}");
+        let end = format!("/{name} passes that limit");
+        assert!(of_dirs[0].message.ends_with(&end), "{case:?}: {of_dirs:?}");
+    }
+}
+
 #[test]
 fn a_file_that_ends_within_a_line_is_taken_only_at_a_reload() {
     let dir = tempfile::tempdir().unwrap();

@@ -121,8 +121,14 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<FileJob>, Vec<FileError>> {
 /// Like [`parse`], but returns the jobs also if there are mistakes. They lack the wrong lines,
 /// and have their own [`traps`](FileJob::traps).
 pub fn parse_partly(bytes: &[u8]) -> (Vec<FileJob>, Vec<FileError>) {
+    parse_at_most(bytes, usize::MAX)
+}
+
+/// Like [`parse_partly`], but stops at the first line of the job after `jobs_max` others. That job
+/// is returned too, with only its name.
+pub fn parse_at_most(bytes: &[u8], jobs_max: usize) -> (Vec<FileJob>, Vec<FileError>) {
     let mut mistakes = Vec::new();
-    let jobs = read(bytes, usize::MAX, &mut mistakes);
+    let jobs = read(bytes, jobs_max, &mut mistakes);
     (jobs, mistakes)
 }
 
@@ -131,8 +137,12 @@ pub fn parse_partly(bytes: &[u8]) -> (Vec<FileJob>, Vec<FileError>) {
 /// # Errors
 /// The first mistake.
 pub fn parse_one(text: &str) -> Result<FileJob, FileError> {
-    let mut mistakes = Vec::new();
-    let job = read(text.as_bytes(), 1, &mut mistakes).pop();
+    let (jobs, mut mistakes) = parse_at_most(text.as_bytes(), 1);
+    let mut jobs = jobs.into_iter();
+    let job = jobs.next();
+    if let Some(second) = jobs.next() {
+        mistakes.push((second.line, "another job begins here; give only one".into()));
+    }
     mistakes.extend(job.iter().flat_map(|job| job.traps.clone()));
     match mistakes.into_iter().next() {
         Some(mistake) => Err(mistake),
@@ -145,7 +155,7 @@ const QUOTES: &str = "the quotes would be part of the value; remove them, or wri
 const COMMENT: &str = "the # and the rest would be part of the value; give a comment a line of its \
                        own, or write the value after <<END";
 
-/// Reads at most `jobs_max` jobs, and adds what is wrong to `mistakes`.
+/// Reads until there are more than `jobs_max` jobs, and adds what is wrong to `mistakes`.
 fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<FileJob> {
     let mut jobs = Vec::<FileJob>::new();
     let content = if bytes.len() <= FILE_MAX_BYTES {
@@ -163,7 +173,7 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<Fil
     let line_end = if content.trim_end().contains('\n') { '\n' } else { '\r' };
     let mut lines = content.split(line_end).zip(1..);
     while let Some((line, number)) = lines.next() {
-        if mistakes.len() >= ERRORS_MAX {
+        if mistakes.len() >= ERRORS_MAX || jobs.len() > jobs_max {
             break;
         }
         let trimmed = line.trim();
@@ -172,10 +182,6 @@ fn read(bytes: &[u8], jobs_max: usize, mistakes: &mut Vec<FileError>) -> Vec<Fil
         }
         let added = match trimmed.strip_prefix('[').map(|name| name.strip_suffix(']')) {
             Some(None) => Err("the line has no \"]\"".into()),
-            Some(Some(_)) if jobs.len() == jobs_max => {
-                mistakes.push((number, "another job begins here; give only one".into()));
-                break;
-            }
             Some(Some(name)) => {
                 let keys = [("name".to_owned(), name.trim().into())].into_iter().collect();
                 jobs.push(FileJob { keys, line: number, ..FileJob::default() });
