@@ -51,7 +51,7 @@ pub use jobs::facts::{EndRules, Facts, JobTiming, Overlap};
 pub use jobs::one_offs::OneOffResult;
 pub use jobs::origins::Origin;
 pub use jobs::restore::{RESTORED_AT_ONCE, STAGED_MAX_BYTES};
-pub use jobs::returns::FormerJob;
+pub use jobs::returns::{FormerJob, FormerJobs};
 pub use jobs::revisions::{DELETED_KEEP, DELETED_MAX};
 pub use jobs::sets::{GroupName, set_of};
 pub use jobs::silences::{PLANNED_SILENCES_MAX, Silence, Silences};

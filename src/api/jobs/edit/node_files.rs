@@ -3,6 +3,7 @@
 //! A file is stored as a whole, or its former jobs stay. The node may lie, so nothing that it has
 //! checked counts here.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,7 @@ use bellwether_job::node_files::{
 use bellwether_job::{Context, DefinitionError, Draft, Spec, ValidJob};
 use bellwether_scheduler::audit::Actor;
 use bellwether_scheduler::schedule::fits;
-use bellwether_scheduler::store::{FormerJob, JOBS_MAX, Job, Record};
+use bellwether_scheduler::store::{JOBS_MAX, Job, Record};
 
 use super::times;
 use crate::ApiView;
@@ -322,10 +323,13 @@ fn definitions(
     removed: &[&StoredJob<'_>],
 ) -> Vec<FileChange> {
     let removed = Vec::from_iter(removed.iter().map(|old| old.job));
+    let formers = LazyCell::new(|| view.state.former_file_jobs(node, &removed, view.now.wall));
     let mut ordered = Vec::new();
     for (name, job) in &wanted {
         let is_new = !stored.contains_key(name.as_str());
-        ordered.push((job, if is_new { former_job(view, job, &removed) } else { None }));
+        let schedule = &job.spec().schedule;
+        ordered
+            .push((job, if is_new { formers.of(name, schedule, job.canonical()) } else { None }));
     }
     ordered.stable_sort_by_cached_key(|(job, former)| {
         (wanted_ancestors(job, &wanted), Reverse(former.map(|it| it.likeness)))
@@ -383,16 +387,6 @@ fn stored_ancestors(view: &ApiView<'_>, job: &Job) -> usize {
         job = parent;
     }
     count
-}
-
-/// The job that the new `job` continues. That one is deleted, or among the `removed` ones.
-fn former_job<'a>(
-    view: &ApiView<'a>,
-    job: &ValidJob,
-    removed: &[&'a Job],
-) -> Option<FormerJob<'a>> {
-    let Spec { name, schedule, .. } = job.spec();
-    view.state.former_file_job((name, schedule, job.canonical()), removed, view.now.wall)
 }
 
 /// The changes that delete the jobs in `removed`, each after its child jobs.

@@ -37,69 +37,113 @@ pub struct FormerJob<'a> {
     pub likeness: usize,
 }
 
-/// A job of a file that does not exist yet.
-struct NewJob<'a> {
-    name: &'a str,
-    schedule: &'a str,
-    source: Source,
-    command: String,
-    user: String,
-    /// It decides which part of a command is compared.
+/// The jobs that the new jobs of one node may continue. Each is parsed once, because a file may
+/// replace a thousand lines.
+#[derive(Debug)]
+pub struct FormerJobs<'a> {
     state: &'a State,
+    /// Those that are about to be deleted, and then the deleted ones, newest first.
+    gone: Vec<GoneJob<'a>>,
 }
 
-impl NewJob<'_> {
-    /// Whether this is the same job as `former`. A line of a crontab gets another name when it
-    /// moves to another file, or when a line with the same command is added or removed.
-    fn repeats(&self, former: &Job) -> bool {
-        if *former.name == *self.name {
-            return former.source().is_some_and(|other| other.node == self.source.node);
+#[derive(Debug)]
+struct GoneJob<'a> {
+    job: &'a Job,
+    /// `None` unless it is from a crontab of that node.
+    line: Option<ComparedLine>,
+    /// Whether its deletion is a part of the present change.
+    is_just_gone: bool,
+}
+
+/// What is compared of a line of a crontab.
+#[derive(Debug)]
+struct ComparedLine {
+    source: Source,
+    schedule: String,
+    user: String,
+    command: String,
+    words: BTreeSet<String>,
+    subjects: BTreeSet<String>,
+}
+
+impl<'a> FormerJobs<'a> {
+    /// The job that a new one with this `name`, `schedule` and canonical `spec` continues.
+    pub fn of(&self, name: &str, schedule: &str, spec: &[u8]) -> Option<FormerJob<'a>> {
+        let node = Source::of(spec)?.node;
+        let line = ComparedLine::of(schedule, spec, self.state);
+        let line = line.as_ref();
+        let is_repeated = |former: &&GoneJob<'_>| {
+            if *former.job.name == *name {
+                return former.job.source().is_some_and(|other| other.node == node);
+            }
+            line.zip(former.line.as_ref()).is_some_and(|(line, other)| line.repeats(other))
+        };
+        let Some(mut former) = self.gone.iter().find(is_repeated).map(|it| it.job) else {
+            return self.most_alike(line, |it| it.is_just_gone);
+        };
+        // If the line was edited and is now changed back, continue the edited job, which has run in
+        // between.
+        while let Some(edited) = self.most_alike(line, |it| has_replaced(it.job, former)) {
+            former = edited.job;
         }
-        former.timing.schedule == self.schedule
-            && self.command_of(former).is_some_and(|other| other == self.command)
-            && self.file_of(former).is_some()
+        Some(FormerJob { job: former, likeness: usize::MAX })
     }
 
-    /// How much this job has in common with `former`, if it may be an edit of that crontab line:
-    /// the percentage of shared words, plus 100 for the same schedule.
-    fn likeness(&self, former: &Job) -> Option<usize> {
-        let command = self.command_of(former)?;
-        let has_same_schedule = former.timing.schedule == self.schedule;
-        let own = subjects(&self.command);
-        let other = subjects(&command);
+    fn most_alike(
+        &self,
+        line: Option<&ComparedLine>,
+        is_wanted: impl Fn(&&GoneJob<'a>) -> bool,
+    ) -> Option<FormerJob<'a>> {
+        let line = line?;
+        let rated = self.gone.iter().filter(is_wanted).filter_map(|former| {
+            Some(FormerJob { job: former.job, likeness: line.likeness(former.line.as_ref()?)? })
+        });
+        rated.max_by_key(|former| (former.likeness, former.job.id))
+    }
+}
+
+impl ComparedLine {
+    /// `None` unless a crontab defines the job with the canonical `spec`.
+    fn of(schedule: &str, spec: &[u8], state: &State) -> Option<Self> {
+        let source = Source::of(spec).filter(Source::is_crontab)?;
+        let mut reader = SpecReader::new(spec);
+        let command = compared_part(&reader.command().get(), state);
+        Some(Self {
+            source,
+            schedule: schedule.to_owned(),
+            user: reader.run_as_user().get(),
+            words: words(&command).map(str::to_owned).collect(),
+            subjects: subjects(&command).into_iter().map(str::to_owned).collect(),
+            command,
+        })
+    }
+
+    /// Whether this is the same line as `former`. A line gets another name when it moves to another
+    /// file, or when a line with the same command is added or removed.
+    fn repeats(&self, former: &Self) -> bool {
+        former.command == self.command
+            && former.schedule == self.schedule
+            && former.user == self.user
+    }
+
+    /// How much this line has in common with `former`, if it may be an edit of that one: the
+    /// percentage of shared words, plus 100 for the same schedule.
+    fn likeness(&self, former: &Self) -> Option<usize> {
+        let has_same_schedule = former.schedule == self.schedule;
+        let own = &self.subjects;
+        let other = &former.subjects;
         // With another schedule, a shared program says too little.
         let is_related = if has_same_schedule {
-            !own.is_disjoint(&other)
+            !own.is_disjoint(other)
         } else {
-            own.is_subset(&other) || other.is_subset(&own)
+            own.is_subset(other) || other.is_subset(own)
         };
-        if !is_related || self.file_of(former)? != self.source {
+        if !is_related || former.user != self.user || former.source != self.source {
             return None;
         }
-        let own = BTreeSet::from_iter(words(&self.command));
-        let other = BTreeSet::from_iter(words(&command));
-        let shared = 100 * own.intersection(&other).count() / own.union(&other).count().max(1);
+        let common = self.words.intersection(&former.words).count();
+        let shared = 100 * common / (self.words.len() + former.words.len() - common).max(1);
         Some(if has_same_schedule { 100 + shared } else { shared })
-    }
-
-    /// The command of `former`, if that may be a line with the same user on this node.
-    fn command_of(&self, former: &Job) -> Option<String> {
-        if !former.name.ends_with(&self.source.node) || !self.source.is_crontab() {
-            return None;
-        }
-        let mut spec = SpecReader::new(&former.spec);
-        let command = compared_part(&spec.command().get(), self.state);
-        if spec.run_as_user().get() == self.user { Some(command) } else { None }
-    }
-
-    /// The crontab of `former`, if it has one on this node.
-    fn file_of(&self, former: &Job) -> Option<Source> {
-        former.source().filter(|other| other.is_crontab() && other.node == self.source.node)
-    }
-
-    fn most_alike<'j>(&self, jobs: impl Iterator<Item = &'j Job>) -> Option<FormerJob<'j>> {
-        let rated = jobs.filter_map(|job| Some(FormerJob { job, likeness: self.likeness(job)? }));
-        rated.max_by_key(|former| (former.likeness, former.job.id))
     }
 }
 
@@ -136,6 +180,10 @@ fn subjects(line: &str) -> BTreeSet<&str> {
     if found.is_empty() { words(line).collect() } else { found }
 }
 
+fn is_deleted_within(job: &Job, span: Duration, now: Wall) -> bool {
+    job.deletion().is_some_and(|it| now <= it.until + span)
+}
+
 /// Whether `job` was created by the change that has deleted `former`.
 fn has_replaced(job: &Job, former: &Job) -> bool {
     former
@@ -144,40 +192,34 @@ fn has_replaced(job: &Job, former: &Job) -> bool {
 }
 
 impl State {
-    /// The job that a job with this `name`, `schedule` and canonical `spec` continues if it is
-    /// created at `wall`. It is a deleted job, or one of the jobs that the same change is about to
-    /// delete, which are `removed`.
-    pub fn former_file_job<'a>(
+    /// The jobs that those of `node` may continue if they are created at `wall`: deleted jobs, and
+    /// the jobs that the same change is about to delete, which are `removed`.
+    pub fn former_file_jobs<'a>(
         &'a self,
-        (name, schedule, spec): (&str, &str, &[u8]),
+        node: &str,
         removed: &[&'a Job],
         wall: Wall,
-    ) -> Option<FormerJob<'a>> {
-        let source = Source::of(spec)?;
-        let mut reader = SpecReader::new(spec);
-        let command = compared_part(&reader.command().get(), self);
-        let user = reader.run_as_user().get();
-        let new = NewJob { name, schedule, source, command, user, state: self };
-        let remembers = self.supports(Feature::OwedWork);
-        let gone_within = |span: Duration| {
-            let newest_first =
-                self.deletions.others.iter().rev().filter_map(|(_, id)| self.deleted.get(id));
-            let is_recent = move |job: &&Job| {
-                remembers && job.deletion().is_some_and(|it| wall <= it.until + span)
-            };
-            removed.iter().copied().chain(newest_first.map(|job| &**job).filter(is_recent))
-        };
-        let Some(mut former) = gone_within(RETURNS_WITHIN).find(|job| new.repeats(job)) else {
-            return new.most_alike(gone_within(REPLACES_WITHIN));
-        };
-        // If the line was edited and is now changed back, continue the edited job, which has run in
-        // between.
-        while let Some(edited) =
-            new.most_alike(gone_within(RETURNS_WITHIN).filter(|job| has_replaced(job, former)))
-        {
-            former = edited.job;
+    ) -> FormerJobs<'a> {
+        let mut gone = Vec::new();
+        for job in removed.iter().copied().chain(self.returnable_jobs(wall)) {
+            let mut line = None;
+            if job.name.ends_with(node) {
+                line = ComparedLine::of(&job.timing.schedule, &job.spec, self)
+                    .filter(|line| line.source.node == node);
+            }
+            let is_just_gone =
+                gone.len() < removed.len() || is_deleted_within(job, REPLACES_WITHIN, wall);
+            gone.push(GoneJob { job, line, is_just_gone });
         }
-        Some(FormerJob { job: former, likeness: usize::MAX })
+        FormerJobs { state: self, gone }
+    }
+
+    /// The deleted jobs that may still be continued at `wall`, newest first.
+    fn returnable_jobs(&self, wall: Wall) -> impl Iterator<Item = &Job> {
+        let remembers = self.supports(Feature::OwedWork);
+        let ids = self.deletions.others.iter().rev();
+        let newest_first = ids.filter_map(|(_, id)| self.deleted.get(id)).map(|job| &**job);
+        newest_first.filter(move |job| remembers && is_deleted_within(job, RETURNS_WITHIN, wall))
     }
 
     /// Whether a file defines the deleted job `id` again, so that the ends of its open runs still
@@ -221,9 +263,16 @@ impl State {
     /// If the new job `id` continues a deleted one, it takes over the silences.
     pub(super) fn continue_silences(&mut self, id: JobId, wall: Wall) {
         let Some(job) = self.job(id) else { return };
-        let former = self.former_file_job((&job.name, &job.timing.schedule, &job.spec), &[], wall);
+        let Some(source) = job.source() else { return };
+        let is_silenced = |job: &Job| job.silences().unended(wall).next().is_some();
+        // Usually none is, and this spares the comparison with each deleted job.
+        if !self.returnable_jobs(wall).any(is_silenced) {
+            return;
+        }
+        let formers = self.former_file_jobs(&source.node, &[], wall);
+        let former = formers.of(&job.name, &job.timing.schedule, &job.spec);
         let Some(FormerJob { job: former, .. }) = former else { return };
-        if !former.has_user_of(&job.spec) || former.silences().unended(wall).next().is_none() {
+        if !former.has_user_of(&job.spec) || !is_silenced(former) {
             return;
         }
         let former = former.id;
