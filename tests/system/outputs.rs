@@ -392,3 +392,32 @@ fn a_file_gets_the_whole_output_of_a_run() {
         (fs::read_to_string(&file).expect("a text") == wanted).then_some(())
     });
 }
+
+/// Each agent is a new cluster, as after a reset or a restore.
+#[test]
+fn a_run_gets_its_file_although_an_earlier_cluster_had_a_run_with_its_id() {
+    let logs = tempfile::tempdir().expect("a directory");
+    let mut outputs = Vec::new();
+    let mut ids = Vec::new();
+    for cluster in 0..3 {
+        let agent = Agent::builder().flag("--node-name", "n").start();
+        let job = json!({"name": "a", "schedule": "@manually", "shell": true,
+            "command": format!("echo $BELLWETHER_OUTPUT_FILE; echo {cluster} >&2"),
+            "processors": {"files": {"log_dir": logs.path()}}});
+        agent.post("/v1/jobs", job).expect(201);
+        let run = agent.post("/v1/jobs/a/run?wait=20s", "").expect(200).json()[0].clone();
+        let id = run["id"].as_str().expect("an id").to_owned();
+        let printed = output(&agent, &format!("/v1/jobs/a/executions/{id}"));
+        outputs.push(String::from_utf8(printed).expect("a text"));
+        ids.push(id);
+    }
+    assert!(ids[0] == ids[1] || ids[0] == ids[2] || ids[1] == ids[2], "{ids:?}");
+    for (cluster, (printed, id)) in outputs.iter().zip(&ids).enumerate() {
+        let (file, rest) = printed.split_once('\n').expect("two lines");
+        assert_eq!(rest, format!("{cluster}\n"), "{printed}");
+        assert_eq!(fs::read_to_string(file).expect("a text"), *printed);
+        let end = file.strip_prefix(&format!("{}/{id}.", logs.path().display())).expect(file);
+        assert!(end.ends_with("log") && (end == "log") != ids[..cluster].contains(id), "{file}");
+    }
+    assert_eq!(names_in(logs.path()).len(), 3);
+}

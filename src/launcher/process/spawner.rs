@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
 
 use bellwether_base::exec::order::{Program, SpawnOrder, StartStage};
 use bellwether_base::exec::{CALLER, NICE_MAX, OUTPUT_FILE, ProcessLimits, is_delivery};
@@ -14,7 +16,8 @@ use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
 use bellwether_sys::limits::Resource;
 use bellwether_sys::spawn::{
-    self, Containment, DirFallback, Image, SpawnReport, SpawnStep, Spawned, StartError,
+    self, Containment, DirFallback, FileRole, Image, NewFile, SpawnReport, SpawnStep, Spawned,
+    StartError,
 };
 use bellwether_sys::{clock, file, limits, signal, unix_socket};
 
@@ -35,6 +38,8 @@ const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/s
 /// commands.
 const SHELL: &str = "/bin/sh";
 const DEFAULT_LANG: &str = "C.UTF-8";
+/// How long a job waits for the name of the file for its output. It starts even if that hangs.
+const FILE_WAIT: Duration = Duration::from_secs(3);
 
 /// Starts processes, with the defaults that all of them share. These are looked up once.
 #[derive(Debug)]
@@ -81,6 +86,8 @@ struct Copier {
     report: SpawnReport,
     /// The pipe to which the job must write.
     input: OwnedFd,
+    /// Where the job hears which name the file has got.
+    _socket: UnixStream,
 }
 
 impl Spawner {
@@ -172,7 +179,8 @@ impl Spawner {
         if let Some(path) = order.variable(OUTPUT_FILE) {
             // Nothing is masked in this file.
             let mode = if order.extras.secrets.is_empty() { 0o666 } else { 0o600 };
-            copier = Some(start_copier(&image, path, mode, stdio.output_writer.as_fd(), rights)?);
+            let output = stdio.output_writer.as_fd();
+            copier = Some(start_copier(&mut image, path, mode, output, rights)?);
         }
         let output = match &copier {
             Some(copier) => copier.input.as_fd(),
@@ -264,29 +272,52 @@ impl Spawner {
 /// Starts a process of the job's user that writes all output into a new file at `path` and passes
 /// it on to `output`. A slow disk delays only this job.
 fn start_copier(
-    job: &Image,
+    job: &mut Image,
     path: &str,
     mode: u32,
     output: BorrowedFd<'_>,
     rights: FileRights,
 ) -> Result<Copier, SpawnError> {
-    let image = copier_image(job, path, mode)
+    let [own_socket, job_socket] =
+        file_sockets().map_err(|error| SpawnError::from_io(StartStage::Pipe, &error))?;
+    let image = share_file(job, path, mode, [&own_socket, &job_socket])
         .map_err(|error| SpawnError::from_io(StartStage::Exec, &error))?;
     let (reader, writer) = match rights.as_job(job.user.as_ref(), io::pipe) {
         Ok(Ok(pipe)) => pipe,
         Ok(Err(error)) | Err(error) => return Err(SpawnError::from_io(StartStage::Pipe, &error)),
     };
     let Spawned { report, .. } = spawn::spawn(image, reader.as_fd(), output)?;
-    Ok(Copier { report, input: writer.into() })
+    Ok(Copier { report, input: writer.into(), _socket: job_socket })
 }
 
-fn copier_image(job: &Image, path: &str, mode: u32) -> io::Result<Image> {
+/// The socket of the copier and that of the job.
+fn file_sockets() -> io::Result<[UnixStream; 2]> {
+    let (copier, job) = UnixStream::pair()?;
+    job.set_read_timeout(Some(FILE_WAIT))?;
+    Ok([copier, job])
+}
+
+/// Lets `job` wait for the name of its file, and returns the image of the copier. The IDs of runs
+/// begin anew in a new cluster, so `path` may be taken. The name then also gets the time.
+fn share_file(
+    job: &mut Image,
+    path: &str,
+    mode: u32,
+    [copier_socket, job_socket]: [&UnixStream; 2],
+) -> io::Result<Image> {
+    let other = format!("{}.{}.log", path.trim_end_matches(".log"), clock::now().wall.0);
+    let prefix = format!("{OUTPUT_FILE}=");
+    if let Some(at) = job.env.iter().position(|it| it.as_bytes().starts_with(prefix.as_bytes())) {
+        let role = FileRole::Await(at, CString::new(prefix + &other)?);
+        job.new_file = Some(NewFile { socket: job_socket.as_raw_fd(), role });
+    }
+    let role = FileRole::Create([CString::new(path)?, CString::new(&*other)?], mode);
     Ok(Image {
         paths: vec![spawn::SHELL.into()],
-        words: c_strings(["sh", "-c", COPY_SCRIPT, "sh", path])?,
+        words: c_strings(["sh", "-c", COPY_SCRIPT, "sh", &other])?,
         env: c_strings([format!("PATH={DEFAULT_PATH}")])?,
         directory: c"/".into(),
-        new_file: Some((CString::new(path)?, mode)),
+        new_file: Some(NewFile { socket: copier_socket.as_raw_fd(), role }),
         limits: Vec::new(),
         ..job.clone()
     })

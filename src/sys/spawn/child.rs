@@ -15,7 +15,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use super::image::{DirFallback, FAILED_CODE, Image, SHELL, SpawnStep, StartError};
+use super::image::{DirFallback, FAILED_CODE, FileRole, Image, SHELL, SpawnStep, StartError};
 use crate::limits::{self, Resource};
 use crate::procfs::ProcessMark;
 use crate::{direct, null_terminated};
@@ -27,7 +27,7 @@ pub(super) struct ChildPlan {
     /// The argv for a script without a `#!` line: [`SHELL`], and then the arguments. Any other
     /// program gets it without the first element.
     shell_argv: Vec<Cell<*const c_char>>,
-    envp: Vec<*const c_char>,
+    envp: Vec<Cell<*const c_char>>,
     /// The working directory, and then each directory above it.
     ancestors: Vec<CString>,
     input: RawFd,
@@ -64,7 +64,7 @@ impl ChildPlan {
         }
         Self {
             shell_argv,
-            envp: null_terminated(&image.env),
+            envp: null_terminated(&image.env).into_iter().map(Cell::new).collect(),
             ancestors: ancestors_of(&image.directory),
             image,
             input,
@@ -95,6 +95,8 @@ pub(super) struct StackLine(pub(super) [u8; 16]);
 
 /// The descriptor of the report in the child. One call can then close all higher descriptors.
 const REPORT_FD: RawFd = 3;
+/// The socket of [`Image::new_file`] takes the place of standard error until it has been used.
+const FILE_SOCKET_FD: RawFd = libc::STDERR_FILENO;
 pub(super) const REPORT_BYTES: usize = 8;
 
 /// The code of the child. It allocates no memory, takes no lock, does not call the C library, does
@@ -152,8 +154,12 @@ fn prepare(plan: &ChildPlan, report: &mut RawFd) -> Result<(), StartError> {
     if let Some(user) = &image.user {
         in_step(SpawnStep::User, user.assume())?;
     }
-    if let Some((path, mode)) = &image.new_file {
-        create_file(path, *mode);
+    if let Some(file) = &image.new_file {
+        match &file.role {
+            FileRole::Create(paths, mode) => create_file(paths, *mode),
+            FileRole::Await(at, variable) => await_file(plan.envp.get(*at), variable),
+        }
+        in_step(SpawnStep::Descriptors, duplicate(libc::STDOUT_FILENO, FILE_SOCKET_FD, 0))?;
     }
     in_step(SpawnStep::Directory, change_directory(plan))?;
     // The signals have no step of their own.
@@ -169,7 +175,10 @@ fn in_step<T>(step: SpawnStep, result: Result<T, i32>) -> Result<T, StartError> 
 fn set_descriptors(plan: &ChildPlan, report: &mut RawFd) -> Result<(), i32> {
     duplicate(plan.input, libc::STDIN_FILENO, 0)?;
     duplicate(plan.output, libc::STDOUT_FILENO, 0)?;
-    duplicate(plan.output, libc::STDERR_FILENO, 0)?;
+    match &plan.image.new_file {
+        Some(file) => duplicate(file.socket, FILE_SOCKET_FD, 0)?,
+        None => duplicate(plan.output, libc::STDERR_FILENO, 0)?,
+    }
     if *report != REPORT_FD {
         duplicate(*report, REPORT_FD, libc::O_CLOEXEC)?;
         *report = REPORT_FD;
@@ -188,12 +197,40 @@ fn duplicate(from: RawFd, to: RawFd, flags: c_int) -> Result<(), i32> {
 /// Creates [`Image::new_file`] with the rights of the child's user. The program is meant to inherit
 /// it, as the next descriptor after [`REPORT_FD`], and to report a failure if that is closed. The
 /// launcher uses this for the process that copies a job's output to a file, not for the job.
-fn create_file(path: &CStr, mode: u32) {
+fn create_file([first, second]: &[CString; 2], mode: u32) {
+    let is_taken = open_new(first, mode) == Err(libc::EEXIST);
+    if is_taken {
+        let _ = open_new(second, mode);
+    }
+    let byte = [u8::from(is_taken)];
+    // The other child may have stopped waiting.
+    let flags = libc::MSG_NOSIGNAL as usize;
+    let args = [FILE_SOCKET_FD as usize, byte.as_ptr().expose_provenance(), byte.len(), flags, 0];
+    // SAFETY: reads one byte from `byte`. Without an address, the sixth argument is not used.
+    let _ = unsafe { direct::call(libc::SYS_sendto, args) };
+}
+
+/// Creates a file, unless anything is at `path`, even a link.
+fn open_new(path: &CStr, mode: u32) -> Result<usize, i32> {
     let flags = (libc::O_WRONLY | libc::O_CREAT | libc::O_EXCL) as usize;
     let args =
         [libc::AT_FDCWD as usize, path.as_ptr().expose_provenance(), flags, mode as usize, 0];
     // SAFETY: reads a string that ends with NUL.
-    let _ = unsafe { direct::call(libc::SYS_openat, args) };
+    unsafe { direct::call(libc::SYS_openat, args) }
+}
+
+/// Waits for [`create_file`] in another child. If that took its second path, sets `variable`.
+fn await_file(place: Option<&Cell<*const c_char>>, variable: &CStr) {
+    let mut is_taken = [0_u8];
+    let address = is_taken.as_mut_ptr().expose_provenance();
+    // SAFETY: writes at most one byte to `is_taken`.
+    let _ = unsafe { call_with_int(libc::SYS_read, FILE_SOCKET_FD, address, is_taken.len()) };
+    if is_taken == [1]
+        && let Some(place) = place
+        && !place.get().is_null()
+    {
+        place.set(variable.as_ptr());
+    }
 }
 
 fn set_limits(image: &Image) -> Result<(), i32> {
@@ -319,7 +356,7 @@ fn execute(plan: &ChildPlan) -> i32 {
 ///
 /// # Safety
 /// `argv` and `envp` have pointers to C strings, followed by a null pointer.
-unsafe fn execve(path: &CStr, argv: &[Cell<*const c_char>], envp: &[*const c_char]) -> i32 {
+unsafe fn execve(path: &CStr, argv: &[Cell<*const c_char>], envp: &[Cell<*const c_char>]) -> i32 {
     let args = [
         path.as_ptr().expose_provenance(),
         argv.as_ptr().expose_provenance(),

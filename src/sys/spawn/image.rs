@@ -1,6 +1,7 @@
 //! The program that a child executes, and the errors of its start.
 
 use std::ffi::{CStr, CString};
+use std::os::fd::RawFd;
 
 use crate::limits::{self, Resource};
 use crate::signal;
@@ -30,11 +31,31 @@ pub struct Image {
     pub nice: Option<u8>,
     /// The user; that of this process if `None`.
     pub user: Option<ProcessIdentity>,
-    /// The path and the mode of a file that the user creates. The program gets it as descriptor 4,
-    /// which is closed if the file exists already or cannot be created.
-    pub new_file: Option<(CString, u32)>,
+    /// A new file that this child creates or waits for.
+    pub new_file: Option<NewFile>,
     /// The signals whose default actions must be restored.
     pub signals: signal::Changed,
+}
+
+/// A file that one child creates, and whose name another child needs. Their parent does not look
+/// for a free name, because the file system may hang.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NewFile {
+    /// The end of a pair of sockets between the two. It must be open until the child is spawned.
+    pub socket: RawFd,
+    /// What this child does.
+    pub role: FileRole,
+}
+
+/// What a child does for a [`NewFile`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FileRole {
+    /// Its user creates the file with this mode, at the second path if the first one is taken. The
+    /// program gets it as descriptor 4, which is closed if the file cannot be created.
+    Create([CString; 2], u32),
+    /// It waits for that, until the timeout of its socket. If the first path was taken, the string
+    /// replaces the one at this position of its environment.
+    Await(usize, CString),
 }
 
 /// When a child starts in `/` instead of its working directory.

@@ -21,7 +21,7 @@ use super::process::Pid;
 use super::{check, direct, file, retry, signal};
 pub(crate) use child::close_above;
 use child::{ChildFds, ChildPlan, REPORT_BYTES, child, decode_report};
-pub use image::{DirFallback, Image, SHELL, SpawnStep, StartError};
+pub use image::{DirFallback, FileRole, Image, NewFile, SHELL, SpawnStep, StartError};
 
 /// How the descendants of a child can be found later.
 #[derive(Clone, Copy, Debug, Default)]
@@ -136,7 +136,7 @@ fn start(plan: NonNull<ChildPlan>, shares_memory: bool) -> io::Result<Pid> {
     let flags = if shares_memory { libc::CLONE_VM | libc::SIGCHLD } else { libc::SIGCHLD };
     // SAFETY: the child runs the function `child` on the stack in the plan. The plan is neither
     // moved nor freed while the child uses this memory. This process reads nothing that the child
-    // writes: this stack, and a cell of the plan.
+    // writes: this stack, and cells of the plan.
     let pid = unsafe { libc::clone(child, stack_top.cast(), flags, plan.as_ptr().cast()) };
     child_pid(check(pid)?)
 }

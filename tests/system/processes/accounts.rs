@@ -159,8 +159,12 @@ fn output_is_never_written_to_a_name_that_somebody_else_has_prepared() {
             }
             .expect("a link");
         }
-        let run = run_as(&agent, "alice", "echo private", &more);
-        assert!(text(&run, "output").ends_with("File exists\nprivate\n"), "{kind}: {run}");
+        let run = run_as(&agent, "alice", "echo $BELLWETHER_OUTPUT_FILE; echo private", &more);
+        let (file, rest) = text(&run, "output").split_once('\n').expect("two lines");
+        assert_eq!(rest, "private\n", "{kind}: {run}");
+        let found = fs::symlink_metadata(file).expect("the run has a file");
+        assert!(found.is_file() && found.nlink() == 1, "{kind}: {run}");
+        assert_eq!(fs::read_to_string(file).expect("a text"), text(&run, "output"), "{kind}");
         assert_eq!(fs::metadata(&target).expect("it is there").size(), 0, "{kind}");
         assert!(!dir.join("absent").exists(), "{kind}");
     }
