@@ -17,6 +17,8 @@ use super::{ProblemCause, StandingProblem, State, StateChange, rules};
 /// How long a node may be away after its stop, or after the end of its drain. A node that has been
 /// back for this long gets a new grace period at its next stop.
 pub const ABSENCE_GRACE: Duration = Duration::from_secs(600);
+/// A silence counts from the last message of a node, so it may seem to begin this much too early.
+const LAST_MESSAGE_WITHIN: Duration = Duration::from_secs(5);
 
 /// The last announced absences of one node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -109,8 +111,9 @@ impl State {
         Some(drain.since..drain.end.wall() + ABSENCE_GRACE)
     }
 
-    /// Whether the `condition` of `node` at `now` needs no alert: the node is in a grace period, or
-    /// is a transient worker that does not respond. A lack of disk space is never expected.
+    /// Whether the `condition` of `node` at `now` needs no alert: the node is in a grace period and
+    /// has not been back at work, or is a transient worker that does not respond. A lack of disk
+    /// space is never expected.
     pub fn is_absence_expected(&self, node: NodeId, condition: Condition, now: Wall) -> bool {
         if condition.cause.is_about_disk() {
             return false;
@@ -124,7 +127,9 @@ impl State {
         {
             return true;
         }
-        self.grace_of_drain(node).is_some_and(|grace| grace.contains(&now))
+        let Some(grace) = self.grace_of_drain(node) else { return false };
+        let began_in_drain = condition.since + LAST_MESSAGE_WITHIN + ABSENCE_GRACE < grace.end;
+        grace.contains(&now) && (self.is_drained(node) || began_in_drain)
     }
 
     /// Whether `now` is in a grace period of any node.
