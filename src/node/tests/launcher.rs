@@ -49,6 +49,8 @@ pub(super) struct Launcher {
     pub(super) stopped: BTreeSet<RunId>,
     /// The processes that have delivered notifications.
     pub(super) delivered: Vec<RunId>,
+    /// How many deliveries it has started, including the failed ones.
+    pub(super) deliveries: usize,
     /// Whether each delivery fails. Otherwise some do.
     pub(super) fails_deliveries: bool,
     /// What the successful ones have read from their input, and when.
@@ -113,6 +115,7 @@ impl Launcher {
             orphan_ends: BTreeMap::new(),
             stopped: BTreeSet::new(),
             delivered: Vec::new(),
+            deliveries: 0,
             fails_deliveries: false,
             messages: Vec::new(),
             fresh: Vec::new(),
@@ -403,6 +406,7 @@ impl Launcher {
         let entry = ended(&slot, ExitStatus::Code(code), EndCause::Own, now);
         slot.over = Some(entry.clone());
         alive.table.insert(run, slot);
+        self.deliveries += 1;
         if code == 0 {
             self.delivered.push(run);
             self.messages.push((now.wall, order.extras.input));

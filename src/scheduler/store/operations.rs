@@ -45,6 +45,11 @@ impl State {
         self.drained.iter().copied()
     }
 
+    /// When the drain of `node` began, if it is drained and that is known.
+    pub fn drained_since(&self, node: NodeId) -> Option<Second> {
+        self.drain_times.get(&node).copied()
+    }
+
     /// Whether the drain of `node` began at or after the due time `due`, or has an end. In both
     /// cases the node is still expected to run that due time.
     pub(crate) fn is_drained_after(&self, node: NodeId, due: Second) -> bool {

@@ -19,8 +19,8 @@ use bellwether_notification::{
 };
 use bellwether_scheduler::run::dispatch::SESSIONS_WITHIN;
 use bellwether_scheduler::store::{
-    Execution, Impairment, Job, Notification, NotificationChanges, Record, SettledNotifications,
-    StateChange, Subject,
+    Execution, Impairment, Job, MemberState, Notification, NotificationChanges, Record,
+    SettledNotifications, StateChange, Subject,
 };
 
 use super::{Leader, LeaderContext};
@@ -45,6 +45,8 @@ const NAMED_MAX: usize = 20;
 const BEAT_EVERY: Duration = Duration::from_secs(60);
 /// How long that waits if the cluster does not work. A new leader has no launcher for a moment.
 const BEAT_AGAIN: Duration = Duration::from_secs(1);
+/// For how long a leader that has no worker still says that the cluster works.
+const BEAT_WITHOUT_WORKERS_FOR: Duration = Duration::from_secs(5 * 60);
 /// How often the leader looks for nodes that are lost or back.
 const NODES_EVERY: Duration = Duration::from_secs(5);
 
@@ -72,6 +74,8 @@ pub(super) struct Notifier {
     beats: u32,
     /// Whether the last heartbeat failed.
     beat_failed: bool,
+    /// Whether the last heartbeat was left out for lack of workers.
+    beat_withheld: bool,
 }
 
 impl Notifier {
@@ -86,6 +90,7 @@ impl Notifier {
             next_beat: view.now.mono,
             beats: 0,
             beat_failed: false,
+            beat_withheld: false,
         }
     }
 }
@@ -486,7 +491,17 @@ impl Leader {
         if self.notifier.next_beat > now || cx.local.settings.notifications.heartbeat.is_none() {
             return;
         }
-        let works = cx.view().not_ready().is_empty();
+        let lacks_workers = self.has_lost_all_workers(cx.view());
+        if lacks_workers != self.notifier.beat_withheld {
+            self.notifier.beat_withheld = lacks_workers;
+            if lacks_workers {
+                let why = "the heartbeat stops, because no worker has responded for five minutes";
+                cx.effects.log(Level::Warn, why, Vec::new());
+            } else {
+                cx.effects.log(Level::Info, "the heartbeat is sent again", Vec::new());
+            }
+        }
+        let works = !lacks_workers && cx.view().not_ready().is_empty();
         self.notifier.next_beat = now + if works { BEAT_EVERY } else { BEAT_AGAIN };
         if !works {
             return;
@@ -496,6 +511,31 @@ impl Leader {
             let run = notification::heartbeat_run(cx.local.me(), self.notifier.beats);
             start_delivery(cx, run, delivery);
         }
+    }
+
+    /// Whether no worker has been able to take a run for long, and the absence of one was not
+    /// announced. A new leader goes on with the silences that the former one has recorded.
+    fn has_lost_all_workers(&self, view: View<'_>) -> bool {
+        let state = view.state();
+        let mut is_any_missing = false;
+        for member in state.members() {
+            if member.server || !member.work || member.state != MemberState::Registered {
+                continue;
+            }
+            let node = member.id;
+            let silence =
+                self.dispatch.condition(node).filter(|it| it.cause == Impairment::NoResponse);
+            let times = [silence.map(|it| it.since), state.drained_since(node).map(Second::wall)];
+            let Some(away_since) = times.into_iter().flatten().min() else { return false };
+            if view.now.wall < away_since + BEAT_WITHOUT_WORKERS_FOR {
+                return false;
+            }
+            let is_excused = state.is_drained(node)
+                || state.has_stopped(node)
+                || member.remove_after().is_some();
+            is_any_missing |= !is_excused;
+        }
+        is_any_missing
     }
 }
 
