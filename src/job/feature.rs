@@ -118,6 +118,8 @@ pub enum Feature {
     Origins,
     /// The standing problems of a job whose runs get no file in `log_dir`, or that is now refused.
     JobProblems,
+    /// The standing problem of a node whose data directory was copied.
+    Copies,
     /// A call that has sent nothing is tried on other nodes, and a node that cannot reach a
     /// receiver is a standing problem.
     UnsentCalls,
@@ -176,6 +178,7 @@ impl Feature {
             Self::Bash
             | Self::Origins
             | Self::JobProblems
+            | Self::Copies
             | Self::UnsentCalls
             | Self::UndoneReruns
             | Self::YieldingRetries

@@ -16,6 +16,7 @@ use bellwether_base::ident::{
 use bellwether_consensus::cluster::{Envelope, Promise};
 use bellwether_consensus::journal::LogPosition;
 use bellwether_consensus::journal::RawRecord;
+use bellwether_consensus::mesh::{NodeIdentity, ProvenRole};
 use bellwether_http::{BodyPiece, Request, Response};
 use bellwether_job::node_files::{FileFault, NodeFiles};
 use bellwether_notification::NotificationSettings;
@@ -107,6 +108,8 @@ pub enum Input {
     Superseded(core::net::SocketAddr),
     /// A server refuses to communicate with this node, for this reason.
     TurnedAway(String),
+    /// This start of a node was refused, because another start of it is still connected.
+    SecondStart(NodeIdentity, ProvenRole),
     /// The names and addresses at which this node looks for its cluster.
     Sought(Vec<String>),
     /// The connection to this node has closed. Its agent may still run, and connect again.

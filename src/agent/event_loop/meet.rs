@@ -34,6 +34,7 @@ impl Agent<'_> {
                 MeshAction::Gone(node) => self.input(Input::PeerGone(node)),
                 MeshAction::Superseded(by) => self.input(Input::Superseded(by)),
                 MeshAction::TurnedAway(why) => self.input(Input::TurnedAway(why)),
+                MeshAction::SecondStart(peer, role) => self.input(Input::SecondStart(peer, role)),
                 MeshAction::Disconnected(node) => self.input(Input::PeerDisconnected(node)),
                 MeshAction::Live(live) => self.input(Input::Live(live)),
                 MeshAction::Servers(servers) => self.input(Input::Servers(servers)),

@@ -36,7 +36,7 @@ number!(
 );
 number!(
     /// The number of a node's start. It is durably increased at each start, and is at least the
-    /// Unix time.
+    /// Unix time. Two copies of a data directory give their starts different numbers.
     Boot(u64)
 );
 number!(
@@ -146,8 +146,8 @@ const BEFORE_BYTES: usize = 20;
 
 /// The last starts of a data directory. They reveal whether a directory was replaced by an older
 /// copy, which lacks the starts since that copy was made. The length is limited, because a lineage
-/// is part of what a node sends before it is trusted. It usually covers about six starts, or twenty
-/// if each follows the previous one within two minutes.
+/// is part of what a node sends before it is trusted. It usually covers about five starts, or ten
+/// if each follows the previous one within 15 seconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Lineage {
     newest: Boot,

@@ -155,6 +155,8 @@ pub enum MeshAction {
     Superseded(SocketAddr),
     /// A server refuses to communicate with this node, for this reason.
     TurnedAway(String),
+    /// This start of a node was refused, because another start of it still has a stream.
+    SecondStart(NodeIdentity, ProvenRole),
     /// Write to the log.
     Log(MeshLogEvent),
     /// This node has announced that it leaves, and may stop.

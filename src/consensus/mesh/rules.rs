@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::fault::{InjectedFault, is_injected};
-use bellwether_base::ident::{Boot, ClusterId, NodeId, StoreId};
+use bellwether_base::ident::{Boot, ClusterId, Lineage, NodeId, StoreId};
 
 use super::NodeIdentity;
 
@@ -48,9 +48,9 @@ pub struct KnownStarts {
     pub refused: Option<Boot>,
 }
 
-/// The starts of other nodes that this node has met.
+/// The starts of other nodes that this node has met, each with those before the accepted one.
 #[derive(Clone, Debug, Default)]
-pub struct Starts(BTreeMap<NodeId, KnownStarts>);
+pub struct Starts(BTreeMap<NodeId, (KnownStarts, Lineage)>);
 
 impl Starts {
     /// Checks whether this node may communicate with `peer`. `registered` contains the starts of
@@ -71,20 +71,24 @@ impl Starts {
         if met.store != peer.store && !is_injected(InjectedFault::WipedSameId) {
             return Err(REPLACED);
         }
+        let mut before = self.0.get(&peer.node).map(|(_, before)| *before).unwrap_or_default();
         if let Some(registered) = registered.filter(|registered| registered.store == met.store) {
-            met.boot = met.boot.max(registered.boot);
+            // Of two copies that start together, the leader may have met the other one first.
+            let is_other_copy = before.newest() < registered.boot && before.newest() != Boot(0);
+            met.boot = if is_other_copy { registered.boot } else { met.boot.max(registered.boot) };
             met.refused = met.refused.max(registered.refused);
         }
         let is_accepted = met.accepts(peer) || is_injected(InjectedFault::RolledBackDisk);
         if is_accepted {
             met.boot = met.boot.max(peer.boot);
+            before = peer.found;
         } else if peer.boot > met.boot {
             // Do not record an earlier start as refused: it may come from a delayed message of the
             // original directory.
             met.refused = met.refused.max(Some(peer.boot));
         }
         if self.0.len() < MET_MAX || known.is_some() {
-            self.0.insert(peer.node, met);
+            self.0.insert(peer.node, (met, before));
         }
         let is_new = known.is_none_or(|known| known.boot < peer.boot);
         if is_accepted { Ok(is_new) } else { Err(PUT_BACK) }
@@ -92,7 +96,7 @@ impl Starts {
 
     /// What is known about `node`, if this node has met it.
     pub fn get(&self, node: NodeId) -> Option<KnownStarts> {
-        self.0.get(&node).copied()
+        self.0.get(&node).map(|(known, _)| *known)
     }
 }
 
@@ -110,8 +114,6 @@ impl KnownStarts {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::ident::{ClusterId, Lineage};
-
     use super::*;
 
     fn start(node: u32, store: u64, found: Lineage, boot: u64) -> NodeIdentity {
@@ -189,6 +191,23 @@ mod tests {
             let met = Starts::default().meet(&start(1, 1, found, 80), registered);
             assert_eq!(met.is_ok(), is_let_in, "{refused:?}");
         }
+    }
+
+    #[test]
+    fn of_two_copies_the_registered_one_is_accepted_whichever_was_met_first() {
+        for (met_first, registered) in [(21, 22), (22, 21)] {
+            let copy = |boot| start(1, 1, after(&[10]), boot);
+            let mut starts = Starts::default();
+            assert_eq!(starts.meet(&copy(met_first), Some(at(10))), Ok(true));
+            for _ in 0..2 {
+                assert!(starts.meet(&copy(registered), Some(at(registered))).is_ok());
+                assert_eq!(starts.meet(&copy(met_first), Some(at(registered))), Err(PUT_BACK));
+            }
+        }
+        // A registry that is behind does not bring an earlier start back.
+        let mut starts = Starts::default();
+        assert_eq!(starts.meet(&start(1, 1, after(&[10, 20]), 30), Some(at(10))), Ok(true));
+        assert_eq!(starts.meet(&start(1, 1, after(&[10]), 20), Some(at(20))), Err(PUT_BACK));
     }
 
     #[test]

@@ -286,7 +286,8 @@ impl Mesh {
 
     /// Handles a complete handshake. Refuses the stream if another start of the same node still has
     /// a stream: a node stops before it starts again, so its data directory must have been copied.
-    /// Only nodes with the same role are compared, because any node can claim any number.
+    /// Only nodes with the same role are compared, because any node can claim any number. A stream
+    /// for lists does not count: a copy that the gossip ignores always has one, and no other.
     fn proved(&mut self, id: LinkId, now: Mono) {
         self.unproved.retain(|(_, other)| *other != id);
         let Some((peer, role)) = self.peer(id) else { return };
@@ -298,6 +299,9 @@ impl Mesh {
                 continue;
             }
             if session.peer.boot != peer.boot {
+                if link.lane.is_none() {
+                    continue;
+                }
                 let node = peer.node;
                 let first = link.address.ip();
                 let why = format!(
@@ -305,6 +309,7 @@ impl Mesh {
                      copy of its data directory; stop one of the two, and give it a number of its \
                      own: bellwether reset --rejoin DIR"
                 );
+                self.actions.push_back(MeshAction::SecondStart(peer, role));
                 return self.refuse(id, why, now);
             }
             if link.is_accepted() {

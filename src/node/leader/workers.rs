@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
+use bellwether_base::time::Mono;
 use bellwether_consensus::journal::CHUNK_MAX_BYTES;
+use bellwether_consensus::mesh::ProvenRole;
 use bellwether_consensus::mesh::seal::NodeIdentity;
 use bellwether_scheduler::run::session::{Briefing, SESSIONS_MAX, SessionBody, SessionMessage};
 use bellwether_scheduler::run::wire::MEMBER_MAX_BYTES;
@@ -152,6 +154,35 @@ impl Leader {
             && member.refused < refused
         {
             cx.append(Record::Node(Member { refused, ..member.clone() }), BY_NODE);
+        }
+    }
+
+    /// Handles a start of a node that was refused, because another start is still connected. After
+    /// a power failure, that connection is dead. So only a message from there proves a copy.
+    pub(crate) fn second_start(&mut self, view: View<'_>, peer: &NodeIdentity, role: &ProvenRole) {
+        let Some(member) = view.state().member(peer.node) else { return };
+        let has_key = match role {
+            ProvenRole::Server => true,
+            ProvenRole::Worker(name) => *name == member.name && !member.server,
+            ProvenRole::UnknownPeer => false,
+        };
+        if has_key {
+            self.note_copy(view, peer, self.sessions.last_received(peer.node));
+        }
+    }
+
+    /// Notes the refused start of `peer`, which was certainly a copy until `proved_until`.
+    pub(crate) fn note_copy(
+        &mut self,
+        view: View<'_>,
+        peer: &NodeIdentity,
+        proved_until: Option<Mono>,
+    ) {
+        if let Some(member) = view.state().member(peer.node)
+            && member.store == peer.store
+            && member.boot != peer.boot
+        {
+            self.problems.note_copy(member, proved_until, view.now.mono);
         }
     }
 

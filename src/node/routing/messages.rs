@@ -3,7 +3,7 @@
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Now;
 use bellwether_consensus::cluster::Envelope;
-use bellwether_consensus::mesh::seal;
+use bellwether_consensus::mesh::{ProvenRole, seal};
 use bellwether_scheduler::audit::{AuditTask, ExcerptRequest};
 
 use crate::Node;
@@ -23,8 +23,18 @@ impl Node {
         }
         if let Some((leader, mut cx)) = self.leading() {
             leader.record_refused_start(&mut cx, peer);
+            if met.is_err() {
+                leader.note_copy(cx.view(), peer, Some(cx.now.mono));
+            }
         }
         met.map(|_| ())
+    }
+
+    /// Handles a start of a node that was refused, because another start is still connected.
+    pub(super) fn second_start(&mut self, peer: &seal::NodeIdentity, role: &ProvenRole) {
+        if let Some((leader, cx)) = self.leading() {
+            leader.second_start(cx.view(), peer, role);
+        }
     }
 
     /// Handles a message from the node `from`.

@@ -83,6 +83,7 @@ impl Node {
             Input::Peer(from, message) => self.receive(from, message),
             Input::Superseded(by) => self.superseded(by),
             Input::TurnedAway(why) => self.health.turned_away(&why, self.now.mono),
+            Input::SecondStart(peer, role) => self.second_start(&peer, &role),
             Input::Sought(addresses) => self.health.set_sought(addresses),
             Input::PeerGone(node) => self.peer_gone(node),
             Input::PeerDisconnected(node) => {

@@ -6,6 +6,7 @@
 //! records. The warnings of a reload and of a request come from the same comparison. A guess is no
 //! standing problem, and stays among the warnings of a job.
 
+mod copies;
 mod host;
 mod left_out;
 mod log_files;

@@ -13,6 +13,7 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_job::fields::recipient::CRONTAB_KEY;
 use bellwether_job::{Spec, SpecReader};
 
+use super::copies::Copies;
 use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::left_out::LeftOut;
 use super::log_files::LogFiles;
@@ -51,6 +52,7 @@ pub struct ProblemTracker {
     index: NeedIndex,
     /// The jobs that the index does not have yet.
     unread: JobCursor,
+    copies: Copies,
     left_out: LeftOut,
     log_files: LogFiles,
     rebuilt: RebuiltHosts,
@@ -76,6 +78,7 @@ impl ProblemTracker {
         let mut tracker = Self {
             index: NeedIndex::default(),
             unread: JobCursor::START,
+            copies: Copies::new(state, now),
             left_out: LeftOut::new(state),
             log_files: LogFiles::default(),
             rebuilt: RebuiltHosts::new(state, now),
@@ -116,6 +119,13 @@ impl ProblemTracker {
     /// Notes whether a run of `job` on `node` has lacked the file of its processor `files`.
     pub fn note_log_file(&mut self, job: JobId, node: NodeId, lacks_file: bool, now: Mono) {
         if self.log_files.note(job, node, lacks_file) {
+            self.begin_soon(now);
+        }
+    }
+
+    /// Notes that a start of `member` was rejected, and was certainly a copy until `proved_until`.
+    pub fn note_copy(&mut self, member: &Member, proved_until: Option<Mono>, now: Mono) {
+        if self.copies.note(member, proved_until, now) {
             self.begin_soon(now);
         }
     }
@@ -193,6 +203,7 @@ impl ProblemTracker {
         self.rebuilt.update(state, now.mono);
         let mut of_runs = self.log_files.findings(state, &live_name);
         of_runs.extend(reach.findings(state, now.mono));
+        of_runs.extend(self.copies.findings(state, now.mono));
         let wanted = self.wanted(state, scheduler, &live_name, of_runs, now.mono);
         let review = if !wanted.is_empty() || self.index.has_moved_jobs() {
             Some(now.mono + REVIEW_EVERY)
@@ -317,6 +328,7 @@ impl ProblemTracker {
         if matches!(
             cause,
             ProblemCause::NodeLeftOut
+                | ProblemCause::NodeCopied
                 | ProblemCause::LogFileMissing
                 | ProblemCause::ReceiverUnreachable
         ) {

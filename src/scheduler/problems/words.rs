@@ -134,6 +134,7 @@ pub fn warning(finding: &Finding, jobs: &str, place: &str) -> String {
 pub fn title(state: &State, problem: &StandingProblem) -> String {
     let subject = match &problem.finding.subject {
         ProblemSubject::Settings => match problem.finding.cause {
+            ProblemCause::NodeCopied => "a copied data directory".to_owned(),
             ProblemCause::TooMany => "further problems".to_owned(),
             ProblemCause::ProxyUserShared => "the user of the proxy".to_owned(),
             ProblemCause::SettingsInvalid => "the settings".to_owned(),

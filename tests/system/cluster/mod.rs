@@ -3,6 +3,7 @@
 
 mod absences;
 mod addresses;
+mod copies;
 mod each_node;
 mod founders;
 mod full_nodes;
@@ -659,8 +660,6 @@ fn a_worker_with_an_older_copy_of_its_directory_says_why_it_is_rejected() {
     worker.wait_until_ready_again();
     worker.stop();
     fs::copy(&copy, &hard).expect("room");
-    // The number of a start is its second, unless an earlier start has had that number.
-    pass(Duration::from_secs(4));
     worker.relaunch();
     worker.wait_until_listening();
     let status = wait_for_text(worker, "status", "restored from an older copy");

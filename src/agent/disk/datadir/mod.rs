@@ -15,6 +15,7 @@ use std::path::Path;
 use log::warn;
 
 use bellwether_base::ident::{Boot, ClusterId, NodeId, StoreId};
+use bellwether_base::time::Wall;
 use bellwether_consensus::cluster::Promise;
 use bellwether_consensus::journal::{
     Blocks, DirectoryOwner, Hard, HardFile, Journal, JournalSettings, OpenError, RunsLog,
@@ -39,6 +40,9 @@ pub use init::{AGREED, GENESIS};
 pub const LOCK: &str = "agent.lock";
 /// Exists while a recovery replaces damaged files with new ones; see `cli::rebuild`.
 pub const UNFINISHED: &str = "recovery";
+/// The range of the random part in the number of a start. With a wider one, a
+/// [`Lineage`](bellwether_base::ident::Lineage) would cover fewer starts.
+const BOOT_SPREAD_MS: u64 = 1_000;
 
 /// Why a data directory cannot be used.
 #[derive(Debug)]
@@ -293,7 +297,8 @@ pub(crate) fn read(
     let (runs_log, runs_torn) = RunsLog::open(storage, hard.store, &mut |_| Ok(()))?;
     // Record this start only after all checks, so that a refused start is not counted.
     let found_starts = hard.starts;
-    let boot = next_boot(found_starts.newest());
+    let drawn = random::u64().map_err(|error| BootError::Directory("draw numbers for", error))?;
+    let boot = next_boot(found_starts.newest(), clock::now().wall, drawn);
     hard.starts = found_starts.and(boot);
     // If one copy of the identity was lost, it may have been the newer copy. The epoch in the
     // journal proves that this node had made a promise for that epoch, but not to which node.
@@ -346,19 +351,28 @@ pub fn journal_settings(owner: DirectoryOwner) -> JournalSettings {
     }
 }
 
-/// The number of this start: the Unix time, which people can read, but always higher than the
-/// number of the previous start.
-fn next_boot(last: Boot) -> Boot {
-    let unix_time = u64::try_from(clock::now().wall.second().0).unwrap_or(0);
-    Boot(unix_time.max(last.0.saturating_add(1)))
+/// The number of this start: the Unix time in milliseconds, but always higher than the number of
+/// the previous start. Other nodes tell two copies of a directory apart by this number, so it has a
+/// random part, for copies that start together or whose clocks are behind.
+fn next_boot(last: Boot, now: Wall, drawn: u64) -> Boot {
+    let earliest = u64::try_from(now.0).unwrap_or(0).max(last.0.saturating_add(1));
+    Boot(earliest.saturating_add(drawn % BOOT_SPREAD_MS))
 }
 
 #[cfg(test)]
 mod tests {
-    use bellwether_base::time::Wall;
     use bellwether_consensus::cluster::Voters;
 
     use super::*;
+
+    #[test]
+    fn the_number_of_a_start_rises_and_differs_between_copies_whatever_the_clock_says() {
+        let last = Boot(1_800_000_000_000);
+        for now in [-1, 0, 1_799_000_000_000, 1_800_000_000_000, 1_800_000_060_000].map(Wall) {
+            let [one, other] = [0, u64::MAX].map(|drawn| next_boot(last, now, drawn));
+            assert!(last < one && last < other && one != other, "{now:?}: {one:?} {other:?}");
+        }
+    }
 
     #[test]
     fn a_newcomer_on_real_files_founds_a_cluster_and_stays_the_same_node() {

@@ -177,7 +177,7 @@ impl Gossip {
     /// When the boot is above [`BOOT_MAX`].
     pub fn new(me: LocalMember, seed: u64) -> Result<Self, DecodeError> {
         let LocalMember { node, boot, meta } = me;
-        assert!(boot.0 <= BOOT_MAX, "a boot counts seconds since 1970 or starts");
+        assert!(boot.0 <= BOOT_MAX, "a boot counts milliseconds since 1970 or starts");
         let description = Description { node, boot, version: 1, meta };
         description.check()?;
         let mut rng = Rng::new(seed);

@@ -9,7 +9,7 @@ use std::cmp::{Ordering, Reverse};
 pub(crate) const UPDATE_BYTES: usize = 16;
 
 /// Highest number of a start that fits in an update, which has 48 bits for this number. Starts are
-/// numbered by the Unix time in seconds.
+/// numbered by the Unix time in milliseconds.
 pub(crate) const BOOT_MAX: u64 = (1 << 48) - 1;
 
 /// Highest incarnation, of 30 bits.

@@ -94,8 +94,8 @@ impl Codec for Cookies {
     }
 }
 
-/// A start of a node. The salt is random: two copies of a data directory that start in the same
-/// second have the same boot, and must not share a key and its counters.
+/// A start of a node. The salt is random: two copies of a data directory may happen to draw the
+/// same boot, and must not share a key and its counters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct SenderBoot {
     pub(super) sender: NodeId,

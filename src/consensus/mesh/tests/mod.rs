@@ -240,7 +240,10 @@ impl World {
                 MeshAction::Superseded(by) => self.machines[at].superseded_by = Some(by),
                 MeshAction::TurnedAway(_) => self.machines[at].is_turned_away = true,
                 MeshAction::Disconnected(node) => self.machines[at].disconnected.push(node),
-                MeshAction::Live(_) | MeshAction::Servers(_) | MeshAction::Left => {}
+                MeshAction::Live(_)
+                | MeshAction::Servers(_)
+                | MeshAction::SecondStart(..)
+                | MeshAction::Left => {}
                 MeshAction::Keep(genesis) => {
                     self.machines[at].agreed = Some(genesis);
                     self.later(5 * MS, Event::Kept(at));
@@ -729,6 +732,26 @@ fn a_copied_directory_is_refused_while_the_first_one_runs() {
     world.pass(SECOND);
     deliver(&mut world, 4);
     assert_eq!(world.received(0, 1), [1, 3, 4]);
+}
+
+/// The gossip knows only the later start, and lets the earlier one wait for a list again and again.
+#[test]
+fn a_copy_that_the_gossip_ignores_keeps_no_other_start_out() {
+    let mut world = World::new(7);
+    world.add(0, true, 5, gossip_key());
+    world.add(0, true, 5, gossip_key());
+    let later = world.add_copy(1, true, gossip_key());
+    world.stop(1);
+    world.pass(10 * SECOND);
+    world.start(1);
+    world.pass(5 * SECOND);
+    let now = world.now().mono;
+    let first = world.machines[0].identity.node;
+    let mesh = world.machines[later].mesh.as_mut().unwrap();
+    mesh.send(first, Lane::Talk, numbered_frame(1, 1), (None, Some(address(0))), now);
+    world.act(later);
+    world.pass(SECOND);
+    assert_eq!(world.received(0, 1), [1]);
 }
 
 #[test]

@@ -71,6 +71,8 @@ pub enum ProblemCause {
     JobInvalid,
     /// A node gets no connection to a receiver of callbacks that other nodes reach.
     ReceiverUnreachable,
+    /// An agent is rejected, because another one has started from a copy of its data directory.
+    NodeCopied,
 }
 
 /// What a problem is about, and so which jobs it concerns.
@@ -189,6 +191,7 @@ impl ProblemCause {
         match self {
             Self::LogFileMissing | Self::JobInvalid => Feature::JobProblems.schema(),
             Self::ReceiverUnreachable => Feature::UnsentCalls.schema(),
+            Self::NodeCopied => Feature::Copies.schema(),
             _ => Feature::Problems.schema(),
         }
     }
@@ -247,6 +250,7 @@ impl Word for ProblemCause {
         (Self::LogFileMissing, "log_file_missing"),
         (Self::JobInvalid, "job_invalid"),
         (Self::ReceiverUnreachable, "receiver_unreachable"),
+        (Self::NodeCopied, "node_copied"),
     ];
 }
 
@@ -275,6 +279,7 @@ variants!(ProblemCause "cause of a problem" {
     LogFileMissing = 21 "log_file_missing",
     JobInvalid = 22 "job_invalid",
     ReceiverUnreachable = 23 "receiver_unreachable",
+    NodeCopied = 24 "node_copied",
 });
 
 variants!(ProblemSubject "subject of a problem" {
