@@ -2,6 +2,7 @@
 //! for why a run did not succeed. Each is made here once, so that they cannot disagree.
 #![forbid(unsafe_code)]
 
+pub mod clean_ups;
 pub mod execution;
 mod problem;
 mod quorum;

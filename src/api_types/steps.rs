@@ -19,18 +19,13 @@ use bellwether_scheduler::store::{
     Reason, State, WorkValues,
 };
 
-use crate::types::{HostGroup, HostState, JsonStr, Progress, StoppedJobs};
+use crate::types::{HostGroup, HostState, JobRemedy, JsonStr, Progress, RemedyKind, StoppedJobs};
 use crate::{NAMED_MAX, listed};
 
 /// Most jobs below one job that [`stopped_jobs`] examines.
 pub const EXAMINED_MAX: usize = 25;
 /// Most children of one job among which the visible ones are searched.
 const READ_MAX: usize = 1_000;
-
-/// The reason of a run in a roll that has other hosts before it.
-pub const AWAITS_TURN: &str = "it waits for its turn in the roll";
-/// The reason of a run whose turn has come, or whose parent has ended, until the leader acts.
-pub const AWAITS_RELEASE: &str = "it waits for nothing more, and is about to start";
 
 /// A function that returns whether the reader may know a job.
 pub type IsVisible<'a> = &'a dyn Fn(&Job) -> bool;
@@ -244,7 +239,10 @@ impl Progress {
         }
         let mut progress = Self::default();
         if job.rolling().is_some() && by_state.contains_key(&HostState::Stopped) {
-            progress.advice = resumption(state, job, &runs, is_away).into();
+            progress.remedies = resumption(state, job, &runs, is_away);
+            let sentences =
+                progress.remedies.iter().map(|it| format!("{}: {}", it.purpose, it.command));
+            progress.advice = Vec::from_iter(sentences).join(". ").into();
         }
         let mut clauses = Vec::new();
         for (host_state, mut names) in by_state {
@@ -273,9 +271,9 @@ fn resumption(
     job: &Job,
     runs: &BTreeMap<NodeId, Execution>,
     is_away: IsAway<'_>,
-) -> String {
+) -> Vec<JobRemedy> {
     if state.paused().is_some() || !job.incidents().open().iter().any(is_of_stopped_roll) {
-        return String::new();
+        return Vec::new();
     }
     let mut omitted = None;
     let mut absent = None;
@@ -291,16 +289,21 @@ fn resumption(
             omitted.get_or_insert(run.id());
         }
     }
-    let mut text = format!("To resume the roll: bellwether rerun {}", job.name);
+    let mut remedies = Vec::new();
+    let mut add = |kind: RemedyKind, purpose: String, command: String| {
+        remedies.push(JobRemedy::new(kind, purpose, command));
+    };
+    add(RemedyKind::Rerun, "To resume the roll".into(), format!("bellwether rerun {}", job.name));
     if let Some(run) = omitted {
-        let node = node_name(state, run);
-        let id = execution_id(state, run);
-        text += &format!(". To repeat it on {node} too: bellwether rerun {id}");
+        let purpose = format!("To repeat it on {} too", node_name(state, run));
+        let command = format!("bellwether rerun {}", execution_id(state, run));
+        add(RemedyKind::RerunLost, purpose, command);
     }
     if let Some(node) = absent {
-        text += &format!(". To go on without {node}, first: bellwether node drain {node}");
+        let purpose = format!("To go on without {node}, first");
+        add(RemedyKind::Drain, purpose, format!("bellwether node drain {node}"));
     }
-    text
+    remedies
 }
 
 /// Whether `incident` is that of a host which a roll has not reached, because it has stopped.

@@ -76,7 +76,7 @@ impl Recovery {
         let mut scheduler = Scheduler::default();
         scheduler.become_leader(&self.state, zones, self.now);
         // The missing records may have ended the pause, and started what it had deferred.
-        let deferring = self.state.paused().filter(|it| it.defers() && !it.skips).cloned();
+        let deferring = self.state.paused().filter(|it| it.keeps_due_times()).cloned();
         if deferring.is_some() {
             self.add(Record::Operation(Operation::Unpause));
         }

@@ -107,6 +107,7 @@ impl<'a> ApiView<'a> {
         let mut progress =
             Progress::of(self.state, job, due, &|it| self.scope.contains(it), &is_away)?;
         if !progress.advice.is_empty() && remedies::must_begin_again(self, job, due) {
+            progress.remedies.clear();
             progress.advice = "".into();
         }
         Some(progress)

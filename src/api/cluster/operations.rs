@@ -26,7 +26,7 @@ use crate::change::Change;
 use crate::error::{ApiError, ErrorCode};
 use crate::jobs::control::expiry;
 use crate::jobs::control::suspension::{Terms, about_offsets, about_queued};
-use crate::jobs::deferred::{self, keeps_due_times, pause_defers};
+use crate::jobs::deferred::{self, pause_defers};
 use crate::jobs::definition::{malformed, optional_object};
 use crate::jobs::dry_run::effect::children_in_pause;
 use crate::router::params::{NOTE, SKIP};
@@ -178,7 +178,7 @@ pub(crate) fn pause_object<'a>(view: &ApiView<'a>) -> PauseState<'a> {
         since: Some(Some(pause.since.wall())),
         until: pause.until.map(Second::wall),
         author: pause.author.as_str().into(),
-        defers: keeps_due_times(pause),
+        defers: pause.keeps_due_times(),
         ..PauseState::default()
     }
 }
@@ -201,7 +201,7 @@ pub(crate) fn pause(call: &Call<'_>) -> Handled {
     let mut about_current = Vec::new();
     if let Some(paused) = paused {
         let current = pause_terms(&paused.note, paused.until);
-        let is_alike = defers == keeps_due_times(paused);
+        let is_alike = defers == paused.keeps_due_times();
         if (current == wanted && is_alike) || current.prevail(call, wanted) {
             about_current.extend(current.kept(wanted));
             if !is_alike {
@@ -285,7 +285,7 @@ pub(crate) fn unpause(call: &Call<'_>) -> Handled {
     if call.has(&SKIP) {
         return set_paused(call, Operation::UnpauseSkipping, &after);
     }
-    if keeps_due_times(pause) {
+    if pause.keeps_due_times() {
         let jobs = view.state.jobs().filter(|job| deferred::first(view, job).is_some());
         after.deferred_jobs = jobs.count();
     }

@@ -4,14 +4,9 @@
 use bellwether_base::ident::Index;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_utc;
-use bellwether_scheduler::store::{Job, ParentResult, Paused, State};
+use bellwether_scheduler::store::{Job, Paused, State};
 
 use crate::ApiView;
-
-/// Whether the due times of `pause` follow `catchup` when it ends.
-pub(crate) fn keeps_due_times(pause: &Paused) -> bool {
-    pause.defers() && !pause.skips
-}
 
 /// Whether the current pause, or one that begins now, lets chains, rolls and offsets wait.
 pub(crate) fn pause_defers(state: &State) -> bool {
@@ -22,7 +17,7 @@ pub(crate) fn pause_defers(state: &State) -> bool {
 pub(crate) fn first(view: &ApiView<'_>, job: &Job) -> Option<Second> {
     let pause = view.state.paused()?;
     let now = view.now.wall.second();
-    if !keeps_due_times(pause) {
+    if !pause.keeps_due_times() {
         return view.state.owed_after_pause(job, now);
     }
     let due = view.scheduler.planned_runs(job)?.next_after(pause.since)?;
@@ -35,14 +30,7 @@ pub(crate) fn has_step(state: &State, job: &Job) -> bool {
         return false;
     }
     let mut origins = state.chained_of(job.id).filter_map(|end| state.origin(job.id, end));
-    origins.any(|origin| {
-        let Some(step) = &origin.step else { return false };
-        if job.runs_on_parent() {
-            return step.results.iter().any(|(_, result)| result.starts(job.parent_on()));
-        }
-        step.results.len() == origin.nodes.len()
-            && ParentResult::start_barrier(&step.results, job.parent_on())
-    })
+    origins.any(|origin| origin.step.is_some() && origin.starts_now(job))
 }
 
 /// The warning for a change that drops the deferred due times of `job`, if it has any.

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use bellwether_api_types::steps::{AWAITS_RELEASE, AWAITS_TURN};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
 use bellwether_cron::duration;
@@ -14,7 +13,7 @@ use bellwether_scheduler::store::{Execution, Impairment, Queue, RunState};
 use super::contact::contact;
 use super::holders;
 use crate::ApiView;
-use crate::types::{ActivityName, ExecutionState};
+use crate::types::{ActivityName, Awaited, ExecutionState};
 
 /// What a run is doing that has not ended, or still has a process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -161,6 +160,16 @@ impl OpenRun {
         }
     }
 
+    /// What it waits for in its chain or roll.
+    pub(crate) fn awaits(&self) -> Option<Awaited> {
+        match self.activity {
+            Activity::Queued(Wait::Parent) => Some(Awaited::Parent),
+            Activity::Queued(Wait::Roll) => Some(Awaited::Turn),
+            Activity::Queued(Wait::Release) => Some(Awaited::Release),
+            _ => None,
+        }
+    }
+
     /// When its node last responded, if nobody knows for that reason whether it has a process.
     pub(crate) fn unknown_since(&self) -> Option<Wall> {
         match self.activity {
@@ -215,8 +224,8 @@ impl OpenRun {
                 format!("spread starts it at {start}, {offset} after its due time")
             }
             Wait::Parent => "it waits until its parent_job has ended on its node".into(),
-            Wait::Roll => AWAITS_TURN.into(),
-            Wait::Release => AWAITS_RELEASE.into(),
+            Wait::Roll => "it waits for its turn in the roll".into(),
+            Wait::Release => "it waits for nothing more, and is about to start".into(),
             Wait::Unpause => "it waits for the end of the pause".into(),
             Wait::Turn => holders::awaited(view, self.execution.id())
                 .unwrap_or_else(|| "it waits until another run of the job has ended".into()),

@@ -175,6 +175,7 @@ fn progress(
     RunProgress {
         state: open.state,
         activity: open.name(),
+        awaits: open.awaits(),
         started_at: open.started,
         reason: open.reason(view),
         held_up: open.is_held_up(),

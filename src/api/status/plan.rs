@@ -12,7 +12,6 @@ use bellwether_scheduler::schedule::{Budget, JobTimeline, usual_duration};
 use bellwether_scheduler::store::{Job, State};
 
 use crate::index::order::Rank;
-use crate::jobs::deferred::keeps_due_times;
 use crate::jobs::read::placement::{Obstacles, Placement, is_on_node};
 use crate::types::{HostGroup, HostState, JobPlan, JsonStr, PlanStep, Progress, Stop};
 use crate::{ApiView, Scope};
@@ -187,7 +186,7 @@ fn step_of(state: &State, jobs: &[&Job], placement: &Placement<'_>) -> PlanStep 
 
 fn pause(state: &State) -> Option<Stop> {
     let pause = state.paused()?;
-    let effect = if keeps_due_times(pause) {
+    let effect = if pause.keeps_due_times() {
         "its due times are caught up afterwards, as far as catchup allows"
     } else {
         "its due times are not caught up, unless it is ephemeral"

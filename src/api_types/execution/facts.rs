@@ -10,7 +10,7 @@ use bellwether_job::fields::params::ParamValues;
 use bellwether_scheduler::store::{Ending, FinalState, Inputs, Reason, Skip};
 
 use crate::reason::start_errno;
-use crate::types::{ActivityName, Execution, ExecutionState, SkippedCount};
+use crate::types::{ActivityName, Awaited, Execution, ExecutionState, SkippedCount};
 
 /// Largest number of skipped due times that is shown exactly.
 const SKIPPED_MAX: u64 = 10_000;
@@ -20,6 +20,7 @@ pub(super) struct ExecutionFacts<'a> {
     pub(super) job_name: &'a str,
     pub(super) job_group: &'a str,
     pub(super) activity: Option<ActivityName>,
+    pub(super) awaits: Option<Awaited>,
     /// Empty for skipped due times, which have no node.
     pub(super) node_name: Cow<'a, str>,
     pub(super) group: Index,
@@ -93,6 +94,7 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             kill_at: run.kill_at,
             unknown_since: run.unknown_since,
             activity: run.activity.map(Into::into),
+            awaits: run.awaits.map(Into::into),
             job_group: run.job_group.into(),
             resolution: None,
             held_up: run.held_up,
@@ -130,6 +132,7 @@ mod tests {
         job_name: "backup",
         job_group: "",
         activity: None,
+        awaits: None,
         node_name: Cow::Borrowed("n1"),
         group: Index(17),
         attempt: 1,

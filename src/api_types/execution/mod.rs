@@ -12,7 +12,7 @@ use bellwether_scheduler::schedule::usual_duration;
 use bellwether_scheduler::store::{Execution, FireTrigger, Job, RunState, Skip, State, WorkValues};
 
 use crate::reason::{self, Cause};
-use crate::types::{self, ActivityName, ExecutionState};
+use crate::types::{self, ActivityName, Awaited, ExecutionState};
 use facts::ExecutionFacts;
 
 /// Options for the JSON objects of executions.
@@ -36,6 +36,8 @@ pub struct RunProgress {
     pub state: ExecutionState,
     /// What the run does, if it is open.
     pub activity: Option<ActivityName>,
+    /// What it waits for in its chain or roll.
+    pub awaits: Option<Awaited>,
     /// When it has started, or will or may have.
     pub started_at: Wall,
     /// Why it waits, or has not succeeded.
@@ -68,6 +70,7 @@ impl RunProgress {
         Self {
             state: name,
             activity: None,
+            awaits: None,
             started_at: execution.recorded_start(),
             reason: cause.map_or(String::new(), |cause| cause.describe(output)),
             held_up: false,
@@ -121,6 +124,7 @@ pub fn run_object<'a>(
         job_name: &job.name,
         job_group: group.map_or("", |group| &group.section),
         activity: progress.activity,
+        awaits: progress.awaits,
         node_name: node_name(state, execution.id()),
         group: execution.group,
         attempt: run.attempt,
@@ -201,6 +205,7 @@ pub fn skip_object<'a>(
         job_name: &job.name,
         job_group: "",
         activity: None,
+        awaits: None,
         node_name: skip_node_name(state, index, skip).unwrap_or_default(),
         group: index,
         attempt: 1,

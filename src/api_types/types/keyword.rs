@@ -43,6 +43,11 @@ macro_rules! keywords {
 pub(super) use keywords;
 
 impl<T: Word> Keyword<T> {
+    /// The value that `word` stands for.
+    pub fn of_word(word: JsonStr<'static>) -> Self {
+        T::from_word(word.raw()).map_or(Self::Unknown(word), Self::Known)
+    }
+
     /// The value, if this version knows it.
     pub fn known(&self) -> Option<T> {
         match self {
@@ -89,8 +94,7 @@ impl<T: Word> Serialize for Keyword<T> {
 
 impl<'de, T: Word> Deserialize<'de> for Keyword<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let word = JsonStr::deserialize(deserializer)?;
-        Ok(T::from_word(word.raw()).map_or(Self::Unknown(word), Self::Known))
+        JsonStr::deserialize(deserializer).map(Self::of_word)
     }
 }
 

@@ -62,7 +62,7 @@ pub use receivers::{
 pub use remedies::{JobRemedy, RemedyKind};
 pub use reruns::{Backfill, PastDueTime, RerunPreview, UndoneDueTime, UndoneWork};
 pub use runs::{
-    ActivityName, BriefExecution, BriefExecutions, Execution, ExecutionState, Resolution,
+    ActivityName, Awaited, BriefExecution, BriefExecutions, Execution, ExecutionState, Resolution,
     SkippedCount,
 };
 pub use stages::{Stage, StageKeys};

@@ -4,7 +4,7 @@ use bellwether_base::text::abridged;
 use bellwether_json::object::{is_default, json_struct};
 
 use super::keyword::keywords;
-use super::{JsonStr, Keyword};
+use super::{JobRemedy, JsonStr, Keyword};
 use crate::NAMED_MAX;
 
 keywords! {
@@ -39,6 +39,9 @@ json_struct! {
         /// The same for people, as a clause.
         pub text: JsonStr<'static>,
         /// What resumes a roll that has stopped.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub remedies: Vec<JobRemedy>,
+        /// The same for people, as sentences.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub advice: JsonStr<'static>,
     }

@@ -12,10 +12,12 @@ keywords! {
         Rerun = "rerun",
         /// It lets another node do the work that one has skipped, or begins a chain again.
         Run = "run",
-        /// It repeats a lost run.
+        /// It repeats a run that may have done its work, such as a lost one.
         RerunLost = "rerun_lost",
         /// It lets a drained node do its work.
         Undrain = "undrain",
+        /// It lets a roll go on without a node.
+        Drain = "drain",
         /// It acknowledges the incidents of one node.
         AcknowledgeNode = "acknowledge_node",
     }
@@ -24,11 +26,18 @@ keywords! {
 json_struct! {
     /// A command for the open incidents of a job, which would work now.
     pub struct JobRemedy {
-        /// rerun, run, rerun_lost, undrain or acknowledge_node.
+        /// rerun, run, rerun_lost, undrain, drain or acknowledge_node.
         pub kind: Keyword<RemedyKind>,
         /// When to use it, as the beginning of a sentence.
         pub purpose: JsonStr<'static>,
         /// The command line.
         pub command: JsonStr<'static>,
+    }
+}
+
+impl JobRemedy {
+    /// The remedy of this `kind`.
+    pub fn new(kind: RemedyKind, purpose: String, command: String) -> Self {
+        Self { kind: kind.into(), purpose: purpose.into(), command: command.into() }
     }
 }

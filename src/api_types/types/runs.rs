@@ -28,6 +28,18 @@ keywords! {
 }
 
 keywords! {
+    /// What a queued run of a chain or a roll waits for.
+    pub enum Awaited {
+        /// Its parent, which has not ended on its node.
+        Parent = "parent",
+        /// Its turn in a roll.
+        Turn = "turn",
+        /// Only the leader's release, now that its parent has ended or its turn has come.
+        Release = "release",
+    }
+}
+
+keywords! {
     /// Why an execution without a success no longer needs attention.
     pub enum Resolution {
         /// A retry or a rerun has done its work.
@@ -128,6 +140,9 @@ json_struct! {
         /// What the run is doing while it is open: queued, running, terminating or unknown.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub activity: Option<Keyword<ActivityName>>,
+        /// What the run waits for in its chain or roll: parent, turn or release.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub awaits: Option<Keyword<Awaited>>,
         /// The name of the group of the job, while the run is open.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub job_group: JsonStr<'a>,

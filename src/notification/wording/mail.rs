@@ -165,9 +165,12 @@ fn notification_text(
         line("All output:", &format!("bellwether output {id}"));
     }
     if facts.is_live() {
-        match facts.rerun_id(message.context).filter(|_| !facts.steps.is_stopped_roll) {
-            Some(id) => line("Run again:", &format!("bellwether rerun {id} -f")),
-            None => line("Details:", &format!("bellwether why {name}")),
+        if !facts.steps.is_stopped_roll
+            && let Some(id) = facts.rerun_id(message.context)
+        {
+            line("Run again:", &format!("bellwether rerun {id} -f"));
+        } else {
+            line("Details:", &format!("bellwether why {name}"));
         }
         if facts.is_about_open_incident() {
             let node = facts.node_among_others().map(|node| format!(" --node {node}"));

@@ -1,12 +1,12 @@
 //! What an alert says about the other hosts of a roll or a chain, and about the jobs that it stops.
 //! These hosts and jobs raise no alert of their own.
 
+use bellwether_api_types::clean_ups;
 use bellwether_api_types::steps::stopped_jobs;
 use bellwether_api_types::types::{Progress, StoppedJobs};
 use bellwether_base::text::escape_control;
 use bellwether_job::NotificationKind::{self, Failure, Missed, Reminder};
-use bellwether_job::ParentOn;
-use bellwether_scheduler::store::{DueTime, Execution, Job, Notification, State};
+use bellwether_scheduler::store::{Execution, Notification, State};
 
 #[derive(Default)]
 pub(crate) struct StepFacts {
@@ -37,7 +37,7 @@ impl StepFacts {
             && let Some(progress) = Progress::of(state, job, &due, &|_| true, &is_away)
         {
             facts.text += &format!(" Hosts: {}.", progress.text);
-            if !progress.advice.is_empty() && !gets_clean_up(state, job, &due) {
+            if !progress.advice.is_empty() && !clean_ups::is_coming(state, job, &due) {
                 facts.text += &format!(" {}.", progress.advice);
                 facts.is_stopped_roll = true;
             }
@@ -50,13 +50,4 @@ impl StepFacts {
         }
         facts
     }
-}
-
-/// Whether a clean-up follows `due`, and may undo the steps before `job`. It will have run when the
-/// alert is read, and a rerun of `job` alone is then refused.
-fn gets_clean_up(state: &State, job: &Job, due: &DueTime<'_>) -> bool {
-    let mut below = state.descendants(job.id).into_iter().filter_map(|id| state.job(id));
-    !job.timing.parent.is_empty()
-        && due.results().any(|(_, ending)| ending.was_tried())
-        && below.any(|it| it.parent_on() == ParentOn::Always && !it.facts.disabled)
 }

@@ -63,7 +63,7 @@ impl PastTimes<'_> {
         if former.facts.disabled {
             after = after.max(former.mark_after_disabling(former.disabled_until()?));
         }
-        let is_deferred = self.state.paused().is_some_and(|pause| pause.defers() && !pause.skips);
+        let is_deferred = self.state.paused().is_some_and(|pause| pause.keeps_due_times());
         let last = if is_deferred { now } else { self.state.owed_until(now) };
         let range = |after, last| undecided::between(timeline, after, last).before(None, timeline);
         let mut ranges = Vec::new();

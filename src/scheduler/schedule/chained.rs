@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Now;
-use bellwether_job::RunOn;
 
 use super::fire::{FireCause, NodeWait, Reach};
 use super::{CLAIMS_PER_DECISION, Decision, JOBS_PER_POLL, Scheduler};
@@ -73,9 +72,7 @@ impl Scheduler {
             {
                 // A second fire for one due time repeats the first, which must be applied before.
                 let is_first = followed.insert((step.original, origin.due));
-                // The job has become a barrier since it got this fire.
-                let is_early = spec.run_on != RunOn::Parent && !origin.is_complete();
-                if !is_first || is_early {
+                if !is_first || !origin.is_ready_for(job) {
                     continue;
                 }
             }

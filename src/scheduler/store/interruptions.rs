@@ -85,6 +85,11 @@ impl Paused {
         self.began != Index(0)
     }
 
+    /// Whether its due times follow `catchup` when it ends.
+    pub fn keeps_due_times(&self) -> bool {
+        self.defers() && !self.skips
+    }
+
     /// Whether it has more than the header of a snapshot holds.
     pub(super) fn has_details(&self) -> bool {
         self.until.is_some() || !self.author.is_empty() || self.defers() || self.skips

@@ -178,7 +178,7 @@ impl State {
         let Some(paused) = self.paused.take() else { return StateChange::Paused };
         // The due times after its planned end must run, however late this record is.
         let until = paused.until.map_or(wall, |until| wall.min(until.just_before()));
-        let skips = skips || paused.skips || !paused.defers();
+        let skips = skips || !paused.keeps_due_times();
         if rules::pause_decides(skips) {
             self.raise_marks(until.second());
         }

@@ -9,7 +9,6 @@ use bellwether_job::{Spec, ValidJob};
 use bellwether_scheduler::store::{Job, OneOffResult};
 
 use crate::ApiView;
-use crate::jobs::deferred::keeps_due_times;
 
 /// How long ago the time of a job without a `start_deadline` of its own may be, and still run.
 const PASSED_MAX: Duration = Duration::from_secs(3_600);
@@ -49,7 +48,7 @@ pub(super) fn of(view: &ApiView<'_>, stored: Option<&Job>, spec: &Spec) -> Optio
     if at > now || is_after(spec.schedule.as_bytes()) || !spec.parent_job.is_empty() {
         return None;
     }
-    let drops = view.state.paused().is_some_and(|pause| !keeps_due_times(pause));
+    let drops = view.state.paused().is_some_and(|pause| !pause.keeps_due_times());
     let is_suspended = spec.disabled || (drops && !spec.ephemeral);
     let is_excluded = spec.starts_at.is_some_and(|starts| at < starts.second())
         || spec.expires_at.is_some_and(|expires| expires.second() < at);

@@ -14,7 +14,7 @@ use bellwether_scheduler::store::{
 };
 
 use crate::ApiView;
-use crate::jobs::deferred::{self, keeps_due_times};
+use crate::jobs::deferred;
 use crate::runs::activity::OpenRun;
 use crate::runs::outcomes::{decisive, reason_of};
 use crate::runs::render::HistoryEntry;
@@ -274,7 +274,7 @@ fn was_paused(view: &ApiView<'_>, job: &Job, due: Second) -> bool {
     let is_paused = view
         .state
         .paused()
-        .filter(|pause| !keeps_due_times(pause))
+        .filter(|pause| !pause.keeps_due_times())
         .is_some_and(|pause| pause.since < due && pause.until.is_none_or(|until| due < until));
     !job.facts.ends.is_ephemeral() && (is_paused || view.state.former_pause(due).is_some())
 }

@@ -15,7 +15,6 @@ use super::explanation::{
     Account, Act, CatchupLimit, Circumstance, End, Ended, Event, Explained, Holder, Note, Outage,
     ParentEnd, ParentResult, Remedy, RunResult, Sequel, Skipped, Unstarted,
 };
-use crate::jobs::deferred::keeps_due_times;
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
 use crate::types::Stage;
@@ -204,7 +203,7 @@ impl Wording {
         if let Some(until) = until {
             text += &format!(" The pause ends at {}.", self.time(*until));
         }
-        if keeps_due_times(pause) {
+        if pause.keeps_due_times() {
             text += " Due times follow catchup when it ends, and chains continue.";
         }
         text

@@ -6,9 +6,9 @@
 
 use std::fmt;
 
+use bellwether_api_types::clean_ups::{self, is_same_host};
 use bellwether_base::time::Wall;
 use bellwether_cron::civil::format_utc;
-use bellwether_job::ParentOn;
 use bellwether_scheduler::run::launch::execution_id;
 use bellwether_scheduler::store::{DueTime, Execution, FireTrigger, Job};
 
@@ -39,12 +39,11 @@ impl<'a> Restart<'a> {
         let first = state.ancestors(job).last()?;
         let mut undone = runs.to_vec();
         undone.retain(|it| it.run.outcome().is_some_and(|ending| !ending.is_done()));
-        let time = job.due_for_children(due);
-        let mut below = state.descendants(job.id).into_iter().filter_map(|id| state.job(id));
-        let clean_up = below.find(|it| has_cleaned_up(view, it, time, &undone))?;
+        let clean_up = clean_ups::after(state, job, due, &undone)?;
         let clean_up = if view.scope.contains(clean_up) { &*clean_up.name } else { "a job" };
         let mut restart = Self { clean_up, first: &first.name, command: None };
         if view.scope.contains(first) {
+            let time = job.due_for_children(due);
             restart.command = Some(command(view, job, time, &undone, first));
         }
         Some(restart)
@@ -62,25 +61,6 @@ impl fmt::Display for Restart<'_> {
     }
 }
 
-/// Whether `job` is a clean-up that has followed one of the `undone` runs in the chain of `time`.
-fn has_cleaned_up(view: &ApiView<'_>, job: &Job, time: Wall, undone: &[Execution]) -> bool {
-    if job.parent_on() != ParentOn::Always {
-        return false;
-    }
-    let Some(due) = job.due_times().find(|due| job.parent_due_of(due) == Some(time)) else {
-        return false;
-    };
-    let mut started = due.executions().filter(|it| {
-        it.run.outcome().map_or(!it.run.awaits_parent(), |ending| ending.end.may_have_started())
-    });
-    let is_per_host = job.runs_on_parent() && job.facts.per_node;
-    started.any(|own| undone.iter().any(|it| !is_per_host || is_same_host(view, own, it)))
-}
-
-fn is_same_host(view: &ApiView<'_>, one: &Execution, other: &Execution) -> bool {
-    view.state.successor(one.run.node) == view.state.successor(other.run.node)
-}
-
 /// The command that repeats the job `first` wherever the `undone` runs of `job` need it.
 fn command(view: &ApiView<'_>, job: &Job, time: Wall, undone: &[Execution], first: &Job) -> String {
     let anew = format!("bellwether run {}", first.name);
@@ -90,7 +70,7 @@ fn command(view: &ApiView<'_>, job: &Job, time: Wall, undone: &[Execution], firs
     let mut runs = Vec::from_iter(original.results().map(|(execution, _)| execution));
     let mut between = view.state.ancestors(job).filter(|above| above.id != first.id);
     if first.facts.per_node && job.runs_on_parent() && between.all(Job::runs_on_parent) {
-        runs.retain(|run| undone.iter().any(|it| is_same_host(view, it, run)));
+        runs.retain(|run| undone.iter().any(|it| is_same_host(view.state, it, run)));
         runs.truncate(NAMED_MAX);
     } else if runs.len() > 1 {
         if original.trigger() == FireTrigger::Manual {

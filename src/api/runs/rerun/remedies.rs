@@ -46,11 +46,7 @@ pub(crate) enum NextStep {
 pub(crate) fn of_job(view: &ApiView<'_>, job: &Job) -> Vec<JobRemedy> {
     let mut remedies = Vec::new();
     let mut add = |kind: RemedyKind, purpose: String, command: String| {
-        remedies.push(JobRemedy {
-            kind: kind.into(),
-            purpose: purpose.into(),
-            command: command.into(),
-        });
+        remedies.push(JobRemedy::new(kind, purpose, command));
     };
     let name = &job.name;
     if can_rerun_undone(view, job) {

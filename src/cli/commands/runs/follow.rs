@@ -8,15 +8,14 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use bellwether_api_types::steps::{AWAITS_RELEASE, AWAITS_TURN};
 use bellwether_api_types::types::ExecutionState::Ended;
-use bellwether_api_types::types::{Explanation, HostState, Job};
+use bellwether_api_types::types::{Awaited, Explanation, HostState, Job};
 use bellwether_base::sort::StableSort;
 use bellwether_scheduler::store::FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
 use bellwether_sys::file::wait_readable;
 use bellwether_sys::signal::{Signal, SignalPipe};
 
-use super::lookup::{Execution, is_open, last_attempts, runs_of, waits};
+use super::lookup::{Execution, awaits, is_open, last_attempts, runs_of, waits};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, NO_RESPONSE};
 use crate::client::{ApiRequest, in_path};
@@ -64,7 +63,7 @@ pub(super) fn follow_group(
             unseen.retain(|run| !is_unstarted(run));
             let has_rest = !unseen.is_empty();
             // Nobody knows yet which of these is next, or whether any is.
-            unseen.retain(|run| run.reason != AWAITS_TURN && run.reason != AWAITS_RELEASE);
+            unseen.retain(|run| !awaits(run, Awaited::Turn) && !awaits(run, Awaited::Release));
             unseen.stable_sort_by_key(|run| {
                 (!hosts.contains(&run.node_name), waits(run), run.started_at, run.attempt)
             });
@@ -85,7 +84,7 @@ pub(super) fn follow_group(
                 place = format!(", host {} of {}", before + 1, last_attempts(&runs).len());
             }
             log::info!("run {id} on {}{place}", run.node_name);
-            if waits(run) && run.reason != AWAITS_RELEASE {
+            if waits(run) && !awaits(run, Awaited::Release) {
                 log::info!("{}", run.reason);
             }
             detach.is_at(&id);
@@ -141,8 +140,12 @@ fn conclude_roll(cx: &CliContext<'_>, path: &str, runs: &[&Execution]) -> Option
         return None;
     }
     log::error!("the roll has stopped: {}", progress.text);
-    for sentence in progress.advice.to_string().split_terminator(". ") {
-        log::info!("{}", sentence.replacen("To ", "to ", 1));
+    for remedy in &progress.remedies {
+        let mut purpose = remedy.purpose.to_string();
+        if let Some(initial) = purpose.get_mut(..1) {
+            initial.make_ascii_lowercase();
+        }
+        log::info!("{purpose}: {}", remedy.command);
     }
     let busy = runs.iter().filter(|run| !is_unstarted(run) && !run.nothing_to_do);
     Some(busy.map(|run| exit_code(run)).find(|code| *code != 0).unwrap_or(NOBODY_KNOWS))

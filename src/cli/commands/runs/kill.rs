@@ -3,18 +3,44 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use bellwether_api_types::steps::AWAITS_TURN;
-use bellwether_api_types::types::Job;
+use bellwether_api_types::types::{Awaited, Job};
 use bellwether_cron::one_off_time;
 
 use super::leftovers;
-use super::lookup::{Execution, is_open, is_run, run_with_id, waits};
+use super::lookup::{Execution, awaits, is_open, is_run, run_with_id, waits};
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, in_path, job_path};
 use crate::context::CliContext;
 
+/// How often the kill of a roll may come too late for the host that has the turn.
+const ROUNDS_MAX: u32 = 20;
+
+/// What one round of kills has achieved.
+#[derive(PartialEq, Eq)]
+enum Round {
+    Done,
+    /// A run of a roll has succeeded before its kill, so another host has the turn.
+    TurnHasPassed,
+}
+
 /// Ends runs, or all open runs of jobs. Where none is open, it ends what ended runs have left.
 pub(crate) fn kill(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
+    until_done(|| kill_once(cx))
+}
+
+fn until_done(mut round: impl FnMut() -> Result<Round, Failure>) -> Result<ExitCode, Failure> {
+    for _ in 0..ROUNDS_MAX {
+        if round()? == Round::Done {
+            return Ok(ExitCode::SUCCESS);
+        }
+    }
+    Err(Failure::refused(format!(
+        "the roll goes on: {ROUNDS_MAX} times, a run has ended before its kill; to hold the roll, \
+         disable its job"
+    )))
+}
+
+fn kill_once(cx: &CliContext<'_>) -> Result<Round, Failure> {
     let (action, of_process) = if cx.line.has("forget") {
         ("forget", "; its process goes on until you kill the run")
     } else {
@@ -47,7 +73,7 @@ pub(crate) fn kill(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     }
     // The kill of the host that has the turn stops a roll, so that a rerun can resume it.
     let awaits_turn = |run: &mut Execution| {
-        run.reason == AWAITS_TURN && cx.line.args.iter().all(|word| run.id != word.as_str())
+        awaits(run, Awaited::Turn) && cx.line.args.iter().all(|word| run.id != word.as_str())
     };
     let rolls = BTreeSet::from_iter(runs.extract_if(.., awaits_turn).map(|run| run.job_name));
     let mut unstopped = rolls.clone();
@@ -77,19 +103,20 @@ pub(crate) fn kill(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
             advise(cx, run);
         }
     }
-    // The turn has passed on in the meantime.
     if runs.iter().any(|run| unstopped.contains(&run.job_name)) {
-        return kill(cx);
+        return Ok(Round::TurnHasPassed);
     }
-    for job in rolls.iter().filter(|_| !cx.line.is_dry_run()) {
-        log::info!("the roll of {job} stops; to resume it: bellwether rerun {job}");
+    if !cx.line.is_dry_run() {
+        for job in &rolls {
+            log::info!("the roll of {job} stops; to resume it: bellwether rerun {job}");
+        }
     }
     let mut seen = BTreeSet::new();
     for run in left.iter().filter(|run| seen.insert(&run.id)) {
         leftovers::kill(cx, run)?;
     }
     // A run that has just ended by itself is no reason to let the others continue.
-    if idle.is_empty() { Ok(ExitCode::SUCCESS) } else { Err(Failure::refused(idle.join("\n"))) }
+    if idle.is_empty() { Ok(Round::Done) } else { Err(Failure::refused(idle.join("\n"))) }
 }
 
 /// Says what is left to do after the kill of `run`, if its job's schedule has wanted that run.
@@ -112,5 +139,24 @@ fn advise(cx: &CliContext<'_>, run: &Execution) {
     if run.trigger != "parent" && one_off_time(job.schedule.raw()).is_none() && !has_incident {
         log::info!("otherwise {job_name} becomes late");
         log::info!("to give the work up: bellwether ack {job_name} --reason TEXT");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kill_of_a_roll_follows_the_turn_only_so_often() {
+        for (passes, rounds, is_done) in
+            [(0, 1, true), (ROUNDS_MAX - 1, ROUNDS_MAX, true), (u32::MAX, ROUNDS_MAX, false)]
+        {
+            let mut count = 0;
+            let result = until_done(|| {
+                count += 1;
+                Ok(if count > passes { Round::Done } else { Round::TurnHasPassed })
+            });
+            assert_eq!((count, result.is_ok()), (rounds, is_done), "{passes} passes");
+        }
     }
 }

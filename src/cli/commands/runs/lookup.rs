@@ -2,7 +2,7 @@
 
 use bellwether_api::ErrorCode;
 use bellwether_api_types::types::ExecutionState::{self, Ended};
-use bellwether_api_types::types::{self, IncidentItem};
+use bellwether_api_types::types::{self, Awaited, IncidentItem};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::escape_control;
 use bellwether_scheduler::store::FinalState::Succeeded;
@@ -114,6 +114,11 @@ pub(super) fn is_open(run: &Execution) -> bool {
 pub(super) fn waits(run: &Execution) -> bool {
     let is_pending_retry = run.attempt > 1 && run.state.is(ExecutionState::Claimed);
     run.state.is(ExecutionState::Queued) || run.held_up || is_pending_retry
+}
+
+/// Whether a run of a chain or a roll waits for `what`.
+pub(super) fn awaits(run: &Execution, what: Awaited) -> bool {
+    run.awaits.as_ref().is_some_and(|awaited| awaited.is(what))
 }
 
 #[cfg(test)]

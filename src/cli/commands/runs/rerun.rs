@@ -1,11 +1,10 @@
 //! `bellwether rerun`: repeats a run, one due time, or the due times of a period.
 
-use std::fmt::Display;
 use std::process::ExitCode;
 
 use bellwether_api::{ErrorCode, listed};
 use bellwether_api_types::types::{
-    Backfill, Execution, ExecutionState, FailedDueTime, JsonStr, PauseState, RerunPlan,
+    Backfill, Execution, ExecutionState, FailedDueTime, JsonStr, Keyword, PauseState, RerunPlan,
     RerunPreview, UndoneDueTime, UndoneWork,
 };
 use bellwether_base::english::counted;
@@ -16,7 +15,7 @@ use bellwether_cron::moment::{self, Direction};
 use bellwether_scheduler::store::FinalState;
 
 use super::lookup::run_with_id;
-use super::start::{conclude_start, confirm_repetition, start};
+use super::start::{RepeatedTime, conclude_start, confirm_repetition, start};
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, REFUSED};
 use crate::client::{ApiRequest, in_path, job_path};
@@ -35,27 +34,26 @@ struct Planned {
     at: Wall,
     /// It ends where another parameter may follow.
     target: String,
-    /// What follows the due time in a message.
-    remark: String,
+    /// What a message says about it.
+    outcome: Option<Keyword<ExecutionState>>,
+    params: String,
 }
 
 impl Planned {
-    fn by_time(name: &str, at: Wall, outcome: &dyn Display) -> Self {
-        Self { at, target: due_path(name, at) + "&", remark: format!(" ({outcome})") }
+    fn by_time(name: &str, at: Wall, outcome: Keyword<ExecutionState>) -> Self {
+        Self { at, target: due_path(name, at) + "&", outcome: Some(outcome), params: String::new() }
     }
 
     fn of_undone(name: &str, due: &UndoneDueTime) -> Self {
-        let mut planned = Self::by_time(name, due.scheduled_for, &due.state);
+        let mut planned = Self::by_time(name, due.scheduled_for, due.state.clone());
         if !due.execution_id.is_empty() {
             planned.target = run_path(name, due.execution_id.raw());
         }
         planned.target += IF_UNDONE;
         if !due.state.is(MISSED) {
-            planned.remark.clear();
+            planned.outcome = None;
         }
-        if !due.params.is_empty() {
-            planned.remark += &format!(" with {}", due.params);
-        }
+        planned.params = due.params.to_string();
         planned
     }
 }
@@ -152,7 +150,7 @@ fn repeat_undone(cx: &CliContext<'_>, name: &str) -> Result<Option<u8>, Failure>
             if cx.line.args.iter().any(|word| word == name) {
                 match request(cx, name, &format!("{}/rerun?", job_path(name))) {
                     Err(failure) if failure.is(ErrorCode::BadQuery) => {}
-                    response => return conclude_start(cx, (name, ""), response?).map(Some),
+                    response => return conclude_start(cx, name, None, response?).map(Some),
                 }
             }
             return Err(Failure::usage(doubtful.join("\n")));
@@ -229,9 +227,9 @@ fn repeat(cx: &CliContext<'_>, run: &Execution<'_>) -> Result<u8, Failure> {
         warn_of_nodes(&preview.left_out_nodes);
         confirm_if_mended(cx, run, &preview.plan)?;
     }
-    let due = shown(cx, run.scheduled_for);
+    let due = RepeatedTime::new(shown(cx, run.scheduled_for));
     let target = run_path(name, run.id.raw());
-    conclude_start(cx, (name, &format!(" for {due}")), request(cx, name, &target)?)
+    conclude_start(cx, name, Some(&due), request(cx, name, &target)?)
 }
 
 /// Warns of what may surprise about a rerun of the job `name`.
@@ -276,21 +274,23 @@ fn by_time(cx: &CliContext<'_>, name: &str) -> Result<u8, Failure> {
     let RerunPreview { plan, backfill, .. } = &preview;
     let mut due_times = Vec::new();
     for due in &plan.due_times {
-        let mut planned = Planned::by_time(name, due.scheduled_for, &due.state);
+        let mut planned = Planned::by_time(name, due.scheduled_for, due.state.clone());
         if cx.line.has("since") {
             planned.target += IF_UNDONE;
         }
         due_times.push(planned);
     }
     for due in backfill.iter().flat_map(|backfill| &backfill.due_times) {
-        due_times.push(Planned::by_time(name, due.scheduled_for, &due.outcome));
+        let outcome = Keyword::of_word(due.outcome.clone());
+        due_times.push(Planned::by_time(name, due.scheduled_for, outcome));
     }
     // The agent then says what is wrong with this time.
     if let Some(at) = cx.line.option("at")
         && due_times.is_empty()
     {
         let response = request(cx, name, &(with_times(cx, &path) + "&"))?;
-        return conclude_start(cx, (name, &format!(" for {}", escape_control(at))), response);
+        let due = RepeatedTime::new(escape_control(at));
+        return conclude_start(cx, name, Some(&due), response);
     }
     warn_of_omissions(cx, plan);
     warn_of_nodes(&preview.left_out_nodes);
@@ -342,8 +342,9 @@ fn rerun_each(
 ) -> Result<u8, Failure> {
     let all = if backfill.is_some() { "all&" } else { "" };
     let mut started = Vec::new();
-    for (index, Planned { at, target, remark }) in due_times.iter().enumerate() {
-        let due = format!(" for {}{remark}", shown(cx, *at));
+    for (index, Planned { at, target, outcome, params }) in due_times.iter().enumerate() {
+        let due =
+            RepeatedTime { at: shown(cx, *at), outcome: outcome.clone(), params: params.clone() };
         let response = request(cx, name, &format!("{target}{all}"));
         if response.is_err()
             && index > 0
@@ -355,12 +356,12 @@ fn rerun_each(
         if cx.line.has("follow") {
             started.push((due, response?.buffered()?));
         } else {
-            conclude_start(cx, (name, &due), response?)?;
+            conclude_start(cx, name, Some(&due), response?)?;
         }
     }
     let mut code = 0;
     for (due, response) in started {
-        let last = conclude_start(cx, (name, &due), response)?;
+        let last = conclude_start(cx, name, Some(&due), response)?;
         code = if code == 0 { last } else { code };
     }
     Ok(code)

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use bellwether_api::EPHEMERAL_WARNING;
-use bellwether_api_types::types::{ConsequenceKind, ExecutionState, Job};
+use bellwether_api_types::types::{ConsequenceKind, ExecutionState, Job, Keyword};
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::fields::value::Texts;
+use bellwether_scheduler::store::FinalState;
 use bellwether_sys::random;
 
 use super::follow::follow_group;
@@ -45,7 +46,7 @@ pub(crate) fn run(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         let started = start(cx, || request(name));
         let response =
             started.map_err(|failure| cx.client.or_unknown(name, failure).about(name))?;
-        let last = conclude_start(cx, (name, ""), response)?;
+        let last = conclude_start(cx, name, None, response)?;
         code = if code == 0 { last } else { code };
     }
     Ok(ExitCode::from(code))
@@ -86,13 +87,46 @@ fn params(line: &CommandLine) -> Result<Texts, String> {
     Ok(values)
 }
 
+/// What a message says about the due time that a rerun repeats.
+#[derive(Default)]
+pub(super) struct RepeatedTime {
+    pub(super) at: String,
+    pub(super) outcome: Option<Keyword<ExecutionState>>,
+    /// The values of its parameters that are not the defaults.
+    pub(super) params: String,
+}
+
+impl RepeatedTime {
+    pub(super) fn new(at: String) -> Self {
+        Self { at, ..Self::default() }
+    }
+
+    fn is_missed(&self) -> bool {
+        self.outcome.as_ref().is_some_and(|it| it.is(ExecutionState::Ended(FinalState::Missed)))
+    }
+
+    /// As the end of a message, such as ` for 03:00 (failed) with DAY=1`.
+    fn in_words(&self, with_outcome: bool) -> String {
+        let mut words = format!(" for {}", self.at);
+        if with_outcome && let Some(outcome) = &self.outcome {
+            words += &format!(" ({outcome})");
+        }
+        if !self.params.is_empty() {
+            words += &format!(" with {}", self.params);
+        }
+        words
+    }
+}
+
 /// Says that the job `name` runs or what it waits for, or with `--follow` follows it to its end.
-/// `due` is the end of a message about a rerun, and empty for other runs. Returns the exit code.
+/// Only a rerun has a `repeated` due time. Returns the exit code.
 pub(super) fn conclude_start(
     cx: &CliContext<'_>,
-    (name, due): (&str, &str),
+    name: &str,
+    repeated: Option<&RepeatedTime>,
     response: ClientResponse,
 ) -> Result<u8, Failure> {
+    let due = repeated.map(|it| it.in_words(true)).unwrap_or_default();
     let path = job_path(name);
     let group = response.group;
     let is_needless = response.field("X-Unchanged").is_some();
@@ -116,12 +150,12 @@ pub(super) fn conclude_start(
         Some(group) if !cx.line.is_dry_run() => runs_of(cx, &path, group).unwrap_or_default(),
         _ => Vec::new(),
     };
-    let mut message = start_message((name, due), &runs);
+    let mut message = start_message((name, &due), &runs);
     let hosts = runs.iter().filter(|run| !is_unstarted(run) && run.attempt == 1).count();
     if job.rolling > 0 && hosts > 1 {
         let width = job.rolling;
-        // That is only the state of the hosts after the one that has stopped the roll.
-        let due = due.replace(" (missed)", "");
+        // Only the hosts after the one that has stopped the roll were missed.
+        let due = repeated.map(|it| it.in_words(!it.is_missed())).unwrap_or_default();
         message = format!(
             "{name} rolls over {hosts} hosts{due}, {width} at a time; follow it: \
              bellwether why {name}"

@@ -52,6 +52,17 @@ impl Origin {
         !ParentResult::start_barrier(results, on)
     }
 
+    /// Whether the fire of `child` can be claimed. A job that has become a barrier since it got the
+    /// fire waits for all results.
+    pub(crate) fn is_ready_for(&self, child: &Job) -> bool {
+        child.runs_on_parent() || self.is_complete()
+    }
+
+    /// Whether the claim of this fire would start a run of `child` now.
+    pub fn starts_now(&self, child: &Job) -> bool {
+        self.is_ready_for(child) && !self.starts_nothing(child)
+    }
+
     /// Whether the oldest form in a snapshot has all its fields.
     pub(in crate::store) fn is_plain(&self) -> bool {
         self.kind == FireKind::Ordinary && !self.is_missed && self.step.is_none()

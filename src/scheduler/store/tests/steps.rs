@@ -115,7 +115,7 @@ fn progress(rng: &mut Rng, state: &State) -> Option<Record> {
         if job.runs_on_parent() {
             claim.targets.clone_from(&origin.nodes);
         }
-        if job.runs_on_parent() || origin.is_complete() {
+        if origin.is_ready_for(job) {
             records.push(Record::Claim(claim));
         }
     }
