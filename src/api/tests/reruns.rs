@@ -1,5 +1,6 @@
 //! Tests of reruns: which due times they repeat, and on which nodes.
 
+use super::grid::{FIRST, act, cluster};
 use super::why::{at, define, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
@@ -536,6 +537,21 @@ fn of_the_fires_of_a_child_in_one_second_a_rerun_is_first_for_the_failed_one() {
             let wanted = format!(r#"200 | ~ "due_times":[] | ~ "lost":{lost}"#);
             world.talk(&[("GET /v1/jobs/child/rerun", &wanted)]);
         }
+    }
+}
+
+#[test]
+fn the_rerun_of_a_child_makes_up_for_no_other_fire_in_its_second() {
+    const RUN: &str = "POST /v1/jobs/a/run";
+    let child = ("b", r#""parent_job":"a","run_on":"parent","catchup":"all""#);
+    let mut world = cluster(1, &[FIRST, child]);
+    act(&mut world, &[RUN, "a n1 ok", "b n1 failed", RUN, "a n1 ok", "b n1 down"]);
+    for (state, is_missed) in [("failed", true), ("missed", false)] {
+        let runs = world.body(&format!("GET /v1/jobs/b/executions?state={state}"), 200);
+        let rerun = format!("POST /v1/jobs/b/executions/{}/rerun", runs[0]["id"].as_str().unwrap());
+        act(&mut world, &[&rerun, "b n1 ok"]);
+        let incidents = world.body("GET /v1/incidents?job=b", 200).to_string();
+        assert_eq!(incidents.contains(r#""kind":"missed""#), is_missed, "{state}: {incidents}");
     }
 }
 

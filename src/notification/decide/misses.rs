@@ -12,9 +12,7 @@ use bellwether_base::time::Wall;
 use bellwether_job::fields::recipient::recipients;
 use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_scheduler::schedule::is_miss_held;
-use bellwether_scheduler::store::{
-    Incident, Job, Notification, NotifiedAlert, Reason, State, Subject,
-};
+use bellwether_scheduler::store::{Incident, Job, Notification, NotifiedAlert, State, Subject};
 
 use super::examination::{Examination, HELD_CHECK_SECONDS};
 use super::reminders;
@@ -30,7 +28,8 @@ pub(super) fn examine(
 ) -> Examination {
     let mut findings = Examination::default();
     let open = job.map_or(&[][..], |job| job.incidents().open());
-    let misses: Vec<&Incident> = open.iter().filter(|it| is_notified(it)).collect();
+    let misses: Vec<&Incident> =
+        open.iter().filter(|it| it.is_unstarted() && !it.is_only_refusal()).collect();
     let wanted = if misses.is_empty() { BTreeMap::new() } else { intervals(rules) };
     let mut known = BTreeMap::new();
     for (key @ (_, to), alert) in state.notifications().notified_misses(id) {
@@ -67,18 +66,6 @@ pub(super) fn examine(
         }
     }
     findings
-}
-
-/// Whoever asks for a run on a drained node is notified at once.
-fn is_notified(incident: &Incident) -> bool {
-    if let Some(execution) = incident.last.execution()
-        && incident.first_run == Some(execution.id())
-        && execution.trigger.is_requested()
-        && execution.run.outcome().is_some_and(|ending| ending.reason == Some(Reason::Drained))
-    {
-        return false;
-    }
-    incident.is_unstarted()
 }
 
 /// Whether `to` gets an alert that `job` fails, which names the hosts that a roll has left out.

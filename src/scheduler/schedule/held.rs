@@ -31,6 +31,11 @@ enum Absentee {
 pub fn is_miss_held(state: &State, job: &Job, incident: &Incident, now: Wall) -> bool {
     let graces = graces_of(state, job, incident);
     let Some(end) = graces.iter().map(|grace| grace.end).max() else { return false };
+    // A silence has hidden a miss that no absence explains. It is sent when the silence ends.
+    let is_older = graces.iter().all(|grace| incident.since < grace.start);
+    if is_older && job.silence_at(incident.since).is_some() {
+        return false;
+    }
     (incident.since..end).contains(&now)
         || is_catching_up(state, job, incident)
         || !rules::grace_ends()

@@ -55,7 +55,13 @@ fn from_history(cx: &Context<'_>, has_miss_alert: bool) -> Incidents {
     due_times.reverse();
     due_times.stable_sort_by_cached_key(newest_record);
     let mut list = Incidents::default();
-    let mut past = Context { last_success: None, is_stored: false, has_node_rules: false, ..*cx };
+    let mut past = Context {
+        last_success: None,
+        is_stored: false,
+        has_node_rules: false,
+        has_steps: false,
+        ..*cx
+    };
     for due in &due_times {
         past.record = newest_record(due);
         past.wall = due.finished().unwrap_or(cx.wall);

@@ -352,14 +352,23 @@ impl State {
         self.save_before(id);
         let record = self.applying();
         let has_node_rules = self.has_node_rules();
+        let has_steps = self.has_steps(record);
         let has_room = self.incident_totals.open < OPEN_INCIDENTS_MAX;
         let is_deleted = !self.jobs.contains_key(&id);
         let Some(job) = self.jobs.get_mut(&id).or(self.deleted.get_mut(&id)) else { return };
         self.incident_totals.remove(job);
         let mut list = job.past_mut().incidents.take();
         let last_success = job.counts().last_success;
-        let cx =
-            Context { job, record, wall, last_success, has_room, is_stored: true, has_node_rules };
+        let cx = Context {
+            job,
+            record,
+            wall,
+            last_success,
+            has_room,
+            is_stored: true,
+            has_node_rules,
+            has_steps,
+        };
         change(&mut list, &cx);
         if is_deleted {
             list.end(&cx.end(Closure::Gone(Removed::Job)), |_| true);

@@ -232,7 +232,7 @@ impl Incidents {
         }
     }
 
-    fn position(&self, new: &Undone) -> Result<usize, usize> {
+    pub(super) fn position(&self, new: &Undone) -> Result<usize, usize> {
         self.open.binary_search_by(|open| open.key().cmp(&(new.kind, &new.values, new.node)))
     }
 

@@ -18,7 +18,7 @@ use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::fields::value::Texts;
 
-use super::record::{DueRange, SkipReason};
+use super::record::{DueRange, Reason, SkipReason};
 use super::runs::fires::Execution;
 use super::runs::summary::Summary;
 
@@ -117,6 +117,15 @@ impl Incident {
     /// Whether its work had no process: it was missed, or a cluster recovery has lost its records.
     pub fn is_unstarted(&self) -> bool {
         self.kind == IncidentKind::Missed || self.last.skip_reason().is_some()
+    }
+
+    /// Whether it has only one run, which a user has requested on a drained node. That user has
+    /// learnt of it from the response.
+    pub fn is_only_refusal(&self) -> bool {
+        let Some(execution) = self.last.execution() else { return false };
+        self.first_run == Some(execution.id())
+            && execution.trigger.is_requested()
+            && execution.run.outcome().is_some_and(|ending| ending.reason == Some(Reason::Drained))
     }
 
     fn key(&self) -> (IncidentKind, &WorkValues, Option<NodeId>) {

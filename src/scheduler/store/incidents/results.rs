@@ -14,7 +14,7 @@ use bellwether_job::{SpecReader, Status};
 
 use super::list::{Incidents, Undone};
 use super::{Cause, Closure, Incident, IncidentEnd, IncidentKind, Occurrence, WorkValues};
-use crate::store::jobs::Job;
+use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::step::ParentResult;
 use crate::store::record::{DueRange, Ending, FinalState, FireTrigger, Reason, Skip};
 use crate::store::rules;
@@ -73,6 +73,8 @@ pub(in crate::store) struct Context<'a> {
     pub(in crate::store) is_stored: bool,
     /// Whether the rules of [`Feature::NodeIncidents`](bellwether_job::Feature) apply.
     pub(in crate::store) has_node_rules: bool,
+    /// The same for [`Feature::Steps`](bellwether_job::Feature).
+    pub(in crate::store) has_steps: bool,
 }
 
 /// The nodes of the open incidents of a job, by their ids in these incidents.
@@ -135,7 +137,7 @@ impl Incidents {
             is_each_owed: cx.owes_each(kind, &WorkValues::Defaults),
             is_overtaken: false,
         };
-        self.add(undone, cx.has_room, cx.last_success);
+        self.note(undone, cx);
     }
 
     /// Opens or extends an incident if the last attempt `execution` has left its work undone.
@@ -162,6 +164,17 @@ impl Incidents {
             is_rerun: execution.trigger == FireTrigger::Rerun,
             is_overtaken: cx.is_overtaken(execution),
         };
+        self.note(undone, cx);
+    }
+
+    fn note(&mut self, undone: Undone, cx: &Context<'_>) {
+        // No message has named a mere refusal, so its incident must not seem older than the last.
+        if cx.has_steps
+            && let Ok(at) = self.position(&undone)
+            && self.open[at].is_only_refusal()
+        {
+            self.open[at].since = undone.since;
+        }
         self.add(undone, cx.has_room, cx.last_success);
     }
 
@@ -179,7 +192,10 @@ impl Incidents {
             if let Some(run) = done.run_for(incident) {
                 let is_each_owed = cx.owes_each(incident.kind, &incident.values);
                 let ends_all = !is_each_owed && done.follows(incident, cx.wall.second());
-                if !ends_all && let Some(repeated) = done.repeated(incident.node) {
+                if !ends_all
+                    && done.may_be_lacked_by(incident)
+                    && let Some(repeated) = done.repeated(incident.node)
+                {
                     incident.make_up(repeated);
                 }
                 if ends_all || (is_each_owed && incident.lacking.is_empty()) {
@@ -366,6 +382,24 @@ impl<'a> DoneWork<'a> {
         self.is_success
             && self.values == WorkValues::Defaults
             && self.last.group > incident.newest_claim
+    }
+
+    /// False if `incident` has misses, and the due time of this fire is certainly none of them. Its
+    /// second does not tell, because several fires of a child may share one.
+    fn may_be_lacked_by(&self, incident: &Incident) -> bool {
+        if !self.cx.has_steps || incident.kind != IncidentKind::Missed {
+            return true;
+        }
+        let job = self.cx.job;
+        let has_skip = self.due.skip.is_some_and(|RecordedSkip { skip, .. }| {
+            skip.reason.outcome() != FinalState::Skipped
+                && (incident.node.is_none() || incident.node == skip.node || !job.facts.per_node)
+        });
+        let is_missed = |execution: &Execution| {
+            execution.run.outcome().is_some_and(|ending| ending.end == FinalState::Missed)
+                && incident.node.is_none_or(|node| node == execution.run.node)
+        };
+        has_skip || job.may_lack_runs_of(self.due) || self.due.executions().any(is_missed)
     }
 
     /// The due times that this fire completes on `node`, if it is their first successful rerun.

@@ -101,6 +101,7 @@ pub(super) fn act(fleet: &mut Fleet, steps: &str) {
                 let id = text(&runs[0]["id"]);
                 fleet.post(&format!("/v1/jobs/a/executions/{id}/{verb}"), &Value::Null);
             }
+            ["silence", time] => drop(fleet.post("/v1/jobs/a/silence", &json!({ "for": time }))),
             ["ack"] => drop(fleet.post("/v1/jobs/a/ack", &json!({ "reason": "done" }))),
             ["remove", _] => {
                 assert_eq!(fleet.request(Method::Delete, &member(), &Value::Null).0, 200);
@@ -252,6 +253,28 @@ fn a_run_that_hangs_is_sent_when_the_failure_that_hid_it_is_over() {
         (&format!("{hang}, SSS, wait 600"), "failure long recovery"),
     ];
     check(&json!({ "warn_after": "15s" }), None, &rows);
+}
+
+#[test]
+fn a_miss_is_sent_although_its_incident_began_with_a_refusal_before_the_last_message() {
+    let backfill = "post /v1/jobs/a/rerun?all&at=2026-06-01T00:01:00Z";
+    let refused = format!("until 70, crash 3, drain 2, wait 30, {backfill}, wait 70");
+    let missed = format!("{refused}, crash 2, wait 30, undrain 2, SSS, wait 70");
+    let rows = [
+        (&*refused, "missed; missed on n2; missed on n3"),
+        (&missed, "missed missed; missed on n2; missed on n3"),
+    ];
+    check(&json!({ "schedule": DAILY }), None, &rows);
+}
+
+#[test]
+fn an_announced_stop_does_not_postpone_an_older_miss_that_a_silence_has_hidden() {
+    let stop = "until 150, stop 3, SSS, until 330";
+    let rows = [
+        (&*format!("silence 5m, {stop}"), "; missed on n3"),
+        (&format!("silence 5m, part 3 100, wait 20, SSS, {stop}"), "missed; missed on n3"),
+    ];
+    check(&json!({}), None, &rows);
 }
 
 #[test]

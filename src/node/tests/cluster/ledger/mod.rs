@@ -140,10 +140,13 @@ fn the_books_balance_in_rare_cases_with_an_operator() {
         (1_955, "a file returns during a pause that defers"),
         (2_159, "the end of a pause and a release into the queue are decided together"),
         (2_330, "a backfill replaces the retry of its due time"),
+        (2_493, "a silence has hidden a miss, and ends while the node has announced a stop"),
         (2_697, "two fires of a child share a second, and one is missed"),
         (2_789, "a leader that distrusts its clock sends a failure together with its recovery"),
+        (4_727, "a child has missed one of its fires in a second, and another one is rerun"),
         (5_171, "an acknowledgement cancels a catch-up, whose place a child then gets"),
         (6_197, "the newest due time of a parent is missed on one node, and open on another"),
+        (6_468, "a drained node misses two backfills, and another node's miss is sent in between"),
         (1_696_740_485, "the clock steps past an offset, and the next due time is caught up"),
         (1_992_155_426, "a job is acknowledged while its run is open on a node that has crashed"),
     ] {

@@ -137,7 +137,7 @@ impl<'a> Incident<'a> {
         }
         let is_over =
             if is_miss && value.is_none() && own.catchup_at(success.at.index) == Catchup::All {
-                self.outcomes.iter().all(|miss| self.is_made_up(miss))
+                self.outcomes.iter().all(|miss| self.is_made_up(miss, &own.outcomes))
             } else if success.is_rerun
                 && self.outcomes.iter().any(|it| it.due.until > success.at.clock)
             {
@@ -151,8 +151,17 @@ impl<'a> Incident<'a> {
         }
     }
 
-    fn is_made_up(&self, undone: &Outcome) -> bool {
-        let is_for_it = |it: &&&Outcome| it.at > undone.at && it.has_due_time_of(undone);
+    fn is_made_up(&self, undone: &Outcome, of_job: &[Outcome]) -> bool {
+        // A fire of a child may share its second with a range.
+        let repeats_fire = |rerun: &Outcome| {
+            let mut fires = of_job.iter().filter(|it| it.run.is_some() && !it.is_rerun);
+            rerun.parent_due.is_some() && fires.any(|fire| rerun.has_due_time_of(fire))
+        };
+        let is_for_it = |it: &&&Outcome| {
+            it.at > undone.at
+                && it.has_due_time_of(undone)
+                && (undone.run.is_some() || !repeats_fire(it))
+        };
         // The ranges of a child may share a second, and name no due time of its parent.
         let is_alike = |it: &&&Outcome| {
             let is_near = it.at < undone.at && undone.at.when.from - it.at.when.until < 1_000;
