@@ -1,6 +1,6 @@
 //! Tests of reruns: which due times they repeat, and on which nodes.
 
-use super::grid::{FIRST, act, cluster};
+use super::grid::{EACH, FIRST, act, cluster};
 use super::why::{at, define, hourly, pass, world};
 use super::*;
 use FinalState::{Failed, Killed, Lost, Succeeded, TimedOut};
@@ -552,6 +552,34 @@ fn the_rerun_of_a_child_makes_up_for_no_other_fire_in_its_second() {
         act(&mut world, &[&rerun, "b n1 ok"]);
         let incidents = world.body("GET /v1/incidents?job=b", 200).to_string();
         assert_eq!(incidents.contains(r#""kind":"missed""#), is_missed, "{state}: {incidents}");
+    }
+}
+
+#[test]
+fn a_child_that_is_disabled_in_a_pause_misses_only_what_its_parent_would_have_started() {
+    const RUN: &str = "POST /v1/jobs/a/run";
+    const DISABLE: &str = "POST /v1/jobs/b/disable";
+    let rows: [(&[&str], bool); 3] = [
+        (&["a n1 failed", "a n2 failed", DISABLE], false),
+        (&["a n1 ok", "a n2 ok", DISABLE], true),
+        (&["a n1 ok", DISABLE, "a n2 ok"], true),
+    ];
+    for (steps, is_missed) in rows {
+        let mut world = cluster(2, &[FIRST, EACH]);
+        act(&mut world, &[RUN, "a n1 ok", "a n2 ok", "b n1 ok", "b n2 ok"]);
+        pass(&mut world, 1);
+        act(&mut world, &[RUN, "POST /v1/pause"]);
+        pass(&mut world, 2);
+        act(&mut world, &steps[..2]);
+        pass(&mut world, 3);
+        act(&mut world, &[steps[2], "POST /v1/jobs/b/enable", "POST /v1/unpause"]);
+        let missed = world.body("GET /v1/jobs/b/executions?state=missed", 200)[0]["id"].clone();
+        assert_eq!(missed.is_string(), is_missed, "{steps:?}");
+        let Some(id) = missed.as_str() else { continue };
+        act(&mut world, &[&format!("POST /v1/jobs/b/executions/{id}/rerun")]);
+        let child = world.state.job_named("b").unwrap();
+        let rerun = child.open_reruns().next().unwrap();
+        assert_eq!(child.inputs(rerun.group).unwrap().parent_due, Some(at(1)), "{steps:?}");
     }
 }
 

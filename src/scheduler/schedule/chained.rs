@@ -72,7 +72,8 @@ impl Scheduler {
             {
                 // A second fire for one due time repeats the first, which must be applied before.
                 let is_first = followed.insert((step.original, origin.due));
-                if !is_first || !origin.is_ready_for(job) {
+                let is_dropped = !reach.may_claim && origin.is_only_record(job);
+                if !is_first || is_dropped || !origin.is_ready_for(job) {
                     continue;
                 }
             }

@@ -20,6 +20,8 @@ use crate::tests::turns::Turn;
 pub(super) struct Chains {
     /// The fires that children have got and no record has decided, and since when.
     pub(super) pending: BTreeMap<(JobId, Index), Wall>,
+    /// What these have followed after the last record.
+    origins: BTreeMap<(JobId, Index), Origin>,
     /// All that they have ever got.
     given: BTreeSet<(JobId, Index)>,
     /// The fires that have succeeded on all their nodes at once.
@@ -59,6 +61,12 @@ impl Oracle {
         let told = Vec::from_iter(self.state.chained());
         let pending = Vec::from_iter(self.chains.pending.keys().copied());
         assert_eq!(pending, told, "a child gets each fire once, and keeps it until it is decided");
+        self.chains.origins.clear();
+        for (id, end) in told {
+            if let Some(origin) = self.state.origin(id, end) {
+                self.chains.origins.insert((id, end), origin.clone());
+            }
+        }
     }
 
     /// Checks that the children of `job` have a fire after the success of `run`. Those that wait
@@ -159,6 +167,17 @@ impl Oracle {
             }
         };
         if starts { Signal::Start } else { Signal::Stop }
+    }
+
+    /// Whether the pending fire `end` of a child with this `spec` is more than the record that its
+    /// parent has not started it.
+    pub(super) fn has_work(&self, spec: &Spec, child: JobId, end: Index) -> bool {
+        let origin = self.chains.origins.get(&(child, end));
+        let Some(Origin { is_missed: false, step: Some(step), .. }) = origin else { return true };
+        if spec.run_on != RunOn::Parent {
+            return self.starts_barrier(spec, step);
+        }
+        step.results.iter().any(|(_, result)| result.starts(spec.parent_on))
     }
 
     /// Whether the release of `run`, which has waited for its parent, has skipped it for that.

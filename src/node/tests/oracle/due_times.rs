@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use bellwether_base::ident::JobId;
+use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::{Second, Wall};
 use bellwether_cron::{self as cron, JobTraits, Zone};
 use bellwether_job::node_files::Source;
@@ -227,8 +227,9 @@ impl Oracle {
                 && old.expires_at.is_some_and(|at| at.second() < now));
         if put.facts.disabled || spec.parent_job.is_empty() {
             // The end of a parent's run may have been recorded after the decisions for the edit.
-            let mut owed =
-                self.chains.pending.keys().filter(|(id, _)| *id == job.id).count() as u64;
+            let is_owed =
+                |&&(id, end): &&(JobId, Index)| id == job.id && self.has_work(&spec, id, end);
+            let mut owed = self.chains.pending.keys().filter(is_owed).count() as u64;
             owed += u64::from(is_late);
             self.edits.misses = Some((job.id, job.counts().missed_count + owed));
         }

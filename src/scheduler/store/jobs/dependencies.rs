@@ -98,13 +98,11 @@ impl Chains {
         }
     }
 
-    /// Removes all pending fires of the job and returns their number.
-    pub(super) fn drop_owed(&mut self, id: JobId) -> usize {
-        let owed = self.owed.remove(&id).unwrap_or_default();
-        for &end in &owed {
+    /// Removes all pending fires of the job.
+    pub(super) fn drop_owed(&mut self, id: JobId) {
+        for end in self.owed.remove(&id).unwrap_or_default() {
             self.origins.remove(&(id, end));
         }
-        owed.len()
     }
 
     /// All pending fires: the child job, and the record that ended the parent's fire. In order.
@@ -243,8 +241,7 @@ impl State {
         if self.has_room_for_pending(id) {
             self.add_pending(id, end, origin);
         } else if let Some(child) = self.job(id) {
-            // The child misses no work, and a rerun of that miss would ignore the parent's result.
-            if !origin.is_missed && origin.is_complete() && origin.starts_nothing(child) {
+            if origin.is_complete() && origin.is_only_record(child) {
                 return;
             }
             let skip = self.skip_of_origin(child, origin, SkipReason::Backlog, end, wall);
@@ -292,11 +289,25 @@ impl State {
     /// Cancels the pending fires of a job that was just stored, if it is disabled or has no parent.
     pub(super) fn settle_chained(&mut self, id: JobId, index: Index, wall: Wall) {
         let Some(job) = self.jobs.get(&id) else { return };
-        if job.facts.disabled || job.timing.parent.is_empty() {
-            let count = self.chains.drop_owed(id);
-            if count > 0 {
-                self.miss(id, count as u32, SkipReason::Withdrawn, index, wall);
+        if !job.facts.disabled && !job.timing.parent.is_empty() {
+            return;
+        }
+        let mut count = 0;
+        let mut followed = index;
+        for end in self.chained_of(id) {
+            match self.origin(id, end) {
+                Some(origin) if origin.is_only_record(job) => {}
+                Some(origin) if origin.step.is_some() => {
+                    count += 1;
+                    followed = end;
+                }
+                Some(_) | None => count += 1,
             }
+        }
+        self.chains.drop_owed(id);
+        if count > 0 {
+            let skip = Skip { count, ..self.child_skip(id, SkipReason::Withdrawn, followed, wall) };
+            self.add_skip(skip, count.into(), false, index, wall);
         }
     }
 

@@ -52,6 +52,12 @@ impl Origin {
         !ParentResult::start_barrier(results, on)
     }
 
+    /// Whether `child` misses no work without this fire. As a miss, it would raise an alert, and
+    /// its rerun would follow an older due time of the parent once more.
+    pub(crate) fn is_only_record(&self, child: &Job) -> bool {
+        !self.is_missed && self.starts_nothing(child)
+    }
+
     /// Whether the fire of `child` can be claimed. A job that has become a barrier since it got the
     /// fire waits for all results.
     pub(crate) fn is_ready_for(&self, child: &Job) -> bool {

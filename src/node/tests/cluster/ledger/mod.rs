@@ -147,6 +147,7 @@ fn the_books_balance_in_rare_cases_with_an_operator() {
         (5_171, "an acknowledgement cancels a catch-up, whose place a child then gets"),
         (6_197, "the newest due time of a parent is missed on one node, and open on another"),
         (6_468, "a drained node misses two backfills, and another node's miss is sent in between"),
+        (10_599, "a child is disabled in a pause, in which its parent has not succeeded"),
         (1_696_740_485, "the clock steps past an offset, and the next due time is caught up"),
         (1_992_155_426, "a job is acknowledged while its run is open on a node that has crashed"),
     ] {
