@@ -49,10 +49,11 @@ export function rerunUndoneButton(job, { label, isLight, attributes } = {}) {
     const omissions = omissionsOf(undone);
     if (!dueTimes.length) return null;
     const all = dueTimes.length + earlier.length;
-    if (all === 1 && dueTimes[0].state !== "missed" && !omissions.length) {
+    const withEarlier = [...earlier, ...dueTimes.filter((due) => due.earlier_failures)];
+    const since = withEarlier.map((due) => due.scheduled_for).sort()[0];
+    if (all === 1 && dueTimes[0].state !== "missed" && !omissions.length && !since) {
       return { ...rerunOfRun(job, dueTimes[0].execution_id), isLight };
     }
-    const since = earlier[0]?.scheduled_for;
     const offer = () => [checkbox("all",
       `Rerun ${count(all, "due time")}, with the earlier failures since ${short(since)}`)];
     return {
@@ -90,21 +91,22 @@ async function changesOf(name, withEarlier) {
     const undone = await readUndone(name);
     const dueTimes = [...(withEarlier ? undone.earlier : []), ...undone.due_times];
     dueTimes.sort((one, next) => Date.parse(one.scheduled_for) - Date.parse(next.scheduled_for));
-    if (dueTimes.length) return dueTimes.map((due) => rerun(name, due));
+    if (dueTimes.length) return dueTimes.map((due) => rerun(name, due, withEarlier));
     throw new Error(omissionsOf(undone)[0] ?? "There is nothing that can be rerun now");
   } catch (failure) {
     return [{ subject: name, failure }];
   }
 }
 
-function rerun(job, due) {
+function rerun(job, due, withEarlier) {
   const subject = `${job} for ${nameOf(due)}`;
   const { execution_id: id, scheduled_for: at } = due;
+  const isPartial = Boolean(due.earlier_failures) && !withEarlier;
   return {
     job,
     subject,
     path: id ? path("jobs", job, "executions", id, "rerun") : path("jobs", job, "rerun"),
-    parameters: id ? { if_undone: true } : { if_undone: true, at },
+    parameters: id ? { if_undone: true, last_failures: isPartial } : { if_undone: true, at },
     startsRun: true,
     done: `A rerun of ${subject} was requested.`,
     unchanged: `${subject} needs no rerun.`,

@@ -340,6 +340,8 @@ pub(crate) const FORCE_RERUN: RouteParam =
     flag("force", "Rerun even in a pause, after a clean-up, or if a lost run may still be running");
 pub(crate) const IF_UNDONE: RouteParam =
     flag("if_undone", "Start nothing if the work is done or under way; X-Unchanged then says so");
+pub(crate) const LAST_FAILURES: RouteParam =
+    flag("last_failures", "Leave out the nodes that have failed again or recovered since");
 pub(crate) const DUE_AT: RouteParam =
     time("at", "The due time to repeat, or its day; a callback needs none");
 pub(crate) const ALL_DUE: RouteParam =

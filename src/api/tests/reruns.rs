@@ -584,6 +584,38 @@ fn a_child_that_is_disabled_in_a_pause_misses_only_what_its_parent_would_have_st
 }
 
 #[test]
+fn a_rerun_of_the_job_repeats_only_the_last_failure_of_each_node() {
+    const MISSED: [FinalState; 2] = [Succeeded, FinalState::Missed];
+    const BOTH: [FinalState; 2] = [Failed, FinalState::Missed];
+    let rows: [(&[[FinalState; 2]], &[&[u32]]); 4] = [
+        (&[BOTH, BOTH, BOTH], &[&[2], &[2], &[1, 2]]),
+        (&[BOTH, MISSED], &[&[2], &[2]]),
+        (&[MISSED, BOTH], &[&[2], &[1, 2]]),
+        (&[[Failed, Failed], [Failed, Lost]], &[&[2], &[1]]),
+    ];
+    for (hours, wanted) in rows {
+        let mut world = cluster(2, &[("a", r#""schedule":"0 * * * *""#)]);
+        for (hour, ends) in (1..).zip(hours) {
+            fire(&mut world, hour, ends);
+        }
+        let preview = world.body("GET /v1/jobs/a/rerun", 200);
+        let preview: types::RerunPreview = serde_json::from_value(preview).unwrap();
+        let mut nodes = Vec::new();
+        for due in preview.undone.unwrap().due_times {
+            let only = if due.earlier_failures { "&last_failures" } else { "" };
+            let target = format!("executions/{}/rerun?if_undone{only}", due.execution_id);
+            let (group, started) = rerun(&mut world, &target);
+            for &on in &started {
+                world.end(group, on, Succeeded, b"");
+            }
+            nodes.push(started);
+        }
+        assert_eq!(nodes, wanted, "{hours:?}");
+        world.talk(&[("GET /v1/incidents", r#"200 | ! "kind":"failed" | ! "kind":"missed""#)]);
+    }
+}
+
+#[test]
 fn a_manual_run_does_not_become_a_due_time_by_a_failed_rerun() {
     let mut world = world();
     world.talk(&[(&hourly(""), "201"), ("POST /v1/jobs/a/run", "200")]);

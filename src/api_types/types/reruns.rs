@@ -70,6 +70,9 @@ json_struct! {
         /// The values that differ from the defaults of the parameters.
         #[serde(skip_serializing_if = "is_default")]
         pub params: ParamValues,
+        /// Whether it also has earlier failures of other nodes, which last_failures leaves out.
+        #[serde(skip_serializing_if = "is_default")]
+        pub earlier_failures: bool,
     }
 
     /// The due times of a schedule in a past period.

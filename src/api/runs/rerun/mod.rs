@@ -30,7 +30,9 @@ use crate::jobs::control::trigger::lacks_node;
 use crate::jobs::read::{render, stage};
 use crate::jobs::why::why_absent;
 use crate::response::etag::check_version;
-use crate::router::params::{ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN, IF_UNDONE};
+use crate::router::params::{
+    ALL_DUE, DUE_AT, DUE_BEFORE, DUE_SINCE, FORCE_RERUN, IF_UNDONE, LAST_FAILURES,
+};
 use crate::types::{Backfill, PastDueTime, RerunPreview, UndoneWork};
 use crate::{ApiAction, ApiView, Call, Handled, conflict};
 use planner::{Work, add_left_out, at_rerun, candidates, listed, shown, still_open};
@@ -360,6 +362,9 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, mut work: Work) -> Handl
         if !work.keep_undone(due) {
             return Ok(needless(call, job, ALREADY_DONE));
         }
+    }
+    if call.has(&LAST_FAILURES) {
+        work.keep_last_failures(job);
     }
     let claim = work.claim(call.view, job, due, call.has(&FORCE_RERUN))?;
     let warnings = Vec::from_iter(moved_warning(call.view, job));

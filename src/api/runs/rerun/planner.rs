@@ -16,7 +16,9 @@ use bellwether_scheduler::run::launch::{execution_id, node_name};
 use bellwether_scheduler::schedule::{
     RERUNS_MAX, Repeated, Rerun, Unsuccessful, after_parent, is_open, wanted_nodes,
 };
-use bellwether_scheduler::store::{Claim, DueTime, Execution, FireTrigger, Job};
+use bellwether_scheduler::store::{
+    Claim, DueTime, Execution, FireTrigger, Incident, IncidentKind, Job,
+};
 
 use super::clean_ups::Restart;
 use crate::ApiView;
@@ -47,6 +49,13 @@ impl Work {
 
     pub(super) fn only(repeated: Repeated) -> Self {
         Self { repeated, is_whole: false }
+    }
+
+    /// What a rerun that names only `job` repeats of `due`.
+    pub(super) fn of_job(job: &Job, due: &DueTime<'_>) -> Self {
+        let mut work = Self::only(Unsuccessful::of(job, due).lacking);
+        work.keep_last_failures(job);
+        work
     }
 
     /// The due time of `original`, and its work: on its node, and wherever else it lacks a success.
@@ -181,6 +190,34 @@ impl Work {
         self.repeated.runs.retain(|execution| !is_done_on(execution.run.node));
         !due.is_done() && !self.repeated.is_empty()
     }
+
+    /// Leaves out the nodes that have failed again or recovered since, unless there are no others.
+    pub(super) fn keep_last_failures(&mut self, job: &Job) {
+        let runs = &mut self.repeated.runs;
+        if runs.iter().any(|run| !is_earlier_failure(job, run)) {
+            runs.retain(|run| !is_earlier_failure(job, run));
+        }
+    }
+}
+
+/// Whether `run` has failed, and no incident of its node needs a success for its due time.
+fn is_earlier_failure(job: &Job, run: &Execution) -> bool {
+    let kind = run.run.outcome().as_ref().and_then(IncidentKind::of);
+    let is_retry = |it: Execution| it.run.node == run.run.node && it.run.is_waiting_retry();
+    let has_retry =
+        job.open_fires().any(|it| it.group == run.group && it.executions().any(is_retry));
+    if !job.facts.per_node || kind != Some(IncidentKind::Failed) || has_retry {
+        return false;
+    }
+    let due = run.due_second();
+    let needs_it = |incident: &Incident| match incident.kind {
+        _ if incident.node.is_some_and(|node| node != run.run.node) => false,
+        IncidentKind::Failed => incident.due.last == due,
+        // A miss stays one when its rerun has failed.
+        IncidentKind::Missed => run.trigger == FireTrigger::Rerun && incident.due.contains(due),
+        IncidentKind::Lost => false,
+    };
+    !job.incidents().open().iter().any(needs_it)
 }
 
 pub(super) fn still_open(job: &Job, due: &DueTime<'_>) -> ApiError {

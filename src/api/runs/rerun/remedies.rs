@@ -178,7 +178,7 @@ fn can_rerun_undone(view: &ApiView<'_>, job: &Job) -> bool {
     let mut wanted = undone::wanted(view, job);
     wanted.retain(|due| !is_open(job, due));
     for due in wanted.iter().take(RERUNS_MAX).rev() {
-        let work = Work::only(Unsuccessful::of(job, due).lacking);
+        let work = Work::of_job(job, due);
         let rerun = work.rerun(view, job, due);
         // Most due times lack the same nodes, and the newest one stands for them.
         if work.repeated.is_empty() || planned.contains(&rerun) {
@@ -200,7 +200,7 @@ fn restart_of_undone<'a>(view: &ApiView<'a>, job: &'a Job) -> Option<Restart<'a>
         return None;
     }
     let due = undone::wanted(view, job).into_iter().rfind(|due| !is_open(job, due))?;
-    Work::only(Unsuccessful::of(job, &due).lacking).restart(view, job, &due)
+    Work::of_job(job, &due).restart(view, job, &due)
 }
 
 /// Whether a clean-up has followed `due`, so that a rerun of `job` alone is refused.

@@ -68,7 +68,7 @@ pub(super) fn wanted<'a>(view: &ApiView<'a>, job: &'a Job) -> Vec<DueTime<'a>> {
 pub(super) fn repetition(view: &ApiView<'_>, job: &Job, wanted: &[DueTime<'_>]) -> Option<String> {
     let taken = Vec::from_iter(wanted.iter().filter(|due| !is_open(job, due)).take(RERUNS_MAX));
     for due in taken.into_iter().rev().filter(|due| is_listed_as_missed(view, job, due)) {
-        let work = Work::only(Unsuccessful::of(job, due).lacking);
+        let work = Work::of_job(job, due);
         if !work.repeated.is_empty() && !lacks_node(view, job, &work.rerun(view, job, due)) {
             return why_twice(view, job, &work.claim(view, job, due, false).ok()?);
         }
@@ -192,7 +192,7 @@ fn is_lacked_by(incidents: &[&Incident], job: &Job, due: &DueTime<'_>) -> bool {
 }
 
 fn add(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>, undone: &mut UndoneWork) {
-    let work = Work::only(Unsuccessful::of(job, due).lacking);
+    let work = Work::of_job(job, due);
     if work.repeated.is_empty() {
         return;
     }
@@ -209,14 +209,15 @@ fn is_listed_as_missed(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> bool
 }
 
 fn item(view: &ApiView<'_>, job: &Job, due: &DueTime<'_>) -> Option<UndoneDueTime> {
-    let lacking = Unsuccessful::of(job, due).lacking;
-    let run = lacking.runs.first();
+    let repeated = Work::of_job(job, due).repeated;
+    let run = repeated.runs.first();
     let shown = run.copied().map(HistoryEntry::Run).or_else(|| decisive(due))?;
     let FailedDueTime { scheduled_for, state, execution_id } = listed(view, due.at, &shown);
     let mut item = UndoneDueTime { scheduled_for, state, ..UndoneDueTime::default() };
     if let Some(run) = run {
         item.execution_id = execution_id;
         item.params = other_values(job, run);
+        item.earlier_failures = repeated != Unsuccessful::of(job, due).lacking;
     }
     Some(item)
 }

@@ -50,6 +50,9 @@ impl Planned {
             planned.target = run_path(name, due.execution_id.raw());
         }
         planned.target += IF_UNDONE;
+        if due.earlier_failures {
+            planned.target += "last_failures&";
+        }
         if !due.state.is(MISSED) {
             planned.outcome = None;
         }
@@ -196,8 +199,9 @@ fn warn_of_earlier(cx: &CliContext<'_>, name: &str, undone: &UndoneWork) {
         return;
     }
     let mut text = format!("this repeats the last of {} failures in a row", undone.failures);
-    if let Some(first) = undone.earlier.first() {
-        let since = shown(cx, first.scheduled_for);
+    let shared = undone.due_times.iter().filter(|due| due.earlier_failures);
+    if let Some(first) = undone.earlier.iter().chain(shared).map(|due| due.scheduled_for).min() {
+        let since = shown(cx, first);
         text += &format!("; for the earlier due times: bellwether rerun {name} --since {since}");
     }
     log::warn!("{text}");

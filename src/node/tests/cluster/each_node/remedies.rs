@@ -303,7 +303,7 @@ impl History {
         assert!(!due_times.is_empty(), "{WORKS}: rerun {job} finds nothing: {preview}");
         let path_of = |due: &Value| match text(&due["execution_id"]) {
             "" => format!("/v1/jobs/{job}/rerun?at={}", text(&due["scheduled_for"])),
-            run => format!("/v1/jobs/{job}/executions/{run}/rerun"),
+            run => format!("/v1/jobs/{job}/executions/{run}/rerun?last_failures"),
         };
         if let Some(due) = due_times.iter().rfind(|due| due["state"] == "missed") {
             let path = with_parameter(&path_of(due), "dry-run=effect");
