@@ -256,6 +256,16 @@ fn a_run_that_hangs_is_sent_when_the_failure_that_hid_it_is_over() {
 }
 
 #[test]
+fn a_recovery_does_not_hide_that_the_same_due_time_hangs_on_other_nodes() {
+    let lost = "next SSS 600, post /v1/jobs/a/run, cut 2 5, wait 30, next SSS";
+    let rows = [
+        (&*format!("{lost}, rerun 2, wait 200"), "failure recovery long"),
+        (&format!("{lost}, wait 200, rerun 2, wait 5"), "failure long"),
+    ];
+    check(&json!({ "warn_after": "2m" }), None, &rows);
+}
+
+#[test]
 fn a_miss_is_sent_although_its_incident_began_with_a_refusal_before_the_last_message() {
     let backfill = "post /v1/jobs/a/rerun?all&at=2026-06-01T00:01:00Z";
     let refused = format!("until 70, crash 3, drain 2, wait 30, {backfill}, wait 70");

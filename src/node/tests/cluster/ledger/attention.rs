@@ -228,9 +228,10 @@ impl Attention<'_> {
         }
     }
 
-    /// Whether a silence lies between two messages. What outlasts it is sent again.
+    /// Whether a silence lies between two messages, by the clocks. What outlasts it is sent again.
     fn is_stale(&self, old: &Message, new: &Message) -> bool {
-        self.story.jobs[self.job].silenced.may_be_on(span(old.at, new.at))
+        let since = self.story.earliest_clock(old.at);
+        self.story.jobs[self.job].silenced.may_be_on(span(since, new.at))
     }
 
     /// Whether undone work certainly keeps the alert `failure` open when `message` is sent.
@@ -262,7 +263,9 @@ impl Attention<'_> {
         let Some(last) = before.iter().rfind(|it| it.event == "failure") else { return false };
         self.incidents.iter().any(|incident| {
             let first = incident.first();
-            let is_new = first.at.index > last.index || self.story.has_wrong_clock(first.at.when);
+            let is_new = first.at.index > last.index
+                || self.story.has_wrong_clock(first.at.when)
+                || self.story.earliest_clock(last.at) < first.at.clock;
             first.end == End::Failed && first.node.is_some() && is_new && new.is_about(incident)
         })
     }

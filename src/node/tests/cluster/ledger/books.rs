@@ -60,11 +60,10 @@ enum Shown {
     Lost,
 }
 
-pub(super) fn balance(story: &Story, works: &[Work], accounts: &[Account]) -> Balance {
+pub(super) fn balance(story: &Story, all_works: &[Work], accounts: &[Account]) -> Balance {
     let mut balance = Balance::default();
     for (job, account) in accounts.iter().enumerate() {
-        let first = works.partition_point(|work| work.job < job);
-        let works = &works[first..works.partition_point(|work| work.job <= job)];
+        let works = works_of(all_works, job);
         let mut books = Books { story, job, works, account, balance: &mut balance };
         let mut misses = Vec::new();
         for work in works.iter().filter(|work| !work.is_manual) {
@@ -83,10 +82,25 @@ pub(super) fn balance(story: &Story, works: &[Work], accounts: &[Account]) -> Ba
             books.check_end(run);
         }
         books.check_ranges();
-        books.check_stops();
+        books.check_stops(all_works);
         attention::check(story, job, works, account, &mut balance);
     }
     balance
+}
+
+fn works_of(all: &[Work], job: usize) -> &[Work] {
+    &all[all.partition_point(|work| work.job < job)..all.partition_point(|work| work.job <= job)]
+}
+
+/// Whether a newer due time among the `works` of its job may have taken the place of `run`.
+fn may_be_replaced(story: &Story, works: &[Work], run: &Run) -> bool {
+    let open = story.may_be_open(run);
+    let work = Work { place: run.place, ..Work::new(run.job, run.due, run.claimed) };
+    story.rank_of(run) != Rank::Owed
+        && story.jobs[run.job].versions.may(open, |it| it.concurrency == Concurrency::Replace)
+        && (model::has_successor(story, works, &work, open)
+            || story.may_follow_twice(run.job, run.due)
+            || !(0..story.made_up).contains(&run.due))
 }
 
 impl Balance {
@@ -224,8 +238,9 @@ impl<'a> Books<'a> {
     }
 
     /// Checks that each last attempt of the parent that has failed is in the history of a child
-    /// that follows each node.
-    fn check_stops(&mut self) {
+    /// that follows each node. A run may fail before the kill that replaces it arrives; the child
+    /// then follows the newer run.
+    fn check_stops(&mut self, all_works: &[Work]) {
         let story = self.story;
         let job = &story.jobs[self.job];
         let Some(parent) = job.parent.filter(|_| job.keys.run_on == RunOn::Parent) else { return };
@@ -239,6 +254,7 @@ impl<'a> Books<'a> {
                 && !job.disabled.may_be_on(waits)
                 && story.nodes[last.node].removed.is_none()
                 && !story.was_killed(self.job, run.due)
+                && !may_be_replaced(story, works_of(all_works, parent), run)
             {
                 let is_recorded = self.account.history.iter().any(|line| {
                     line.is_stopped
@@ -425,18 +441,12 @@ impl<'a> Books<'a> {
 
     fn check_end(&mut self, run: &Run) {
         let story = self.story;
-        let job = &story.jobs[self.job];
         let last = run.last();
         let open = story.may_be_open(run);
         match last.end {
             Some(ProcessEnd::Killed) => {
                 let is_asked = story.was_killed(run.job, run.due);
-                let work = Work { place: run.place, ..Work::new(run.job, run.due, run.claimed) };
-                let may_be_replaced = story.rank_of(run) != Rank::Owed
-                    && job.versions.may(open, |it| it.concurrency == Concurrency::Replace)
-                    && (model::has_successor(story, self.works, &work, open)
-                        || story.may_follow_twice(run.job, run.due)
-                        || !(0..story.made_up).contains(&run.due));
+                let may_be_replaced = may_be_replaced(story, self.works, run);
                 self.count("replaced processes", !is_asked);
                 self.check(KILL_HAS_CAUSE, is_asked || may_be_replaced, run);
             }

@@ -29,14 +29,16 @@ pub(super) fn may_be_late(story: &Story, job: usize, works: &[Work], at: i64) ->
     }
     let acks = own.acks.iter().filter(|ack| ack.at.when.until < at);
     let acknowledged = acks.map(|ack| ack.at.when.from).max().unwrap_or(-FOREVER);
-    // A run that its node has not reported is no incident yet, so nobody can acknowledge it.
+    // A run that is open or unreported is no incident yet, so nobody can acknowledge it.
     let is_unheard = |work: &Work| {
         let runs = story.runs_for(work.job, work.due, work.place);
         let is_on_silent_node =
             runs.iter().any(|run| story.nodes[run.last().node].down.meets(moment(acknowledged)));
         let mut outcomes = own.outcomes.iter().filter(|it| it.due == moment(work.due));
-        outcomes
-            .any(|it| (it.end == End::Lost || is_on_silent_node) && it.at.when.until > acknowledged)
+        outcomes.any(|it| {
+            let counts = !it.is_rerun || it.end == End::Lost || is_on_silent_node;
+            counts && it.at.when.until > acknowledged
+        })
     };
     let is_overdue = |work: &Work| {
         let was_killed = story.was_killed(job, work.due);

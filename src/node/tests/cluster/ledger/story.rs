@@ -362,6 +362,12 @@ impl Story {
         self.wrong_clocks.iter().any(|(wrong, _)| wrong.meets(when))
     }
 
+    /// The earliest time that the clocks may have shown `at` that time.
+    pub(super) fn earliest_clock(&self, at: i64) -> i64 {
+        let wrong = self.wrong_clocks.iter().filter(|(when, _)| when.meets(moment(at)));
+        wrong.map(|(_, error_ms)| at + error_ms).fold(at, i64::min)
+    }
+
     /// The runs for a due time at a place.
     pub(super) fn runs_for(&self, job: usize, due: i64, place: Place) -> Vec<&Run> {
         let own = self.runs.iter().filter(|run| run.job == job && !run.is_former);

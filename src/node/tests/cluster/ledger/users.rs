@@ -446,7 +446,8 @@ impl Trial {
 
     fn wait_until_idle(&mut self) {
         let mut idle = 0;
-        for _ in 0..2_000 {
+        // Some thirty manual runs and reruns of 100 seconds each may wait for each other.
+        for _ in 0..8_000 {
             self.pass(500);
             let open = self.get("/v1/busy?output_size_limit=0&_end=1");
             idle = if open.is_some_and(|open| items(&open).is_empty()) { idle + 1 } else { 0 };

@@ -288,6 +288,26 @@ fn a_roll_is_not_resumed_after_its_clean_up() {
 }
 
 #[test]
+fn the_clean_up_of_a_roll_that_has_started_nowhere_is_reported_and_follows_the_rerun() {
+    let [first] = roll("", json!({}));
+    let mut jobs = [first, child("c", "a", "", ("any", "always"))];
+    jobs[1]["tags"] = json!({"node": "n6"});
+    let history = check(&jobs, &[(50, Away(4, 900))], "", "a4 a5 a6");
+    let messages = history.fleet.messages();
+    assert!(messages.iter().any(|it| it.event() == "missed" && it.names("c")), "{messages:?}");
+    check(&jobs, &[(50, Away(4, 100)), (200, Rerun("a", 1))], "a4@20 a5@21 a6@22 c6@23", "");
+}
+
+#[test]
+fn a_disabled_step_stops_its_clean_up_visibly_unless_it_has_started() {
+    let jobs = [first("", json!({})), child("b", "a", "", EACH), child("c", "b", "", CLEAN_UP)];
+    let mut history = check(&jobs, &[(65, Post("/v1/jobs/b/disable"))], FIRST_NIGHT, "");
+    assert_eq!(history.fleet.get("/v1/jobs/c?fields=state")["state"], "stopped");
+    let night = format!("{FIRST_NIGHT} b4@7 b5@7 b6@7 c4@8 c5@8 c6@8");
+    check(&jobs, &[(75, Post("/v1/jobs/b/disable"))], &night, "");
+}
+
+#[test]
 fn a_clean_up_for_all_hosts_gets_the_worst_result_also_after_a_catch_up() {
     let mut jobs = [first("FSS", json!({})), child("b", "a", "", ("any", "always"))];
     jobs[1]["tags"] = json!({"node": "n5"});
