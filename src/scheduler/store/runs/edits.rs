@@ -49,6 +49,8 @@ impl State {
     pub(super) fn adapt_returned(&mut self, id: JobId, run: RunId, wall: Wall) {
         self.hold_if_disabled(id, run, wall);
         self.follow_edit(id, run, wall);
+        // A run that is held has given up its place.
+        self.adapt_queue(id, self.applying(), wall);
     }
 
     fn queued_runs_of(&self, id: JobId) -> Vec<RunId> {

@@ -34,6 +34,13 @@ fn only_a_release_opens_a_waiting_retry_and_nothing_loses_it() {
         ("", "move 6.1.2 2", "Queued(Start) on 2", false),
         ("", "release 6.1.2; move 6.1.2 2", "Queued(Start) on 2", false),
         ("each lock=db", "release 6.1.2; move 6.1.2 1", "Queued(Start) on 1", false),
+        // The manual run must get the place, which `World::apply` checks.
+        (
+            "each queue=5",
+            "release 6.1.2; put a retries=2 each queue=5 off; claim 5 hand; move 6.1.2 1",
+            "Queued(Held) on 1",
+            false,
+        ),
         ("", "release 6.1.2; kill 6.1.2; move 6.1.2 1", "Open on 1", false),
         ("", "release 6.1.2; delete 5; move 6.1.2 1", "Open on 1", false),
         ("lock=db", "move 6.1.2 2", "Queued(Start) on 2", false),
