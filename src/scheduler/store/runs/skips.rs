@@ -10,6 +10,7 @@ use bellwether_job::{Feature, SpecReader};
 
 use super::fires::{Fire, FireKind, RunState};
 use crate::store::jobs::{Job, RecordedSkip};
+use crate::store::record::hindrance::Hindrance;
 use crate::store::record::{Claim, FinalState, FireTrigger, Reason, Skip, SkipReason};
 use crate::store::{SkippedTimes, State, StateChange};
 
@@ -86,7 +87,9 @@ impl State {
     ) {
         self.save_before(skip.job);
         let schema = self.schema();
-        let has_owed_work = Feature::OwedWork.is_in(schema);
+        // A late job is newer than that feature, even while a joining server closes the gates.
+        let has_owed_work = Feature::OwedWork.is_in(schema)
+            || skip.reason == SkipReason::Hindered(Hindrance::StoredLate);
         let Some(job) = self.jobs.get_mut(&skip.job) else { return };
         let past = job.past_mut();
         // These runs may have happened, so they count as errors instead of missed runs.
