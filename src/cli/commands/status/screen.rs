@@ -159,10 +159,10 @@ fn hints(cx: &CliContext<'_>, triage: &Triage) -> String {
     let causes = || triage.open.iter().filter(has_jobs).filter(|row| row.depth == 0);
     // Both are about the same row: whoever reads them takes them for alternatives.
     let undone = causes().find(|row| row.can_rerun || row.can_acknowledge);
-    let resumption = |row: &TriageRow| row.progress.clone().unwrap_or_default().advice;
-    if let Some(advice) = triage.open.iter().map(resumption).find(|it| !it.is_empty()) {
-        for sentence in advice.to_string().split(". ") {
-            lines += &format!("  {sentence}\n");
+    let resumption = |row: &TriageRow| row.progress.clone().unwrap_or_default().remedies;
+    if let Some(remedies) = triage.open.iter().map(resumption).find(|it| !it.is_empty()) {
+        for remedy in remedies {
+            lines += &format!("  {}: {}\n", remedy.purpose, remedy.command);
         }
     }
     if let Some(row) = undone.filter(|row| row.can_rerun && resumption(row).is_empty()) {
