@@ -367,7 +367,7 @@ mod tests {
         for (room, runs_left, wanted) in [
             (DiskSpace::Low, 4_300, "nearly full disk, so jobs cannot be changed; its reserve"),
             (DiskSpace::Low, 4_300, "lasts for about 4300 more runs"),
-            (DiskSpace::Low, 0, "it has no reserve, so runs stop when the disk is full"),
+            (DiskSpace::Low, 0, "it has no reserve to rely on, so runs may stop on a full disk"),
             (DiskSpace::Full, 1, "it starts no runs"),
         ] {
             let mut node = leader(&every_second());

@@ -82,7 +82,7 @@ impl Impairment {
     pub fn outlook(self, runs_left: Option<u32>) -> Option<String> {
         match (self, runs_left) {
             (Self::DiskLow, Some(0)) => {
-                Some("it has no reserve, so runs stop when the disk is full".into())
+                Some("it has no reserve to rely on, so runs may stop on a full disk".into())
             }
             (Self::DiskLow, Some(runs)) => {
                 Some(format!("its reserve lasts for about {}", counted(runs, "more run")))
