@@ -310,6 +310,10 @@ impl<'a> NotificationFacts<'a> {
             | NotificationKind::Silent => {
                 let tries = self.tries();
                 let took = self.took();
+                let at = match (ended, self.incident) {
+                    (None, Some(incident)) => self.clock.show(incident.last.at),
+                    (Some(_), _) | (None, None) => at,
+                };
                 format!(
                     "{name} failed{on} at {at}{occasion}{tries}{took}{}.",
                     self.reason(with_output)

@@ -36,6 +36,10 @@ pub(super) fn incident_of<'a>(job: &'a Job, notification: &Notification) -> Opti
             let misses = all().filter(|it| it.is_unstarted());
             misses.min_by_key(|it| it.since.0.abs_diff(notification.since.0))
         }
+        // A job from a backup has failed without a run in this cluster.
+        NotificationKind::Failure if run.is_none() => {
+            all().rfind(|it| it.kind == IncidentKind::Failed && it.last.run().is_none())
+        }
         NotificationKind::Failure | NotificationKind::Reminder => {
             let run = run?;
             let values = job.execution(run).map(|execution| WorkValues::of(job, &execution));
