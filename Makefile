@@ -200,7 +200,8 @@ install-service:
 		"$(DESTDIR)$(datadir)/bellwether/notify"
 	$(INSTALL) -d "$(DESTDIR)$(sysconfdir)/bellwether/jobs.d" "$(DESTDIR)$(sysconfdir)/bellwether/cron.d"
 	$(INSTALL) -m 755 packaging/notify/* "$(DESTDIR)$(datadir)/bellwether/notify"
-	for unit in bellwether.service bellwether-launcher.service; do \
+	for unit in bellwether.service bellwether-launcher.service bellwether-backup.service \
+		bellwether-backup.timer; do \
 		sed "s|@bindir@|$(bindir)|" packaging/systemd/$$unit >"$(DESTDIR)$(unitdir)/$$unit" || exit 1; \
 	done
 	$(INSTALL) -m 644 packaging/systemd/sysusers.conf "$(DESTDIR)$(sysusersdir)/bellwether.conf"

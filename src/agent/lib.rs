@@ -5,6 +5,7 @@
 //! decisions about the cluster, schedules and runs. The event loop never waits for a disk.
 #![forbid(unsafe_code)]
 
+mod backups;
 pub mod certificates;
 pub mod check;
 mod disk;
@@ -24,6 +25,7 @@ mod systemd;
 pub mod testing;
 mod timezone;
 
+pub use backups::backup_dir;
 pub use certificates::TlsFiles;
 pub use disk::audit::{AUDIT, hand_over_audit_log};
 pub use disk::datadir::{AGREED, Birth, GENESIS, LOCK, UNFINISHED, journal_settings};

@@ -131,6 +131,9 @@ pub enum Feature {
     /// A dependent job follows each node, the keys `parent_on` and `rolling`, and a pause that
     /// defers its due times.
     Steps,
+    /// A restore brings back suspensions, silences and a pause; a failed backup and an empty start
+    /// are standing problems.
+    Backups,
 }
 
 impl Feature {
@@ -182,7 +185,8 @@ impl Feature {
             | Self::UnsentCalls
             | Self::UndoneReruns
             | Self::YieldingRetries
-            | Self::Steps => 14,
+            | Self::Steps
+            | Self::Backups => 14,
         }
     }
 

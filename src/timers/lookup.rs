@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use bellwether_base::exec::unit::is_listed;
+use bellwether_base::exec::unit::{is_listed, timer_of};
 use bellwether_base::text::escape_control;
 use bellwether_scheduler::problems::UnitFiles;
 use bellwether_sys::file::read_limited;
@@ -105,7 +105,8 @@ impl UnitPath {
         Ok(names)
     }
 
-    /// The templates of services, and the services that one of `patterns` matches.
+    /// The templates of services, and the services that one of `patterns` matches. For each that
+    /// one names exactly, also the timer of the same name.
     ///
     /// # Errors
     /// If a directory cannot be read.
@@ -122,6 +123,14 @@ impl UnitPath {
                     services.masked.remove(&name);
                 }
                 services.names.insert(name);
+            }
+        }
+        for unit in patterns {
+            if services.names.contains(unit)
+                && let Some(timer) = timer_of(unit)
+                && self.0.iter().any(|dir| dir.join(&timer).symlink_metadata().is_ok())
+            {
+                services.names.insert(timer);
             }
         }
         Ok(services)
@@ -231,7 +240,11 @@ mod tests {
         }
         symlink(MASK, dirs[0].join("a2.service")).unwrap();
         symlink("/hidden/a3.service", dirs[0].join("a3.service")).unwrap();
-        let found = UnitPath(dirs.into()).services(&["a*".into()]).unwrap();
+        let path = UnitPath(dirs.into());
+        let named = path.services(&["a1.service".into(), "b.service".into()]).unwrap();
+        let names = ["a1.service", "a1.timer", "b.service", "t@.service"];
+        assert_eq!(Vec::from_iter(named.names), names);
+        let found = path.services(&["a*".into()]).unwrap();
         let names = ["a1.service", "a2.service", "a3.service", "t@.service"];
         assert_eq!(Vec::from_iter(found.names), names);
         assert_eq!(Vec::from_iter(found.masked), ["a2.service"]);

@@ -100,12 +100,11 @@ check "a crontab that cannot be read is named" grep 'crontab of admin: .*cron.al
 check "and hides no other" grep 'runs twice' /tmp/found
 rm /etc/cron.d/shop
 
-step "cron takes the backup, as the manual says"
-check "the recipe" sh -ec "$(block data.md 'Take a backup each night')"
-check "its line works" sh -ec "$(sed 's/^@daily root //' /etc/cron.d/bellwether-backup)"
+step "a restore of the daily backup leaves the files alone"
+check "the backup" systemctl start bellwether-backup
 before=$(versions)
 check "its restore skips the jobs of files" \
-    prints '3 skipped' bellwether restore --replace --yes /var/backups/jobs.backup
+    prints '3 skipped' bellwether restore --replace --yes /var/backups/bellwether/*.backup
 check "and changes none" test "$(versions)" = "$before"
 
 step "the playbook removes its jobs, and no others"

@@ -13,6 +13,7 @@ use mio::unix::SourceFd;
 use bellwether_api::SocketRole;
 use bellwether_api::host::ProblemKind;
 use bellwether_base::codec::Codec;
+use bellwether_base::ident::ClusterId;
 use bellwether_base::rng::stable_hash;
 use bellwether_base::time::Mono;
 use bellwether_job::fields::process::BASH;
@@ -22,6 +23,7 @@ use bellwether_scheduler::store::{Finding, ProblemCause, ProblemSubject};
 use bellwether_sys::watch::DirWatch;
 
 use super::{Agent, HOST};
+use crate::backups::Backups;
 use crate::{Account, AgentSettings, programs};
 use bellwether_crontab::running::{is_gone, is_running, running_lines, system_lines};
 use bellwether_timers::lookup::UnitPath;
@@ -57,17 +59,23 @@ pub(super) struct HostWatch {
     pub(super) proxy_user: Option<String>,
     /// When cron was last seen. At first that is the boot, so that a restart ends no problem.
     cron_seen: Mono,
+    backups: Option<Backups>,
 }
 
 impl HostWatch {
-    pub(super) fn new(settings: &AgentSettings) -> Self {
+    pub(super) fn new(settings: &AgentSettings, cluster: ClusterId) -> Self {
         let mut proxy_user = None;
         for (account, role) in &settings.guests.of_socket {
             if let (Account::User(name), SocketRole::Proxy) = (account, role) {
                 proxy_user = Some(name.clone());
             }
         }
-        Self { watch: None, proxy_user, cron_seen: Mono(0) }
+        Self {
+            watch: None,
+            proxy_user,
+            cron_seen: Mono(0),
+            backups: Backups::of(settings, cluster),
+        }
     }
 }
 
@@ -90,6 +98,9 @@ impl Agent<'_> {
         }
         let mut findings = self.files.findings();
         findings.extend(self.check_settings());
+        if let Some(backups) = &self.host.backups {
+            findings.extend(backups.findings());
+        }
         findings.extend(facts.check_default_user());
         if let Some(proxy) = &self.host.proxy_user {
             findings.extend(facts.check_proxy_user(proxy, &self.node.host().any_writer));
@@ -114,7 +125,8 @@ impl Agent<'_> {
                 || finding.cause == ProblemCause::SettingsInvalid
                 || finding.cause == ProblemCause::UserRefused && finding.job.is_empty()
                 || self.files.is_error(finding);
-            if !has_code {
+            // Only the leader knows whether a backup was restored.
+            if !has_code && finding.cause != ProblemCause::BackupUnrestored {
                 others.push(warning(finding, &finding.job, ""));
             }
         }

@@ -135,7 +135,7 @@ impl<'a> Agent<'a> {
             zones,
             timezone: settings.values.timezone.clone(),
             files: JobFiles::new(settings, now.mono),
-            host: HostWatch::new(settings),
+            host: HostWatch::new(settings, cluster),
             publisher: Publisher::default(),
             now,
             manager: ServiceManager::of_environment(now.mono),

@@ -7,8 +7,10 @@
 //! allowed to leave out the invalid ones.
 //!
 //! In a restore, the `reader` parses the body, the `plan` decides what is skipped or deleted,
-//! `settle` makes the last checks, and the `report` is the response.
+//! `decisions` what else comes back, `settle` makes the last checks, and the `report` is the
+//! response.
 
+mod decisions;
 mod dkron;
 mod locks;
 pub(super) mod plan;
@@ -20,6 +22,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::rc::Rc;
 
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::change::Times;
@@ -31,17 +34,19 @@ use super::jobs::edit::round_trip::keep_default_run_on;
 use super::response::stream::{BackupLines, FORMAT, Items, ResponseStream, VERSION};
 use super::router::idempotency;
 use super::router::params::{PARTIAL, REPLACE};
+use super::types::BackupHeader;
 use super::{ApiAction, ApiView, Call, Handled, JobStyle, Scope};
 use bellwether_base::ident::JobId;
 use bellwether_base::rng::{StableHash, mix};
 use bellwether_base::text::escape_control;
 use bellwether_http::{Body, BodyPiece, Response, Streamed};
 use bellwether_job::warnings::{lasting, limited};
-use bellwether_job::{Context, Draft, Hosts, Kept, Mode, RunOn, RunOnOrigin, Spec, traps};
+use bellwether_job::{Context, Counts, Draft, Hosts, Kept, Mode, RunOn, RunOnOrigin, Spec, traps};
 use bellwether_scheduler::store::{
     BACKUPS_MAX, JOBS_MAX, JobPut, RequestKey, RestoreCommit, RestorePart, Restored,
     STAGED_MAX_BYTES,
 };
+use decisions::{Decisions, FileJob};
 use plan::RestorePlan;
 use reader::{ObjectReader, ReadStep, TextPosition, malformed};
 use report::RestoreResults;
@@ -63,6 +68,8 @@ const FREED_AT_ONCE: usize = 16 * 1024;
 pub(super) const WARNED_MAX: usize = 1_000;
 /// The memory that a restore is taken to need for an invalid job, in bytes.
 const REFUSED_BYTES: usize = 512;
+const WITHOUT_FILE: &str =
+    "the job does not run until its node has joined this cluster with its file";
 
 /// The rights of the caller of a restore, as far as they decide whose restore comes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -99,8 +106,11 @@ pub struct Restore {
     refused: Vec<ApiError>,
     /// The number of further invalid jobs.
     refused_more: usize,
-    /// The names of the jobs that files of nodes define. Only these files can bring them back.
-    of_files: Vec<String>,
+    /// The number of jobs that files of nodes define. Only these files can bring them back.
+    of_files: usize,
+    /// Those of them that stay as they are, or do not exist.
+    skipped: Vec<String>,
+    decisions: Decisions,
     /// Whether invalid jobs are left out.
     partial: bool,
     /// The number of these jobs that did not exist when they were read.
@@ -163,7 +173,9 @@ pub(super) fn restore(call: &Call<'_>) -> Handled {
         without_hosts: Vec::new(),
         refused: Vec::new(),
         refused_more: 0,
-        of_files: Vec::new(),
+        of_files: 0,
+        skipped: Vec::new(),
+        decisions: Decisions::new(),
         partial,
         new: 0,
         warnings: BTreeMap::new(),
@@ -222,12 +234,14 @@ impl Restore {
     /// # Errors
     /// 409 if a dry run has too much to say.
     pub fn needs(&mut self, view: &ApiView<'_>, part: &RestorePart) -> Result<bool, ApiError> {
-        let about_request = if self.plan.is_dry {
-            self.warnings.remove(&part.put.name).unwrap_or_default()
+        let needs = if part.is_of_file() && view.state.job_named(&part.put.name).is_none() {
+            !self.plan.is_dry
+        } else if self.plan.is_dry {
+            let about_request = self.warnings.remove(&part.put.name).unwrap_or_default();
+            self.plan.take(view, part, about_request)?
         } else {
-            Vec::new()
+            self.plan.take(view, part, Vec::new())?
         };
-        let needs = self.plan.take(view, part, about_request)?;
         if needs {
             self.staged += 1;
         }
@@ -298,13 +312,16 @@ impl Restore {
                 ReadStep::Done if self.choose_hosts(view)? || self.refuse_waiting()? => continue,
                 ReadStep::Done => return self.check_refused().map(|()| ReadStep::Done),
             };
-            if !self.reader.is_array() && self.is_edge(&object, position)? {
+            if !self.reader.is_array() && self.is_edge(view, &object, position)? {
                 continue;
             }
             let name = object.get("name").and_then(Value::as_str).map(str::to_owned);
             if self.plan.skips(view, &object) {
-                self.skip(name.as_deref().unwrap_or_default(), position)?;
-                continue;
+                let name = shown_name(name.as_deref().unwrap_or_default());
+                let Some(part) = self.file_part(view, id, name, object, position)? else {
+                    continue;
+                };
+                return Ok(ReadStep::Item(Box::new(part)));
             }
             match self.part(view, id, object) {
                 Ok((part, awaits_parent_hosts)) => {
@@ -331,7 +348,8 @@ impl Restore {
     pub fn commit(&self, view: &ApiView<'_>, id: u64) -> Result<RestoreCommit, Response> {
         self.check_count(view)?;
         let jobs = u32::try_from(self.jobs()).ok();
-        Ok(RestoreCommit { restore: id, jobs, replace: self.replace })
+        let foreign = self.decisions.foreign.clone();
+        Ok(RestoreCommit { restore: id, jobs, replace: self.replace, foreign })
     }
 
     /// Frees some of the names, which are not needed after the last job. Freeing a million names at
@@ -355,7 +373,8 @@ impl Restore {
             unchanged: self.plan.take_unchanged(),
             warnings: std::mem::take(&mut self.warnings),
             left_out: std::mem::take(&mut self.refused).into_iter(),
-            skipped: std::mem::take(&mut self.of_files).into_iter(),
+            skipped: std::mem::take(&mut self.skipped).into_iter(),
+            about_cluster: std::mem::take(&mut self.decisions.about_cluster),
             differences: std::mem::take(&mut self.plan.differences),
         };
         let items = Items::Restored(results);
@@ -369,6 +388,7 @@ impl Restore {
     /// Whether `object` is the first or the last line of a backup.
     fn is_edge(
         &mut self,
+        view: &ApiView<'_>,
         object: &Map<String, Value>,
         position: TextPosition,
     ) -> Result<bool, ApiError> {
@@ -387,13 +407,17 @@ impl Restore {
                 let why = format!("the version of a backup must be {VERSION}");
                 return Err(malformed(position, &why));
             }
+            let header = BackupHeader::deserialize(object)
+                .map_err(|error| malformed(position, &escape_control(&error.to_string())))?;
+            self.decisions = Decisions::of(view, &header, self.plan.editor.is_admin)
+                .map_err(|error| position.locate(error))?;
             self.is_backup = true;
             return Ok(true);
         }
         if !object.contains_key("end") {
             return Ok(false);
         }
-        let jobs = self.names.len() + self.of_files.len() + self.refused.len() + self.refused_more;
+        let jobs = self.names.len() + self.of_files + self.refused.len() + self.refused_more;
         if number("jobs") != Some(jobs as u64) {
             let why = format!("the last line gives another number of jobs than {jobs}");
             return Err(malformed(position, &why));
@@ -442,16 +466,61 @@ impl Restore {
         Ok(true)
     }
 
-    /// Passes over the job of a file.
-    fn skip(&mut self, name: &str, position: TextPosition) -> Result<(), ApiError> {
-        if self.of_files.len() >= JOBS_MAX {
+    /// Passes over the job of a file, but returns the part that brings back its decisions.
+    fn file_part(
+        &mut self,
+        view: &ApiView<'_>,
+        id: u64,
+        name: String,
+        object: Map<String, Value>,
+        position: TextPosition,
+    ) -> Result<Option<RestorePart>, ApiError> {
+        self.of_files += 1;
+        if self.of_files > JOBS_MAX {
             let message = format!("at most {JOBS_MAX} jobs are restored at once");
             return Err(position.locate(ApiError::new(ErrorCode::TooManyJobs, message)));
         }
-        let name = shown_name(name);
-        self.plan.rows_bytes += size_of::<String>() + name.len();
-        self.of_files.push(name);
-        Ok(())
+        let mut warnings = Vec::new();
+        let mut job = None;
+        let exists = view.state.job_named(&name).is_some();
+        // The warnings tell the state of any job, which a caller with a scope must not learn.
+        let restores_decisions = self.plan.editor.is_admin && !self.plan.is_written();
+        if restores_decisions {
+            job = self.decisions.file_job(view, object, &mut warnings).unwrap_or_else(|error| {
+                warnings =
+                    vec![format!("this skips its suspension and silences: {}", error.message)];
+                None
+            });
+        }
+        if restores_decisions && !exists {
+            warnings.push(WITHOUT_FILE.to_owned());
+        }
+        self.name_decisions(&name, warnings);
+        if job.is_none() || !exists {
+            self.plan.rows_bytes += size_of::<String>() + name.len();
+            self.skipped.push(name);
+        }
+        let Some(FileJob { put, decisions }) = job else { return Ok(None) };
+        self.plan.depend_on(view, &put.name);
+        let part = RestorePart {
+            restore: id,
+            put,
+            counts: Counts::default(),
+            created: None,
+            updated: None,
+            decisions: Some(Box::new(decisions)),
+        };
+        check_schema(view, &part, position)?;
+        self.check_size(view, &part, position)?;
+        Ok(Some(part))
+    }
+
+    /// Puts the `warnings` about the decisions of the job `name` before its others.
+    fn name_decisions(&mut self, name: &str, warnings: Vec<String>) {
+        if !warnings.is_empty() {
+            self.plan.rows_bytes += name.len() + warnings.iter().map(String::len).sum::<usize>();
+            self.warnings.entry(name.to_owned()).or_default().splice(..0, warnings);
+        }
     }
 
     /// Counts an invalid job.
@@ -614,6 +683,8 @@ impl Restore {
         }
         self.plan.check_set(view, job.spec())?;
         self.plan.locks.add(&put, view.state.job_named(&name))?;
+        let mut about_silences = Vec::new();
+        let decisions = self.decisions.of_job(view, &name, &kept, &mut about_silences)?;
         match self.names.entry(name) {
             Entry::Vacant(place) => place.insert(false),
             Entry::Occupied(_) => {
@@ -630,9 +701,9 @@ impl Restore {
         let more = more.chain(super::jobs::notify::recipients::notify_warnings(view, job.spec()));
         let more = more.chain(translated).chain(about_deferred(view, &put));
         self.warn(&put, more.chain(job.warnings).collect());
-        let created = kept.created_at;
-        let updated = kept.updated_at;
-        let part = RestorePart { restore: id, put, counts: kept.counts, created, updated };
+        self.name_decisions(&put.name, about_silences);
+        let Kept { counts, created_at: created, updated_at: updated, .. } = kept;
+        let part = RestorePart { restore: id, put, counts, created, updated, decisions };
         Ok((part, job.awaits_parent_hosts))
     }
 

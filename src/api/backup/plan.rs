@@ -255,7 +255,7 @@ impl RestorePlan {
         warnings: Vec<String>,
     ) -> Result<bool, ApiError> {
         let put = &part.put;
-        if self.prune || self.is_dry {
+        if (self.prune || self.is_dry) && !part.is_of_file() {
             let link = JobLink {
                 parent: put.timing.parent.clone(),
                 is_ephemeral: put.facts.ends.is_ephemeral(),
@@ -265,7 +265,8 @@ impl RestorePlan {
         // Another caller may have taken the name since the job was read. The commit then fails.
         let stored = view.state.job_named(&put.name).filter(|job| self.editor.scope.contains(job));
         // A restore that replaces all jobs deletes those that it does not store.
-        let same = stored.filter(|job| !self.replace && put.leaves_unchanged(job));
+        let may_be_same = !self.replace && part.decisions.is_none();
+        let same = stored.filter(|job| may_be_same && put.leaves_unchanged(job));
         if !self.is_dry {
             if let Some(job) = same {
                 let unchanged = UnchangedJob { id: job.id, version: job.version };

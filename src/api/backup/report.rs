@@ -44,6 +44,8 @@ pub(crate) struct RestoreResults {
     pub(crate) left_out: std::vec::IntoIter<ApiError>,
     /// The names of the jobs of files.
     pub(super) skipped: std::vec::IntoIter<String>,
+    /// The rows that are about no job, each with its warning.
+    pub(super) about_cluster: Vec<(RestoreResult, String)>,
     /// What has changed in replaced jobs, by name.
     pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
 }
@@ -61,7 +63,13 @@ impl RestoreResults {
         } else if let Some(job) = self.next_by_name() {
             self.write_job(view, has_node, job, out);
         } else if let Some(name) = self.skipped.next() {
-            RestoredJob::new(&name, RestoreResult::Skipped).write_json(out);
+            let warnings = JsonStr::all(self.warnings.remove(&name).unwrap_or_default());
+            RestoredJob { warnings, ..RestoredJob::new(&name, RestoreResult::Skipped) }
+                .write_json(out);
+        } else if let Some((result, warning)) = self.about_cluster.pop() {
+            let warnings = JsonStr::all([warning]);
+            let result = result.into();
+            RestoredJob { warnings, result, ..RestoredJob::default() }.write_json(out);
         } else {
             let error = self.left_out.next()?;
             let row = RestoredJob {

@@ -7,13 +7,16 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-use bellwether_base::ident::{Index, JobId, RunId};
+use bellwether_base::ident::{ClusterId, Index, JobId, RunId};
+use bellwether_base::time::{Second, Wall};
 use bellwether_job::warnings::TagLookup;
 use bellwether_job::{Counts, Kept, render, render_kept};
 use bellwether_json::object::ToJson;
 use bellwether_json::pretty::Pretty;
 use bellwether_scheduler::schedule::Budget;
-use bellwether_scheduler::store::{Backup, BackupStep, Job, Killed, State};
+use bellwether_scheduler::store::{
+    Backup, BackupStep, Job, Killed, Servers, SettledBackups, State,
+};
 
 use super::fields::Fields;
 use crate::backup::report::RestoreResults;
@@ -24,7 +27,7 @@ use crate::jobs::read::render::JobStyle;
 use crate::jobs::read::state;
 use crate::jobs::why::reply::WhyReply;
 use crate::runs::render::{HistoryEntry, Style};
-use crate::types::{BackupFooter, BackupHeader, JobGroup};
+use crate::types::{BackupFooter, BackupHeader, BackupPause, JobGroup};
 use crate::{ApiView, Scope};
 
 /// Size of a piece, in bytes. Its last object may exceed this, and its budget may end it early.
@@ -366,10 +369,24 @@ impl BackupLines {
             copy = state.begin_backup().map(|backup| (state, backup));
         }
         let state = copy.as_ref().map_or(view.state, |(state, _)| state);
+        let id = |cluster: &ClusterId| format!("{:016x}", cluster.0).into();
+        let SettledBackups { until, restored } = state.settled_backups();
+        let Servers { cluster, voters, .. } = state.servers();
+        let names = voters.iter().filter_map(|voter| state.last_name(*voter));
+        let servers = names.map(|name| name.to_owned().into()).collect();
         let head = BackupHeader {
-            cluster: format!("{:016x}", state.servers().cluster.0).into(),
+            acknowledged_until: if *until == Wall::default() { None } else { Some(*until) },
+            cluster: id(cluster),
             format: FORMAT.into(),
             index: state.applied().0,
+            pause: state.paused().map(|pause| BackupPause {
+                author: pause.author.clone().into(),
+                note: pause.note.clone().into(),
+                skips: !pause.keeps_due_times(),
+                until: pause.until.map(Second::wall),
+            }),
+            restored: restored.iter().map(id).collect(),
+            servers,
             time: view.now.wall,
             version: VERSION,
         };
@@ -388,12 +405,15 @@ impl BackupLines {
             None => (view.state, &self.backup),
         };
         let step = backup.step(state, &mut |job| {
+            let status = job.status();
             let kept = Kept {
-                counts: Counts { status: job.status(), ..job.counts() },
+                acknowledged: status.is_failure() && job.incidents().open().is_empty(),
+                counts: Counts { status, ..job.counts() },
                 created_at: Some(job.created),
                 updated_at: Some(job.updated),
                 anchor: Some(job.anchor),
                 decided_until: Some(job.decided_until),
+                silences: job.silences().unended(view.now.wall).map(render::silence).collect(),
             };
             render_kept(&job.spec, &kept, out);
             out.push(b'\n');

@@ -294,7 +294,7 @@ impl World {
             ApiAction::Restore(mut restore) => match self.restore(&mut restore, &request.body) {
                 Ok(response) => response,
                 Err(response) => {
-                    let nothing = store::RestoreCommit { restore: 1, jobs: None, replace: false };
+                    let nothing = store::RestoreCommit::new(1, None);
                     self.apply(Record::RestoreCommit(nothing));
                     response
                 }

@@ -587,7 +587,8 @@ fn a_child_that_is_disabled_in_a_pause_misses_only_what_its_parent_would_have_st
 fn a_rerun_of_the_job_repeats_only_the_last_failure_of_each_node() {
     const MISSED: [FinalState; 2] = [Succeeded, FinalState::Missed];
     const BOTH: [FinalState; 2] = [Failed, FinalState::Missed];
-    let rows: [(&[[FinalState; 2]], &[&[u32]]); 4] = [
+    type Hours = &'static [[FinalState; 2]];
+    let rows: [(Hours, &[&[u32]]); 4] = [
         (&[BOTH, BOTH, BOTH], &[&[2], &[2], &[1, 2]]),
         (&[BOTH, MISSED], &[&[2], &[2]]),
         (&[MISSED, BOTH], &[&[2], &[1, 2]]),

@@ -2,10 +2,12 @@
 
 use serde_json::Value;
 
+use bellwether_base::ident::ClusterId;
 use bellwether_base::time::Wall;
 use bellwether_cron::civil;
 use bellwether_json::object::json_struct;
 use bellwether_json::rfc3339;
+use bellwether_scheduler::store::SettledBackups;
 
 use super::keyword::keywords;
 use super::{JsonStr, Keyword};
@@ -13,17 +15,43 @@ use super::{JsonStr, Keyword};
 json_struct! {
     /// The first line of a backup.
     pub struct BackupHeader {
+        /// Up to when the backups of other clusters were acknowledged.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(with = "rfc3339")]
+        pub acknowledged_until: Option<Wall>,
         /// The id of the cluster, in hexadecimal.
         pub cluster: JsonStr<'static>,
         /// The name of the format.
         pub format: JsonStr<'static>,
         /// The journal index of the last change that the backup has.
         pub index: u64,
+        /// The pause of the cluster, if it had one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub pause: Option<BackupPause>,
+        /// The ids of the clusters of which this one has restored a backup.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub restored: Vec<JsonStr<'static>>,
+        /// The names of the voters.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub servers: Vec<JsonStr<'static>>,
         /// When the backup was made.
         #[serde(with = "rfc3339")]
         pub time: Wall,
         /// The version of the format.
         pub version: u64,
+    }
+
+    /// The pause in a backup.
+    pub struct BackupPause {
+        /// Who requested it.
+        pub author: JsonStr<'static>,
+        /// Why.
+        pub note: JsonStr<'static>,
+        /// Whether its end drops its due times.
+        pub skips: bool,
+        /// When it ends by itself.
+        #[serde(with = "rfc3339")]
+        pub until: Option<Wall>,
     }
 
     /// The last line of a backup.
@@ -38,9 +66,10 @@ json_struct! {
     pub struct RestoredJob<'a> {
         /// The name of the job, if it is known.
         pub name: Option<JsonStr<'a>>,
-        /// created, replaced, unchanged, removed, left_out or skipped.
+        /// created, replaced, unchanged, removed, left_out or skipped; or pause or servers.
         pub result: Keyword<RestoreResult>,
-        /// Messages about parts of the definition that do not work as written.
+        /// Messages about parts of the definition that do not work as written, and about what
+        /// becomes of a suspension, a silence or a pause.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub warnings: Vec<JsonStr<'a>>,
         /// Why the job was left out.
@@ -81,7 +110,32 @@ keywords! {
         Unchanged = "unchanged",
         /// A file of a node defines the job, so a restore does not.
         Skipped = "skipped",
+        /// This is no job. Its warning says what becomes of the pause in the backup.
+        Pause = "pause",
+        /// This is no job. Its warning names the servers in the backup that this cluster lacks.
+        Servers = "servers",
     }
+}
+
+impl BackupHeader {
+    /// `None` if the line names no cluster.
+    pub fn cluster_id(&self) -> Option<ClusterId> {
+        parse_cluster(&self.cluster)
+    }
+
+    /// The backups that are no problem once this one is restored.
+    pub fn settles(&self) -> SettledBackups {
+        let clusters = self.restored.iter().chain([&self.cluster]);
+        let restored = clusters.filter_map(parse_cluster).collect();
+        let until = self.acknowledged_until.unwrap_or_default();
+        let mut limited = SettledBackups::default();
+        limited.add(&SettledBackups { until, restored });
+        limited
+    }
+}
+
+fn parse_cluster(id: &JsonStr<'_>) -> Option<ClusterId> {
+    u64::from_str_radix(id.raw(), 16).ok().map(ClusterId)
 }
 
 impl<'a> RestoredJob<'a> {

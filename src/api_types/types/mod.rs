@@ -29,7 +29,9 @@ mod status;
 mod timeline;
 mod triage;
 
-pub use backup::{BackupFooter, BackupHeader, JobDifference, RestoreResult, RestoredJob};
+pub use backup::{
+    BackupFooter, BackupHeader, BackupPause, JobDifference, RestoreResult, RestoredJob,
+};
 pub use caller::{CallerRole, Identity};
 pub use cluster::{
     AgentStatus, AuditItem, Health, Member, MemberCounts, MemberRole, MemberStatus, NodeCondition,

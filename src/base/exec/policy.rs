@@ -8,6 +8,7 @@ use std::io;
 
 use super::unit::is_listed;
 use crate::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, SortedSet, fields, variants};
+use crate::ident::check_job_name;
 
 /// How the name of a group begins in a list of users.
 pub const GROUP_PREFIX: &str = "group:";
@@ -35,6 +36,8 @@ pub struct PolicyStatus {
     /// The hash of the comment of each moved line in the crontabs of the host, which only root can
     /// read. `None` without a policy, and if they are not known.
     pub moved_lines: Option<BTreeSet<u64>>,
+    /// The names of the jobs in these comments, as far as they are known.
+    pub moved_jobs: BTreeSet<String>,
 }
 
 /// The units that jobs may start.
@@ -106,7 +109,10 @@ impl PolicyStatus {
     }
 
     fn has_more_than_users(&self) -> bool {
-        self.secrets.is_some() || self.units != UnitGrants::default() || self.moved_lines.is_some()
+        self.secrets.is_some()
+            || self.units != UnitGrants::default()
+            || self.moved_lines.is_some()
+            || !self.moved_jobs.is_empty()
     }
 
     /// The state of the user `name`, if the policy names it.
@@ -199,11 +205,14 @@ fn account(name: &str) -> String {
 }
 
 /// The status is always the last part of a message. Empty parts at its end have no bytes.
+/// Version 0.7.0 could read no further part, so the moved jobs follow the timers, without a unit.
 impl Codec for PolicyStatus {
     fn encode(&self, out: &mut Encoder) {
         out.put(&self.path).put(&self.errors).put(&self.default_user).put(&self.users);
         if self.has_more_than_users() {
-            out.put(&self.secrets).put(&self.units);
+            let mut units = self.units.clone();
+            units.timers.extend(self.moved_jobs.iter().map(|name| (String::new(), name.clone())));
+            out.put(&self.secrets).put(&units);
         }
         if let Some(moved_lines) = &self.moved_lines {
             out.put(moved_lines);
@@ -221,6 +230,13 @@ impl Codec for PolicyStatus {
         if input.remaining() > 0 {
             status.secrets = input.get()?;
             status.units = input.get()?;
+            while let Some((_, name)) = status.units.timers.pop_if(|(unit, _)| unit.is_empty()) {
+                let is_in_order = status.moved_jobs.first().is_none_or(|next| name < *next);
+                if !is_in_order || check_job_name(&name).is_err() {
+                    return Err(DecodeError::Invalid("name of a moved job"));
+                }
+                status.moved_jobs.insert(name);
+            }
             if input.remaining() > 0 {
                 status.moved_lines = Some(SortedSet::decode(input)?);
             }

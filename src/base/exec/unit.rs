@@ -99,6 +99,11 @@ pub fn is_listed(name: &str, patterns: &[String]) -> bool {
     patterns.iter().any(|pattern| glob_matches(pattern, name))
 }
 
+/// The timer that starts the service `unit`, unless it names another one.
+pub fn timer_of(unit: &str) -> Option<String> {
+    Some(format!("{}.timer", unit.strip_suffix(".service")?))
+}
+
 /// The warning about a job whose `unit` is also started by the active `timer`.
 pub fn timer_warning(unit: &str, timer: &str) -> String {
     format!("{timer} is active and also starts {unit}; stop and disable it, or mask it if static")

@@ -275,6 +275,13 @@ fn is_mark(c: char) -> bool {
     }
 }
 
+impl ClusterId {
+    /// The bits that a recovery of the cluster keeps.
+    pub fn family(self) -> u64 {
+        self.0 & (u64::MAX << 32)
+    }
+}
+
 /// Checks the name of a node: 1–128 characters out of `A-Z a-z 0-9 _ . -`, not starting with `.` or
 /// `-`.
 ///

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
 use bellwether_api_types::types::RestoreResult::{
-    self, Created, LeftOut, Removed, Replaced, Skipped, Unchanged,
+    self, Created, LeftOut, Pause, Removed, Replaced, Servers, Skipped, Unchanged,
 };
 use bellwether_api_types::types::RestoredJob;
 use bellwether_base::text::escape_control;
@@ -45,7 +45,9 @@ impl<'a, 'b> RestoreSummary<'a, 'b> {
         let Some(result) = job.result.known() else { return Ok(()) };
         *self.counts.entry(result).or_default() += 1;
         for warning in job.warnings.iter().map(ToString::to_string) {
-            if let Some(further) = self.warnings.get_mut(&warning) {
+            if matches!(result, Pause | Servers) {
+                log::warn!("{warning}");
+            } else if let Some(further) = self.warnings.get_mut(&warning) {
                 further.push(name.to_string());
             } else {
                 log::warn!("{name}: {warning}");
@@ -62,7 +64,8 @@ impl<'a, 'b> RestoreSummary<'a, 'b> {
             Replaced => '~',
             Removed => '-',
             LeftOut => '!',
-            Unchanged | Skipped => return Ok(()),
+            Skipped => '=',
+            Unchanged | Pause | Servers => return Ok(()),
         };
         let changes = job.changes.as_deref().unwrap_or_default();
         let change_of = |key: &str| changes.iter().find(|change| change.key == key);
@@ -111,7 +114,11 @@ impl<'a, 'b> RestoreSummary<'a, 'b> {
             let end = if self.counts.is_empty() { "[]\n" } else { "]\n" };
             self.cx.print(end.as_bytes()).or_else(Failure::unless_closed_pipe)?;
         } else {
-            let is_shown = |result| ![LeftOut, Skipped].contains(&result) || count(result) > 0;
+            let is_shown = |result| match result {
+                Created | Replaced | Removed | Unchanged => true,
+                LeftOut | Skipped => count(result) > 0,
+                Pause | Servers => false,
+            };
             let shown = RestoreResult::WORDS.iter().filter(|(result, _)| is_shown(*result));
             let counts = shown
                 .map(|(result, word)| format!("{} {}", count(*result), word.replace('_', " ")));
@@ -119,7 +126,7 @@ impl<'a, 'b> RestoreSummary<'a, 'b> {
             self.cx.report(&counts, &format!("be {counts}; nothing was changed"))?;
         }
         if count(Skipped) > 0 {
-            log::info!("the skipped jobs have a source_file, and only that file can define them");
+            log::info!("the jobs with = are skipped: only their source_file can define them");
         }
         Ok([Created, Replaced, Removed].into_iter().any(|result| count(result) > 0))
     }

@@ -115,9 +115,13 @@ pub(super) const DATA: &[CommandRow] = &[
     changes("backup", "write all jobs into a file")
         .args(&[FILE.optional()])
         .help(
-            "Writes the definitions and counts of all jobs into FILE, or to standard output. Only
-you can read FILE. If the backup fails, FILE stays as it was:
-  bellwether backup jobs.backup",
+            "Writes all jobs with their counts, suspensions and silences, and a pause, into FILE or
+to standard output. Only you can read FILE. If the backup fails, FILE stays as it was. If FILE has
+the backup of another cluster, that is renamed to FILE.CLUSTER:
+  bellwether backup jobs.backup
+
+If FILE is a directory, the backup gets a name with the time, the cluster and the number of jobs.
+The last seven backups of this cluster stay there, and all those of other clusters.",
         )
         .remote(backup::backup),
     changes("restore", "store the jobs of a backup")
@@ -128,13 +132,16 @@ you can read FILE. If the backup fails, FILE stays as it was:
                 .sent()
                 .excludes("replace")
                 .help("Skips invalid jobs, instead of rejecting all."),
-            YES,
+            YES.help("Asks for no confirmation."),
         ])
         .help(
             "Stores all jobs of a backup or none, and says what has changed. Jobs of the same name
 are replaced, and keep their history:
   bellwether restore jobs.backup --dry-run
-  bellwether restore jobs.backup",
+  bellwether restore jobs.backup
+
+The backup of another cluster also brings back the suspensions of jobs from files, the silences
+and the pause, unless they have expired.",
         )
         .remote(backup::restore),
     reads("journal verify", "check a data directory")

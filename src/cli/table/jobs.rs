@@ -343,7 +343,8 @@ longer makes the job late, and starts no dependent job. Open runs continue, and 
 is a new incident, which alerts again unless the job is silenced:
   bellwether ack backup --reason 'copied by hand'
 
-Several jobs can be selected as for the command silence.",
+Several jobs can be selected as for the command silence. In place of JOB, an administrator can
+name the backup of an earlier cluster that status reports as not restored.",
         )
         .remote(runs::ack::ack),
     changes("kill", "end a run, or all runs of a job")

@@ -14,11 +14,10 @@ use super::seal::SealError;
 use super::{Mesh, MeshAction};
 
 const RANDOM_BITS: u32 = 24;
-const FAMILY_SHIFT: u32 = 32;
 
 /// The id of a cluster that is recovered from `old`. It is not 0.
 pub fn successor(old: ClusterId, random: u64) -> ClusterId {
-    let family = old.0 >> FAMILY_SHIFT << FAMILY_SHIFT;
+    let family = old.family();
     let count = u64::from(recoveries(old).wrapping_add(1)) << RANDOM_BITS;
     ClusterId(family | count | (random % (1 << RANDOM_BITS)).max(1))
 }
@@ -26,7 +25,7 @@ pub fn successor(old: ClusterId, random: u64) -> ClusterId {
 /// Whether `new` was recovered from `old`, in one step or several.
 pub(super) fn succeeds(new: ClusterId, old: ClusterId) -> bool {
     let steps = recoveries(new).wrapping_sub(recoveries(old));
-    let is_family = new.0 >> FAMILY_SHIFT == old.0 >> FAMILY_SHIFT;
+    let is_family = new.family() == old.family();
     is_family && old != ClusterId(0) && (1..=u8::MAX / 2).contains(&steps)
 }
 

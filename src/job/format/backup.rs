@@ -4,14 +4,16 @@
 //! A job object from an API response, including Dkron's, can be read in the same way. Missing
 //! values then count as if the job had never run.
 
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
+use bellwether_base::text::escape_control;
 use bellwether_base::time::{Second, Wall};
 use bellwether_json::object::{ToJson, json_struct};
 use bellwether_json::rfc3339;
 
 use super::canonical;
-use super::render::Counts;
+use super::render::{Counts, JobSilence};
 use crate::dkron::match_keys;
 use crate::error::DefinitionError;
 use crate::fields::value::{FieldType, read};
@@ -34,6 +36,12 @@ json_struct! {
         /// The time up to which all due times are decided, if known.
         #[serde(with = "rfc3339")]
         pub decided_until: Option<Second>,
+        /// Whether the job has failed, and no incident is open, as after an acknowledgement.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub acknowledged: bool,
+        /// The silences that have not ended.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub silences: Vec<JobSilence>,
     }
 }
 
@@ -78,6 +86,11 @@ impl Kept {
             last_error: take(object, "last_error", &())?,
             status: take(object, "status", &())?,
         };
+        let acknowledged = take(object, "acknowledged", &())?;
+        let silences = object.remove("silences").unwrap_or_default();
+        let silences = Option::<Vec<JobSilence>>::deserialize(silences).map_err(|error| {
+            DefinitionError::new("silences", escape_control(&error.to_string()))
+        })?;
         let mut time = |key| take::<Option<Wall>>(object, key, &());
         Ok(Self {
             counts,
@@ -85,6 +98,8 @@ impl Kept {
             updated_at: time("updated_at")?,
             anchor: time("anchor")?.map(Wall::second),
             decided_until: time("decided_until")?.map(Wall::second),
+            acknowledged,
+            silences: silences.unwrap_or_default(),
         })
     }
 }
@@ -124,6 +139,8 @@ mod tests {
                 updated_at: rng.chance(1, 2).then_some(totals.updated_at),
                 anchor: rng.chance(1, 2).then(|| at(rng)),
                 decided_until: rng.chance(1, 2).then(|| at(rng)),
+                acknowledged: rng.chance(1, 2),
+                silences: totals.planned_silences,
             };
             let mut line = Vec::new();
             render_kept(&spec.to_bytes(), &kept, &mut line);

@@ -1,5 +1,6 @@
 //! Finds the comments that `migrate cron` has left in crontabs, so that the agent can tell when one
-//! is gone or edited, or a variable has changed. Only their hashes leave the launcher.
+//! is gone or edited, a variable has changed, or its job is missing. Only their hashes and the
+//! names of their jobs leave the launcher.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, File};
@@ -10,6 +11,7 @@ use std::time::Duration;
 use bellwether_base::exec::crontab::{
     CrontabKind, Dialect, MovedLine, fingerprint, ignored_name, moved_line, outdated_checksums,
 };
+use bellwether_base::ident::check_job_name;
 use bellwether_base::time::Mono;
 use bellwether_sys::file::read_limited;
 
@@ -27,12 +29,23 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const FILES_MAX: usize = 5_000;
 const BYTES_MAX: u64 = 8 << 20;
 const LINES_MAX: usize = 10_000;
+/// Most names of jobs that are reported. An empty data directory lacks these too.
+const JOBS_MAX: usize = 500;
 
 /// The latest result.
 #[derive(Debug, Default)]
 pub(super) struct MovedLines {
-    pub(super) found: Option<BTreeSet<u64>>,
+    pub(super) found: Option<Comments>,
     due: Mono,
+}
+
+/// The comments whose line is not there again.
+#[derive(PartialEq, Eq, Debug, Default)]
+pub(super) struct Comments {
+    /// Their hashes, except in a crontab in which a variable has changed.
+    pub(super) hashes: BTreeSet<u64>,
+    /// The names of their jobs.
+    pub(super) jobs: BTreeSet<String>,
 }
 
 impl MovedLines {
@@ -45,33 +58,38 @@ impl MovedLines {
     }
 }
 
-/// The hashes of the comments below `root`; `None` if some may be missing.
-fn search(root: &Path) -> Option<BTreeSet<u64>> {
-    let mut found = BTreeSet::new();
+/// The comments below `root`; `None` if some may be missing.
+fn search(root: &Path) -> Option<Comments> {
+    let mut found = Comments::default();
     let mut room = BYTES_MAX;
     for path in crontabs(root)?.iter().filter(|path| path.is_file()) {
         let text = read_limited(File::open(path).ok()?, room).ok()?;
         room -= text.len() as u64;
-        found.extend(comments(&text));
+        found.add(&text);
     }
-    (found.len() <= LINES_MAX).then_some(found)
+    (found.hashes.len() <= LINES_MAX).then_some(found)
 }
 
-/// The hashes of the comments in `crontab`, except those whose line is there again. None of them
-/// counts if a variable has changed.
-fn comments(crontab: &[u8]) -> Vec<u64> {
-    if !outdated_checksums(crontab).is_empty() {
-        return Vec::new();
-    }
-    let lines = || crontab.split(|byte| *byte == b'\n');
-    let all: HashSet<&[u8]> = lines().map(<[u8]>::trim_ascii).collect();
-    let mut found = Vec::new();
-    for MovedLine { job, original, .. } in lines().filter_map(MovedLine::split) {
-        if !all.contains(original.trim_ascii()) {
-            found.push(moved_line(job, &fingerprint(original)));
+impl Comments {
+    fn add(&mut self, crontab: &[u8]) {
+        let is_unchanged = outdated_checksums(crontab).is_empty();
+        let lines = || crontab.split(|byte| *byte == b'\n');
+        let all: HashSet<&[u8]> = lines().map(<[u8]>::trim_ascii).collect();
+        for MovedLine { job, since, original } in lines().filter_map(MovedLine::split) {
+            if all.contains(original.trim_ascii()) {
+                continue;
+            }
+            if is_unchanged {
+                self.hashes.insert(moved_line(job, &fingerprint(original)));
+            }
+            // A line that runs `bellwether` and is commented out begins in the same way.
+            let has_time = since.first().is_some_and(u8::is_ascii_digit) && since.ends_with(b"Z");
+            let name = String::from_utf8_lossy(job);
+            if has_time && check_job_name(&name).is_ok() && self.jobs.len() < JOBS_MAX {
+                self.jobs.insert(name.into_owned());
+            }
         }
     }
-    found
 }
 
 fn crontabs(root: &Path) -> Option<Vec<PathBuf>> {
@@ -134,7 +152,25 @@ mod tests {
             }
             let hash = |name: &&str| moved_line(name.as_bytes(), &fingerprint(b"@daily x\n"));
             let wanted = wanted.map(|all| all.iter().map(hash).collect());
-            assert_eq!(search(root.path()), wanted, "{name}");
+            assert_eq!(search(root.path()).map(|found| found.hashes), wanted, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_line_that_cron_does_not_run_names_its_job() {
+        let comment = |name: &str| format!("#bellwether {name} 2026-01-02T03:04:15Z @daily x\n");
+        let many: String = (0..=JOBS_MAX).map(|number| comment(&number.to_string())).collect();
+        for (crontab, count) in [
+            (comment("a") + &comment("b"), 2),
+            (format!("A=2\n{}{}", comment("a"), checksum_comment(b"A=1\n")), 1),
+            (comment("a") + "@daily x\n", 0),
+            (comment("a\u{1b}[2J"), 0),
+            ("#bellwether run report --follow\n".to_owned(), 0),
+            (many, JOBS_MAX),
+        ] {
+            let mut found = Comments::default();
+            found.add(crontab.as_bytes());
+            assert_eq!(found.jobs.len(), count, "{crontab}");
         }
     }
 }

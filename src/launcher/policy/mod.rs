@@ -602,7 +602,8 @@ impl WatchedPolicy {
                 patterns: grants.units.clone(),
                 timers: self.timers.active.clone(),
             },
-            moved_lines: self.moved_lines.found.clone(),
+            moved_lines: self.moved_lines.found.as_ref().map(|it| it.hashes.clone()),
+            moved_jobs: self.moved_lines.found.iter().flat_map(|it| &it.jobs).cloned().collect(),
         }
     }
 

@@ -255,6 +255,7 @@ fn a_policy_ends_after_its_last_part_that_is_not_empty() {
         (PolicyStatus { secrets, units, ..PolicyStatus::default() }, 44),
         (PolicyStatus { moved_lines: Some([].into()), ..PolicyStatus::default() }, 24),
         (PolicyStatus { moved_lines: Some([1, 2].into()), ..PolicyStatus::default() }, 40),
+        (PolicyStatus { moved_jobs: ["a".into(), "b".into()].into(), ..Default::default() }, 38),
     ] {
         let policy = LauncherReply::Policy(status);
         assert_eq!(policy.to_bytes().len(), bytes, "{policy:?}");

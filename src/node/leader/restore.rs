@@ -146,7 +146,7 @@ impl Restoring {
             cx.append(Record::JobDelete { job, kill: false }, actor);
             self.restored.push((name, job, Restored::Removed));
         }
-        let last = RestoreCommit { restore: self.request.0, jobs: Some(0), replace: false };
+        let last = RestoreCommit::new(self.request.0, Some(0));
         let last = api::keyed(Record::RestoreCommit(last), self.restore.key.clone());
         self.phase = RestorePhase::Committing(cx.append(last, actor));
     }
@@ -185,7 +185,7 @@ impl Restoring {
         let Self { request, restore, held, .. } = self;
         // Any commit record discards what is staged, also for another restore.
         if restore.jobs() > held.len() {
-            let commit = RestoreCommit { restore: request.0, jobs: None, replace: false };
+            let commit = RestoreCommit::new(request.0, None);
             cx.append(Record::RestoreCommit(commit), &restore.actor);
         }
         cx.reply(request, response);

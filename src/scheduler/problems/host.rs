@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bellwether_base::codec::{Codec, SortedSet, fields};
 use bellwether_base::exec::policy::{PolicyStatus, may_be_in_group};
-use bellwether_base::exec::unit::timer_warning;
+use bellwether_base::exec::unit::{timer_of, timer_warning};
 use bellwether_base::rng::stable_hash;
 use bellwether_cron as cron;
 use bellwether_job::fields::process::BASH;
@@ -53,7 +53,8 @@ pub struct HostFacts {
     pub policy: Option<PolicyStatus>,
 }
 
-/// The templates of services that systemd has, and its services that the policy lists.
+/// The templates of services that systemd has, its services that the policy lists, and their
+/// timers.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct UnitFiles {
     /// Their names.
@@ -219,6 +220,23 @@ impl HostFacts {
             | ProblemSubject::Zone(_) => return None,
         };
         Some(Finding::new(cause, subject.clone(), &message))
+    }
+
+    /// The services that the policy names without a pattern, and whose timer is not active.
+    pub(super) fn units_of_stopped_timers(&self) -> Vec<&str> {
+        let Some((policy, files)) = self.policy.as_ref().zip(self.units.as_ref()) else {
+            return Vec::new();
+        };
+        let mut units = Vec::new();
+        for unit in &policy.units.patterns {
+            if timer_of(unit).is_some_and(|timer| files.names.contains(&timer))
+                && !files.masked.contains(unit)
+                && policy.units.timers.iter().all(|(started, _)| started != unit)
+            {
+                units.push(unit.as_str());
+            }
+        }
+        units
     }
 
     fn check_unit(&self, unit: &str) -> Option<(ProblemCause, String)> {

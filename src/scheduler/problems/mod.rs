@@ -6,12 +6,14 @@
 //! records. The warnings of a reload and of a request come from the same comparison. A guess is no
 //! standing problem, and stays among the warnings of a job.
 
+mod backups;
 mod copies;
 mod host;
 mod left_out;
 mod log_files;
 mod namesakes;
 mod needs;
+mod orphans;
 mod reach;
 mod rebuilt;
 #[cfg(test)]
@@ -19,6 +21,7 @@ mod tests;
 mod tracker;
 mod words;
 
+pub use backups::{BackupHost, backup_failed};
 pub use host::{
     CATCHUP_VARIABLE, CRON_LINES_MAX, HostFacts, HostReport, NODE_FINDINGS_MAX, REPORT_MAX_BYTES,
     UnitFiles, cron_line, cron_line_of, original_command, subjects_of,

@@ -1,6 +1,7 @@
 //! What the facts of a host mean for a job. The simulations of the node test the tracker.
 
 use bellwether_base::exec::policy::{PolicyStatus, UnitGrants, UserState};
+use bellwether_base::ident::ClusterId;
 use bellwether_job::fields::value::Word;
 use bellwether_job::format::file::parse_one;
 use bellwether_job::testing::context;
@@ -28,7 +29,7 @@ fn host() -> HostFacts {
             patterns: vec!["s*".into()],
             timers: vec![("s2.service".into(), "t.timer".into())],
         },
-        moved_lines: None,
+        ..PolicyStatus::default()
     };
     HostFacts {
         cron_lines: vec![(
@@ -155,5 +156,36 @@ fn only_a_mask_is_taken_for_the_umask_of_cron() {
         ("umask 099; b", "umask 099; b"),
     ] {
         assert_eq!(essence(command), wanted);
+    }
+}
+
+#[test]
+fn the_newest_backup_of_each_other_cluster_with_jobs_is_a_problem() {
+    const OWN: &str = "aaaaaaaa01000001";
+    let backup = |day: u32, cluster: &str, jobs: u32| {
+        format!("2027-01-{day:02}T041000Z-{cluster}-{jobs}-jobs.backup")
+    };
+    let old = |day, jobs| backup(day, "bbbbbbbb00000002", jobs);
+    let older = |day, jobs| backup(day, "cccccccc00000003", jobs);
+    let retired = |day: u32| format!("2027-01-{day:02}T041000Z.retired");
+    let many = Vec::from_iter((1..10).map(|day| backup(day, &day.to_string().repeat(16), 1)));
+    for (names, wanted) in [
+        (vec![], vec![]),
+        (vec![backup(1, OWN, 5)], vec![]),
+        (vec![backup(1, "aaaaaaaa00000009", 5)], vec![]),
+        (vec![old(2, 5), old(1, 6), backup(3, OWN, 0)], vec![old(2, 5)]),
+        (vec![older(1, 9), old(2, 5)], vec![old(2, 5), older(1, 9)]),
+        (vec![older(1, 9), old(2, 0)], vec![older(1, 9)]),
+        (vec![old(1, 5), old(2, 0)], vec![]),
+        (vec![old(2, 5), retired(2)], vec![]),
+        (vec![older(1, 9), retired(2), old(3, 5)], vec![old(3, 5)]),
+        (vec![old(2, 5) + ".gz", old(2, 5).replace("-5-", "-05-"), "é".repeat(9)], vec![]),
+        (vec!["cron.d.shop.2027-01-02T04:10:00Z".to_owned()], vec![]),
+        (many.clone(), many.into_iter().rev().take(4).collect()),
+    ] {
+        let cluster = ClusterId(u64::from_str_radix(OWN, 16).unwrap());
+        let host = BackupHost { node: "n".into(), cluster, has_network: false, dir: "/b".into() };
+        let found = host.unrestored(&names).into_iter().map(|it| it.backup().unwrap().to_string());
+        assert_eq!(Vec::from_iter(found), wanted, "{names:?}");
     }
 }

@@ -13,12 +13,14 @@ use bellwether_base::time::{Mono, Now, Wall};
 use bellwether_job::fields::recipient::CRONTAB_KEY;
 use bellwether_job::{Spec, SpecReader};
 
+use super::backups::keep_newest_backup;
 use super::copies::Copies;
 use super::host::{HostFacts, HostReport, condense, subjects_of, too_many};
 use super::left_out::LeftOut;
 use super::log_files::LogFiles;
 use super::namesakes::{check_namesake, shares_name};
 use super::needs::{LiveName, NeedIndex, with_jobs};
+use super::orphans::Orphans;
 use super::reach::Reach;
 use super::rebuilt::RebuiltHosts;
 use super::words::{is_about, zone_of};
@@ -55,6 +57,7 @@ pub struct ProblemTracker {
     copies: Copies,
     left_out: LeftOut,
     log_files: LogFiles,
+    orphans: Orphans,
     rebuilt: RebuiltHosts,
     reports: BTreeMap<NodeId, HostReport>,
     /// The findings of each node that has reported, when it was last examined.
@@ -81,6 +84,7 @@ impl ProblemTracker {
             copies: Copies::new(state, now),
             left_out: LeftOut::new(state),
             log_files: LogFiles::default(),
+            orphans: Orphans::default(),
             rebuilt: RebuiltHosts::new(state, now),
             reports: BTreeMap::new(),
             found: BTreeMap::new(),
@@ -139,10 +143,13 @@ impl ProblemTracker {
                 let was_indexed = self.index.remove(*id);
                 let read = state.job(*id).filter(|_| self.unread.has_passed(*id));
                 let is_indexed = read.is_some_and(|job| self.index.add(job));
+                let has_unit = self.orphans.note(*id, read);
                 let is_about_job = |finding: &Finding| !finding.job.is_empty();
                 let is_of_file = state.job_or_deleted(*id).is_some_and(|it| it.source().is_some());
                 was_indexed
                     || is_indexed
+                    || has_unit
+                    || (state.job(*id).is_none() && self.is_moved_job(state, *id))
                     || (is_of_file
                         && (self.index.groups() > 0 || self.rebuilt.has_lost_file_jobs()))
                     || state.job(*id).is_some_and(|job| shares_name(state, job))
@@ -154,10 +161,11 @@ impl ProblemTracker {
             }
             StateChange::Restored(_) => {
                 self.index = NeedIndex::default();
+                self.orphans.forget_jobs();
                 self.unread = JobCursor::START;
                 self.round = None;
                 self.read_jobs(state);
-                !self.unread.is_done() || self.has_subjects(state)
+                !self.unread.is_done() || !self.reports.is_empty() || self.has_subjects(state)
             }
             StateChange::Members => !self.reports.is_empty() || self.has_subjects(state),
             _ => false,
@@ -204,6 +212,7 @@ impl ProblemTracker {
         let mut of_runs = self.log_files.findings(state, &live_name);
         of_runs.extend(reach.findings(state, now.mono));
         of_runs.extend(self.copies.findings(state, now.mono));
+        of_runs.extend(self.orphans.findings(state, &self.reports, now.mono));
         let wanted = self.wanted(state, scheduler, &live_name, of_runs, now.mono);
         let review = if !wanted.is_empty() || self.index.has_moved_jobs() {
             Some(now.mono + REVIEW_EVERY)
@@ -212,6 +221,7 @@ impl ProblemTracker {
         } else {
             None
         };
+        let review = review.into_iter().chain(self.orphans.next_settled(now.mono)).min();
         self.next_round = self.next_round.or(review);
         differences(state, wanted, now.wall)
     }
@@ -225,10 +235,18 @@ impl ProblemTracker {
         self.index.groups() > 0 || state.kept_problems().len() > 0
     }
 
+    /// Whether the job `id`, which may be deleted, was made of a line of a crontab.
+    fn is_moved_job(&self, state: &State, id: JobId) -> bool {
+        let mut policies = self.reports.values().filter_map(|it| it.facts.policy.as_ref());
+        let Some(job) = state.job_or_deleted(id) else { return false };
+        !job.facts.ends.is_ephemeral() && policies.any(|it| it.moved_jobs.contains(&*job.name))
+    }
+
     fn read_jobs(&mut self, state: &State) {
         let mut work = 0;
         while work < STEP_WORK {
             let Some(job) = self.unread.next_job(state) else { return };
+            self.orphans.note(job.id, Some(job));
             work += if self.index.add(job) { PARSE_WORK } else { 1 };
         }
     }
@@ -245,6 +263,7 @@ impl ProblemTracker {
             for finding in &report.findings {
                 findings.extend(confirmed(state, member, finding, live_name));
             }
+            keep_newest_backup(state, &mut findings);
             findings.extend(self.index.check(state, member, &report.facts, live_name, now));
             for job in state.jobs_of_files(&member.name) {
                 findings.extend(check_namesake(state, member, job, live_name));
@@ -324,6 +343,7 @@ impl ProblemTracker {
                 | ProblemCause::UnitMissing
                 | ProblemCause::TimerActive
                 | ProblemCause::CrontabChanged
+                | ProblemCause::JobMissing
         );
         if matches!(
             cause,

@@ -88,6 +88,14 @@ pub fn describe(state: &State, problem: &StandingProblem, job: Option<&str>) -> 
     if old_entry(state, problem).is_some() {
         return format!("{jobs} will not run on {}: {}", place(state, problem), finding.message);
     }
+    if finding.cause == ProblemCause::JobMissing && !finding.job.is_empty() {
+        return format!(
+            "on {}, a line that was moved from cron runs nowhere, because its job is missing \
+             ({jobs}): {}",
+            place(state, problem),
+            finding.message
+        );
+    }
     if problem.nodes.is_empty() && !finding.job.is_empty() {
         return format!("{jobs}: {}", finding.message);
     }
@@ -138,6 +146,7 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
             ProblemCause::TooMany => "further problems".to_owned(),
             ProblemCause::ProxyUserShared => "the user of the proxy".to_owned(),
             ProblemCause::SettingsInvalid => "the settings".to_owned(),
+            ProblemCause::BackupFailed => "the backup".to_owned(),
             ProblemCause::TokensDiffer => "tokens".to_owned(),
             _ => "recipients".to_owned(),
         },
@@ -153,6 +162,9 @@ pub fn title(state: &State, problem: &StandingProblem) -> String {
         ProblemSubject::Lock(name) => format!("lock {name}"),
         ProblemSubject::Receiver(name) => format!("receiver {}", short_receiver(name)),
         ProblemSubject::Zone(name) => format!("time zone {name}"),
+        ProblemSubject::File(_) if problem.finding.cause == ProblemCause::BackupUnrestored => {
+            "earlier backup".to_owned()
+        }
         ProblemSubject::File(name) | ProblemSubject::Job(name) | ProblemSubject::Unit(name) => {
             name.clone()
         }

@@ -12,6 +12,7 @@
 
 mod absences;
 mod audit;
+mod backup_name;
 mod clock;
 mod compat;
 mod conditions;
@@ -36,6 +37,7 @@ pub use absences::ABSENCE_GRACE;
 pub(crate) use audit::AUDIT_MAX;
 pub use audit::AuditCounts;
 pub use audit::entry::{AuditAction, AuditDetails, AuditEntry, AuditEvent, Overridden};
+pub use backup_name::{BackupName, Retirement, SettledBackups};
 pub use clock::RELEASE;
 pub use idempotency::{KEY_MAX_BYTES, RequestKey, StoredResponse};
 pub use incidents::list::Incidents;
@@ -73,10 +75,10 @@ pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, Stan
 pub use record::report::RunReport;
 pub use record::step::{Original, ParentResult, ParentResults, Step};
 pub use record::{
-    Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, JobPut,
-    JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState, Operation, Reason, Record,
-    RestoreCommit, RestorePart, Retry, Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason,
-    TARGETS_MAX,
+    Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, ForeignBackup,
+    JobDecisions, JobPut, JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState,
+    Operation, Reason, Record, RestoreCommit, RestorePart, RestoredPause, Retry, Rollback,
+    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 pub use replay::Replay;
 pub use runs::admission::{OWED_WAITING_MAX, ReplacedRuns};
@@ -149,6 +151,7 @@ pub struct State {
     conditions: BTreeMap<NodeId, Condition>,
     absences: BTreeMap<NodeId, Absences>,
     problems: BTreeMap<ProblemId, StandingProblem>,
+    settled_backups: SettledBackups,
     paused: Option<Paused>,
     jobs: BTreeMap<JobId, Box<Job>>,
     names: BTreeMap<Rc<str>, JobId>,

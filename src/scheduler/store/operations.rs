@@ -10,7 +10,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_job::Feature;
 
 use super::interruptions::{Interruption, InterruptionCause, Paused};
-use super::record::{Ending, FinalState, Operation, Reason};
+use super::record::{Ending, FinalState, Operation, Reason, RestoredPause};
 use super::runs::fires::{Fire, Killed, Run, RunState};
 use super::{Job, State, StateChange, rules};
 
@@ -107,6 +107,7 @@ impl State {
                 self.acknowledge(job, Some(node), seen, &reason, wall)
             }
             Operation::ClearVersions(jobs) => self.clear_versions(&jobs),
+            Operation::AcknowledgeBackup(backup, _) => self.acknowledge_backup(backup, wall),
         }
     }
 
@@ -172,6 +173,19 @@ impl State {
             self.cancel_all_offsets(index, wall);
         }
         StateChange::Paused
+    }
+
+    /// Begins the pause of a backup, unless the cluster has one of its own.
+    pub(super) fn restore_pause(&mut self, pause: RestoredPause, index: Index, wall: Wall) {
+        if self.paused.is_some() {
+            return;
+        }
+        let audited = self.audited_pause(&pause);
+        self.pause(pause.note, pause.until, pause.skips, wall);
+        if let Some(paused) = &mut self.paused {
+            paused.author = pause.author;
+        }
+        self.add_audit(Some(audited), index, wall);
     }
 
     fn unpause(&mut self, skips: bool, wall: Wall) -> StateChange {

@@ -3,6 +3,9 @@
 //! Every view and the notifications read them here. So a restart or another leader neither forgets
 //! a problem nor notifies it again.
 
+use bellwether_base::time::Wall;
+
+use super::backup_name::{BackupName, SettledBackups};
 use super::record::problem::{Finding, ProblemId, StandingProblem};
 use super::{State, StateChange};
 
@@ -23,6 +26,18 @@ impl State {
     /// The problems that have not ended, in order of id.
     pub fn standing_problems(&self) -> impl Iterator<Item = (ProblemId, &StandingProblem)> {
         self.kept_problems().filter(|(_, problem)| problem.ended.is_none())
+    }
+
+    /// The backups of other clusters that somebody has restored or acknowledged.
+    pub fn settled_backups(&self) -> &SettledBackups {
+        &self.settled_backups
+    }
+
+    /// A clock that was wrong may have dated `backup` after `now`.
+    pub(super) fn acknowledge_backup(&mut self, backup: BackupName, now: Wall) -> StateChange {
+        let until = now.max(backup.taken.wall());
+        self.settled_backups.add(&SettledBackups { until, restored: Vec::new() });
+        StateChange::Members
     }
 
     /// Adds or replaces `problem`. Returns false if there is no room for it.

@@ -81,7 +81,8 @@ impl Record {
                 | Operation::Silence(..)
                 | Operation::PlanSilence(..)
                 | Operation::Unsilence(_)
-                | Operation::ClearVersions(_),
+                | Operation::ClearVersions(_)
+                | Operation::AcknowledgeBackup(..),
             ) => Affected::Nothing,
         }
     }
@@ -365,7 +366,7 @@ mod tests {
 
     #[test]
     fn a_decision_waits_only_for_unapplied_records_that_affect_it() {
-        let restore = |jobs| RestoreCommit { restore: 1, jobs, replace: false };
+        let restore = |jobs| RestoreCommit::new(1, jobs);
         let node = NodeId::new(1).expect("not 0");
         let free = [true, true, false, false, false];
         let all = [false, false, true, true, false];

@@ -4,6 +4,8 @@
 //! The moments are random. A failure prints their seed, and `SURVIVAL_SEED` repeats them.
 #![allow(clippy::print_stdout, reason = "how much was tried is for the person")]
 
+mod files;
+mod lost;
 mod streamed;
 
 use crate::common::{Agent, Client, DEADLINE, Seed, pass, wait_until};

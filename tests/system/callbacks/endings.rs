@@ -158,6 +158,8 @@ fn a_call_that_was_due_after_the_backup_is_reported_and_keeps_its_id() {
     let new = Agent::builder().flag("--notify-webhook", &hook.url()).start();
     new.post("/v1/restore", backup).expect(200);
     hook.wait_for("missed");
+    // The restore has brought the pause back.
+    new.post("/v1/unpause", "").expect(200);
     check_says(&new, "why a", &["may have run", "missed", "bellwether rerun a"]);
     assert_eq!(receiver.take().len(), 0);
     assert_eq!(command(&new, "rerun a -f").0, Some(0));

@@ -10,9 +10,10 @@ use bellwether_http::Response;
 use bellwether_json::object::ToJson;
 use bellwether_scheduler::run::launch::execution_id;
 use bellwether_scheduler::schedule::{RecentRuns, awaited_catchups, deadline_source};
-use bellwether_scheduler::store::{Job, Operation, PAUSE_NOTE_MAX_BYTES};
+use bellwether_scheduler::store::{BackupName, Job, Operation, PAUSE_NOTE_MAX_BYTES};
 
 use super::silence::{change, unchanged};
+use crate::change::Change;
 use crate::cluster::member_named;
 use crate::jobs::definition::{invalid, known_body};
 use crate::jobs::read::state::health;
@@ -21,7 +22,7 @@ use crate::response::etag::check_version;
 use crate::router::params::{ACK_NODE, ACK_REASON};
 use crate::status::incidents;
 use crate::types::{Acknowledgement, CancelledCatchup, IncidentItem, IncidentState, JsonStr};
-use crate::{ApiError, ApiView, Call, Handled};
+use crate::{ApiAction, ApiError, ApiView, Call, ChangeKey, ErrorCode, Handled, OnApplied};
 
 /// Most items in each list of the response.
 const LISTED_MAX: usize = 100;
@@ -30,7 +31,10 @@ const LISTED_MAX: usize = 100;
 /// run then does not make it late either.
 pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     let view = call.view;
-    let job = call.job()?;
+    let job = match (call.job(), BackupName::parse(call.segment(0))) {
+        (Err(_), Some(backup)) => return acknowledge_backup(call, backup),
+        (job, _) => job?,
+    };
     let id = call.editor().change(view, job)?.into_inner();
     check_version(call, Some(job))?;
     let mut keys = known_body(call, &[ACK_REASON, ACK_NODE])?;
@@ -72,6 +76,28 @@ pub(crate) fn acknowledge(call: &Call<'_>) -> Handled {
     }
     done.cancelled_catchups = cancelled_catchups(view, job, only);
     Ok(change(call, job, operation, Response::json(200, done.to_json())))
+}
+
+/// Ends the standing problem that the backups of earlier clusters are not restored.
+fn acknowledge_backup(call: &Call<'_>, backup: BackupName) -> Handled {
+    if !call.editor().is_admin {
+        let detail = "to acknowledge a backup needs the role admin";
+        return Err(ApiError::new(ErrorCode::Forbidden, detail));
+    }
+    let reason = reason_of(known_body(call, &[ACK_REASON])?.remove(ACK_REASON.key))?;
+    let done = Acknowledgement { job_name: backup.to_string().into(), ..Default::default() };
+    let response = Response::json(200, done.to_json());
+    let state = call.view.state;
+    if state.settled_backups().contains(&backup) {
+        return Ok(ApiAction::Now(response.header("X-Unchanged", "true")));
+    }
+    let mut unrestored = state.standing_problems().filter_map(|(_, it)| it.finding.backup());
+    if unrestored.all(|named| named.cluster != backup.cluster) {
+        let detail = "no standing problem names this backup; see: bellwether status";
+        return Err(ApiError::new(ErrorCode::NotFound, detail));
+    }
+    let change = Change::Operation(Operation::AcknowledgeBackup(backup, reason));
+    Ok(call.change(ChangeKey::Job(backup.to_string()), change, OnApplied::Fixed(response)))
 }
 
 fn reason_of(value: Option<Value>) -> Result<String, ApiError> {

@@ -69,6 +69,11 @@ impl<'a> Terms<'a> {
 
     /// The warning about what a request does to these terms, such as "keeps".
     pub(crate) fn warning(self, verb: &str) -> String {
+        format!("this {verb} the earlier {} ({})", self.noun, self.end_and_reason())
+    }
+
+    /// Such as `until 2027-01-08T12:00:00Z: "new disks"`.
+    pub(crate) fn end_and_reason(self) -> String {
         let mut about = match self.until {
             Some(until) => format!("until {}", format_utc(until)),
             None => "without an end".to_owned(),
@@ -76,7 +81,7 @@ impl<'a> Terms<'a> {
         if !self.reason.is_empty() {
             about += &format!(": {}", quoted(self.reason));
         }
-        format!("this {verb} the earlier {} ({about})", self.noun)
+        about
     }
 }
 

@@ -210,7 +210,7 @@ fn childless(
     }
 }
 
-pub(in crate::jobs) fn silence(Silence { since, until, author, note }: &Silence) -> JobSilence {
+pub(crate) fn silence(Silence { since, until, author, note }: &Silence) -> JobSilence {
     JobSilence {
         since: *since,
         until: *until,

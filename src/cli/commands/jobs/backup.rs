@@ -1,59 +1,91 @@
 //! `bellwether backup` and `bellwether restore`: all jobs in one file.
 
-use std::fs::File;
-use std::io::{self, Seek, Write};
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use tempfile::NamedTempFile;
 
 use bellwether_api::ApiError;
-use bellwether_base::text::quoted;
+use bellwether_api_types::types::{BackupFooter, BackupHeader, RestoreResult, RestoredJob};
+use bellwether_base::english::counted;
+use bellwether_base::text::{quoted, without_bom};
+use bellwether_json::object::ToJson;
+use bellwether_scheduler::store::BackupName;
 
 use crate::client::ApiRequest;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, RequestBody};
-use crate::context::{CliContext, count_of_jobs};
+use crate::context::{CliContext, confirm};
+use crate::datadir::shown;
 use crate::format::report::{RestoreSummary, confirm_removals};
 use crate::format::table::{copy, each};
 
 /// The name of a file for standard input or output.
 const STANDARD: &str = "-";
+/// How many backups of one cluster a directory keeps.
+const KEPT: usize = 7;
+/// Longest first line of a backup, in bytes. The note of a pause may be escaped.
+const HEADER_MAX_BYTES: usize = 32 * 1024;
 
-/// Writes all jobs into a file, or to standard output.
+/// Where a backup goes.
+enum Target {
+    File(PathBuf),
+    Directory(PathBuf),
+}
+
+/// Writes all jobs into a file, a directory, or to standard output.
 pub(crate) fn backup(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let path = cx.line.arg(0);
-    let is_file = !path.is_empty() && path != STANDARD;
-    let shown = if is_file { quoted(path) } else { "standard output".into() };
-    let refuse = |error: io::Error| Failure::refused(format!("{shown}: {error}"));
-    let mut target = None;
-    if is_file {
-        target = Some(resolve(Path::new(path)).map_err(refuse)?);
-    }
-    let response = cx.client.open("/v1/backup")?;
-    let count = if cx.line.is_dry_run() {
-        write_jobs(response, &mut io::sink()).map_err(refuse)?
-    } else if let Some(target) = target {
-        save(response, &target).map_err(refuse)?
-    } else {
-        copy(cx, response)?;
+    if path.is_empty() || path == STANDARD {
+        let response = cx.client.open("/v1/backup")?;
+        if cx.line.is_dry_run() {
+            let name = write_jobs(response, &mut io::sink());
+            let jobs = name.map_err(|error| Failure::refused(error.to_string()))?.jobs;
+            cx.report("", &format!("write {} to standard output", counted(jobs, "job")))?;
+        } else {
+            copy(cx, response)?;
+        }
         return Ok(ExitCode::SUCCESS);
+    }
+    let refuse = |error: io::Error| Failure::refused(format!("{}: {error}", quoted(path)));
+    let target = resolve(Path::new(path)).map_err(refuse)?;
+    let response = cx.client.open("/v1/backup")?;
+    let saved = save(response, &target, cx.line.is_dry_run()).map_err(refuse)?;
+    let place = match target {
+        Target::File(_) => quoted(path),
+        Target::Directory(_) => shown(&Path::new(path).join(saved.name.to_string())),
     };
-    let jobs = count_of_jobs(count);
-    let are = if count == 1 { "is" } else { "are" };
-    let done = format!("{jobs} {are} in {shown}; keep it secret");
-    cx.report(&done, &format!("write {jobs} to {shown}"))?;
+    if let Some(other) = &saved.renamed {
+        let what = format!("the backup of another cluster from {place} to {}", shown(other));
+        cx.report(&format!("renamed {what}"), &format!("rename {what}"))?;
+    }
+    let jobs = counted(saved.name.jobs, "job");
+    let are = if saved.name.jobs == 1 { "is" } else { "are" };
+    let done = format!("{jobs} {are} in {place}; keep it secret");
+    cx.report(&done, &format!("write {jobs} to {place}"))?;
+    if let Target::Directory(dir) = &target {
+        for old in outdated(dir, saved.name).map_err(refuse)? {
+            if !cx.line.is_dry_run() {
+                fs::remove_file(dir.join(old.to_string())).map_err(refuse)?;
+            }
+            cx.report(&format!("deleted {old}"), &format!("delete {old}"))?;
+        }
+    }
     Ok(ExitCode::SUCCESS)
 }
 
-/// The path of the file itself, if `path` is a link to it.
-fn resolve(path: &Path) -> io::Result<PathBuf> {
+/// What `path` is. A link stands for the file that it leads to.
+fn resolve(path: &Path) -> io::Result<Target> {
+    let means_directory = path.to_string_lossy().ends_with('/');
     match path.metadata() {
-        Ok(found) if found.is_file() => path.canonicalize(),
+        Ok(found) if found.is_file() => path.canonicalize().map(Target::File),
+        Ok(found) if found.is_dir() => Ok(Target::Directory(path.to_owned())),
         Ok(_) => Err(io::Error::other("it is not a file; to write there, use > instead")),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+        Err(error) if error.kind() == io::ErrorKind::NotFound && !means_directory => {
             directory_of(path).metadata()?;
-            Ok(path.to_owned())
+            Ok(Target::File(path.to_owned()))
         }
         Err(error) => Err(error),
     }
@@ -66,31 +98,97 @@ fn directory_of(path: &Path) -> &Path {
     }
 }
 
-/// Writes a backup to `target` when it is complete. Returns the number of its jobs.
-fn save(response: ClientResponse, target: &Path) -> io::Result<usize> {
-    // Nobody else can read a temporary file.
-    let mut file = NamedTempFile::new_in(directory_of(target))?;
-    let count = write_jobs(response, &mut file)?;
-    file.as_file().sync_all()?;
-    file.persist(target)?;
-    Ok(count)
+/// What [`save`] has done, or would do.
+struct Saved {
+    name: BackupName,
+    /// Where the backup of another cluster has gone.
+    renamed: Option<PathBuf>,
 }
 
-/// Copies a backup to `file`. Returns the number of its jobs.
-fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result<usize> {
+/// Writes a backup to `target` when it is complete.
+fn save(response: ClientResponse, target: &Target, is_dry: bool) -> io::Result<Saved> {
+    let dir = match target {
+        Target::File(path) => directory_of(path),
+        Target::Directory(dir) => dir,
+    };
+    // Nobody else can read a temporary file.
+    let mut file = if is_dry { None } else { Some(NamedTempFile::new_in(dir)?) };
+    let name = match &mut file {
+        Some(file) => write_jobs(response, file)?,
+        None => write_jobs(response, &mut io::sink())?,
+    };
+    let path = match target {
+        Target::File(path) => path.clone(),
+        Target::Directory(dir) => dir.join(name.to_string()),
+    };
+    let former = read_header(&path)?.and_then(|header| header.cluster_id());
+    let other = former.filter(|former| *former != name.cluster);
+    let renamed = other.map(|other| path.with_added_extension(format!("{:016x}", other.0)));
+    if let Some(file) = file {
+        file.as_file().sync_all()?;
+        if let Some(renamed) = &renamed {
+            fs::rename(&path, renamed)?;
+        }
+        file.persist(&path)?;
+        // Older backups are deleted next.
+        File::open(dir)?.sync_all()?;
+    }
+    Ok(Saved { name, renamed })
+}
+
+/// Copies a backup to `file`. Returns its name in a directory.
+fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result<BackupName> {
     let mut buffer = vec![0; 64 * 1024];
-    let mut lines = 0;
+    let mut start = Vec::new();
+    let mut lines: u64 = 0;
     loop {
         match response.read_some(&mut buffer).map_err(io::Error::other)? {
             [] => break,
             piece => {
-                lines += piece.iter().filter(|byte| **byte == b'\n').count();
+                if lines == 0 && start.len() < HEADER_MAX_BYTES {
+                    start.extend_from_slice(piece);
+                }
+                lines += piece.iter().filter(|byte| **byte == b'\n').count() as u64;
                 file.write_all(piece)?;
             }
         }
     }
+    let header = header_of(&start).unwrap_or_default();
+    let cluster = header.cluster_id().ok_or(io::Error::other("the response is no backup"))?;
     // The first and the last line are about the backup.
-    Ok(lines.saturating_sub(2))
+    Ok(BackupName { taken: header.time.second(), cluster, jobs: lines.saturating_sub(2) })
+}
+
+/// The first line of the file at `path`, if that is a backup.
+fn read_header(path: &Path) -> io::Result<Option<BackupHeader>> {
+    let mut start = Vec::new();
+    match File::open(path) {
+        Ok(file) => file.take(HEADER_MAX_BYTES as u64).read_to_end(&mut start)?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    Ok(header_of(&start))
+}
+
+fn header_of(start: &[u8]) -> Option<BackupHeader> {
+    let line = without_bom(start).split(|byte| *byte == b'\n').next()?;
+    serde_json::from_slice(line).ok()
+}
+
+/// The backups in `dir` that the `newest` one of their cluster displaces.
+fn outdated(dir: &Path, newest: BackupName) -> io::Result<Vec<BackupName>> {
+    let mut others = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        if let Some(name) = BackupName::parse(&entry?.file_name().to_string_lossy())
+            && name.cluster == newest.cluster
+            && name != newest
+        {
+            others.push(name);
+        }
+    }
+    others.sort_unstable();
+    others.truncate(others.len().saturating_sub(KEPT - 1));
+    Ok(others)
 }
 
 /// Stores the jobs of a backup.
@@ -99,6 +197,13 @@ pub(crate) fn restore(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
     let located = |failure: Failure| failure.located(cx.line, &|error| location(path, error));
     let mut body = RequestBody::open(path).map_err(unreadable)?;
+    if cx.must_confirm()
+        && Path::new(path).is_file()
+        && let Some(header) = read_header(Path::new(path)).map_err(unreadable)?
+        && !header.servers.is_empty()
+    {
+        confirm_servers(cx, &header).map_err(located)?;
+    }
     if cx.line.has("replace") && cx.must_confirm() {
         // What is restored must be what was confirmed, and a pipe can be read only once.
         let copy = temporary_copy(body).map_err(unreadable)?;
@@ -111,6 +216,24 @@ pub(crate) fn restore(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     each(response, &mut |job| report.add(&job, None))?;
     report.finish()?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Asks for confirmation if the cluster of the backup with this `header` may still run.
+fn confirm_servers(cx: &CliContext<'_>, header: &BackupHeader) -> Result<(), Failure> {
+    let footer = BackupFooter { end: header.format.clone(), jobs: 0 };
+    let text = [header.to_json(), footer.to_json()].join(&b'\n');
+    let length = text.len() as u64;
+    let body = RequestBody::Sized(Box::new(io::Cursor::new(text)), length);
+    let preview = cx.client.preview(ApiRequest::post("/v1/restore").body(body))?;
+    each(preview, &mut |row: RestoredJob<'_>| {
+        if row.result.is(RestoreResult::Servers) {
+            for warning in &row.warnings {
+                log::warn!("{warning}");
+            }
+            confirm("restore all the same").map_err(Failure::refused)?;
+        }
+        Ok(())
+    })
 }
 
 fn restore_request(cx: &CliContext<'_>, body: RequestBody) -> ApiRequest {

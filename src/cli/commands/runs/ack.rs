@@ -1,12 +1,13 @@
-//! `bellwether ack`: acknowledges the incidents of jobs.
+//! `bellwether ack`: acknowledges the incidents of jobs, or a backup that is not restored.
 
 use std::process::ExitCode;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use bellwether_api_types::types::{Acknowledgement, Job};
 use bellwether_base::english::counted;
 use bellwether_base::text::escape_control;
+use bellwether_scheduler::store::BackupName;
 
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, job_path};
@@ -19,8 +20,13 @@ pub(crate) fn ack(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let Some(reason) = cx.line.option("reason").filter(|it| !it.trim().is_empty()) else {
         return Err(Failure::usage("ack needs --reason TEXT"));
     };
-    let names = selection::names(&selection::to_change(cx)?);
     let mut body = json!({ "reason": reason });
+    if let [path] = &cx.line.args[..]
+        && let Some(backup) = BackupName::of_path(path)
+    {
+        return ack_backup(cx, backup, &body);
+    }
+    let names = selection::names(&selection::to_change(cx)?);
     let mut on_node = String::new();
     if let Some(node) = cx.line.option("node") {
         body["node"] = node.into();
@@ -55,6 +61,18 @@ pub(crate) fn ack(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     cx.report(&nothing, &format!("not change {who}"))?;
     if cx.line.has("node") {
         log::info!("only a job for all nodes has incidents of a node; for others, omit --node");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn ack_backup(cx: &CliContext<'_>, backup: BackupName, body: &Value) -> Result<ExitCode, Failure> {
+    let request = ApiRequest::post(&format!("{}/ack", job_path(&backup.to_string()))).json(body);
+    let (_, is_changed) = change::<Acknowledgement>(cx, request)?;
+    if is_changed {
+        let what = "that the backups of earlier clusters are not restored";
+        cx.report(&format!("acknowledged {what}"), &format!("acknowledge {what}"))?;
+    } else {
+        cx.report(&format!("{backup} has nothing to acknowledge"), "not change anything")?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -7,17 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use bellwether_base::exec::crontab::moved_line;
-use bellwether_base::exec::policy::{PolicyStatus, UserState};
-use bellwether_base::ident::JobId;
+use bellwether_base::exec::policy::{PolicyStatus, UnitGrants, UserState};
+use bellwether_base::ident::{ClusterId, JobId};
 use bellwether_base::rng::Rng;
 use bellwether_base::seeds::Seeds;
 use bellwether_cron::Zone;
 use bellwether_cron::civil::format_utc;
 use bellwether_http::Method;
 use bellwether_job::NotificationKind::{self, Failure, Recovery};
-use bellwether_scheduler::problems::{HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX};
+use bellwether_scheduler::problems::{
+    BackupHost, HostFacts, HostReport, NODE_FINDINGS_MAX, PROBLEMS_MAX, UnitFiles,
+};
 use bellwether_scheduler::store::{
-    Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, Subject,
+    BackupName, Finding, PROBLEMS_KEPT_MAX, ProblemCause, ProblemSubject, Record, Subject,
 };
 
 use super::super::disk::decode;
@@ -284,6 +286,99 @@ fn a_moved_line_whose_comment_is_gone_is_a_problem_once_the_launcher_has_had_tim
     assert_eq!(request(&mut world, Method::Patch, "/v1/jobs/c", &keys), 201);
     world.pass(190 * SECOND);
     assert_eq!(listed(&mut world, "/v1/summary", "job_name"), ["c"]);
+}
+
+/// Reports that the crontabs of the worker name `jobs`, and that the policy names `a.service`,
+/// whose timer is installed.
+fn hand_over(world: &mut World, jobs: &[&str], is_timer_active: bool) {
+    let mut units = UnitGrants { patterns: vec!["a.service".into()], timers: Vec::new() };
+    if is_timer_active {
+        units.timers.push(("a.service".into(), "a.timer".into()));
+    }
+    let moved_jobs = jobs.iter().map(|name| (*name).to_owned()).collect();
+    let path = Some("/p".to_owned());
+    let policy = Some(PolicyStatus { path, units, moved_jobs, ..PolicyStatus::default() });
+    let names = ["a.service".into(), "a.timer".into()].into();
+    let units = Some(UnitFiles { names, ..UnitFiles::default() });
+    let facts = HostFacts { policy, units, ..HostFacts::default() };
+    report(world, WORKER, HostReport { facts, ..HostReport::default() });
+}
+
+#[test]
+fn a_moved_line_without_its_job_is_a_problem_until_one_of_them_changes() {
+    let mut world = with_two_workers(9);
+    add(&mut world, "off", json!({ "disabled": true }));
+    // An undo deletes the job before the launcher has seen that the comment is gone.
+    hand_over(&mut world, &["off", "undone"], true);
+    world.pass(100 * SECOND);
+    hand_over(&mut world, &["off"], true);
+    world.pass(300 * SECOND);
+    assert_eq!(told(&world), [[Failure; 0]; 0]);
+
+    assert_eq!(request(&mut world, Method::Delete, "/v1/jobs/off", &Value::Null), 200);
+    world.pass(190 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["job_missing"]);
+    assert_eq!(listed(&mut world, "/v1/summary", "job_name"), ["off"]);
+    world.fault(Fault::Leader(Box::new(Fault::Agent(0, 20 * SECOND))));
+    world.pass(300 * SECOND);
+    assert_eq!(told(&world), [[Failure]]);
+    add(&mut world, "off", json!({ "disabled": true }));
+    world.pass(70 * SECOND);
+    assert_eq!(told(&world), [[Failure, Recovery]]);
+}
+
+#[test]
+fn a_service_that_neither_its_timer_nor_a_job_starts_is_a_problem() {
+    let mut world = with_two_workers(10);
+    let kinds_after = |world: &mut World, is_timer_active| {
+        hand_over(world, &[], is_timer_active);
+        world.pass(130 * SECOND);
+        listed(world, "/v1/summary", "kind")
+    };
+    assert_eq!(kinds_after(&mut world, true), [""; 0]);
+    assert_eq!(kinds_after(&mut world, false), ["job_missing"]);
+    let job = json!({ "name": "a", "schedule": "@daily", "unit": "a.service", "disabled": true });
+    assert_eq!(request(&mut world, Method::Post, "/v1/jobs", &job), 201);
+    assert_eq!(kinds_after(&mut world, false), [""; 0]);
+    assert_eq!(request(&mut world, Method::Delete, "/v1/jobs/a", &Value::Null), 200);
+    world.pass(130 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["job_missing"]);
+}
+
+#[test]
+fn one_acknowledgement_of_a_backup_holds_for_all_servers_and_leaders() {
+    let mut world = with_two_workers(11);
+    let taken = world.machines[0].node.as_ref().expect("it runs").state().newest_wall().second();
+    let backup = |age_s: i64| {
+        let cluster = ClusterId(7 << 32);
+        BackupName { taken: taken.plus(-age_s), cluster, jobs: 3 }.to_string()
+    };
+    let list = |world: &mut World, at: usize, name: String| {
+        let node = format!("n{}", at + 1);
+        let host = BackupHost { node, cluster: ClusterId(1), has_network: true, dir: "/b".into() };
+        let findings = host.unrestored(&[name]);
+        report(world, at, HostReport { findings, ..HostReport::default() });
+    };
+    list(&mut world, 0, backup(20));
+    list(&mut world, 1, backup(10));
+    world.pass(70 * SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["backup_unrestored"]);
+    assert!(listed(&mut world, "/v1/summary", "message")[0].contains("cluster join"));
+    let reason = json!({ "reason": "a new beginning" });
+    for (name, status) in
+        [(backup(20).replace("-00000007", "-00000008"), 404), (backup(20), 200), (backup(10), 200)]
+    {
+        let path = format!("/v1/jobs/{name}/ack");
+        assert_eq!(request(&mut world, Method::Post, &path, &reason), status);
+    }
+    world.pass(70 * SECOND);
+    world.fault(Fault::All(SECOND));
+    world.pass(100 * SECOND);
+    assert_eq!(told(&world), [[Failure, Recovery]]);
+    // A later cluster on this host has been lost, too.
+    list(&mut world, 2, backup(-200));
+    world.pass(SECOND);
+    assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["backup_unrestored"]);
 }
 
 #[test]

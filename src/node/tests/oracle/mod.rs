@@ -432,6 +432,7 @@ impl Oracle {
             | Operation::KillLeftovers(..)
             | Operation::PlanSilence(..)
             | Operation::Unsilence(_)
+            | Operation::AcknowledgeBackup(..)
             | Operation::ClearVersions(_) => {}
         }
     }

@@ -15,9 +15,9 @@ use bellwether_job::fields::response::CallResult;
 
 use super::entry::{AuditAction, AuditDetails, Audited, Overridden};
 use crate::store::record::{
-    Claim, Finished, FireTrigger, Member, MemberState, Operation, Reason, Record,
+    Claim, Finished, FireTrigger, Member, MemberState, Operation, Reason, Record, RestoredPause,
 };
-use crate::store::{Execution, State};
+use crate::store::{Execution, Silence, State};
 
 /// The note in the entry of a pause, or of its end, with `--skip`.
 const SKIPS_DUE_TIMES: &str = "skips its due times";
@@ -124,6 +124,30 @@ impl State {
         Some(self.about_to(AuditAction::Delete, name.to_owned()))
     }
 
+    /// The entry for a restored job of a file that has not arrived.
+    pub(in crate::store) fn audited_absence(&self, name: &str) -> Audited {
+        let mut audited = self.about_to(AuditAction::Delete, name.to_owned());
+        audited.details.note = "its suspension and silences wait for its file".into();
+        audited
+    }
+
+    /// The entry for a `silence` of the job `name` that a restore brings back.
+    pub(in crate::store) fn audited_silence(&self, name: &str, silence: &Silence) -> Audited {
+        let mut audited = self.about_to(AuditAction::Silence, name.to_owned());
+        audited.details.due = Some(silence.since.second());
+        audited.details.until = Some(silence.until.second());
+        audited.details.note.clone_from(&silence.note);
+        audited
+    }
+
+    /// The same for a `pause`.
+    pub(in crate::store) fn audited_pause(&self, pause: &RestoredPause) -> Audited {
+        let note = shortened(&pause.note, NOTE_MAX_BYTES).to_owned();
+        let mut audited = self.about_to(AuditAction::Pause, note);
+        audited.details.until = pause.until;
+        audited
+    }
+
     /// An entry without details. For a change of a job, it has the current definition.
     pub(super) fn about_to(&self, action: AuditAction, subject: String) -> Audited {
         let is_definition = action.defines_job() || action == AuditAction::Delete;
@@ -202,6 +226,9 @@ impl State {
             Operation::Unsilence(job) => self.about_to(AuditAction::Unsilence, self.job_text(*job)),
             Operation::Acknowledge(job, ..) | Operation::AcknowledgeNode(job, ..) => {
                 self.about_to(AuditAction::Acknowledge, self.job_text(*job))
+            }
+            Operation::AcknowledgeBackup(backup, _) => {
+                self.about_to(AuditAction::Acknowledge, backup.to_string())
             }
             Operation::ClearVersions(jobs) => {
                 let name = jobs.last().map(|&job| self.job_text(job)).unwrap_or_default();
@@ -330,9 +357,9 @@ fn details_of(record: &Record) -> AuditDetails {
         Record::Operation(Operation::PlanSilence(_, start, until, note)) => {
             AuditDetails { due: Some(*start), until: Some(*until), note: note.clone(), ..none }
         }
-        Record::Operation(Operation::Acknowledge(_, _, reason)) => {
-            AuditDetails { note: reason.clone(), ..none }
-        }
+        Record::Operation(
+            Operation::Acknowledge(_, _, reason) | Operation::AcknowledgeBackup(_, reason),
+        ) => AuditDetails { note: reason.clone(), ..none },
         _ => none,
     }
 }

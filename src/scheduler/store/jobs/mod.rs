@@ -247,7 +247,7 @@ impl Job {
     }
 
     /// Whether the definition `spec` runs as the same account.
-    pub(super) fn has_user_of(&self, spec: &[u8]) -> bool {
+    pub fn has_user_of(&self, spec: &[u8]) -> bool {
         let mut own = SpecReader::new(&self.spec);
         let mut other = SpecReader::new(spec);
         let has_same_name = own.run_as_user().get() == other.run_as_user().get();

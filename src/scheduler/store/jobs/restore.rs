@@ -6,6 +6,11 @@
 //! staged but never committed are discarded by the next restore or the next epoch. A new job is
 //! restored as it was in the backup, but past due times are not run. An existing job gets the
 //! definition of the backup and keeps its own history.
+//!
+//! The job of a file is staged only for its suspension and its silences. If its file has not
+//! arrived, it is stored and deleted at once, and the job of the file then [continues] it.
+//!
+//! [continues]: super::returns
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -19,8 +24,8 @@ use super::dependencies::check_chain;
 use super::facts::JobTiming;
 use super::{Definition, Job, JobPast, Timings};
 use crate::store::record::change::{ChainError, Restored, StateChange};
-use crate::store::record::{JobPut, RestoreCommit, RestorePart};
-use crate::store::{JOBS_MAX, Paused, RequestKey, State};
+use crate::store::record::{ForeignBackup, JobDecisions, JobPut, RestoreCommit, RestorePart};
+use crate::store::{JOBS_MAX, Paused, RequestKey, Silence, State};
 
 /// Maximum size of all staged jobs, in bytes: enough for the largest restore request, 1 GiB, with
 /// the maximum number of jobs.
@@ -50,6 +55,7 @@ struct StagedJob {
     counts: Counts,
     created: Option<Wall>,
     updated: Option<Wall>,
+    decisions: Option<Box<JobDecisions>>,
 }
 
 /// A restore that is being committed or discarded, step by step.
@@ -62,6 +68,7 @@ pub(in crate::store) struct Restoring {
     wall: Wall,
     /// Whether jobs that are not part of the restore are deleted.
     replace: bool,
+    foreign: Option<Box<ForeignBackup>>,
     next: RestoreStep,
     /// Jobs whose chain of parents is known to be valid.
     sound: BTreeSet<String>,
@@ -108,17 +115,17 @@ impl Staged {
         if bytes > STAGED_MAX_BYTES || is_of_other {
             return false;
         }
-        let RestorePart { restore, put, counts, created, updated } = part;
+        let RestorePart { restore, put, counts, created, updated, decisions } = part;
         self.restore = restore;
         self.bytes = bytes;
         let (name, definition) = timings.define(put);
-        let name: Rc<str> = name.into();
-        if !definition.timing.parent.is_empty() || definition.facts.ends.is_ephemeral() {
+        let job = StagedJob { name: name.into(), definition, counts, created, updated, decisions };
+        let Definition { timing, facts, .. } = &job.definition;
+        if !job.is_of_file() && (!timing.parent.is_empty() || facts.ends.is_ephemeral()) {
             self.linked.push_back(index);
         }
-        self.names.insert(Rc::clone(&name), index);
-        self.parts
-            .insert(index, Box::new(StagedJob { name, definition, counts, created, updated }));
+        self.names.insert(Rc::clone(&job.name), index);
+        self.parts.insert(index, Box::new(job));
         true
     }
 
@@ -136,9 +143,10 @@ impl Staged {
         }
     }
 
-    /// The definition of the staged job `name`.
+    /// The definition that the restore gives the job `name`.
     fn definition(&self, name: &str) -> Option<&Definition> {
-        Some(&self.parts.get(self.names.get(name)?)?.definition)
+        let job = self.parts.get(self.names.get(name)?)?;
+        if job.is_of_file() { None } else { Some(&job.definition) }
     }
 
     pub(in crate::store) fn len(&self) -> usize {
@@ -166,6 +174,10 @@ impl Staged {
 }
 
 impl StagedJob {
+    fn is_of_file(&self) -> bool {
+        self.decisions.as_ref().is_some_and(|decisions| decisions.is_of_file)
+    }
+
     /// The contents of the record that staged the job.
     fn record(&self, restore: u64) -> RestorePart {
         let Definition { spec, timing, facts, mark, anchor } = &self.definition;
@@ -178,7 +190,7 @@ impl StagedJob {
             anchor: *anchor,
         };
         let Self { counts, created, updated, .. } = *self;
-        RestorePart { restore, put, counts, created, updated }
+        RestorePart { restore, put, counts, created, updated, decisions: self.decisions.clone() }
     }
 }
 
@@ -188,6 +200,11 @@ fn bytes_of(name: &str, timing: &JobTiming, spec: &[u8]) -> usize {
 }
 
 impl RestorePart {
+    /// See [`JobDecisions::is_of_file`].
+    pub fn is_of_file(&self) -> bool {
+        self.decisions.as_ref().is_some_and(|decisions| decisions.is_of_file)
+    }
+
     /// How much of [`STAGED_MAX_BYTES`] the job takes, in bytes.
     pub fn staged_bytes(&self) -> usize {
         bytes_of(&self.put.name, &self.put.timing, &self.put.spec)
@@ -218,7 +235,7 @@ impl State {
 
     /// Discards the staged jobs. The record that causes this then reports the change `then`.
     pub(in crate::store) fn drop_staged(&mut self, then: StateChange, index: Index, wall: Wall) {
-        let none = RestoreCommit { restore: 0, jobs: None, replace: false };
+        let none = RestoreCommit::new(0, None);
         self.begin_steps(none, RestoreStep::Forget(then), index, wall);
     }
 
@@ -249,6 +266,7 @@ impl State {
             index,
             wall,
             replace: commit.replace,
+            foreign: commit.foreign,
             next,
             sound: BTreeSet::new(),
             restored: Vec::new(),
@@ -296,11 +314,20 @@ impl State {
                 }
                 None => {
                     self.void_walks();
+                    if let Some(backup) = restoring.foreign.take() {
+                        self.settled_backups.add(&backup.settles);
+                        if let Some(pause) = backup.pause {
+                            self.restore_pause(pause, *index, *wall);
+                        }
+                    }
                     restored.reserve(staged.parts.len());
                     restoring.next = RestoreStep::Put;
                 }
             },
             RestoreStep::Put => match staged.pop() {
+                Some((id, part)) if part.is_of_file() => {
+                    restored.extend(self.restore_file_job(JobId(id.0), *part, *index, *wall));
+                }
                 Some((id, part)) => {
                     restored.push(self.restore_job(JobId(id.0), *part, *index, *wall));
                 }
@@ -365,6 +392,29 @@ impl State {
         check_chain(name, &|name| Some(&*link(name)?.0.parent), sound)
     }
 
+    /// Like [`State::restore_job`]; `None` if the job does not exist afterwards, or is unchanged.
+    fn restore_file_job(
+        &mut self,
+        new: JobId,
+        part: StagedJob,
+        index: Index,
+        wall: Wall,
+    ) -> Option<(Rc<str>, JobId, Restored)> {
+        let Some(stored) = self.job_named(&part.name) else {
+            let (name, id, _) = self.restore_job(new, part, index, wall);
+            let audited = self.audited_absence(&name);
+            self.remove_job(id, false, wall);
+            self.add_audit(Some(audited), index, wall);
+            return None;
+        };
+        // The parent of this job was not checked, so it must stay the same.
+        if stored.source().is_none() || stored.timing != part.definition.timing {
+            self.timings.put_back(&part.definition.timing);
+            return None;
+        }
+        Some(self.restore_job(new, part, index, wall))
+    }
+
     /// Creates or replaces one job. A new job gets the id `new`.
     fn restore_job(
         &mut self,
@@ -373,7 +423,7 @@ impl State {
         index: Index,
         wall: Wall,
     ) -> (Rc<str>, JobId, Restored) {
-        let StagedJob { name, mut definition, counts, created, updated } = part;
+        let StagedJob { name, mut definition, counts, created, updated, decisions } = part;
         let now = wall.second();
         let stored = self.job_named(&name);
         let result = if stored.is_some() { Restored::Replaced } else { Restored::Created };
@@ -401,11 +451,28 @@ impl State {
             job.updated = updated.unwrap_or(job.created);
             if counts != Counts::default() {
                 job.past = Some(Box::new(JobPast { counts, ..JobPast::default() }));
-                self.inherit_incidents(id, wall);
+                if decisions.as_ref().is_none_or(|decisions| !decisions.is_acknowledged) {
+                    self.inherit_incidents(id, wall);
+                }
             } else if let Some(decided_until) = decided_in_backup {
                 self.lose_restored_time(id, decided_until, index, wall);
             }
         }
+        if let Some(decisions) = decisions {
+            self.restore_silences(&name, decisions.silences, index, wall);
+        }
         (name, id, result)
+    }
+
+    fn restore_silences(&mut self, name: &str, restored: Vec<Silence>, index: Index, wall: Wall) {
+        for silence in restored {
+            let Some(job) = self.job_named(name) else { return };
+            let audited = self.audited_silence(name, &silence);
+            let mut silences = job.silences().clone();
+            if silences.restore(silence, wall) {
+                self.set_silences(job.id, silences);
+                self.add_audit(Some(audited), index, wall);
+            }
+        }
     }
 }

@@ -95,6 +95,19 @@ impl Silences {
         true
     }
 
+    /// Adds the silence of a backup beside the others. Returns false, and changes nothing, if it
+    /// has ended by `now`, is there already, or has no room.
+    pub fn restore(&mut self, silence: Silence, now: Wall) -> bool {
+        if silence.until <= now || self.all().any(|other| other.since == silence.since) {
+            return false;
+        }
+        if silence.covers(now) && self.replaced_by(None, now).is_none() {
+            self.immediate = Some(silence);
+            return true;
+        }
+        self.plan(silence, now)
+    }
+
     /// Ends the silences that are in force at `now`, and removes those that begin later.
     pub(crate) fn end_all(&mut self, now: Wall) {
         self.planned.retain(|silence| silence.since <= now);

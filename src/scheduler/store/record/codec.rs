@@ -24,10 +24,10 @@ use bellwether_job::format::canonical;
 use super::added::Added;
 use super::inputs::IfAny;
 use super::{
-    Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, JobPut,
-    JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState, Operation, Reason, Record,
-    RestoreCommit, RestorePart, Retry, Rollback, SET_BACK_MAX, Servers, SetBack, Skip, SkipReason,
-    TARGETS_MAX,
+    Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, ForeignBackup,
+    JobDecisions, JobPut, JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState,
+    Operation, Reason, Record, RestoreCommit, RestorePart, RestoredPause, Retry, Rollback,
+    SET_BACK_MAX, Servers, SetBack, Skip, SkipReason, TARGETS_MAX,
 };
 use crate::store::interruptions::PauseNote;
 use crate::store::jobs::facts::{EndRules, Facts, JobTiming, Overlap};
@@ -50,7 +50,7 @@ use crate::store::runs::lost::Lost;
 /// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Feature::NodeIncidents`] and
 /// [`Feature::Callbacks`]. Schema 13 is [`Feature::WaitingRuns`] and [`Feature::Endings`].
 /// Schema 14 is [`Feature::Bash`], [`Feature::Origins`], [`Feature::JobProblems`],
-/// [`Feature::UnsentCalls`] and [`Feature::Steps`].
+/// [`Feature::UnsentCalls`], [`Feature::Steps`] and [`Feature::Backups`].
 pub const SCHEMA: u16 = 14;
 /// The oldest schema with which a node may be in a cluster: that of version 0.7.0. A leader decides
 /// nothing while [`State::schema`] is lower.
@@ -137,7 +137,12 @@ impl Record {
             Self::JobPut(put) => put.schema(),
             Self::Withdrawal(put) => put.schema().max(Feature::Callbacks.schema()),
             Self::LatePut(late) => late.put.schema().max(Feature::Endings.schema()),
+            Self::RestorePart(part) if part.decisions.is_some() => {
+                part.put.schema().max(Feature::Backups.schema())
+            }
             Self::RestorePart(part) => part.put.schema(),
+            Self::RestoreCommit(RestoreCommit { foreign: Some(_), .. })
+            | Self::Operation(Operation::AcknowledgeBackup(..)) => Feature::Backups.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
             Self::Claim(claim) if claim.inputs.step().is_some() => Feature::Steps.schema(),
             Self::Skip(Skip { reason: SkipReason::Paused, .. })
@@ -454,8 +459,11 @@ variants!(SkipReason "reason of a skip" {
     Paused = 13 "paused",
 });
 
-fields!(RestorePart { restore, put as .., counts as _, created, updated });
-fields!(RestoreCommit { restore, replace, jobs });
+fields!(RestorePart { restore, put as .., counts as _, decisions: Added as _, created, updated });
+fields!(JobDecisions { is_of_file, is_acknowledged, silences });
+fields!(RestoreCommit { restore, foreign: Added as _, replace, jobs });
+fields!(ForeignBackup { settles, pause });
+fields!(RestoredPause { note: PauseNote, until, author, skips });
 
 variants!(Operation "operation" {
     Kill = 0 "kill" (run),
@@ -475,6 +483,8 @@ variants!(Operation "operation" {
         (job as "job_id", node, seen, reason: PauseNote as (reason.show())),
     PauseSkipping = 14 "pause_skipping" (note: PauseNote as (note.show()), until),
     UnpauseSkipping = 15 "unpause_skipping",
+    AcknowledgeBackup = 16 "acknowledge_backup"
+        (backup as (backup.to_string().show()), reason: PauseNote as (reason.show())),
 });
 
 // The formats below are only used in snapshots.

@@ -22,9 +22,11 @@ use bellwether_base::ident::{
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::Counts;
 
+use super::backup_name::{BackupName, SettledBackups};
 use super::idempotency::RequestKey;
 use super::interruptions::Interruption;
 use super::jobs::facts::{Facts, JobTiming};
+use super::jobs::silences::Silence;
 use super::notifications::NotificationChanges;
 use condition::{Condition, Impairment};
 use hindrance::Hindrance;
@@ -258,6 +260,9 @@ pub enum Operation {
     PauseSkipping(String, Option<Second>),
     /// Resume the cluster, and drop the due times during the pause.
     UnpauseSkipping,
+    /// Nothing is to be restored of the backups that other clusters have taken by now, or by the
+    /// time in this name of one. The text is the reason.
+    AcknowledgeBackup(BackupName, String),
 }
 
 impl Operation {
@@ -397,10 +402,46 @@ pub struct RestorePart {
     pub created: Option<Wall>,
     /// When the definition was last changed, if known.
     pub updated: Option<Wall>,
+    /// What people had decided about the job in another cluster.
+    pub decisions: Option<Box<JobDecisions>>,
+}
+
+/// What a restore brings back beside the definition of a job.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct JobDecisions {
+    /// Whether a file defines the job. If it does not exist yet, it is kept as a deleted job, which
+    /// the job of the file continues.
+    pub is_of_file: bool,
+    /// Whether its last failure has no open incident, as after an acknowledgement.
+    pub is_acknowledged: bool,
+    /// The silences that have not ended.
+    pub silences: Vec<Silence>,
+}
+
+/// What the restore of another cluster's backup means for the whole cluster.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ForeignBackup {
+    /// The backups of its cluster, and those that were settled there.
+    pub settles: SettledBackups,
+    /// The pause that begins with the restore.
+    pub pause: Option<RestoredPause>,
+}
+
+/// The terms of a pause: see [`super::Paused`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RestoredPause {
+    /// The operator's note.
+    pub note: String,
+    /// The first second after the pause, if it ends by itself.
+    pub until: Option<Second>,
+    /// Who requested it.
+    pub author: String,
+    /// Whether its end drops its due times.
+    pub skips: bool,
 }
 
 /// The end of a restore.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RestoreCommit {
     /// Number of the restore.
     pub restore: u64,
@@ -409,6 +450,15 @@ pub struct RestoreCommit {
     pub jobs: Option<u32>,
     /// Whether to delete every job that the restore does not contain.
     pub replace: bool,
+    /// Set if the input is the backup of another cluster.
+    pub foreign: Option<Box<ForeignBackup>>,
+}
+
+impl RestoreCommit {
+    /// The end of a restore that only stores jobs.
+    pub fn new(restore: u64, jobs: Option<u32>) -> Self {
+        Self { restore, jobs, replace: false, foreign: None }
+    }
 }
 
 /// What caused a fire.

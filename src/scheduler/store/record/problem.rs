@@ -9,6 +9,8 @@ use bellwether_base::time::Wall;
 use bellwether_job::Feature;
 use bellwether_job::fields::value::Word;
 
+use crate::store::backup_name::BackupName;
+
 /// Longest message of a finding, in bytes.
 const MESSAGE_MAX_BYTES: usize = 1_000;
 /// Longest path or name in a finding, in bytes.
@@ -73,6 +75,12 @@ pub enum ProblemCause {
     ReceiverUnreachable,
     /// An agent is rejected, because another one has started from a copy of its data directory.
     NodeCopied,
+    /// The last daily backup of a server has failed.
+    BackupFailed,
+    /// A server has the backup of an earlier cluster, which nobody has restored.
+    BackupUnrestored,
+    /// A line of a crontab or a timer was handed over to a job that does not exist.
+    JobMissing,
 }
 
 /// What a problem is about, and so which jobs it concerns.
@@ -146,11 +154,25 @@ impl Finding {
     /// The id of the problem. It stays the same when a line moves within its file.
     pub fn id(&self) -> ProblemId {
         let mut bytes = self.cause.to_bytes();
-        bytes.extend(self.subject.to_bytes());
+        // Each server has its own backups of the same cluster.
+        match self.backup() {
+            Some(backup) => bytes.extend(backup.cluster.family().to_bytes()),
+            None => bytes.extend(self.subject.to_bytes()),
+        }
         if !matches!(self.subject, ProblemSubject::File(_) | ProblemSubject::CronLine(_)) {
             bytes.extend(self.message.as_bytes());
         }
         ProblemId(stable_hash(&bytes) & ID_MASK)
+    }
+
+    /// The backup that is not restored, if that is the problem.
+    pub fn backup(&self) -> Option<BackupName> {
+        match (self.cause, &self.subject) {
+            (ProblemCause::BackupUnrestored, ProblemSubject::File(path)) => {
+                BackupName::of_path(path)
+            }
+            _ => None,
+        }
     }
 
     /// Notes the jobs of `other`, which has the same id.
@@ -187,11 +209,14 @@ impl Finding {
 
 impl ProblemCause {
     /// The oldest schema of records with this cause.
-    pub(crate) fn schema(self) -> u16 {
+    pub fn schema(self) -> u16 {
         match self {
             Self::LogFileMissing | Self::JobInvalid => Feature::JobProblems.schema(),
             Self::ReceiverUnreachable => Feature::UnsentCalls.schema(),
             Self::NodeCopied => Feature::Copies.schema(),
+            Self::BackupFailed | Self::BackupUnrestored | Self::JobMissing => {
+                Feature::Backups.schema()
+            }
             _ => Feature::Problems.schema(),
         }
     }
@@ -251,6 +276,9 @@ impl Word for ProblemCause {
         (Self::JobInvalid, "job_invalid"),
         (Self::ReceiverUnreachable, "receiver_unreachable"),
         (Self::NodeCopied, "node_copied"),
+        (Self::BackupFailed, "backup_failed"),
+        (Self::BackupUnrestored, "backup_unrestored"),
+        (Self::JobMissing, "job_missing"),
     ];
 }
 
@@ -280,6 +308,9 @@ variants!(ProblemCause "cause of a problem" {
     JobInvalid = 22 "job_invalid",
     ReceiverUnreachable = 23 "receiver_unreachable",
     NodeCopied = 24 "node_copied",
+    BackupFailed = 25 "backup_failed",
+    BackupUnrestored = 26 "backup_unrestored",
+    JobMissing = 27 "job_missing",
 });
 
 variants!(ProblemSubject "subject of a problem" {

@@ -13,8 +13,8 @@ use super::{
     ABSENCES, AUDIT, AUDIT_COUNTS, CONDITION, CONTROLS, DRAIN_TIME, FORMER_NAME, HEADER, INCIDENT,
     INCIDENT_FACTS, INCIDENTS, INPUTS, INTERRUPTION, JOB, LATER_VERSION, NOTIFICATIONS, ONE_OFF,
     ONE_OFF_RESULT, OPEN_FIRE, ORIGIN, OWED_ORIGIN, PAUSE, PLANNED_SILENCES, PROBLEM, RESPONSE,
-    RESULTS, REVISIONS, SKIPS, STAGED, STORES_INCIDENTS, SUMMARIES, SUMMARIES_PER_ENTRY,
-    UNKNOWN_ONE_OFFS, VERSION,
+    RESULTS, REVISIONS, SETTLED_BACKUPS, SKIPS, STAGED, STORES_INCIDENTS, SUMMARIES,
+    SUMMARIES_PER_ENTRY, UNKNOWN_ONE_OFFS, VERSION,
 };
 use crate::store::absences::Absences;
 use crate::store::audit::AuditCounts;
@@ -35,7 +35,7 @@ use crate::store::record::condition::Condition;
 use crate::store::runs::fires::{Fire, FireKind, Queue};
 use crate::store::runs::lost::LOST_MAX;
 use crate::store::runs::summary::Summary;
-use crate::store::{Incident, Incidents, Inputs, Origin, StandingProblem, State};
+use crate::store::{Incident, Incidents, Inputs, Origin, SettledBackups, StandingProblem, State};
 
 const BAD_INCIDENTS: SnapshotError = SnapshotError::Order("incidents out of order, or too many");
 
@@ -128,6 +128,7 @@ impl SnapshotLoader {
                 HEADER => self.header(&mut input)?,
                 AUDIT_COUNTS => self.add_audit_counts(input.get()?)?,
                 PAUSE => self.add_pause(&mut input)?,
+                SETTLED_BACKUPS => self.add_settled_backups(input.get()?)?,
                 ABSENCES => self.add_absences(input.get()?, input.get()?)?,
                 DRAIN_TIME => self.add_drain_time(input.get()?, input.get()?)?,
                 CONDITION => self.add_condition(input.get()?, input.get()?)?,
@@ -537,6 +538,16 @@ impl SnapshotLoader {
             }
         }
         Err(SnapshotError::Order("the details of a pause out of order"))
+    }
+
+    fn add_settled_backups(&mut self, settled: SettledBackups) -> Result<(), SnapshotError> {
+        let none = SettledBackups::default();
+        let is_first = self.position == LoadPosition::Header && self.state.settled_backups == none;
+        if !is_first || settled == none {
+            return Err(SnapshotError::Order("settled backups out of order"));
+        }
+        self.state.settled_backups = settled;
+        Ok(())
     }
 
     fn add_interruption(&mut self, interruption: Interruption) -> Result<(), SnapshotError> {

@@ -1,15 +1,15 @@
 //! Encodes a snapshot of the state piece by piece, while the state continues to change.
 //!
 //! A snapshot is a sequence of entries: a header; the counts of the audit trail; the details of a
-//! pause; absences, drains and former names of nodes; the standing problems; the interruptions; the
-//! notifications; what pending fires follow; the claimed one-off times; a mark if incidents are
-//! stored; each job in order of id, followed by its open fires, the summaries of its ended fires,
-//! its skips, its former schedules, its controls, the due time of its status and the versions of
-//! its runs, the inputs of its fires, and its incidents; the stored responses; the staged jobs of a
-//! restore; the audit trail; the former versions of jobs. A chunk ends with the entry that reaches
-//! [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node, however many calls it
-//! takes to create them. If a job changes before the cursor reaches it, the old version is encoded
-//! at once, so the snapshot shows the state as it was at the start.
+//! pause; the settled backups; absences, drains and former names of nodes; the standing problems;
+//! the interruptions; the notifications; what pending fires follow; the claimed one-off times; a
+//! mark if incidents are stored; each job in order of id, followed by its open fires, the summaries
+//! of its ended fires, its skips, its former schedules, its controls, the due time of its status
+//! and the versions of its runs, the inputs of its fires, and its incidents; the stored responses;
+//! the staged jobs of a restore; the audit trail; the former versions of jobs. A chunk ends with
+//! the entry that reaches [`CHUNK_BYTES`]. Equal states therefore have equal chunks on every node,
+//! however many calls it takes to create them. If a job changes before the cursor reaches it, the
+//! old version is encoded at once, so the snapshot shows the state as it was at the start.
 //!
 //! `walk` visits the jobs as they were at the start, and `load` reads a snapshot back.
 
@@ -32,7 +32,7 @@ use super::record::RestorePart;
 use super::record::added::Added;
 use super::record::codec::OF_JOB;
 use super::runs::fires::{Fire, FireKind};
-use super::{State, rules};
+use super::{SettledBackups, State, rules};
 use bellwether_base::codec::Encoder;
 use bellwether_base::ident::{Index, JobId};
 use bellwether_base::time::Second;
@@ -76,6 +76,7 @@ pub(super) const ABSENCES: u8 = 30;
 pub(super) const ONE_OFF_RESULT: u8 = 31;
 pub(super) const INCIDENT_FACTS: u8 = 32;
 pub(super) const LATER_VERSION: u8 = 33;
+pub(super) const SETTLED_BACKUPS: u8 = 34;
 
 /// The next part of a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -373,7 +374,12 @@ fn head_entries(state: &State) -> impl Iterator<Item = Vec<u8>> {
     let of_nodes = absences.chain(drains).chain(conditions).chain(names).chain(problems);
     let origins = state.chains.origins();
     let origins = origins.map(|(key, origin)| origin_entry(key, origin));
-    let of_cluster = header.chain(counts).chain(pause).chain(of_nodes).chain(interruptions);
+    let mut settled = None;
+    if state.settled_backups != SettledBackups::default() {
+        settled = Some(Encoder::new().u8(SETTLED_BACKUPS).put(&state.settled_backups).take());
+    }
+    let of_cluster =
+        header.chain(counts).chain(pause).chain(settled).chain(of_nodes).chain(interruptions);
     let incidents = state.stores_incidents.then(|| vec![STORES_INCIDENTS]);
     of_cluster.chain(notifications).chain(origins).chain(one_off_entries(state)).chain(incidents)
 }

@@ -145,8 +145,9 @@ pub enum BackupStep {
 
 impl Backup {
     /// Passes the next jobs to `take` until that returns false. The jobs are as they were when the
-    /// backup was started, but only the counts of their history are included. `state` must be the
-    /// one whose [`State::begin_backup`] returned this backup.
+    /// backup was started, but of their past they have only the counts, the silences and the
+    /// incidents of a failure. `state` must be the one whose
+    /// [`State::begin_backup`] returned this backup.
     pub fn step(&self, state: &State, take: &mut dyn FnMut(&Job) -> bool) -> BackupStep {
         let mut walk = self.0.borrow_mut();
         if walk.is_void() {
@@ -203,7 +204,7 @@ impl State {
 
 fn without_history(job: &Job) -> Job {
     let counts = job.counts();
-    Job {
+    let mut copy = Job {
         id: job.id,
         name: Rc::clone(&job.name),
         spec: Rc::clone(&job.spec),
@@ -211,5 +212,14 @@ fn without_history(job: &Job) -> Job {
         past: Some(Box::new(JobPast { counts, ..JobPast::default() })),
         former_marks: None,
         ..*job
+    };
+    if job.silences().end().is_some() {
+        copy.past_mut().controls.get_or_insert_default().silences = job.silences().clone();
     }
+    if counts.status.is_failure()
+        && let Some(past) = &job.past
+    {
+        copy.past_mut().incidents = past.incidents.clone();
+    }
+    copy
 }

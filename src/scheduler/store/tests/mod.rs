@@ -41,8 +41,8 @@ use encoding::decode;
 use idempotency::with_key;
 use random_histories::apply_random;
 use random_records::{
-    KINDS, any, any_bytes, any_facts, any_key, any_number, any_operation, any_record, any_return,
-    any_text, maybe, mutate, part_of,
+    KINDS, any, any_bytes, any_facts, any_foreign_backup, any_key, any_number, any_operation,
+    any_record, any_return, any_text, maybe, mutate, part_of,
 };
 use script::{World, check};
 use skips::SKIPS_KEPT;

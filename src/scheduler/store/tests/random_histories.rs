@@ -27,6 +27,7 @@ fn next_plain_record(rng: &mut Rng, state: &State) -> Record {
                 _ => Some(state.staged.entries(Index(0), state.applied()).count() as u32),
             },
             replace: rng.chance(1, 4),
+            foreign: maybe(rng, any_foreign_backup),
         }),
         1 => Record::Config(Servers::of(ClusterId(5), some_nodes(rng))),
         2 => Record::Node(member(rng.below(9) as u32 + 1, &any_text(rng, 9))),

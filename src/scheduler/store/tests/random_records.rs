@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::store::{
-    Finding, Inputs, ProblemCause, ProblemSubject, ProcessFailure, StandingProblem,
+    BackupName, Finding, ForeignBackup, Inputs, JobDecisions, ProblemCause, ProblemSubject,
+    ProcessFailure, RestoredPause, SettledBackups, Silence, StandingProblem,
 };
 
 pub(super) fn any_text(rng: &mut Rng, longest: u64) -> String {
@@ -196,6 +197,7 @@ pub(super) fn any_record(rng: &mut Rng, kind: u8) -> Record {
             restore: any_number(rng),
             jobs: maybe(rng, |rng| any_number(rng) as u32),
             replace: rng.chance(1, 2),
+            foreign: maybe(rng, any_foreign_backup),
         }),
         14 => Record::Retry(Retry {
             run: RunId {
@@ -348,6 +350,11 @@ fn any_notifications(rng: &mut Rng) -> NotificationChanges {
 pub(super) fn any_operation(rng: &mut Rng, run: RunId) -> Operation {
     match rng.below(7) {
         6 if rng.chance(1, 3) => Operation::PauseUntil(any_text(rng, 9), any_second(rng)),
+        6 if rng.chance(1, 8) => {
+            let cluster = ClusterId(any_number(rng));
+            let backup = BackupName { taken: any_second(rng), cluster, jobs: any_number(rng) };
+            Operation::AcknowledgeBackup(backup, any_text(rng, 9))
+        }
         0 | 1 => Operation::Kill(run),
         2 if rng.chance(1, 4) => Operation::Remove(run.node),
         2 | 3 => Operation::Drain(run.node, rng.chance(1, 2)),
@@ -373,7 +380,33 @@ pub(super) fn part_of(rng: &mut Rng, restore: u64, put: JobPut) -> RestorePart {
     let counts = if rng.chance(1, 2) { counts } else { Counts::default() };
     let created = maybe(rng, |rng| Wall(any_number(rng) as i64));
     let updated = maybe(rng, |rng| Wall(any_number(rng) as i64));
-    RestorePart { restore, put, counts, created, updated }
+    let decisions = maybe(rng, |rng| {
+        let silences = Vec::from_iter((0..rng.below(3)).map(|_| any_silence(rng)));
+        Box::new(JobDecisions {
+            is_of_file: rng.chance(1, 3),
+            is_acknowledged: rng.chance(1, 3),
+            silences,
+        })
+    });
+    RestorePart { restore, put, counts, created, updated, decisions }
+}
+
+fn any_silence(rng: &mut Rng) -> Silence {
+    let since = any_second(rng).wall();
+    let until = any_second(rng).wall();
+    Silence { since, until, author: any_text(rng, 9), note: any_text(rng, 9) }
+}
+
+pub(super) fn any_foreign_backup(rng: &mut Rng) -> Box<ForeignBackup> {
+    let pause = maybe(rng, |rng| RestoredPause {
+        note: any_text(rng, 9),
+        until: maybe(rng, any_second),
+        author: any_text(rng, 9),
+        skips: rng.chance(1, 2),
+    });
+    let restored = vec![ClusterId(any_number(rng))];
+    let settles = SettledBackups { until: any_second(rng).wall(), restored };
+    Box::new(ForeignBackup { settles, pause })
 }
 
 pub(super) fn any_key(rng: &mut Rng) -> RequestKey {

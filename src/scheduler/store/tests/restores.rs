@@ -162,7 +162,7 @@ fn the_size_of_staged_jobs_is_limited() {
         let timing = timing("day");
         let put = JobPut { name: "a".into(), spec, timing, facts, mark: None, anchor: None };
         let counts = Counts::default();
-        RestorePart { restore, put, counts, created: None, updated: None }
+        RestorePart { restore, put, counts, created: None, updated: None, decisions: None }
     };
     let fit = STAGED_MAX_BYTES / part(1).staged_bytes();
     for number in 0..=fit {

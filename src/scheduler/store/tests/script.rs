@@ -132,12 +132,14 @@ impl World {
                     counts,
                     created: wall("created"),
                     updated: wall("updated"),
+                    decisions: None,
                 }))
             }
             "restore" => Record::RestoreCommit(RestoreCommit {
                 restore: number("of").unwrap_or(1) as u64,
                 jobs: words[1].parse().ok(),
                 replace: flag("replace"),
+                foreign: None,
             }),
             "delete" => Record::JobDelete { job: job(), kill: flag("kill") },
             "clear" => Record::HistoryCleared(JobId(words[1].parse().unwrap())),

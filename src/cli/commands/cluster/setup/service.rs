@@ -10,9 +10,10 @@ use std::process::{Command, Stdio};
 use bellwether_base::key_value::FILE_MAX_BYTES;
 use bellwether_base::text::{NOT_UTF8, escape_control};
 use bellwether_consensus::mesh::seal::{KeyPurpose, Keys};
+use bellwether_scheduler::store::Retirement;
 use bellwether_settings::{CONFIG_FILE, PEERS_PORT};
 use bellwether_sys::file::read_limited;
-use bellwether_sys::user;
+use bellwether_sys::{clock, user};
 
 use super::settings_file::SettingsFile;
 use crate::client::failure::Failure;
@@ -21,8 +22,8 @@ use crate::commands::host::{check_config, keygen};
 use crate::context::CliContext;
 use crate::datadir::shown;
 use crate::replace::replace;
-use bellwether_agent::PeerSettings;
 use bellwether_agent::secrets::{self, Reader};
+use bellwether_agent::{PeerSettings, backup_dir};
 use bellwether_config::credentials::AGENT_UNIT;
 use bellwether_config::load;
 
@@ -152,14 +153,21 @@ impl Installation {
         Ok(peers)
     }
 
-    /// Stops the service, and moves its data aside.
+    /// Stops the service, and moves its data aside. Its backups are then no standing problem.
     pub(super) fn reset(&self, cx: &CliContext<'_>) -> Result<(), Failure> {
         let dir = self.settings.values("data-dir").pop().unwrap_or(SERVICE_DATA_DIR.into());
         if cx.line.is_dry_run() {
             return cx.report("", &format!("move the data in {} aside", escape_control(&dir)));
         }
         run(Command::new("systemctl").args(["stop", AGENT_UNIT]))?;
-        crate::datadir::reset::move_aside(Path::new(&dir)).map_err(Failure::refused)
+        crate::datadir::reset::move_aside(Path::new(&dir)).map_err(Failure::refused)?;
+        if let Some(backups) = backup_dir(Path::new(&dir))
+            && backups.is_dir()
+        {
+            let path = backups.join(Retirement(clock::now().wall.second()).to_string());
+            File::create(&path).map_err(|error| failure(&path, &error))?;
+        }
+        Ok(())
     }
 
     /// Writes `key` and the changed settings. Restarts the agent after a change, or if it
