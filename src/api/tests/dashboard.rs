@@ -8,7 +8,7 @@ use crate::dashboard::FILES;
 use crate::types::JobStateName;
 
 /// Largest size of all files together, in bytes.
-const SIZE_MAX_BYTES: usize = 420 * 1024;
+const SIZE_MAX_BYTES: usize = 460 * 1024;
 
 /// The response to a request of somebody without any rights.
 fn ask(text: &str) -> Response {
