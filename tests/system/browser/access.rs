@@ -55,12 +55,12 @@ fn axe_finds_no_violation_in_any_view() {
     assert!(violations(&tab, "")[0].contains("button-name"));
 }
 
-/// Checks the page as it is now, and takes a narrow dark and a wide light picture of it.
+/// Checks the page as it is now, and takes narrow and wide pictures of it, dark and light.
 #[track_caller]
 pub(super) fn inspect(tab: &Tab<'_>, name: &str) {
-    for (width, is_dark) in [(360, true), (1280, false)] {
+    for (width, is_dark) in [(360, true), (390, false), (1280, true), (1280, false)] {
         tab.resize(width, is_dark);
-        tab.shoot(&format!("{name}-{width}"));
+        tab.shoot(&format!("{name}-{width}-{}", if is_dark { "dark" } else { "light" }));
         assert_eq!(tab.eval(super::looks::WIDER), "", "{name}");
     }
     let Some(axe) = read_axe() else { return };

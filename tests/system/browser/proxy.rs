@@ -1,9 +1,11 @@
-//! A reverse proxy that serves an agent below a path of its own, as many sites do.
+//! A reverse proxy that serves an agent below a path of its own, as many sites do. It can also
+//! delay, hold and cut requests.
 
-use crate::common::{Agent, Client};
+use crate::common::{Agent, Client, DEADLINE, wait_until};
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// The path below which the agent is served.
 const PREFIX: &str = "/cron/";
@@ -11,9 +13,40 @@ const PREFIX: &str = "/cron/";
 /// A running proxy. It stays at its address while the agent has another one after a restart.
 pub(crate) struct Proxy {
     own: SocketAddr,
-    agent: Arc<Mutex<SocketAddr>>,
-    astray: Arc<Mutex<Vec<String>>>,
-    session: Arc<Mutex<Session>>,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    state: Mutex<State>,
+    healed: Condvar,
+}
+
+struct State {
+    agent: SocketAddr,
+    astray: Vec<String>,
+    session: Session,
+    disturbance: Option<Disturbance>,
+    /// How many requests that disturbance has met.
+    disturbed: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Disturbance {
+    applies: fn(&str) -> bool,
+    fault: Fault,
+}
+
+/// What the proxy does to a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// It passes the request on after this time.
+    Delay(Duration),
+    /// It accepts the connection, but passes the request on only after [`Proxy::heal`].
+    Hold,
+    /// It closes the connection, and the agent gets nothing.
+    CutRequest,
+    /// The agent handles the request, but its response is lost.
+    CutResponse,
 }
 
 /// What the proxy knows about the person in the browser.
@@ -31,23 +64,21 @@ impl Proxy {
     pub(crate) fn start(agent: &Agent) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let own = listener.local_addr().expect("it listens");
-        let session = Arc::new(Mutex::new(Session::None));
-        let proxy = Self {
-            own,
-            agent: Arc::new(Mutex::new(own)),
-            astray: Arc::default(),
-            session: Arc::clone(&session),
+        let state = State {
+            agent: own,
+            astray: Vec::new(),
+            session: Session::None,
+            disturbance: None,
+            disturbed: 0,
         };
+        let shared = Arc::new(Shared { state: Mutex::new(state), healed: Condvar::new() });
+        let proxy = Self { own, shared: Arc::clone(&shared) };
         proxy.lead_to(agent);
-        let agent = Arc::clone(&proxy.agent);
-        let astray = Arc::clone(&proxy.astray);
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let agent = Arc::clone(&agent);
-                let astray = Arc::clone(&astray);
-                let session = Arc::clone(&session);
+                let shared = Arc::clone(&shared);
                 // While the agent is away, the browser sees that its connection is closed.
-                std::thread::spawn(move || pass(client, &agent, &astray, &session));
+                std::thread::spawn(move || pass(client, &shared));
             }
         });
         proxy
@@ -56,11 +87,32 @@ impl Proxy {
     /// Passes requests to the address that `agent` has now.
     pub(crate) fn lead_to(&self, agent: &Agent) {
         let Client::Tcp(address) = agent.tcp() else { panic!("it is TCP") };
-        *self.agent.lock().unwrap_or_else(PoisonError::into_inner) = address;
+        self.shared.state().agent = address;
     }
 
     pub(crate) fn set_session(&self, session: Session) {
-        *self.session.lock().unwrap_or_else(PoisonError::into_inner) = session;
+        self.shared.state().session = session;
+    }
+
+    /// From now on, `fault` happens to each request whose first line `applies` accepts.
+    pub(crate) fn disturb(&self, fault: Fault, applies: fn(&str) -> bool) {
+        let mut state = self.shared.state();
+        state.disturbance = Some(Disturbance { applies, fault });
+        state.disturbed = 0;
+    }
+
+    /// Waits until the fault has happened to `count` requests.
+    #[track_caller]
+    pub(crate) fn wait_for_disturbed(&self, count: usize) {
+        wait_until(DEADLINE, "the proxy gets the requests", || {
+            (self.shared.state().disturbed >= count).then_some(())
+        });
+    }
+
+    /// Ends the fault, and passes on the requests that it has held.
+    pub(crate) fn heal(&self) {
+        self.shared.state().disturbance = None;
+        self.shared.healed.notify_all();
     }
 
     /// The address of the dashboard.
@@ -70,17 +122,37 @@ impl Proxy {
 
     /// The first lines of the requests for other paths, which the proxy would send elsewhere.
     pub(crate) fn astray(&self) -> Vec<String> {
-        self.astray.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.shared.state().astray.clone()
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        self.heal();
+    }
+}
+
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The fault for the request with this first line, after any wait that it causes.
+    fn meet_fault(&self, line: &str) -> Option<Fault> {
+        let mut state = self.state();
+        let Disturbance { fault, .. } = state.disturbance.filter(|it| (it.applies)(line))?;
+        state.disturbed += 1;
+        if fault == Fault::Hold {
+            drop(self.healed.wait(state));
+        } else if let Fault::Delay(delay) = fault {
+            drop(self.healed.wait_timeout(state, delay));
+        }
+        Some(fault)
     }
 }
 
 /// Passes one request on, and closes the connection after the answer.
-fn pass(
-    mut client: TcpStream,
-    agent: &Mutex<SocketAddr>,
-    astray: &Mutex<Vec<String>>,
-    session: &Mutex<Session>,
-) -> io::Result<()> {
+fn pass(mut client: TcpStream, shared: &Shared) -> io::Result<()> {
     let mut reader = BufReader::new(client.try_clone()?);
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -88,13 +160,17 @@ fn pass(
             return Ok(());
         }
     }
-    if !head.contains(&format!(" {PREFIX}")) {
-        let line = head.lines().next().unwrap_or_default().to_owned();
-        astray.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+    let line = head.lines().next().unwrap_or_default().to_owned();
+    if !line.contains(&format!(" {PREFIX}")) {
+        shared.state().astray.push(line);
+        return Ok(());
+    }
+    let fault = shared.meet_fault(&line);
+    if fault == Some(Fault::CutRequest) {
         return Ok(());
     }
     let mut head = head.replacen(PREFIX, "/", 1).replace("keep-alive", "close");
-    let session = *session.lock().unwrap_or_else(PoisonError::into_inner);
+    let session = shared.state().session;
     match session {
         Session::Of(token) => {
             head = head.replacen("\r\n", &format!("\r\nAuthorization: Bearer {token}\r\n"), 1);
@@ -104,11 +180,15 @@ fn pass(
         }
         Session::Ended(_) | Session::None => {}
     }
-    let address = *agent.lock().unwrap_or_else(PoisonError::into_inner);
+    let address = shared.state().agent;
     let mut server = TcpStream::connect(address)?;
     server.write_all(head.as_bytes())?;
     let mut to_server = server.try_clone()?;
     std::thread::spawn(move || io::copy(&mut reader, &mut to_server));
-    let copied = io::copy(&mut server, &mut client);
+    let copied = if fault == Some(Fault::CutResponse) {
+        io::copy(&mut server, &mut io::sink())
+    } else {
+        io::copy(&mut server, &mut client)
+    };
     client.shutdown(Shutdown::Both).and(copied).map(drop)
 }
