@@ -41,7 +41,6 @@ impl Backups {
         let host = BackupHost {
             node: settings.node_name.clone(),
             cluster,
-            has_network: settings.peers.is_some(),
             dir: backup_dir(data_dir)?.to_string_lossy().into_owned(),
         };
         Some(Self { failure_mark: data_dir.join(FAILURE_MARK), host })

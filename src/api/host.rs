@@ -51,6 +51,7 @@ pub enum ProblemKind {
     NoJournal,
     NoMajority,
     NotFounded,
+    NoCluster,
     Superseded,
     NotJoined,
     AuditLog,
@@ -116,7 +117,8 @@ impl HostStatus {
 
     /// Which servers are missing, if there is no leader because of them.
     pub(crate) fn why_no_leader(&self) -> Option<&str> {
-        self.problem(ProblemKind::NoMajority).or(self.problem(ProblemKind::NotFounded))
+        let kinds = [ProblemKind::NoMajority, ProblemKind::NotFounded, ProblemKind::NoCluster];
+        kinds.into_iter().find_map(|kind| self.problem(kind))
     }
 
     /// The messages of each kind that has some.
@@ -146,6 +148,7 @@ impl ProblemKind {
             Self::Rejected | Self::TurnedAway => NOT_REGISTERED,
             Self::NoJournal => "no_journal",
             Self::NoMajority | Self::NotFounded => "no_leader",
+            Self::NoCluster => "no_cluster",
             Self::Superseded => "superseded",
             Self::NotJoined => "not_joined",
             Self::AuditLog => "audit_log",
@@ -180,6 +183,7 @@ impl ProblemKind {
             Self::NoJournal => "this server has no vote, and gets no journal",
             Self::NoMajority => "no majority of the voters responds",
             Self::NotFounded => "the cluster waits for its founders",
+            Self::NoCluster => "this server has no data, and waits for its cluster",
             Self::Superseded => "the cluster was recovered without this node; see its log",
             Self::NotJoined => "this node has a cluster of its own, and does not join another",
             Self::AuditLog => "the audit log of this node is not complete",

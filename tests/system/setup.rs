@@ -1,12 +1,14 @@
 //! `cluster init` and `cluster join` with real agents, and single nodes that are told to join. The
 //! test takes the place of systemd; `make vm-test` uses the real one.
 
+use crate::common::commands::wait_for_text;
 use crate::common::{Agent, DEADLINE, DEFAULT_RUN_ON, Net, make_key, wait_until, write_program};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 use tempfile::TempDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
@@ -51,6 +53,9 @@ impl Host {
         }
         command.env("PATH", format!("{}:/usr/bin:/bin", self.etc.path().display()));
         command.env("BELLWETHER_ADDR", self.agent.data_dir().join("api.sock"));
+        if let Ok(input) = fs::File::open(self.file("stdin")) {
+            command.stdin(input);
+        }
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
         wait_until(3 * DEADLINE, line, || {
@@ -93,6 +98,15 @@ impl Host {
         let path = self.file("bellwether.conf");
         fs::write(&path, fs::read_to_string(&path).expect("it is there") + text).expect("room");
         self.agent.stop();
+        self.agent.relaunch();
+        self.agent.wait_until_listening();
+    }
+
+    fn lose_data(&mut self) {
+        if self.agent.is_running() {
+            self.agent.stop();
+        }
+        fs::remove_dir_all(self.agent.data_dir()).expect("it is there");
         self.agent.relaunch();
         self.agent.wait_until_listening();
     }
@@ -150,6 +164,89 @@ fn one_node_with_jobs_grows_to_three_voters_and_a_worker_and_no_job_multiplies()
     assert_eq!(third.nodes_of("invoices"), ["n1"]);
     third.run("add everywhere @manually true", 0, "");
     assert_eq!(third.nodes_of("everywhere").len(), 4);
+}
+
+/// Three voters with the job `invoices`. The first has founded them, and has `jobs.backup`.
+fn three_voters(net: &Net) -> [Host; 3] {
+    let mut hosts = [1, 2, 3].map(|number| Host::install(net, number, ""));
+    hosts[0].run("add invoices @manually true", 0, "");
+    hosts[0].run("cluster init --no-pin", 0, "Voters: n1.");
+    let key = hosts[0].file("cluster.key");
+    let join = format!("cluster join {} --key-file {}", hosts[0].address, key.display());
+    hosts[1].run(&join, 0, "Voters: n1, n2.");
+    hosts[2].run(&join, 0, "Voters: n1, n2, n3.");
+    hosts[0].run("backup jobs.backup", 0, "1 job");
+    hosts
+}
+
+#[test]
+fn a_founder_that_has_lost_its_data_returns_to_its_cluster() {
+    let [mut first, second, _third] = three_voters(&Net::draw());
+    first.lose_data();
+    assert_ne!(first.agent.get("/ready").status, 200);
+    // The others call an absent server once a minute, and keep its name for as long.
+    wait_until(Duration::from_secs(200), "it has the job again", || {
+        (first.agent.get("/v1/jobs/invoices").status == 200).then_some(())
+    });
+    first.run(&format!("cluster join {}", second.address), 0, "survives the loss of 1 server");
+    first.run("restore jobs.backup", 0, "1 unchanged");
+    assert_eq!(first.nodes_of("invoices").len(), 1);
+}
+
+#[test]
+fn after_the_loss_of_all_servers_any_one_founds_a_new_cluster_on_request() {
+    for founder in [0, 1] {
+        let mut hosts = three_voters(&Net::draw());
+        let restore = format!("restore {}", hosts[0].file("jobs.backup").display());
+        for host in &mut hosts {
+            host.agent.stop();
+        }
+        hosts[0].lose_data();
+        hosts[1].lose_data();
+        let join = format!("cluster join {}", hosts[founder].address);
+        let host = &mut hosts[founder];
+        wait_for_text(&host.agent, "status", "cluster init");
+        host.run_without_effect("cluster init", 2, "--yes");
+        host.run_without_effect("cluster init --dry-run", 0, "would found a new cluster");
+        host.run("cluster init --yes", 0, "Voters: n");
+        host.run_without_effect("cluster init --yes", 0, "Voters: n");
+        hosts[1 - founder].run(&join, 0, "Voters: n1, n2.");
+        hosts[founder].run(&restore, 0, "1 created");
+        assert_eq!(hosts[1 - founder].nodes_of("invoices").len(), 1);
+        hosts[founder].lose_data();
+        assert_ne!(hosts[founder].agent.get("/ready").status, 200);
+    }
+}
+
+#[test]
+fn a_rebuilt_server_cannot_restore_while_its_former_cluster_responds() {
+    let net = Net::draw();
+    let [mut first, mut second, mut third] = three_voters(&net);
+    let backup = first.file("jobs.backup");
+    let restore = format!("restore {}", backup.display());
+    first.agent.stop();
+    let mut rebuilt = Host::install(&net, 1, "");
+    fs::copy(&backup, rebuilt.file("stdin")).expect("room");
+    for line in [&restore, &format!("{restore} --replace --yes"), "restore -"] {
+        rebuilt.run_without_effect(line, 1, "cluster join");
+    }
+    Host::install(&net, 4, "").run(&restore, 0, "1 created");
+    second.agent.stop();
+    rebuilt.run_without_effect(&restore, 1, &format!("cluster join {} --reset", third.address));
+    third.agent.stop();
+    rebuilt.run("restore -", 0, "1 created");
+}
+
+#[test]
+fn a_founder_without_jobs_can_still_join_another_cluster() {
+    let net = Net::draw();
+    let mut hosts = [1, 2].map(|number| Host::install(&net, number, ""));
+    for host in &mut hosts {
+        host.run("cluster init", 0, "Voters: n");
+    }
+    let key = hosts[0].file("cluster.key");
+    let join = format!("cluster join {} --key-file {}", hosts[0].address, key.display());
+    hosts[1].run(&join, 0, "Voters: n1, n2.");
 }
 
 #[test]

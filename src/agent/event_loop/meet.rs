@@ -12,6 +12,9 @@ use bellwether_node::{Input, PeerMessage};
 use super::Agent;
 use crate::disk::{DiskTask, datadir};
 
+const SEEKS: &str = "this server has no data, and waits for its cluster; if all other servers are \
+                     lost too, found a new one: sudo bellwether cluster init";
+
 impl Agent<'_> {
     /// Carries out all pending actions of the mesh.
     pub(super) fn tend_peers(&mut self) {
@@ -43,6 +46,8 @@ impl Agent<'_> {
                     if let MeshLogEvent::Waits(present, expected, missing) = event {
                         let why = why_not_founded(&present, expected, &missing);
                         self.input(Input::Problems(ProblemKind::NotFounded, vec![why]));
+                    } else if event == MeshLogEvent::Seeks && peers.is_server {
+                        self.input(Input::Problems(ProblemKind::NoCluster, vec![SEEKS.into()]));
                     }
                 }
             }

@@ -52,6 +52,7 @@ pub(crate) struct PeerSockets {
     /// This node, and the source of its keys.
     pub(crate) me: NodeId,
     pub(crate) keys: KeyFiles,
+    pub(crate) is_server: bool,
     /// The nodes to join, as the settings name them, and their addresses.
     pub(crate) join: Vec<String>,
     join_addresses: Vec<SocketAddr>,
@@ -145,6 +146,7 @@ impl PeerSockets {
         Ok(Self {
             mesh,
             me,
+            is_server: settings.server,
             keys: settings.keys.clone(),
             join: settings.join.iter().map(ToString::to_string).collect(),
             join_addresses: dns::exact(&settings.join),

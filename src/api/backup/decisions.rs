@@ -7,7 +7,6 @@
 
 use serde_json::{Map, Value};
 
-use bellwether_base::text::abridged;
 use bellwether_base::time::Wall;
 use bellwether_job::{Context, Draft, Feature, JobSilence, Kept, Mode, Spec, ValidJob};
 use bellwether_scheduler::store::{
@@ -18,11 +17,9 @@ use bellwether_scheduler::store::{
 use crate::change::{Times, put_of};
 use crate::jobs::control::suspension::Terms;
 use crate::jobs::definition::{OldZones, context, invalid};
-use crate::types::{BackupHeader, JsonStr, RestoreResult};
+use crate::types::BackupHeader;
 use crate::{ApiError, ApiView};
 
-/// Most servers that a warning names.
-const NAMED_MAX: usize = 7;
 const UNKNOWN_CLUSTER: &str = "the input does not say of which cluster it is";
 
 /// What one restore does with the decisions in its input.
@@ -32,8 +29,8 @@ pub(super) struct Decisions {
     obstacle: Option<&'static str>,
     /// What the commit needs, unless there is an obstacle.
     pub(super) foreign: Option<Box<ForeignBackup>>,
-    /// The rows of the response that are about no job, each with its warning.
-    pub(super) about_cluster: Vec<(RestoreResult, String)>,
+    /// The warning that says what becomes of the pause.
+    pub(super) about_pause: Option<String>,
     /// The number of jobs whose decisions wait for their files.
     waiting: usize,
 }
@@ -47,12 +44,7 @@ pub(super) struct FileJob {
 impl Decisions {
     /// For an input without the first line of a backup.
     pub(super) fn new() -> Self {
-        Self {
-            obstacle: Some(UNKNOWN_CLUSTER),
-            foreign: None,
-            about_cluster: Vec::new(),
-            waiting: 0,
-        }
+        Self { obstacle: Some(UNKNOWN_CLUSTER), foreign: None, about_pause: None, waiting: 0 }
     }
 
     /// For the backup that begins with `header`.
@@ -93,13 +85,7 @@ impl Decisions {
                     skips: pause.skips,
                 });
             }
-            decisions.about_cluster.extend(warnings.pop().map(|it| (RestoreResult::Pause, it)));
-        }
-        if is_admin
-            && !is_own
-            && let Some(warning) = about_servers(view, header)
-        {
-            decisions.about_cluster.push((RestoreResult::Servers, warning));
+            decisions.about_pause = warnings.pop();
         }
         if obstacle.is_none() {
             let backup = ForeignBackup { settles: header.settles(), pause: restored };
@@ -182,20 +168,6 @@ impl Decisions {
         let decisions = JobDecisions { is_of_file: true, is_acknowledged: false, silences };
         Ok(Some(FileJob { put, decisions }))
     }
-}
-
-/// The warning that the cluster of the backup may still run, on servers that this one lacks.
-fn about_servers(view: &ApiView<'_>, header: &BackupHeader) -> Option<String> {
-    let is_absent = |name: &&str| view.state.members().all(|member| member.name != *name);
-    let absent = Vec::from_iter(header.servers.iter().map(JsonStr::raw).filter(is_absent));
-    if absent.is_empty() {
-        return None;
-    }
-    Some(format!(
-        "the cluster of the backup had other servers ({}); if these still run, each job runs \
-         twice after a restore, so join them instead: bellwether cluster join ADDRESS --reset",
-        abridged(&absent, NAMED_MAX)
-    ))
 }
 
 /// Those of the `silences` that the job, which may be `stored`, lacks and gets.

@@ -374,7 +374,7 @@ impl Restore {
             warnings: std::mem::take(&mut self.warnings),
             left_out: std::mem::take(&mut self.refused).into_iter(),
             skipped: std::mem::take(&mut self.skipped).into_iter(),
-            about_cluster: std::mem::take(&mut self.decisions.about_cluster),
+            about_pause: self.decisions.about_pause.take(),
             differences: std::mem::take(&mut self.plan.differences),
         };
         let items = Items::Restored(results);

@@ -44,8 +44,8 @@ pub(crate) struct RestoreResults {
     pub(crate) left_out: std::vec::IntoIter<ApiError>,
     /// The names of the jobs of files.
     pub(super) skipped: std::vec::IntoIter<String>,
-    /// The rows that are about no job, each with its warning.
-    pub(super) about_cluster: Vec<(RestoreResult, String)>,
+    /// The warning that says what becomes of the pause.
+    pub(super) about_pause: Option<String>,
     /// What has changed in replaced jobs, by name.
     pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
 }
@@ -66,9 +66,9 @@ impl RestoreResults {
             let warnings = JsonStr::all(self.warnings.remove(&name).unwrap_or_default());
             RestoredJob { warnings, ..RestoredJob::new(&name, RestoreResult::Skipped) }
                 .write_json(out);
-        } else if let Some((result, warning)) = self.about_cluster.pop() {
+        } else if let Some(warning) = self.about_pause.take() {
             let warnings = JsonStr::all([warning]);
-            let result = result.into();
+            let result = RestoreResult::Pause.into();
             RestoredJob { warnings, result, ..RestoredJob::default() }.write_json(out);
         } else {
             let error = self.left_out.next()?;

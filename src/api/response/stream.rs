@@ -372,8 +372,9 @@ impl BackupLines {
         let id = |cluster: &ClusterId| format!("{:016x}", cluster.0).into();
         let SettledBackups { until, restored } = state.settled_backups();
         let Servers { cluster, voters, .. } = state.servers();
-        let names = voters.iter().filter_map(|voter| state.last_name(*voter));
-        let servers = names.map(|name| name.to_owned().into()).collect();
+        let voters = voters.iter().filter_map(|voter| state.member(*voter));
+        let reachable = voters.filter(|voter| !voter.address.is_empty());
+        let voters = reachable.map(|it| (it.name.clone().into(), it.address.clone().into()));
         let head = BackupHeader {
             acknowledged_until: if *until == Wall::default() { None } else { Some(*until) },
             cluster: id(cluster),
@@ -386,9 +387,9 @@ impl BackupLines {
                 until: pause.until.map(Second::wall),
             }),
             restored: restored.iter().map(id).collect(),
-            servers,
             time: view.now.wall,
             version: VERSION,
+            voters: voters.collect(),
         };
         Some(Self { backup, copy, head: Some(head), jobs: 0 })
     }

@@ -25,7 +25,7 @@ fn a_backup_has_every_job_with_its_counts_and_times() {
         lines_read[0],
         serde_json::json!({
             "format": "bellwether-backup", "version": 1, "cluster": "0000000000000005",
-            "index": 6, "servers": ["n1"], "time": "2026-06-01T12:00:00Z",
+            "index": 6, "time": "2026-06-01T12:00:00Z",
         })
     );
     assert_eq!(lines_read[3], serde_json::json!({"end": "bellwether-backup", "jobs": 2}));

@@ -1,5 +1,7 @@
 //! The responses about backups and restores.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 use bellwether_base::ident::ClusterId;
@@ -31,14 +33,14 @@ json_struct! {
         /// The ids of the clusters of which this one has restored a backup.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub restored: Vec<JsonStr<'static>>,
-        /// The names of the voters.
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        pub servers: Vec<JsonStr<'static>>,
         /// When the backup was made.
         #[serde(with = "rfc3339")]
         pub time: Wall,
         /// The version of the format.
         pub version: u64,
+        /// The addresses of the voters that have one, by their names.
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        pub voters: BTreeMap<JsonStr<'static>, JsonStr<'static>>,
     }
 
     /// The pause in a backup.
@@ -66,7 +68,7 @@ json_struct! {
     pub struct RestoredJob<'a> {
         /// The name of the job, if it is known.
         pub name: Option<JsonStr<'a>>,
-        /// created, replaced, unchanged, removed, left_out or skipped; or pause or servers.
+        /// created, replaced, unchanged, removed, left_out or skipped; or pause.
         pub result: Keyword<RestoreResult>,
         /// Messages about parts of the definition that do not work as written, and about what
         /// becomes of a suspension, a silence or a pause.
@@ -112,8 +114,6 @@ keywords! {
         Skipped = "skipped",
         /// This is no job. Its warning says what becomes of the pause in the backup.
         Pause = "pause",
-        /// This is no job. Its warning names the servers in the backup that this cluster lacks.
-        Servers = "servers",
     }
 }
 

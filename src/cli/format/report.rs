@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
 use bellwether_api_types::types::RestoreResult::{
-    self, Created, LeftOut, Pause, Removed, Replaced, Servers, Skipped, Unchanged,
+    self, Created, LeftOut, Pause, Removed, Replaced, Skipped, Unchanged,
 };
 use bellwether_api_types::types::RestoredJob;
 use bellwether_base::text::escape_control;
@@ -45,7 +45,7 @@ impl<'a, 'b> RestoreSummary<'a, 'b> {
         let Some(result) = job.result.known() else { return Ok(()) };
         *self.counts.entry(result).or_default() += 1;
         for warning in job.warnings.iter().map(ToString::to_string) {
-            if matches!(result, Pause | Servers) {
+            if result == Pause {
                 log::warn!("{warning}");
             } else if let Some(further) = self.warnings.get_mut(&warning) {
                 further.push(name.to_string());
@@ -65,7 +65,7 @@ impl<'a, 'b> RestoreSummary<'a, 'b> {
             Removed => '-',
             LeftOut => '!',
             Skipped => '=',
-            Unchanged | Pause | Servers => return Ok(()),
+            Unchanged | Pause => return Ok(()),
         };
         let changes = job.changes.as_deref().unwrap_or_default();
         let change_of = |key: &str| changes.iter().find(|change| change.key == key);
@@ -117,7 +117,7 @@ impl<'a, 'b> RestoreSummary<'a, 'b> {
             let is_shown = |result| match result {
                 Created | Replaced | Removed | Unchanged => true,
                 LeftOut | Skipped => count(result) > 0,
-                Pause | Servers => false,
+                Pause => false,
             };
             let shown = RestoreResult::WORDS.iter().filter(|(result, _)| is_shown(*result));
             let counts = shown

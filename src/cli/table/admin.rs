@@ -132,7 +132,7 @@ The last seven backups of this cluster stay there, and all those of other cluste
                 .sent()
                 .excludes("replace")
                 .help("Skips invalid jobs, instead of rejecting all."),
-            YES.help("Asks for no confirmation."),
+            YES,
         ])
         .help(
             "Stores all jobs of a backup or none, and says what has changed. Jobs of the same name

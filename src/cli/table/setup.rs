@@ -1,6 +1,6 @@
 //! The rows of the commands that turn installed nodes into a cluster.
 
-use super::{CommandRow, changes};
+use super::{CommandRow, YES, changes};
 use crate::command::{Arg, Kind, Opt};
 use crate::commands::cluster::setup;
 
@@ -20,14 +20,16 @@ pub(super) const SETUP: &[CommandRow] = &[
             KEY_FILE.help("Reads the key from FILE, or from standard input if FILE is -."),
             Opt::flag("pin").excludes("no-pin").help("Keeps the existing jobs on this node."),
             Opt::flag("no-pin").help("Lets the existing jobs run on the nodes that join."),
+            YES.help("Founds a new cluster on a server that waits for its lost one."),
             CONFIG,
         ])
         .guesses(&["cluster create", "init"])
         .help(
             "Prepares the service on this host for other nodes. Creates the cluster key in
 cluster.key beside the configuration file, sets bind-addr and encrypt-file, and restarts the agent.
-Jobs, their history and open runs are kept. Lists the jobs that would also run on other nodes, and
-offers to pin them to this one. Needs root, and can be repeated:
+Also sets join to this node, so that it waits for its cluster if it ever loses its data. Jobs, their
+history and open runs are kept. Lists the jobs that would also run on other nodes, and offers to pin
+them to this one. Needs root, and can be repeated:
   sudo bellwether cluster init",
         )
         .remote(setup::init),

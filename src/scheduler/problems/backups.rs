@@ -9,10 +9,6 @@ use crate::store::{BackupName, Finding, ProblemCause, ProblemSubject, Retirement
 
 /// Most earlier clusters that a server reports.
 const CLUSTERS_MAX: usize = 4;
-/// The server that has begun a cluster has no setting `join`, so it does not find the others again.
-const REJOIN: &str = "if other servers of that cluster still run, a restore would run each job \
-                      twice, so join them with \"sudo bellwether cluster join ADDRESS --reset\"; \
-                      otherwise ";
 
 /// The problem of a server whose last backup has failed.
 pub fn backup_failed() -> Finding {
@@ -28,8 +24,6 @@ pub struct BackupHost {
     pub node: String,
     /// Its cluster.
     pub cluster: ClusterId,
-    /// Whether its settings let it have other nodes.
-    pub has_network: bool,
     /// The path of the directory.
     pub dir: String,
 }
@@ -57,11 +51,10 @@ impl BackupHost {
         let Self { node, dir, .. } = self;
         let jobs = counted(backup.jobs, "job");
         let path = format!("{dir}/{backup}");
-        let rejoin = if self.has_network { REJOIN } else { "" };
         let message = format!(
-            "an earlier cluster had {jobs}, and its backup is not restored; {rejoin}run \"sudo \
-             bellwether restore {path}\" on {node}, or do without with \"bellwether ack {backup} \
-             --reason TEXT\""
+            "an earlier cluster had {jobs}, and its backup is not restored; run \"sudo bellwether \
+             restore {path}\" on {node}, or do without with \"bellwether ack {backup} --reason \
+             TEXT\""
         );
         Finding::new(ProblemCause::BackupUnrestored, ProblemSubject::file(&path), &message)
     }

@@ -184,7 +184,7 @@ fn the_newest_backup_of_each_other_cluster_with_jobs_is_a_problem() {
         (many.clone(), many.into_iter().rev().take(4).collect()),
     ] {
         let cluster = ClusterId(u64::from_str_radix(OWN, 16).unwrap());
-        let host = BackupHost { node: "n".into(), cluster, has_network: false, dir: "/b".into() };
+        let host = BackupHost { node: "n".into(), cluster, dir: "/b".into() };
         let found = host.unrestored(&names).into_iter().map(|it| it.backup().unwrap().to_string());
         assert_eq!(Vec::from_iter(found), wanted, "{names:?}");
     }

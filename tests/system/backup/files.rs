@@ -1,11 +1,14 @@
 //! Which files `bellwether backup` writes, renames and deletes.
 
-use crate::common::Agent;
 use crate::common::commands::command;
+use crate::common::{Agent, NOBODY, copy_program, program};
+use bellwether_needs::{Need, has};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 
 pub(super) fn names_in(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).expect("a directory").flatten();
@@ -102,4 +105,37 @@ fn the_backup_of_another_cluster_is_renamed_and_not_overwritten() {
     assert!(!succeed(&empty, &backup).contains("rename"));
     assert_eq!(names_in(dir.path()), ["jobs.backup", &renamed]);
     assert_eq!(fs::read(dir.path().join(renamed)).expect("it stays"), only_copy);
+}
+
+#[test]
+fn a_user_can_leave_a_backup_in_a_directory_that_only_others_can_read() {
+    if !has(&[Need::Root]) {
+        return;
+    }
+    let shared = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| shared.path().join(name);
+    let set_mode = |name: &str, mode: u32| {
+        fs::set_permissions(path(name), fs::Permissions::from_mode(mode)).expect("it is ours");
+    };
+    fs::create_dir(path("drop")).expect("room");
+    fs::write(path("drop/collected"), "old").expect("room");
+    for (name, mode) in [("", 0o755), ("drop", 0o733), ("drop/collected", 0o600)] {
+        set_mode(name, mode);
+    }
+    let socket = path("api.sock").display().to_string();
+    let role = format!("user:{NOBODY} admin");
+    let _agent = Agent::builder().args(["--socket", &socket, "--socket-role", &role]).start();
+    copy_program(program(), &path("bellwether"));
+    for target in ["drop/new", "drop/new", "drop/collected", "drop/"] {
+        let mut backup = Command::new(path("bellwether"));
+        backup.arg("backup").arg(path(target)).uid(NOBODY).gid(NOBODY);
+        let done = backup.env_clear().env("BELLWETHER_ADDR", &socket).output().expect("it runs");
+        assert!(done.status.success(), "{target}: {done:?}");
+    }
+    let names = names_in(&path("drop"));
+    assert_eq!(names.len(), 3, "{names:?}");
+    for name in names {
+        let text = fs::read_to_string(path("drop").join(&name)).expect("a file");
+        assert!(text.contains("bellwether-backup"), "{name}: {text}");
+    }
 }

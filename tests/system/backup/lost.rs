@@ -3,14 +3,13 @@
 
 use super::files::{names_in, succeed};
 use crate::common::commands::{command, row_of, wait_for_rows, wait_for_text};
-use crate::common::{Agent, DEADLINE, pass, program, typing_at_terminal, wait_until};
+use crate::common::{Agent, DEADLINE, pass, wait_until};
 use crate::notify::serve;
 use bellwether::cron::civil::format_utc;
 use bellwether::sys::clock;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -252,25 +251,14 @@ fn only_a_backup_of_the_lost_cluster_or_of_its_heir_ends_the_problem() {
 }
 
 #[test]
-fn a_restore_at_a_terminal_asks_before_it_may_double_a_cluster_that_still_runs() {
+fn the_backup_of_a_single_host_is_restored_under_another_name_without_a_warning() {
     let host = Host::new();
     let agent = host.start();
-    let path = host.path("jobs.backup");
-    let job = json!({"name": "a", "schedule": "@manually", "command": "true"});
-    for (servers, is_restored) in [(json!(["n0", "n1"]), false), (json!(["n0"]), true)] {
-        let mut header = json!({"format": "bellwether-backup", "version": 1, "cluster": "7"});
-        header["servers"] = servers;
-        let footer = json!({"end": "bellwether-backup", "jobs": 1});
-        fs::write(&path, format!("{header}\n{job}\n{footer}\n")).expect("room");
-        let restore = format!("restore {}", path.display());
-        let planned = succeed(&agent, &format!("{restore} --dry-run"));
-        assert_eq!(planned.contains("had other servers (n1)"), !is_restored, "{planned}");
-        let mut restore = Command::new(program());
-        restore.arg("restore").arg(&path).env("BELLWETHER_ADDR", agent.data_dir().join("api.sock"));
-        let (_, shown) = typing_at_terminal(&mut restore, 200, Some("n\n"));
-        assert_eq!(shown.contains("restore all the same? [y/N]"), !is_restored, "{shown}");
-        agent.unix().get("/v1/jobs/a").expect(if is_restored { 200 } else { 404 });
-    }
+    succeed(&agent, "add report @manually -- true");
+    let backup = host.back_up(&agent);
+    let other = Agent::builder().flag("--node-name", "other").start();
+    let said = succeed(&other, &format!("restore {backup}"));
+    assert!(said.contains("1 created") && !said.contains("servers"), "{said}");
 }
 
 #[test]

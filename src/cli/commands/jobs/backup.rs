@@ -1,23 +1,27 @@
 //! `bellwether backup` and `bellwether restore`: all jobs in one file.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, Write};
+use std::io::ErrorKind::{NotFound, PermissionDenied};
+use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use tempfile::NamedTempFile;
 
 use bellwether_api::ApiError;
-use bellwether_api_types::types::{BackupFooter, BackupHeader, RestoreResult, RestoredJob};
+use bellwether_api_types::types::{BackupHeader, Member, MemberStatus};
 use bellwether_base::english::counted;
+use bellwether_base::ident::ClusterId;
 use bellwether_base::text::{quoted, without_bom};
-use bellwether_json::object::ToJson;
+use bellwether_consensus::cluster::VOTERS_MAX;
 use bellwether_scheduler::store::BackupName;
 
 use crate::client::ApiRequest;
 use crate::client::failure::Failure;
 use crate::client::http::{ClientResponse, RequestBody};
-use crate::context::{CliContext, confirm};
+use crate::context::CliContext;
 use crate::datadir::shown;
 use crate::format::report::{RestoreSummary, confirm_removals};
 use crate::format::table::{copy, each};
@@ -28,6 +32,8 @@ const STANDARD: &str = "-";
 const KEPT: usize = 7;
 /// Longest first line of a backup, in bytes. The note of a pause may be escaped.
 const HEADER_MAX_BYTES: usize = 32 * 1024;
+/// How long a restore waits for a server of the cluster of its backup.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where a backup goes.
 enum Target {
@@ -55,7 +61,7 @@ pub(crate) fn backup(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let saved = save(response, &target, cx.line.is_dry_run()).map_err(refuse)?;
     let place = match target {
         Target::File(_) => quoted(path),
-        Target::Directory(_) => shown(&Path::new(path).join(saved.name.to_string())),
+        Target::Directory(_) => shown(&saved.path),
     };
     if let Some(other) = &saved.renamed {
         let what = format!("the backup of another cluster from {place} to {}", shown(other));
@@ -83,7 +89,7 @@ fn resolve(path: &Path) -> io::Result<Target> {
         Ok(found) if found.is_file() => path.canonicalize().map(Target::File),
         Ok(found) if found.is_dir() => Ok(Target::Directory(path.to_owned())),
         Ok(_) => Err(io::Error::other("it is not a file; to write there, use > instead")),
-        Err(error) if error.kind() == io::ErrorKind::NotFound && !means_directory => {
+        Err(error) if error.kind() == NotFound && !means_directory => {
             directory_of(path).metadata()?;
             Ok(Target::File(path.to_owned()))
         }
@@ -101,39 +107,54 @@ fn directory_of(path: &Path) -> &Path {
 /// What [`save`] has done, or would do.
 struct Saved {
     name: BackupName,
+    path: PathBuf,
     /// Where the backup of another cluster has gone.
     renamed: Option<PathBuf>,
 }
 
 /// Writes a backup to `target` when it is complete.
 fn save(response: ClientResponse, target: &Target, is_dry: bool) -> io::Result<Saved> {
+    if is_dry {
+        return place(write_jobs(response, &mut io::sink())?, target);
+    }
     let dir = match target {
         Target::File(path) => directory_of(path),
         Target::Directory(dir) => dir,
     };
     // Nobody else can read a temporary file.
-    let mut file = if is_dry { None } else { Some(NamedTempFile::new_in(dir)?) };
-    let name = match &mut file {
-        Some(file) => write_jobs(response, file)?,
-        None => write_jobs(response, &mut io::sink())?,
-    };
+    let mut file = NamedTempFile::new_in(dir)?;
+    let saved = place(write_jobs(response, &mut file)?, target)?;
+    file.as_file().sync_all()?;
+    if let Some(renamed) = &saved.renamed {
+        fs::rename(&saved.path, renamed)?;
+    }
+    file.persist(&saved.path)?;
+    // Older backups are deleted next.
+    if let Some(dir) = if_readable(File::open(dir))? {
+        dir.sync_all()?;
+    }
+    Ok(saved)
+}
+
+/// Where in `target` the backup `name` belongs.
+fn place(name: BackupName, target: &Target) -> io::Result<Saved> {
     let path = match target {
         Target::File(path) => path.clone(),
         Target::Directory(dir) => dir.join(name.to_string()),
     };
-    let former = read_header(&path)?.and_then(|header| header.cluster_id());
+    let former = if_readable(File::open(&path).and_then(cluster_of))?.flatten();
     let other = former.filter(|former| *former != name.cluster);
     let renamed = other.map(|other| path.with_added_extension(format!("{:016x}", other.0)));
-    if let Some(file) = file {
-        file.as_file().sync_all()?;
-        if let Some(renamed) = &renamed {
-            fs::rename(&path, renamed)?;
-        }
-        file.persist(&path)?;
-        // Older backups are deleted next.
-        File::open(dir)?.sync_all()?;
+    Ok(Saved { name, path, renamed })
+}
+
+/// `None` for what is absent or secret. A drop directory may only be written.
+fn if_readable<T>(opened: io::Result<T>) -> io::Result<Option<T>> {
+    match opened {
+        Ok(opened) => Ok(Some(opened)),
+        Err(error) if matches!(error.kind(), NotFound | PermissionDenied) => Ok(None),
+        Err(error) => Err(error),
     }
-    Ok(Saved { name, renamed })
 }
 
 /// Copies a backup to `file`. Returns its name in a directory.
@@ -159,15 +180,16 @@ fn write_jobs(mut response: ClientResponse, file: &mut impl Write) -> io::Result
     Ok(BackupName { taken: header.time.second(), cluster, jobs: lines.saturating_sub(2) })
 }
 
-/// The first line of the file at `path`, if that is a backup.
-fn read_header(path: &Path) -> io::Result<Option<BackupHeader>> {
-    let mut start = Vec::new();
-    match File::open(path) {
-        Ok(file) => file.take(HEADER_MAX_BYTES as u64).read_to_end(&mut start)?,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    Ok(header_of(&start))
+/// The cluster of the `backup`, if it is one.
+fn cluster_of(backup: impl Read) -> io::Result<Option<ClusterId>> {
+    let line = first_line(&mut BufReader::new(backup))?;
+    Ok(header_of(&line).and_then(|header| header.cluster_id()))
+}
+
+fn first_line(backup: &mut impl BufRead) -> io::Result<Vec<u8>> {
+    let mut line = Vec::new();
+    backup.take(HEADER_MAX_BYTES as u64).read_until(b'\n', &mut line)?;
+    Ok(line)
 }
 
 fn header_of(start: &[u8]) -> Option<BackupHeader> {
@@ -178,7 +200,7 @@ fn header_of(start: &[u8]) -> Option<BackupHeader> {
 /// The backups in `dir` that the `newest` one of their cluster displaces.
 fn outdated(dir: &Path, newest: BackupName) -> io::Result<Vec<BackupName>> {
     let mut others = Vec::new();
-    for entry in fs::read_dir(dir)? {
+    for entry in if_readable(fs::read_dir(dir))?.into_iter().flatten() {
         if let Some(name) = BackupName::parse(&entry?.file_name().to_string_lossy())
             && name.cluster == newest.cluster
             && name != newest
@@ -197,12 +219,8 @@ pub(crate) fn restore(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let unreadable = |error| Failure::usage(format!("{}: {error}", quoted(path)));
     let located = |failure: Failure| failure.located(cx.line, &|error| location(path, error));
     let mut body = RequestBody::open(path).map_err(unreadable)?;
-    if cx.must_confirm()
-        && Path::new(path).is_file()
-        && let Some(header) = read_header(Path::new(path)).map_err(unreadable)?
-        && !header.servers.is_empty()
-    {
-        confirm_servers(cx, &header).map_err(located)?;
+    if let Some(header) = peek_header(&mut body).map_err(unreadable)? {
+        check_former_cluster(cx, &header)?;
     }
     if cx.line.has("replace") && cx.must_confirm() {
         // What is restored must be what was confirmed, and a pipe can be read only once.
@@ -218,22 +236,43 @@ pub(crate) fn restore(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Asks for confirmation if the cluster of the backup with this `header` may still run.
-fn confirm_servers(cx: &CliContext<'_>, header: &BackupHeader) -> Result<(), Failure> {
-    let footer = BackupFooter { end: header.format.clone(), jobs: 0 };
-    let text = [header.to_json(), footer.to_json()].join(&b'\n');
-    let length = text.len() as u64;
-    let body = RequestBody::Sized(Box::new(io::Cursor::new(text)), length);
-    let preview = cx.client.preview(ApiRequest::post("/v1/restore").body(body))?;
-    each(preview, &mut |row: RestoredJob<'_>| {
-        if row.result.is(RestoreResult::Servers) {
-            for warning in &row.warnings {
-                log::warn!("{warning}");
-            }
-            confirm("restore all the same").map_err(Failure::refused)?;
-        }
-        Ok(())
-    })
+/// The first line of `body`, if that is a backup. The line stays in the body.
+fn peek_header(body: &mut RequestBody) -> io::Result<Option<BackupHeader>> {
+    let (RequestBody::Sized(reader, _) | RequestBody::Stream(reader)) = body else {
+        return Ok(None);
+    };
+    let mut rest = BufReader::new(std::mem::replace(reader, Box::new(io::empty())));
+    let line = first_line(&mut rest)?;
+    let header = header_of(&line);
+    *reader = Box::new(Cursor::new(line).chain(rest));
+    Ok(header)
+}
+
+/// Refuses the backup of a cluster that a node of this one has belonged to, while that cluster
+/// still has a server. Both would run each job.
+fn check_former_cluster(cx: &CliContext<'_>, header: &BackupHeader) -> Result<(), Failure> {
+    if header.voters.is_empty() {
+        return Ok(());
+    }
+    let mut members: Vec<Member<'_>> = cx.client.get("/v1/members")?;
+    members.retain(|member| !member.status.is(MemberStatus::Left));
+    let (here, absent): (Vec<_>, Vec<_>) =
+        header.voters.iter().partition(|(name, _)| members.iter().any(|it| it.name == **name));
+    let Some((name, _)) = here.first() else { return Ok(()) };
+    let addresses = absent.iter().filter_map(|(_, address)| address.raw().parse().ok());
+    let responds = |address: &_| TcpStream::connect_timeout(address, PROBE_TIMEOUT).is_ok();
+    let Some(address) = addresses.take(VOTERS_MAX).find(responds) else { return Ok(()) };
+    let own = cluster_of(cx.client.open("/v1/backup")?.body);
+    let own = own.map_err(|error| Failure::refused(error.to_string()))?;
+    if own.map(ClusterId::family) == header.cluster_id().map(ClusterId::family) {
+        return Ok(());
+    }
+    Err(Failure::refused(format!(
+        "{name} was in the cluster of this backup, whose server at {address} still responds, so \
+         each job may run twice; nothing was changed\nif that server has lost its data too, let \
+         it join this cluster first\notherwise stop it, or run on {name}: sudo bellwether cluster \
+         join {address} --reset"
+    )))
 }
 
 fn restore_request(cx: &CliContext<'_>, body: RequestBody) -> ApiRequest {

@@ -355,7 +355,7 @@ fn one_acknowledgement_of_a_backup_holds_for_all_servers_and_leaders() {
     };
     let list = |world: &mut World, at: usize, name: String| {
         let node = format!("n{}", at + 1);
-        let host = BackupHost { node, cluster: ClusterId(1), has_network: true, dir: "/b".into() };
+        let host = BackupHost { node, cluster: ClusterId(1), dir: "/b".into() };
         let findings = host.unrestored(&[name]);
         report(world, at, HostReport { findings, ..HostReport::default() });
     };
@@ -363,7 +363,7 @@ fn one_acknowledgement_of_a_backup_holds_for_all_servers_and_leaders() {
     list(&mut world, 1, backup(10));
     world.pass(70 * SECOND);
     assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["backup_unrestored"]);
-    assert!(listed(&mut world, "/v1/summary", "message")[0].contains("cluster join"));
+    assert!(listed(&mut world, "/v1/summary", "message")[0].contains("bellwether restore"));
     let reason = json!({ "reason": "a new beginning" });
     for (name, status) in
         [(backup(20).replace("-00000007", "-00000008"), 404), (backup(20), 200), (backup(10), 200)]

@@ -16,8 +16,9 @@ use serde_json::{Value, json};
 
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, read_json};
-use crate::context::{CliContext, count_of_jobs};
+use crate::context::{CliContext, confirm};
 use bellwether_api_types::types::{Member, MemberRole, MemberStatus, NodeStatus};
+use bellwether_base::english::counted;
 use bellwether_base::text::{escape_control, quoted};
 use bellwether_settings::PEERS_PORT;
 use service::Installation;
@@ -31,6 +32,13 @@ const RESET: &str = "add --reset to move its data aside";
 /// Prepares this node for others.
 pub(crate) fn init(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let mut installation = Installation::read(cx)?;
+    if progress::awaits_cluster(cx)? {
+        found_anew(cx, &mut installation)?;
+        if cx.line.is_dry_run() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        progress::wait_until_ready(cx, &|_| true)?;
+    }
     let node = LocalAgent::fetch(cx)?;
     let key = installation.key_to_store(cx, node.has_no_peer())?;
     let key = match key {
@@ -39,9 +47,14 @@ pub(crate) fn init(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     };
     let route = ELSEWHERE.parse().ok().and_then(source_address);
     installation.choose_address(cx, route)?;
-    let address = installation.check(cx, key.is_some())?.address();
+    let peers = installation.check(cx, key.is_some())?;
+    let address = peers.address();
     if node.has_no_peer() {
         pin::offer(cx, &node.name)?;
+    }
+    let joins_itself = installation.settings.values("join") == Vec::from_iter(node.address());
+    if peers.expect <= 1 && (peers.join.is_empty() || joins_itself) {
+        installation.await_cluster_at(address);
     }
     let is_listening = node.address() == Some(address.to_string());
     installation.apply(cx, key, !is_listening)?;
@@ -59,6 +72,24 @@ pub(crate) fn init(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     );
     cx.report(&next, "")?;
     progress::report_voters(cx)
+}
+
+/// Lets a server that waits for its cluster give that up, and create one of its own.
+fn found_anew(cx: &CliContext<'_>, installation: &mut Installation) -> Result<(), Failure> {
+    let risk = "this server waits for its cluster; if a server of that still runs, a new cluster \
+                may run each job twice";
+    if cx.must_confirm() {
+        log::warn!("{risk}");
+        confirm("found a new cluster").map_err(Failure::refused)?;
+    } else if !cx.line.has("yes") && !cx.line.is_dry_run() {
+        return Err(Failure::usage(format!("{risk}\nif all are lost, add --yes")));
+    }
+    for setting in ["join", "retry-join"] {
+        installation.settings.set(setting, []);
+    }
+    installation.check(cx, false)?;
+    installation.apply(cx, None, true)?;
+    cx.report("Founded a new cluster.", "found a new cluster")
 }
 
 /// Makes this node a member of the cluster at the addresses in the arguments.
@@ -92,6 +123,7 @@ pub(crate) fn join(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
             "{address} is this node; name a server of the cluster"
         )));
     }
+    installation.remove_server(address);
     if is_member && is_worker {
         return Err(Failure::refused(format!("this node is a server of its cluster; {RESET}")));
     }
@@ -195,7 +227,7 @@ impl LocalAgent {
                  bellwether cluster init here and join the other nodes to this one\nor save them \
                  with bellwether job export, and {RESET}",
                 self.name,
-                count_of_jobs(self.jobs)
+                counted(self.jobs, "job")
             ),
             2.. if !self.members.iter().any(is_named) => {
                 format!("{} belongs to another cluster; to leave that, {RESET}", self.name)

@@ -37,6 +37,12 @@ pub(super) fn is_ready(cx: &CliContext<'_>) -> bool {
     readiness(cx).is_ok_and(|readiness| readiness.ready)
 }
 
+/// Whether the agent is a server without data, which looks for its cluster.
+pub(super) fn awaits_cluster(cx: &CliContext<'_>) -> Result<bool, Failure> {
+    let problems = readiness(cx)?.problems;
+    Ok(problems.iter().any(|problem| problem.code == ProblemKind::NoCluster.code()))
+}
+
 /// Waits until the agent is ready and `is_wanted`.
 pub(super) fn wait_until_ready(
     cx: &CliContext<'_>,

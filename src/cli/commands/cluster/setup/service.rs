@@ -127,6 +127,24 @@ impl Installation {
         self.settings.set("join", lines);
     }
 
+    /// Makes the founder, which has this `address`, wait for the other servers if it ever starts
+    /// without its data. With no `join`, it would create a second cluster.
+    pub(super) fn await_cluster_at(&mut self, address: SocketAddr) {
+        self.settings.set("join", [address.to_string()]);
+        self.settings.set("server", [true.to_string()]);
+        // It has no vote then, and may have been the only server.
+        if self.settings.values("notify-no-leader").is_empty() {
+            self.settings.set("notify-no-leader", [true.to_string()]);
+        }
+    }
+
+    /// Removes the line `join = ADDRESS`. A node that names itself there keeps its cluster.
+    pub(super) fn remove_server(&mut self, address: SocketAddr) {
+        let mut lines = self.settings.values("join");
+        lines.retain(|line| line.parse() != Ok(address));
+        self.settings.set("join", lines);
+    }
+
     /// Names the file with the key unless the key in `encrypt` stays, and returns how the agent
     /// would reach other nodes with these settings.
     ///
