@@ -262,6 +262,54 @@ fn the_backup_of_a_single_host_is_restored_under_another_name_without_a_warning(
 }
 
 #[test]
+fn a_thousand_silenced_lines_get_their_silences_when_their_crontab_arrives() {
+    let host = Host::new();
+    let crontab = host.path("cron.d/many");
+    let lines = String::from_iter((0..1_000).map(|it| format!("0 4 1 1 * root true line{it}\n")));
+    let start = || {
+        let agent = Agent::builder().flag("--node-name", "n0");
+        agent.flag("--cron-dir", &host.path("cron.d").display().to_string()).start()
+    };
+    // Returns the processor time that the agent has taken for it.
+    let load = |agent: &Agent| {
+        let before = processor_ticks(agent);
+        fs::write(&crontab, &lines).expect("room");
+        succeed(agent, "reload --data-dir DIR");
+        wait_until(6 * DEADLINE, "all lines are jobs", || {
+            let jobs = agent.unix().get("/v1/").json()["agent"]["jobs"].take();
+            (jobs == "1000").then_some(())
+        });
+        processor_ticks(agent) - before
+    };
+    fs::create_dir(host.path("cron.d")).expect("room");
+    let lost = start();
+    let usual = load(&lost);
+    let until = json!([{"since": "2020-01-01T00:00:00Z", "until": "2100-01-01T00:00:00Z"}]);
+    let mut backup = String::new();
+    for line in lost.unix().get("/v1/backup").expect(200).text().lines() {
+        let mut line: Value = serde_json::from_str(line).expect("JSON");
+        if line["name"].is_string() {
+            line["silences"] = until.clone();
+        }
+        backup += &format!("{line}\n");
+    }
+    fs::remove_file(&crontab).expect("it exists");
+    let agent = start();
+    agent.unix().post("/v1/restore", backup).expect(200);
+    let taken = load(&agent);
+    let jobs = agent.unix().get("/v1/jobs?fields=silence").expect(200).text();
+    assert_eq!(jobs.matches("2100-01-01").count(), 1_000);
+    assert!(taken < 4 * usual.max(10), "{taken} ticks instead of {usual}");
+}
+
+/// The processor time of the agent, in clock ticks.
+fn processor_ticks(agent: &Agent) -> u64 {
+    let stat = fs::read_to_string(format!("/proc/{}/stat", agent.pid())).expect("it runs");
+    let times = stat.rsplit(") ").next().expect("fields").split(' ').skip(11).take(2);
+    times.map(|ticks| ticks.parse::<u64>().expect("a number")).sum()
+}
+
+#[test]
 fn decisions_beyond_the_limits_are_named_or_refused() {
     let host = Host::new();
     let backup = host.back_up(&with_decisions(&host));

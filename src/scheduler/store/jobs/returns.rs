@@ -191,6 +191,13 @@ fn has_replaced(job: &Job, former: &Job) -> bool {
         .is_some_and(|it| it.index.0 < job.id.0 && job.created <= it.until + REPLACES_WITHIN)
 }
 
+impl Job {
+    /// Whether a restore has stored and deleted the job at once, because its file was absent.
+    pub fn awaited_file(&self) -> bool {
+        self.deletion().is_some_and(|deletion| deletion.index.0 == self.version)
+    }
+}
+
 impl State {
     /// The jobs that those of `node` may continue if they are created at `wall`: deleted jobs, and
     /// the jobs that the same change is about to delete, which are `removed`.
@@ -265,13 +272,18 @@ impl State {
         let Some(job) = self.job(id) else { return };
         let Some(source) = job.source() else { return };
         let is_silenced = |job: &Job| job.silences().unended(wall).next().is_some();
-        // Usually none is, and this spares the comparison with each deleted job.
-        if !self.returnable_jobs(wall).any(is_silenced) {
-            return;
-        }
-        let formers = self.former_file_jobs(&source.node, &[], wall);
-        let former = formers.of(&job.name, &job.timing.schedule, &job.spec);
-        let Some(FormerJob { job: former, .. }) = former else { return };
+        // Only the last case needs the comparison with each deleted job, which is slow.
+        let namesake = self.returnable_jobs(wall).find(|former| former.name == job.name);
+        let former = match namesake.filter(|former| former.awaited_file()) {
+            Some(former) if former.source().is_some_and(|it| it.node == source.node) => former,
+            _ if !self.returnable_jobs(wall).any(is_silenced) => return,
+            _ => {
+                let formers = self.former_file_jobs(&source.node, &[], wall);
+                let former = formers.of(&job.name, &job.timing.schedule, &job.spec);
+                let Some(former) = former else { return };
+                former.job
+            }
+        };
         if !former.has_user_of(&job.spec) || !is_silenced(former) {
             return;
         }
