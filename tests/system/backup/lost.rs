@@ -310,6 +310,40 @@ fn processor_ticks(agent: &Agent) -> u64 {
 }
 
 #[test]
+fn why_names_the_restore_for_earlier_due_times_and_for_a_job_without_its_file() {
+    let host = Host::new();
+    let agent = with_decisions(&host);
+    succeed(&agent, "add daily --timezone UTC @daily -- true");
+    succeed(&agent, "add off --timezone UTC @daily -- true");
+    succeed(&agent, "job disable off");
+    let mut backup = String::new();
+    for line in agent.unix().get("/v1/backup").expect(200).text().lines() {
+        let mut line: Value = serde_json::from_str(line).expect("JSON");
+        if line["name"].is_string() {
+            line["created_at"] = json!("2020-01-01T00:00:00Z");
+            line["updated_at"] = json!("2020-02-01T00:00:00Z");
+        }
+        backup += &format!("{line}\n");
+    }
+    let agent = Agent::start();
+    agent.unix().post("/v1/restore", backup).expect(200);
+    let restored = "the job was restored at";
+    for (question, wanted) in [
+        ("daily 2020-03-01T00:00:00Z", restored),
+        ("daily 2020-03-01", restored),
+        ("daily 2020-01-15T00:00:00Z", restored),
+        ("off 2020-03-01T00:00:00Z", restored),
+        ("daily 2019-03-01T00:00:00Z", "exists since 2020"),
+        ("daily 2020-03-01T05:00:00Z", "not due"),
+        ("purge.n0", "its file had not arrived"),
+    ] {
+        let (_, said) = command(&agent, &format!("why {question}"));
+        let said = Vec::from_iter(said.split_whitespace()).join(" ");
+        assert!(said.contains(wanted) && !said.contains("was deleted"), "{question}: {said}");
+    }
+}
+
+#[test]
 fn decisions_beyond_the_limits_are_named_or_refused() {
     let host = Host::new();
     let backup = host.back_up(&with_decisions(&host));

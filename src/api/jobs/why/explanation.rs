@@ -26,6 +26,15 @@ pub(super) struct Explained {
     pub(super) remedy: Option<Remedy>,
 }
 
+/// Why a job is among the deleted ones.
+#[derive(Debug)]
+pub(super) enum Deletion {
+    Unknown,
+    By(Act),
+    /// The restore at this time has found no file for it.
+    WithoutFile(Second),
+}
+
 /// What has become of one time.
 #[derive(Debug)]
 pub(super) struct Account {
@@ -82,7 +91,7 @@ pub(super) enum Circumstance {
         node: String,
         clause: String,
     },
-    Deleted(Option<Act>),
+    Deleted(Deletion),
     /// The success of the ephemeral job has deleted it at this time.
     Completed(Second),
     /// So many runs in a row were replaced.
@@ -132,7 +141,9 @@ impl From<Ending> for RunResult {
 pub(super) enum Event {
     // No run was to be expected.
     CreatedLater(Second),
-    Deleted(Option<Act>),
+    Deleted(Deletion),
+    /// A later restore, at this time, has brought the job without its history.
+    RestoredLater(Second),
     Disabled {
         by: Option<Act>,
         note: String,
@@ -395,7 +406,7 @@ impl Event {
             Self::Future => "later",
             Self::Undecided(_) => "waiting",
             Self::Stage(Stage::Missed, _) => "too_late",
-            Self::Forgotten(_) | Self::Stage(..) => "forgotten",
+            Self::Forgotten(_) | Self::RestoredLater(_) | Self::Stage(..) => "forgotten",
             Self::Skipped(skipped) => skip_slug(skipped.reason),
             Self::DecidedLate(_) => "too_late",
             Self::Interrupted { cause: Outage::NoLeader(_) | Outage::Stopped(_), .. } => {

@@ -33,7 +33,7 @@ use bellwether_http::{Body, Response};
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_job::{SpecReader, warnings};
 use bellwether_scheduler::store::{Job, JobTiming, Paused, Revision};
-use explanation::{Account, Act, End, Event, Explained, Note, Remedy, Sequel};
+use explanation::{Account, Act, Deletion, End, Event, Explained, Note, Remedy, Sequel};
 use moment::Subject;
 use reply::WhyReply;
 use words::Wording;
@@ -231,9 +231,12 @@ impl WhyQuestion<'_> {
         self.view.state.job(self.job.id).is_none()
     }
 
-    /// Who has deleted the job and when, if that is known.
-    fn deletion(&self) -> Option<Act> {
-        self.job.deletion().map(end_of_revision)
+    fn deletion(&self) -> Deletion {
+        match self.job.deletion() {
+            Some(end) if self.job.awaited_file() => Deletion::WithoutFile(end.until.second()),
+            Some(end) => Deletion::By(end_of_revision(end)),
+            None => Deletion::Unknown,
+        }
     }
 
     fn reply(&self, explained: Explained, wording: Wording) -> WhyReply {
@@ -325,12 +328,19 @@ impl WhyQuestion<'_> {
     fn not_there(&self) -> Option<Event> {
         let created = self.job.created.second();
         let due = self.due();
-        let is_earlier = self.until <= created || due.is_some_and(|due| due <= created);
-        if is_earlier && !due.is_some_and(|due| moment::has_skip(self.job, due, due)) {
+        let is_before = |at: Second| {
+            (self.until <= at || due.is_some_and(|due| due <= at))
+                && !due.is_some_and(|due| moment::has_skip(self.job, due, due))
+        };
+        if is_before(created) {
             return Some(Event::CreatedLater(created));
         }
-        let deletion = self.deletion()?;
-        (self.from > deletion.at && self.is_deleted()).then_some(Event::Deleted(Some(deletion)))
+        let stored = self.view.state.stored_since(self.job).second();
+        if is_before(stored) && (due.is_some() || self.in_force().is_none()) {
+            return Some(Event::RestoredLater(stored));
+        }
+        let is_later = self.from > self.job.deletion()?.until.second();
+        (is_later && self.is_deleted()).then(|| Event::Deleted(self.deletion()))
     }
 
     /// When the job was due at the time of the question; `None` if that is no longer known.

@@ -12,8 +12,8 @@ use bellwether_job::node_files::Source;
 use bellwether_scheduler::store::{FinalState, Paused, Silence, SkipReason};
 
 use super::explanation::{
-    Account, Act, CatchupLimit, Circumstance, End, Ended, Event, Explained, Holder, Note, Outage,
-    ParentEnd, ParentResult, Remedy, RunResult, Sequel, Skipped, Unstarted,
+    Account, Act, CatchupLimit, Circumstance, Deletion, End, Ended, Event, Explained, Holder, Note,
+    Outage, ParentEnd, ParentResult, Remedy, RunResult, Sequel, Skipped, Unstarted,
 };
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
@@ -63,7 +63,7 @@ impl Wording {
             Circumstance::UnsuccessfulParent(end) => self.parent(end),
             Circumstance::Blocked(why) => format!("The job is blocked: {why}."),
             Circumstance::Long { node, clause } => format!("On {node}, {clause}."),
-            Circumstance::Deleted(by) => self.deleted(by.as_ref()),
+            Circumstance::Deleted(deletion) => self.deleted(deletion),
             Circumstance::Completed(at) => {
                 format!("The job is ephemeral, so it was deleted at {}.", self.time(*at))
             }
@@ -121,7 +121,11 @@ impl Wording {
     fn event(&self, event: &Event, output: Option<&[u8]>) -> String {
         match event {
             Event::CreatedLater(at) => format!("The job exists since {}.", self.time(*at)),
-            Event::Deleted(by) => self.deleted(by.as_ref()),
+            Event::Deleted(deletion) => self.deleted(deletion),
+            Event::RestoredLater(at) => format!(
+                "That is not known here: the job was restored at {}, and a backup has no runs.",
+                self.time(*at)
+            ),
             Event::Disabled { by, note, end } => self.disabled(by.as_ref(), note, end.as_ref()),
             Event::NotStarted(at) => format!("Its starts_at is {}.", self.time(*at)),
             Event::Expired(at) => format!("Its expires_at was {}.", self.time(*at)),
@@ -171,12 +175,16 @@ impl Wording {
         }
     }
 
-    fn deleted(&self, by: Option<&Act>) -> String {
-        match by {
-            Some(Act { at, actor }) => {
+    fn deleted(&self, deletion: &Deletion) -> String {
+        match deletion {
+            Deletion::By(Act { at, actor }) => {
                 format!("The job was deleted at {} by {actor}.", self.time(*at))
             }
-            None => "The job was deleted.".into(),
+            Deletion::WithoutFile(at) => format!(
+                "At the restore at {}, its file had not arrived. It does not run without that.",
+                self.time(*at)
+            ),
+            Deletion::Unknown => "The job was deleted.".into(),
         }
     }
 

@@ -107,8 +107,12 @@ impl State {
     pub fn stored_since(&self, job: &Job) -> Wall {
         let changes = &self.audit.changes;
         let earlier = changes.partition_point(|entry| entry.index.0 < job.id.0);
-        let first = changes.get(earlier).filter(|_| earlier > 0);
-        first.map_or(job.created, |entry| entry.wall)
+        let Some(first) = changes.get(earlier) else { return job.created };
+        // A trail that begins after the job may have lost its creation.
+        let mut oldest = changes.iter().take_while(|entry| entry.index == first.index);
+        let is_known = earlier > 0
+            || oldest.any(|it| it.action == AuditAction::Create && it.subject == *job.name);
+        if is_known { first.wall } else { job.created }
     }
 
     /// Lets the numbers continue after `counts`. Only for the first state of a recovered cluster,
