@@ -140,14 +140,9 @@ pub(super) fn ask(question: &str) -> Option<bool> {
     })
 }
 
-/// `1 job` or `2 jobs`.
-pub(super) fn count_of_jobs(count: usize) -> String {
-    counted(count, "job")
-}
-
 /// The number of jobs and the first of their names, as in `2 jobs (a, b)`.
 pub(super) fn named_jobs(names: &[String]) -> String {
-    format!("{} ({})", count_of_jobs(names.len()), abridged(names, NAMED_MAX))
+    format!("{} ({})", counted(names.len(), "job"), abridged(names, NAMED_MAX))
 }
 
 #[cfg(test)]

@@ -77,20 +77,7 @@ fn exit_after(world: &mut World, name: &str, number: u32, status: i32, output: &
 }
 
 fn miss(world: &mut World, name: &str, reason: SkipReason) {
-    let job = world.state.job_named(name).unwrap();
-    let due = world.now.wall.second();
-    world.apply(Record::Skip(Skip {
-        job: job.id,
-        clock_era: 0,
-        after: job.decided_until,
-        until: due,
-        first: due,
-        count: 1,
-        more: false,
-        reason,
-        parent: None,
-        node: None,
-    }));
+    world.skip(name, world.now.wall.second(), reason);
 }
 
 /// `backup` has been missed on `w2`, is disabled on `w3`, and fails in two ways on `w4` to `w6`.

@@ -166,6 +166,23 @@ impl World {
         world
     }
 
+    /// Records that the job `name` has no run for the time `due`.
+    fn skip(&mut self, name: &str, due: Second, reason: SkipReason) {
+        let job = self.state.job_named(name).unwrap();
+        self.apply(Record::Skip(Skip {
+            job: job.id,
+            clock_era: self.state.clock_era(),
+            after: job.decided_until,
+            until: due,
+            first: due,
+            count: 1,
+            more: false,
+            reason,
+            parent: None,
+            node: None,
+        }));
+    }
+
     fn apply(&mut self, record: Record) -> store::StateChange {
         let index = Index(self.state.applied().0 + 1);
         let wall = self.now.wall;

@@ -77,20 +77,7 @@ fn why_names_the_pause_and_the_key_that_have_left_a_due_time_out() {
         let mut world = paused("POST /v1/pause\n\n{\"note\":\"we move\"}");
         pass(&mut world, 130);
         world.body("POST /v1/unpause", 200);
-        let job = world.state.job_named("a").unwrap();
-        let due = at(60).second();
-        world.apply(Record::Skip(Skip {
-            job: job.id,
-            clock_era: world.state.clock_era(),
-            after: job.decided_until,
-            until: due,
-            first: due,
-            count: 1,
-            more: false,
-            reason,
-            parent: None,
-            node: None,
-        }));
+        world.skip("a", at(60).second(), reason);
         let wanted = "200 | ~ \"slug\":\"paused\" | ~ was paused from | ~ we move | ~ is latest";
         world.talk(&[("GET /v1/jobs/a/why?at=13:00", wanted)]);
     }

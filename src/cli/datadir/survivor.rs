@@ -9,6 +9,7 @@ use std::process::ExitCode;
 
 use log::{info, warn};
 
+use bellwether_base::english::counted;
 use bellwether_base::ident::{Index, NodeId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::text::abridged;
@@ -24,7 +25,7 @@ use super::quarantine::Consent;
 use super::{quarantine, rebuild, recover};
 use crate::command::CommandLine;
 use crate::commands::reload::SERVICE_DATA_DIR;
-use crate::context::{confirm, count_of_jobs, is_interactive};
+use crate::context::{confirm, is_interactive};
 use bellwether_agent::FileZones;
 
 /// Most nodes that a message names.
@@ -130,7 +131,7 @@ impl RecoveryPlan {
         warnings.extend([
             format!(
                 "kept: {}, with the history of runs but not their output",
-                count_of_jobs(state.jobs().len())
+                counted(state.jobs().len(), "job")
             ),
             format!(
                 "recorded as lost and not started again: open or pending runs ({lost_runs}), and \

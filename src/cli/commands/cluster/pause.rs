@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use bellwether_api_types::types::PauseState;
+use bellwether_base::english::counted;
 use bellwether_base::ident::check_job_name;
 use bellwether_base::text::nearest;
 
@@ -10,7 +11,7 @@ use crate::client::ApiRequest;
 use crate::client::failure::Failure;
 use crate::commands::common::changes::{TimedRequest, after_pause, change};
 use crate::commands::common::times::until;
-use crate::context::{CliContext, confirm, count_of_jobs, is_interactive};
+use crate::context::{CliContext, confirm, is_interactive};
 
 /// Words that follow `pause` in the belief that they are subcommands.
 const NO_NOTES: [&str; 8] = ["help", "status", "show", "list", "off", "stop", "end", "resume"];
@@ -95,7 +96,7 @@ pub(crate) fn unpause(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("skip") {
         log::info!("{}", after_pause(&ended));
     } else if ended.deferred_jobs > 0 {
-        let jobs = count_of_jobs(ended.deferred_jobs);
+        let jobs = counted(ended.deferred_jobs, "job");
         log::info!("the pause has deferred due times of {jobs}; they run as far as catchup allows");
     }
     Ok(ExitCode::SUCCESS)

@@ -18,7 +18,7 @@ use crate::commands::common::incidents::first_remedy_line;
 use crate::commands::common::receivers::ReceiverCounts;
 use crate::commands::common::selection::{self, label_words, options_for, selector_words};
 use crate::commands::common::states::EXPECTED;
-use crate::context::{CliContext, count_of_jobs};
+use crate::context::CliContext;
 
 /// The lines of a standard terminal, without that of the prompt.
 const LINES: usize = 23;
@@ -280,7 +280,7 @@ fn ended(cx: &CliContext<'_>, triage: &Triage) -> String {
     let jobs = named.len() + callbacks + triage.omitted_ended;
     format!(
         "Ended:   incidents of {}; see: bellwether status{} --since 24h\n",
-        count_of_jobs(jobs),
+        counted(jobs, "job"),
         selector_words(cx)
     )
 }
@@ -292,7 +292,7 @@ fn counts(cx: &CliContext<'_>, summary: &Summary<'_>) -> String {
         count => {
             format!(
                 "Disabled: {}; see: bellwether jobs{} --state disabled\n",
-                count_of_jobs(count),
+                counted(count, "job"),
                 selector_words(cx)
             )
         }

@@ -56,6 +56,7 @@ struct StagedJob {
     created: Option<Wall>,
     updated: Option<Wall>,
     decisions: Option<Box<JobDecisions>>,
+    is_of_file: bool,
 }
 
 /// A restore that is being committed or discarded, step by step.
@@ -115,13 +116,15 @@ impl Staged {
         if bytes > STAGED_MAX_BYTES || is_of_other {
             return false;
         }
+        let is_of_file = part.is_of_file();
         let RestorePart { restore, put, counts, created, updated, decisions } = part;
         self.restore = restore;
         self.bytes = bytes;
         let (name, definition) = timings.define(put);
-        let job = StagedJob { name: name.into(), definition, counts, created, updated, decisions };
+        let name = name.into();
+        let job = StagedJob { name, definition, counts, created, updated, decisions, is_of_file };
         let Definition { timing, facts, .. } = &job.definition;
-        if !job.is_of_file() && (!timing.parent.is_empty() || facts.ends.is_ephemeral()) {
+        if !is_of_file && (!timing.parent.is_empty() || facts.ends.is_ephemeral()) {
             self.linked.push_back(index);
         }
         self.names.insert(Rc::clone(&job.name), index);
@@ -146,7 +149,7 @@ impl Staged {
     /// The definition that the restore gives the job `name`.
     fn definition(&self, name: &str) -> Option<&Definition> {
         let job = self.parts.get(self.names.get(name)?)?;
-        if job.is_of_file() { None } else { Some(&job.definition) }
+        if job.is_of_file { None } else { Some(&job.definition) }
     }
 
     pub(in crate::store) fn len(&self) -> usize {
@@ -174,10 +177,6 @@ impl Staged {
 }
 
 impl StagedJob {
-    fn is_of_file(&self) -> bool {
-        self.decisions.as_ref().is_some_and(|decisions| decisions.is_of_file)
-    }
-
     /// The contents of the record that staged the job.
     fn record(&self, restore: u64) -> RestorePart {
         let Definition { spec, timing, facts, mark, anchor } = &self.definition;
@@ -325,7 +324,7 @@ impl State {
                 }
             },
             RestoreStep::Put => match staged.pop() {
-                Some((id, part)) if part.is_of_file() => {
+                Some((id, part)) if part.is_of_file => {
                     restored.extend(self.restore_file_job(JobId(id.0), *part, *index, *wall));
                 }
                 Some((id, part)) => {
@@ -423,7 +422,7 @@ impl State {
         index: Index,
         wall: Wall,
     ) -> (Rc<str>, JobId, Restored) {
-        let StagedJob { name, mut definition, counts, created, updated, decisions } = part;
+        let StagedJob { name, mut definition, counts, created, updated, decisions, .. } = part;
         let now = wall.second();
         let stored = self.job_named(&name);
         let result = if stored.is_some() { Restored::Replaced } else { Restored::Created };
