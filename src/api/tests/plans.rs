@@ -256,6 +256,22 @@ fn the_dry_run_of_a_drain_says_what_becomes_of_each_job() {
 }
 
 #[test]
+fn the_dry_run_of_a_drain_takes_the_due_time_of_a_dependent_job_from_its_chain() {
+    for (node, length, wanted) in [
+        ("w3", "30m", &[][..]),
+        ("w3", "2h", &["the runs of upload will be caught up there after the drain"]),
+        ("w3", "20h", &["runs of upload will be lost there in the drain"]),
+        ("w2", "20h", &["runs of dump will be lost there in the drain"]),
+    ] {
+        let body = json!({"for": length});
+        let request = format!("POST /v1/members/{node}/drain?dry-run=effect\n\n{body}");
+        let effect = with_chain().body(&request, 200)["effect"].take();
+        let texts = effect["consequences"].as_array().unwrap().iter().map(|it| &it["text"]);
+        assert_eq!(Vec::from_iter(texts), wanted, "{node} for {length}");
+    }
+}
+
+#[test]
 fn the_summary_has_the_drains_and_the_end_of_an_expected_absence() {
     let mut world = with_chain();
     drain(&mut world, "w3", Some("2h"));

@@ -52,6 +52,8 @@ keywords! {
         History = "history",
         /// Due times do not run.
         Schedules = "schedules",
+        /// Due times in a pause or a drain are not caught up, or may not be.
+        Lost = "lost",
         /// The voters change.
         Voters = "voters",
     }

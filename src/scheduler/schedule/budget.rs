@@ -22,7 +22,12 @@ pub struct Budget {
 impl Budget {
     /// The budget of one step.
     pub fn step() -> Self {
-        Self { left: STEP_UNITS * BYTES_PER_UNIT }
+        Self::steps(1)
+    }
+
+    /// The budget of `count` steps, for rare work that cannot be continued in another turn.
+    pub fn steps(count: usize) -> Self {
+        Self { left: count * STEP_UNITS * BYTES_PER_UNIT }
     }
 
     /// Whether the rest of the work must wait for another turn.

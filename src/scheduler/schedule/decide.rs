@@ -95,7 +95,7 @@ impl Scheduler {
     }
 
     /// Which of the undecided due times up to `newest` are to run.
-    fn limits<'a>(
+    pub(super) fn limits<'a>(
         &'a self,
         state: &State,
         job: &'a Job,

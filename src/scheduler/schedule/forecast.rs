@@ -5,11 +5,55 @@ use std::collections::BTreeSet;
 
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Now, Second};
+use bellwether_job::{Catchup, Spec};
 
-use super::{JobTimeline, Scheduler, timeline};
-use crate::store::{Job, State};
+use super::{JobTimeline, Scheduler, timeline, undecided};
+use crate::store::{Job, OWED_WAITING_MAX, State};
+
+/// What `catchup` makes of the due times that a job has in a pause or a drain.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Recovery {
+    /// Some never run, and no newer one runs in their place.
+    Incomplete,
+    /// The newest runs in the place of all.
+    Newest,
+    /// All run.
+    Complete,
+}
 
 impl Scheduler {
+    /// What becomes of the due times of `job` from `first` on, if they cannot run before `end`.
+    /// Those of a dependent job are taken from the first job of its chain. Without `is_pause`, its
+    /// node is drained, so they are recorded as missed at once, whatever its `start_deadline` is.
+    pub fn recovery(
+        &self,
+        state: &State,
+        job: &Job,
+        spec: &Spec,
+        first: Second,
+        end: Second,
+        is_pause: bool,
+    ) -> Recovery {
+        let head = state.ancestors(job).last().unwrap_or(job);
+        let Some(times) = self.timeline_of(head) else { return Recovery::Incomplete };
+        let newest = undecided::newest_up_to(&times, first, end);
+        let newer = usize::try_from(times.count(first, end)).unwrap_or(usize::MAX);
+        let mut limits = self.limits(state, job, spec, newest, end);
+        if !is_pause {
+            if job.has_expired_at(end) {
+                return Recovery::Incomplete;
+            }
+            limits.at_least = 0;
+        }
+        if limits.allows(first, newer) && (is_pause || newer < OWED_WAITING_MAX) {
+            Recovery::Complete
+        } else if spec.catchup == Catchup::Latest && limits.allows(newest, 0) {
+            Recovery::Newest
+        } else {
+            Recovery::Incomplete
+        }
+    }
+
     /// The due times of `job` that will run: they are undecided, and no suspension covers them.
     /// Every forecast is based on this method. `None` if a suspension has no end, or the job has no
     /// readable schedule.

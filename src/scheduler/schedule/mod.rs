@@ -49,6 +49,7 @@ pub use deadlines::{
 };
 pub use fire::NODES_WITHIN;
 use fire::{NodeWait, Reach};
+pub use forecast::Recovery;
 pub use health::JobHealth;
 pub use held::{is_job_held, is_miss_held};
 pub use lacking::{Repeated, Unsuccessful, after_parent, is_open, next_of_second};

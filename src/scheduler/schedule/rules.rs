@@ -28,6 +28,13 @@ pub(super) struct CatchupLimits<'a> {
     pub(super) all_from: Second,
 }
 
+impl CatchupLimits<'_> {
+    /// Whether `policy` or `at_least` allows `due`, which has `newer` undecided ones after it.
+    pub(super) fn allows(self, due: Second, newer: usize) -> bool {
+        newer < self.at_least || self.policy.selects_until(due, newer) >= Some(self.now)
+    }
+}
+
 impl Scheduler {
     /// Whether this leader has left `due` undecided for long, although no other work was waiting.
     pub(super) fn has_stalled(&self, due: Second, now: Second) -> bool {

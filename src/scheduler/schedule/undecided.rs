@@ -57,8 +57,7 @@ impl Undecided {
         let mut oldest = recent.map(|due| due.max(first)).filter(|&due| due <= newest);
         let mut at = newest;
         for position in 0.. {
-            let by_policy = limits.policy.selects_until(at, position) >= Some(limits.now);
-            if !by_policy && position >= limits.at_least {
+            if !limits.allows(at, position) {
                 break;
             }
             oldest = Some(oldest.map_or(at, |oldest| oldest.min(at)));

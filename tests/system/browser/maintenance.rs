@@ -48,7 +48,7 @@ fn a_planned_reboot_in_the_browser_sends_no_message() {
     tab.sees("Jobs that it may run");
     tab.sees("running");
     tab.click(".heading", "Drain");
-    tab.sees("The runs of backup, slow will be caught up there after the drain");
+    tab.sees("1 run will continue there");
     inspect(&tab, "drain");
     tab.confirm("Drain");
     tab.sees("drain ends in 1 h");

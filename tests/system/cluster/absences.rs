@@ -27,7 +27,7 @@ fn a_worker_that_reboots_as_the_manual_says_catches_up_without_a_message() {
     let [server, worker] = &mut cluster.agents[..] else { panic!("a server and a worker") };
     let (address, requests) = serve();
     let mut job = json!({
-        "name": "export", "schedule": "@manually", "run_on": "all", "shell": true,
+        "name": "export", "schedule": "@every 30m", "run_on": "all", "shell": true,
         "command": format!("echo $BELLWETHER_NODE_NAME >> {}", witness.display()),
         "notify": {"webhook": format!("http://{address}/")},
     });

@@ -10,6 +10,7 @@ mod migrate;
 mod mistakes;
 mod morning;
 mod on_call;
+mod outlook;
 mod pauses;
 mod plugin;
 mod selectors;

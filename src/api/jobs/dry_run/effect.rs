@@ -9,21 +9,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use bellwether_base::english::counted;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::text::abridged;
+use bellwether_base::time::Second;
 use bellwether_job::ParentOn;
 use bellwether_scheduler::audit::changes;
 use bellwether_scheduler::run::launch::{execution_id, node_name};
-use bellwether_scheduler::schedule::is_node_of;
 use bellwether_scheduler::store::{
-    Claim, DELETED_KEEP, DueTime, Execution, FinalState, Fire, FireTrigger, Job, Member,
-    MemberState, Newcomer, Operation, Overlap, ParentResult, Queue, Record, Servers, State,
+    Claim, DELETED_KEEP, DueTime, Execution, FinalState, Fire, FireTrigger, Job, Member, Newcomer,
+    Operation, Overlap, ParentResult, Queue, Record, Servers,
 };
 
+use super::outlook::{Fate, Need, Outlook, need_of};
 use crate::cluster::voters::name_of;
 use crate::jobs::control::trigger::replaced_time;
 use crate::jobs::deferred::pause_defers;
-use crate::jobs::read::placement::{DrainEffect, Placement};
 use crate::jobs::read::stage::{Basis, OneOff};
-use crate::jobs::stored::stored_spec;
 use crate::runs::activity::{Activity, OpenRun, Wait};
 use crate::runs::holders::{HIDDEN, job_of};
 use crate::types::{Consequence, ConsequenceKind as Kind, Effect};
@@ -59,11 +58,15 @@ pub(super) fn of(view: &ApiView<'_>, change: &ChangeRequest) -> Effect {
             found.release_children(view, &ending);
             found.abandon_jobs(view, *node);
         }
-        (Record::Operation(operation), _) if operation.pauses() => {
-            found.pause(view, matches!(operation, Operation::PauseSkipping(..)));
+        (Record::Operation(Operation::Pause(_)), _) => found.pause(view, None, false),
+        (Record::Operation(Operation::PauseUntil(_, end)), _) => {
+            found.pause(view, Some(*end), false);
         }
-        (Record::Operation(Operation::Drain(node, true)), _) => found.drain(view, *node, false),
-        (Record::Operation(Operation::DrainUntil(node, _)), _) => found.drain(view, *node, true),
+        (Record::Operation(Operation::PauseSkipping(_, end)), _) => found.pause(view, *end, true),
+        (Record::Operation(Operation::Drain(node, true)), _) => found.drain(view, *node, None),
+        (Record::Operation(Operation::DrainUntil(node, end)), _) => {
+            found.drain(view, *node, Some(*end));
+        }
         _ => {}
     }
     effect.consequences = found.0;
@@ -290,9 +293,11 @@ impl Consequences {
         }
     }
 
-    fn pause(&mut self, view: &ApiView<'_>, skips: bool) {
+    fn pause(&mut self, view: &ApiView<'_>, end: Option<Second>, skips: bool) {
+        let keeps = pause_defers(view.state) && !skips;
+        self.name_due_work(view, &Outlook::of_pause(view, end, keeps), "", "pause");
         let jobs = counted(view.state.jobs().len(), "job");
-        let fate = if pause_defers(view.state) && !skips {
+        let fate = if keeps {
             "follow each job's catchup when it ends"
         } else {
             "are not caught up, even that of a job that runs only once, unless that job is \
@@ -300,6 +305,19 @@ impl Consequences {
         };
         let text = format!("this suspends {jobs}; due times within the pause {fate}");
         self.add(Kind::Schedules, text);
+        let waiting = view.state.open_runs().filter(|(run, _)| run.attempt > 1);
+        let waiting = waiting.filter(|(run, _)| view.state.queue_of(*run).is_some());
+        let retried =
+            waiting.chain(view.state.owed_retries()).filter_map(|(_, it)| view.state.job(it));
+        let enabled = Vec::from_iter(retried.filter(|job| !job.facts.disabled).take(EXAMINED_MAX));
+        if !enabled.is_empty() {
+            let more = if enabled.len() == EXAMINED_MAX { ", at least," } else { "" };
+            let names = job_names(view, enabled);
+            self.add(
+                Kind::OpenRuns,
+                format!("the retries of {names}{more} will start despite the pause"),
+            );
+        }
         let started = view.state.open_runs().filter(|(run, _)| is_admitted(view, *run));
         self.count_runs(started.count(), "open run", "will continue");
         if pause_defers(view.state) {
@@ -325,8 +343,11 @@ impl Consequences {
     }
 
     /// What has begun on a node goes on after its drain, but not what would follow there.
-    fn drain(&mut self, view: &ApiView<'_>, node: NodeId, has_end: bool) {
+    fn drain(&mut self, view: &ApiView<'_>, node: NodeId, end: Option<Second>) {
         let state = view.state;
+        if let Some(member) = state.member(node) {
+            self.leave_jobs(view, member, end);
+        }
         let runs = state.open_runs().chain(state.owed_retries());
         let runs: Vec<(RunId, JobId)> = runs.filter(|(run, _)| run.node == node).collect();
         let stays = |run: RunId| is_admitted(view, run) && !state.is_movable(run);
@@ -343,17 +364,14 @@ impl Consequences {
                 format!("the runs of {names} will be missed there after an open run"),
             );
         }
-        if let Some(member) = state.member(node) {
-            self.leave_jobs(view, member, has_end);
-        }
     }
 
     /// Names the jobs that have no node after the removal of `node`.
     fn abandon_jobs(&mut self, view: &ApiView<'_>, node: NodeId) {
         let Some(member) = view.state.member(node) else { return };
-        let mut jobs = jobs_that_need(view.state, member);
-        jobs.retain(|(job, has_other_node)| !has_other_node && !job.facts.disabled);
-        let names = job_names(view, jobs.into_iter().map(|(job, _)| job));
+        let jobs = view.state.jobs().filter(|job| job.source().is_none()).take(EXAMINED_MAX);
+        let needs_it = |job: &&Job| need_of(view.state, member, job) == Some(Need::Only);
+        let names = job_names(view, jobs.filter(|job| !job.facts.disabled).filter(needs_it));
         if !names.is_empty() {
             let text =
                 format!("the runs of {names} will be missed until another node matches the tags");
@@ -361,25 +379,11 @@ impl Consequences {
         }
     }
 
-    /// Names the jobs that no other node does in the place of `member`.
-    fn leave_jobs(&mut self, view: &ApiView<'_>, member: &Member, has_end: bool) {
-        let state = view.state;
-        let mut jobs = jobs_that_need(state, member);
-        jobs.extend(state.jobs_of_files(&member.name).map(|job| (job, false)));
-        let mut affected = BTreeMap::<DrainEffect, Vec<&Job>>::new();
-        let mut awaited = Vec::new();
-        let mut is_end_better = false;
-        for (job, has_other_node) in jobs.into_iter().filter(|(job, _)| !job.facts.disabled) {
-            let catches_up = job.rolling().is_none();
-            let effect_of = |has_end| DrainEffect::of(job.facts.per_node, has_other_node, has_end);
-            let effect = effect_of(has_end && catches_up);
-            is_end_better |= effect != effect_of(catches_up);
-            if has_other_node && effect == DrainEffect::CaughtUp {
-                awaited.push(job);
-            }
-            affected.entry(effect).or_default().push(job);
-        }
-        let names = job_names(view, barriers(view, awaited));
+    /// Names the due jobs that no other node does in the place of `member`.
+    fn leave_jobs(&mut self, view: &ApiView<'_>, member: &Member, end: Option<Second>) {
+        let outlook = Outlook::of_drain(view, member, end);
+        self.name_due_work(view, &outlook, " there", "drain");
+        let names = job_names(view, barriers(view, outlook.awaited));
         if !names.is_empty() {
             let text = format!(
                 "the runs of {names} will wait for {}, and follow only what it catches up",
@@ -387,24 +391,51 @@ impl Consequences {
             );
             self.add(Kind::Children, text);
         }
-        for (effect, jobs) in affected {
-            let fate = match effect {
-                DrainEffect::CaughtUp => {
-                    "be caught up there after the drain, as far as catchup allows"
-                }
-                DrainEffect::Missed => "be missed until the drain ends",
-                DrainEffect::LeftOut => "start only on the other nodes, and not be caught up there",
-            };
-            self.add(Kind::Schedules, format!("the runs of {} will {fate}", job_names(view, jobs)));
-        }
-        if is_end_better {
+        if outlook.is_end_better {
             let command = format!("bellwether node drain {} --for DURATION", member.name);
             let text = format!("to catch up all jobs, without alerts: {command}").into();
             self.0.push(Consequence { kind: Kind::Schedules.into(), text, hint: true });
         }
-        if state.jobs().filter(|job| job.source().is_none()).nth(EXAMINED_MAX).is_some() {
-            let text = format!("apart from its files, only {EXAMINED_MAX} jobs were examined");
-            self.add(Kind::Schedules, text);
+    }
+
+    /// Names the jobs that are due in a `period`, which is a pause or a drain, lost work first.
+    fn name_due_work(
+        &mut self,
+        view: &ApiView<'_>,
+        outlook: &Outlook<'_>,
+        there: &str,
+        period: &str,
+    ) {
+        let condition = if outlook.end.is_none() { ", if it lasts until they are due" } else { "" };
+        for (fate, jobs) in &outlook.jobs {
+            let names = names_in_order(view, jobs.values().copied());
+            let text = match fate {
+                Fate::Cancelled => {
+                    format!("the {period} cancels the only run of {names}{there}{condition}")
+                }
+                Fate::Lost => {
+                    format!("runs of {names} will be lost{there} in the {period}{condition}")
+                }
+                Fate::LeftOut => format!(
+                    "the runs of {names} will start only on the other nodes, and not be caught up \
+                     there"
+                ),
+                Fate::Missed => format!("the runs of {names} will be missed until the drain ends"),
+                Fate::Deferred => {
+                    format!("the runs of {names} will be deferred until the pause ends")
+                }
+                Fate::Newest => format!(
+                    "only the newest run of {names} will be caught up{there} after the {period}"
+                ),
+                Fate::CaughtUp => {
+                    format!("the runs of {names} will be caught up{there} after the {period}")
+                }
+            };
+            self.add(if *fate <= Fate::LeftOut { Kind::Lost } else { Kind::Schedules }, text);
+        }
+        if outlook.is_partial {
+            let text = "there are too many jobs to examine all, so runs of others may be lost";
+            self.add(Kind::Lost, text);
         }
     }
 
@@ -428,26 +459,6 @@ impl Consequences {
             self.add(Kind::OpenRuns, format!("{} {fate}", counted(count, noun)));
         }
     }
-}
-
-/// The jobs that no file defines and that have too few nodes without `member`, each with whether it
-/// has another node.
-fn jobs_that_need<'a>(state: &'a State, member: &Member) -> Vec<(&'a Job, bool)> {
-    let mut found = Vec::new();
-    // A node that has left the cluster can be removed, too.
-    let member = &Member { state: MemberState::Registered, ..member.clone() };
-    for job in state.jobs().filter(|job| job.source().is_none()).take(EXAMINED_MAX) {
-        let Ok(spec) = stored_spec(job) else { continue };
-        if !is_node_of(state, member, &spec) || job.runs_on_parent() {
-            continue;
-        }
-        let Placement { mut nodes, wanted, .. } = Placement::of(state, job);
-        nodes.retain(|it| it.id != member.id && !state.is_drained(it.id));
-        if nodes.is_empty() || nodes.len() < wanted {
-            found.push((job, !nodes.is_empty()));
-        }
-    }
-    found
 }
 
 /// The jobs that the successes of `parents` start, and those after them; `None` if there are none.
@@ -510,17 +521,14 @@ fn barriers<'a>(view: &ApiView<'a>, mut parents: Vec<&'a Job>) -> Vec<&'a Job> {
 }
 
 fn job_names<'a>(view: &ApiView<'_>, jobs: impl IntoIterator<Item = &'a Job>) -> String {
-    let mut names = BTreeSet::new();
-    let mut has_hidden = false;
-    for job in jobs {
-        if view.scope.contains(job) {
-            names.insert(&*job.name);
-        } else {
-            has_hidden = true;
-        }
-    }
-    let listed = abridged(&Vec::from_iter(names), NAMED_MAX);
-    if !has_hidden {
+    let by_name = BTreeMap::from_iter(jobs.into_iter().map(|job| (&job.name, job)));
+    names_in_order(view, by_name.into_values())
+}
+
+fn names_in_order<'a>(view: &ApiView<'_>, jobs: impl Iterator<Item = &'a Job>) -> String {
+    let (own, hidden): (Vec<_>, Vec<_>) = jobs.partition(|job| view.scope.contains(job));
+    let listed = abridged(&Vec::from_iter(own.iter().map(|job| &*job.name)), NAMED_MAX);
+    if hidden.is_empty() {
         listed
     } else if listed.is_empty() {
         HIDDEN.to_owned()

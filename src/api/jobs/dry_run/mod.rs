@@ -1,9 +1,11 @@
 //! Dry runs: the response to a change as it would be, without the change.
 //!
 //! A dry run is checked in the same way as the change itself, by the leader and after all earlier
-//! changes of the same object. `effect` lists the consequences of the change.
+//! changes of the same object. `effect` lists the consequences of the change, and `outlook` finds
+//! the work that is due in a pause or a drain.
 
 pub(crate) mod effect;
+mod outlook;
 
 use bellwether_base::time::Second;
 use bellwether_http::{Body, Request, Response};

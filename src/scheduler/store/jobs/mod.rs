@@ -236,8 +236,12 @@ impl Job {
     /// Whether the job is enabled, has reached its `starts_at`, and has not expired.
     pub(crate) fn is_enabled_at(&self, now: Second) -> bool {
         let has_started = self.timing.starts.is_none_or(|starts| starts <= now);
-        let has_expired = self.timing.expires.is_some_and(|expires| expires < now);
-        !self.facts.disabled && has_started && !has_expired
+        !self.facts.disabled && has_started && !self.has_expired_at(now)
+    }
+
+    /// Whether the job is past its `expires_at`.
+    pub(crate) fn has_expired_at(&self, now: Second) -> bool {
+        self.timing.expires.is_some_and(|expires| expires < now)
     }
 
     /// Whether the job's start time is in the future and `decided_until` only excludes the time
