@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bellwether_base::ident::JobId;
 use bellwether_base::time::{Second, Wall};
 use bellwether_job::callback::receiver;
-use bellwether_scheduler::store::Job;
+use bellwether_scheduler::store::{Closure, Job};
 
 use super::order::{JobOrder, Rank};
 use crate::ApiView;
@@ -26,6 +26,8 @@ pub(crate) struct Class {
     /// Of the response to the last attempt, in the stages `retrying` and `failed`.
     pub(crate) http_status: Option<u16>,
     pub(crate) is_disabled: bool,
+    /// Only in the stages `failed` and `missed`.
+    pub(crate) is_acknowledged: bool,
 }
 
 /// The callbacks of one class.
@@ -57,7 +59,12 @@ impl Place {
             Stage::Retrying | Stage::Failed => failure.and_then(|ending| ending.http_status),
             _ => None,
         };
-        let class = Class { receiver, stage, http_status, is_disabled: job.facts.disabled };
+        let last_end = job.incidents().ended().last().and_then(|incident| incident.end.as_ref());
+        let is_acknowledged = matches!(stage, Stage::Failed | Stage::Missed)
+            && job.incidents().open().is_empty()
+            && last_end.is_some_and(|end| matches!(end.closure, Closure::Acknowledged { .. }));
+        let is_disabled = job.facts.disabled;
+        let class = Class { receiver, stage, http_status, is_disabled, is_acknowledged };
         let failed_at = failure.map(|ending| ending.finished);
         Some(Self { class: Rc::new(class), time: one_off.time, failed_at })
     }

@@ -20,6 +20,7 @@ use bellwether_scheduler::store::{
 use super::callbacks::{Callbacks, Place};
 use super::order::{JobOrder, Rank};
 use crate::auth::selection::Selection;
+use crate::jobs::read::placement::is_on_node;
 use crate::jobs::read::stage;
 use crate::response::paging::JobQuery;
 use crate::runs::query::RunQuery;
@@ -59,6 +60,8 @@ pub(crate) enum ListQuery {
     Callbacks,
     /// The same with only those that are due and have not ended, which are found much faster.
     OpenCallbacks,
+    /// The same with only those that this node may run.
+    CallbacksOn(String),
 }
 
 impl ListQuery {
@@ -72,7 +75,7 @@ impl ListQuery {
             Self::EndedIncidents => attention::rank_by_last_end(job),
             Self::Upcoming(query) => query.rank(view, job, budget),
             Self::Lanes(period) => Some(period.rank(view, job, budget)),
-            Self::Callbacks | Self::OpenCallbacks => None,
+            Self::Callbacks | Self::OpenCallbacks | Self::CallbacksOn(_) => None,
         }
     }
 
@@ -84,11 +87,15 @@ impl ListQuery {
         budget.spend(2);
         budget.scan_bytes(job.spec.len());
         budget.scan_entries(job.history_len());
-        Place::of(view, job)
+        let place = Place::of(view, job)?;
+        match self {
+            Self::CallbacksOn(node) if !is_on_node(view.state, job, node, budget) => None,
+            _ => Some(place),
+        }
     }
 
     fn is_of_callbacks(&self) -> bool {
-        matches!(self, Self::Callbacks | Self::OpenCallbacks)
+        matches!(self, Self::Callbacks | Self::OpenCallbacks | Self::CallbacksOn(_))
     }
 
     fn unused_max(&self) -> Duration {

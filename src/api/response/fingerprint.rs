@@ -111,7 +111,7 @@ pub(crate) fn of_runs(
     while let Some((id, item)) = next_within(budget, unread)? {
         let Some((job, shown)) = item.find(view, id) else { continue };
         spend_on_run(view, job, &shown, style, budget);
-        if let Some(resolution) = shown.resolution(job, style) {
+        if let Some((resolution, _)) = shown.resolution(job, style) {
             out.u64(resolution as u64);
         }
         match shown {

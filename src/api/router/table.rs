@@ -251,7 +251,7 @@ fn overview_routes() -> Vec<Route> {
     vec![
         receivers
             .does("Count the callbacks of each receiver by their stage", Filtered)
-            .takes(&[FROM, REACHES, LOCAL_ZONE, RECEIVER_STEP])
+            .takes(&[FROM, REACHES, LOCAL_ZONE, RECEIVER_STEP, ON_NODE])
             .takes(&SELECTORS),
         reads("/v1/timeline/lanes", spans, lanes::show)
             .does("Show the runs and due times of each job, jobs with failures first", Filtered)

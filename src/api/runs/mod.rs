@@ -288,7 +288,9 @@ impl RunList {
             output_max,
             usual: fields.names("usual_ms"),
             reason: fields.has("reason"),
-            resolution: fields.names("resolution"),
+            resolution: ["resolution", "acknowledged_by", "acknowledged_reason"]
+                .iter()
+                .any(|key| fields.names(key)),
             ..style
         };
         Ok(Self { fields, style, responder: TaggedReply::of(call) })

@@ -8,13 +8,13 @@ use bellwether_base::ident::Index;
 use bellwether_base::time::{Second, Wall};
 use bellwether_json::object::ToJson;
 use bellwether_scheduler::run::launch::{node_name, run_spec, skip_node_name};
-use bellwether_scheduler::store::{Execution, Job, Killed, RunState, Skip, State};
+use bellwether_scheduler::store::{Closure, Execution, Job, Killed, RunState, Skip, State};
 
 use super::activity::{Activity, OpenRun};
 use super::contact::contact;
-use super::resolution;
+use super::resolution::{self, Sequel};
 use crate::ApiView;
-use crate::types::{self, ExecutionState, Resolution};
+use crate::types::{self, ExecutionState};
 use bellwether_api_types::reason::Cause;
 
 /// One run, or one range of skipped due times.
@@ -110,7 +110,7 @@ impl HistoryEntry<'_> {
     }
 
     /// What has followed a failure or a miss, if `style` shows that.
-    pub(crate) fn resolution(&self, job: &Job, style: Style) -> Option<Resolution> {
+    pub(crate) fn resolution<'j>(&self, job: &'j Job, style: Style) -> Option<Sequel<'j>> {
         match self {
             _ if !style.resolution => None,
             HistoryEntry::Run(execution) => resolution::of_run(job, execution),
@@ -128,7 +128,13 @@ impl HistoryEntry<'_> {
         out: &mut Vec<u8>,
     ) {
         let mut object = self.object(view, job, style, output);
-        object.resolution = self.resolution(job, style).map(Into::into);
+        if let Some((resolution, closure)) = self.resolution(job, style) {
+            object.resolution = Some(resolution.into());
+            if let Some(Closure::Acknowledged { author, reason }) = closure {
+                object.acknowledged_by = (&**author).into();
+                object.acknowledged_reason = (&**reason).into();
+            }
+        }
         object.write_json(out);
     }
 }

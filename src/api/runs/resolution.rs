@@ -8,8 +8,11 @@ use bellwether_scheduler::store::{
 
 use crate::types::Resolution;
 
+/// What has followed a failure or a miss, with the end of its incident if it was that.
+pub(crate) type Sequel<'a> = (Resolution, Option<&'a Closure>);
+
 /// What has followed `run`; `None` if nothing has, or nothing had to.
-pub(super) fn of_run(job: &Job, run: &Execution) -> Option<Resolution> {
+pub(super) fn of_run<'a>(job: &'a Job, run: &Execution) -> Option<Sequel<'a>> {
     let ending = run.run.outcome()?;
     if matches!(ending.end, FinalState::Succeeded | FinalState::Skipped) {
         return None;
@@ -22,7 +25,7 @@ pub(super) fn of_run(job: &Job, run: &Execution) -> Option<Resolution> {
             due.is_done() || due.results().any(|(it, end)| it.run.node == node && end.is_done());
         // A rerun that has not started does not count, but nothing has followed it.
         if is_done || run.run.retried || due.executions().any(|it| it.group > run.group) {
-            return Some(if is_done { Resolution::Mended } else { Resolution::Repeated });
+            return Some((if is_done { Resolution::Mended } else { Resolution::Repeated }, None));
         }
     }
     let kind = IncidentKind::of(&ending)?;
@@ -36,7 +39,7 @@ pub(super) fn of_run(job: &Job, run: &Execution) -> Option<Resolution> {
 }
 
 /// The same for the due times that the record `index` has skipped.
-pub(super) fn of_skip(job: &Job, index: Index, skip: &Skip) -> Option<Resolution> {
+pub(super) fn of_skip<'a>(job: &'a Job, index: Index, skip: &Skip) -> Option<Sequel<'a>> {
     if skip.reason.outcome() == FinalState::Skipped {
         return None;
     }
@@ -44,7 +47,7 @@ pub(super) fn of_skip(job: &Job, index: Index, skip: &Skip) -> Option<Resolution
     let own = Vec::from_iter(own);
     if !own.is_empty() && own.iter().all(|due| due.worst().is_some()) {
         let is_done = own.iter().all(|due| due.is_done());
-        return Some(if is_done { Resolution::Mended } else { Resolution::Repeated });
+        return Some((if is_done { Resolution::Mended } else { Resolution::Repeated }, None));
     }
     let kind =
         if skip.reason == SkipReason::Lost { IncidentKind::Lost } else { IncidentKind::Missed };
@@ -56,12 +59,13 @@ fn of_incident(
     job: &Job,
     record: Index,
     is_meant: impl Fn(&Incident) -> bool,
-) -> Option<Resolution> {
+) -> Option<Sequel<'_>> {
     let incidents = job.incidents().ended().iter().filter(|incident| is_meant(incident));
     let mut ends = incidents.filter_map(|incident| incident.end.as_ref());
-    match ends.find(|end| end.record >= record)?.closure {
-        Closure::Recovered(_) => Some(Resolution::Recovered),
-        Closure::Acknowledged { .. } => Some(Resolution::Acknowledged),
+    let closure = &ends.find(|end| end.record >= record)?.closure;
+    match closure {
+        Closure::Recovered(_) => Some((Resolution::Recovered, Some(closure))),
+        Closure::Acknowledged { .. } => Some((Resolution::Acknowledged, Some(closure))),
         Closure::Gone(_) => None,
     }
 }

@@ -16,7 +16,7 @@ use crate::index::due_times::Steps;
 use crate::index::job_lists::ListQuery;
 use crate::response::etag::TaggedReply;
 use crate::response::incremental;
-use crate::router::params::RECEIVER_STEP;
+use crate::router::params::{ON_NODE, RECEIVER_STEP};
 use crate::runs::history::id_of;
 use crate::runs::outcomes::reason_of;
 use crate::runs::render::HistoryEntry;
@@ -35,9 +35,11 @@ pub(crate) fn list(call: &Call<'_>) -> Handled {
     if call.text(&RECEIVER_STEP).is_some() {
         bounds = Steps::of(call, &RECEIVER_STEP)?.bounds();
     }
+    let node = call.text(&ON_NODE).map(str::to_owned);
+    let query = node.map_or(ListQuery::Callbacks, ListQuery::CallbacksOn);
     let responder = TaggedReply::of(call);
     Ok(incremental::start(call.view, move |view, _| {
-        let callbacks = view.overview.callbacks(view, ListQuery::Callbacks)?;
+        let callbacks = view.overview.callbacks(view, query.clone())?;
         Ok(responder.json(receivers(view, callbacks, until, &bounds).to_json(), None))
     }))
 }
@@ -91,15 +93,18 @@ fn receivers(
 
 /// How many callbacks should have been delivered but are not, and the number of all.
 fn weight(classes: &Classes<'_>, now: Second) -> (usize, usize) {
-    let Receiver { stages, queued, .. } = counts(classes, now, now);
+    let Receiver { stages, queued, acknowledged, .. } = counts(classes, now, now);
     let all = classes.iter().map(|(_, members)| members.by_time.len()).sum();
-    (queued + stages.retrying + stages.failed + stages.missed, all)
+    (queued + stages.retrying + stages.failed + stages.missed - acknowledged, all)
 }
 
 fn counts(classes: &Classes<'_>, now: Second, until: Second) -> Receiver {
     let mut item = Receiver::default();
     for (class, ClassMembers { by_time, .. }) in classes {
         *item.stages.of(class.stage) += by_time.len();
+        if class.is_acknowledged {
+            item.acknowledged += by_time.len();
+        }
         let past = by_time.count_before(now.0 + 1);
         let time_at = |position: usize| {
             let entry = by_time.snapshot(position..position + 1).next()?;
@@ -124,16 +129,18 @@ fn earlier(one: Option<Wall>, other: Option<Wall>) -> Option<Wall> {
 }
 
 fn responses(classes: &Classes<'_>) -> Vec<ResponseCount> {
-    let mut counts = BTreeMap::<(Stage, Option<u16>), usize>::new();
-    for (class, members) in classes {
-        if matches!(class.stage, Stage::Retrying | Stage::Failed) {
-            *counts.entry((class.stage, class.http_status)).or_default() += members.by_time.len();
+    let mut counts = BTreeMap::<(Stage, Option<u16>), ResponseCount>::new();
+    for (&Class { stage, http_status, is_acknowledged, .. }, members) in classes.iter().copied() {
+        if matches!(stage, Stage::Retrying | Stage::Failed) {
+            let empty = ResponseCount { stage: stage.into(), http_status, ..Default::default() };
+            let item = counts.entry((stage, http_status)).or_insert(empty);
+            item.count += members.by_time.len();
+            if is_acknowledged {
+                item.acknowledged += members.by_time.len();
+            }
         }
     }
-    let mut items = Vec::new();
-    for ((stage, http_status), count) in counts {
-        items.push(ResponseCount { stage: stage.into(), http_status, count });
-    }
+    let mut items = Vec::from_iter(counts.into_values());
     items.stable_sort_by_key(|item| Reverse(item.count));
     items
 }

@@ -97,6 +97,8 @@ impl<'a> From<ExecutionFacts<'a>> for Execution<'a> {
             awaits: run.awaits.map(Into::into),
             job_group: run.job_group.into(),
             resolution: None,
+            acknowledged_by: "".into(),
+            acknowledged_reason: "".into(),
             held_up: run.held_up,
             still_running: run.still_running,
             nothing_to_do: run.ending.is_some_and(|ending| ending.is_idle()),

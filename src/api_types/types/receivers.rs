@@ -18,6 +18,9 @@ json_struct! {
         pub stages: StageCounts,
         /// How many of the waiting ones are due already, and wait for a slot or a node.
         pub queued: usize,
+        /// How many of the failed and the missed ones are acknowledged.
+        #[serde(skip_serializing_if = "is_default")]
+        pub acknowledged: usize,
         /// How many are due from now to the end of the period, and are enabled.
         pub upcoming: usize,
         /// The next due time of an enabled one.
@@ -65,6 +68,9 @@ json_struct! {
         pub http_status: Option<u16>,
         /// The number of callbacks.
         pub count: usize,
+        /// How many of them are acknowledged.
+        #[serde(skip_serializing_if = "is_default")]
+        pub acknowledged: usize,
     }
 
     /// A failed attempt.

@@ -109,6 +109,12 @@ json_struct! {
         /// or acknowledged.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub resolution: Option<Keyword<Resolution>>,
+        /// Who has acknowledged its incident, if fields names it or resolution.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub acknowledged_by: JsonStr<'a>,
+        /// The reason that they gave.
+        #[serde(skip_serializing_if = "JsonStr::is_empty")]
+        pub acknowledged_reason: JsonStr<'a>,
         /// The version of the job that the run has.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub job_version: Option<u64>,
