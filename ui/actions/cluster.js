@@ -53,14 +53,18 @@ const unpauseButton = (defers) => mayForAll("write") && button({
 /**
  * Drains a node, or gives its drain another end.
  * @param {string} name of the node
- * @param {string} [label]
+ * @param {{drained_until?: string}} [drain] that it has already
  * @returns {Element | false}
  */
-export const drainButton = (name, label) => mayForAll("admin") && button({
+export const drainButton = (name, drain) => mayForAll("admin") && button({
   verb: "Drain",
   title: `Drain ${name}`,
-  text: "It gets no new runs. With a duration, it catches up what it has missed, without an alert."
-    + " A miss that a job's catchup leaves out is reported.",
+  text: [
+    drain && h("b", `Its drain now ${drain.drained_until
+      ? `ends at ${short(drain.drained_until)}` : "has no end"}. The duration counts from now. `),
+    "It gets no new runs. With a duration, it catches up what it has missed, without an alert.",
+    " A miss that a job's catchup leaves out is reported.",
+  ],
   fields: () => [durationMenu("Until undrained", "1h")],
   command: (values) => `bellwether node drain ${name}${options(values)}`,
   changes: (values) => [{
@@ -68,7 +72,7 @@ export const drainButton = (name, label) => mayForAll("admin") && button({
     body: { for: values.for || undefined },
     done: `${name} gets no new runs.`,
   }],
-}, {}, label);
+}, {}, drain && "Change the end");
 
 /**
  * @param {string} name of the node

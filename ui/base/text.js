@@ -9,6 +9,9 @@ export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 const WEEKDAY_WITHIN_MS = 6 * DAY;
 const UNITS = [[DAY, "d"], [HOUR, "h"], [MINUTE, "min"], [SECOND, "s"], [1, "ms"]];
+/** Such as "at 2030-01-08 09:10 Europe/Berlin", or else a quotation, which must stay as it is. */
+const ZONED_TIME =
+  /"(?:\\.|[^"])*"|(?<= )(\d{4}-\d\d-\d\d [\d:]{5,8})([+-]\d\d:\d\d)? (UTC|\w+\/[\w/+-]+)/g;
 const SIZES = [[2 ** 30, "GiB"], [2 ** 20, "MiB"], [2 ** 10, "KiB"]];
 
 /**
@@ -45,21 +48,33 @@ export function away(at) {
   return ms > 0 ? `in ${rounded}` : `${rounded} ago`;
 }
 
+// The system of the agent may know more time zones than the browser.
+function isKnownZone(timeZone) {
+  try {
+    return Boolean(new Intl.DateTimeFormat("en", { timeZone }));
+  } catch {
+    return false;
+  }
+}
+
 const formats = new Map();
 
 function format(at, zone, style) {
   const key = zone + JSON.stringify(style);
   if (!formats.has(key)) {
-    const make = (timeZone) => new Intl.DateTimeFormat(style.locale ?? "en-GB",
-      { timeZone, ...style });
-    try {
-      formats.set(key, make(zone || undefined));
-    } catch {
-      // The system of the agent may know more time zones than the browser.
-      formats.set(key, make("UTC"));
-    }
+    const timeZone = isKnownZone(zone || undefined) ? zone || undefined : "UTC";
+    formats.set(key, new Intl.DateTimeFormat(style.locale ?? "en-GB", { timeZone, ...style }));
   }
   return formats.get(key).format(moment(at));
+}
+
+const offsetAt = (at, zone) =>
+  format(at, zone, { timeZoneName: "longOffset" }).split("GMT")[1] || "+00:00";
+
+// At the end of summer time, the clocks show each time of an hour twice.
+function offsetIfRepeated(at, zone) {
+  const clock = (shift) => format(moment(at) + shift, zone, { timeStyle: "short" });
+  return [-HOUR, HOUR].some((shift) => clock(shift) === clock(0)) ? ` ${offsetAt(at, zone)}` : "";
 }
 
 /** The time zone of the browser. */
@@ -79,7 +94,8 @@ export const zoneOf = (job) => job.timezone || job.zone || ownZone;
  * @returns {string}
  */
 export const full = (at, zone = ownZone) =>
-  `${format(at, zone, { dateStyle: "medium", timeStyle: "medium" })} ${zone}`;
+  `${format(at, zone, { dateStyle: "medium", timeStyle: "medium" })}${offsetIfRepeated(at, zone)}`
+  + ` ${zone}`;
 
 /**
  * A time of day with its seconds, after its date unless that is today.
@@ -89,7 +105,8 @@ export const full = (at, zone = ownZone) =>
 export function exactTime(at) {
   const [day, today] = [at, now()].map((one) => format(one, ownZone, { dateStyle: "medium" }));
   return h("time", { title: full(at) },
-    day !== today && `${day}, `, format(at, ownZone, { timeStyle: "medium" }));
+    day !== today && `${day}, `, format(at, ownZone, { timeStyle: "medium" }),
+    offsetIfRepeated(at, ownZone));
 }
 
 /**
@@ -104,7 +121,7 @@ export const stamp = (at, zone) =>
 
 /**
  * A short time: "03:00", "Tue 03:00" or "3 Mar 2027, 03:00". If the clocks of the zone differ from
- * those of the browser, it names the zone.
+ * those of the browser, it names the zone. A time that they show twice has its offset.
  * @param {string | number} at
  * @param {string} [zone]
  * @returns {string}
@@ -116,7 +133,7 @@ export function short(at, zone = ownZone) {
   let style = { weekday: "short", ...clock };
   if (far > WEEKDAY_WITHIN_MS) style = { dateStyle: "medium", timeStyle: "short" };
   else if (format(at, zone, day) === format(now(), zone, day)) style = clock;
-  const text = format(at, zone, style);
+  const text = format(at, zone, style) + offsetIfRepeated(at, zone);
   const isOwn = format(at, zone, clock) === format(at, ownZone, clock);
   return isOwn ? text : `${text} ${cityOf(zone)}`;
 }
@@ -128,12 +145,20 @@ export function short(at, zone = ownZone) {
 export const cityOf = (zone) => words(zone.split("/").at(-1));
 
 /**
- * A clause of the API, with the time in UTC that it may have as a short time.
+ * A clause of the API, with the times that it has in UTC or in a named zone as short times.
  * @param {string} clause
  * @returns {string}
  */
 export const withLocalTime = (clause) => clause
-  .replace(/(?<=retried at |starts it at |\(until )\d{4}-\d\d-\d\dT[\d:.]+Z/, (at) => short(at));
+  .replace(/(?<=retried at |starts it at |\(until )\d{4}-\d\d-\d\dT[\d:.]+Z/, (at) => short(at))
+  .replace(ZONED_TIME, (text, clock, offset, zone) => {
+    if (!clock || !isKnownZone(zone)) return text;
+    const inUtc = Date.parse(`${clock}Z`);
+    const offsets = offset ? [offset] : [-DAY, DAY].map((ms) => offsetAt(inUtc + ms, zone));
+    const at = offsets.map((one) => Date.parse(clock + one))
+      .find((one) => clock.startsWith(stamp(one, zone)));
+    return at ? short(at) : text;
+  });
 
 /**
  * "in 4 min", with the exact time beside it, in the time zone of the job if there is one.

@@ -2,7 +2,7 @@
 
 import { path, query } from "../base/api.js";
 import { h, joined } from "../base/dom.js";
-import { afterOf, count, full, withLinks, zoneOf } from "../base/text.js";
+import { afterOf, count, full, short, withLinks, zoneOf } from "../base/text.js";
 
 /**
  * When a job runs, in words.
@@ -11,7 +11,7 @@ import { afterOf, count, full, withLinks, zoneOf } from "../base/text.js";
  */
 export const scheduleOf = (job) => (job.parent_job
   ? [afterOf(job), h("a.listed", { href: `#${path("jobs", job.parent_job)}` }, job.parent_job)]
-  : job.schedule_text?.split(", counted")[0]);
+  : job.schedule_text?.split(", counted")[0].replace(/(?<=^once, at )\S+/, (at) => short(at)));
 
 /**
  * What a job executes: its command, its unit, or its HTTP request.

@@ -8,7 +8,7 @@ import { h } from "../base/dom.js";
 import { may } from "../base/roles.js";
 import { banner, isProblem, isUndone, outcomeOf, shownStates } from "../base/states.js";
 import {
-  away, count, runPath, sentence, short, stopText, withLinks, zoneOf,
+  away, count, runPath, sentence, short, stopText, withLinks, withLocalTime, zoneOf,
 } from "../base/text.js";
 import {
   causeOf, circumstancesOf, nodeRemedies, remedyLines, runAddress, statesUnknown,
@@ -70,8 +70,8 @@ export function statusBanners(job, shownRun) {
  * @returns {Element}
  */
 export const stageBanner = ({ stage, stage_text: text }) => (stage === "succeeded"
-  ? banner(stage, h("b", sentence(text)))
-  : banner(stage, h("b", sentence(stage).slice(0, -1)), `: ${text}.`));
+  ? banner(stage, h("b", sentence(withLocalTime(text))))
+  : banner(stage, h("b", sentence(stage).slice(0, -1)), `: ${withLocalTime(text)}.`));
 
 /**
  * The states of a job for a list, worst first. There is at least one.
@@ -86,6 +86,8 @@ export function listedStates(job) {
     states.push({ state: "misconfigured", reason: message, since });
   }
   if (states.length) return states;
+  // Nobody is alerted of a kill, but its work is undone.
+  if (job.last_outcome?.outcome === "killed") return [{ state: "killed" }];
   // A job from a backup has a status, but no history.
   const hasRun = job.last_outcome || job.status || job.stage === "succeeded";
   return [hasRun ? { state: "fine" } : NOT_RUN];

@@ -5,6 +5,7 @@ import { card, h, joined, srOnly, table } from "../base/dom.js";
 import { selectors, withFilter } from "../base/filter.js";
 import { itemLink } from "../base/groups.js";
 import { otherJobs, readReceivers, receiverLink } from "../base/receivers.js";
+import { mayForAll } from "../base/roles.js";
 import { mark } from "../base/states.js";
 import {
   away, count, full, listed, moment, short, span, stopText, stopsAt, time,
@@ -34,7 +35,7 @@ const DEPTH_MAX = 4;
  * @returns {Promise<Plan>}
  */
 export async function readPlan(jobsMax, filter) {
-  const receivers = await readReceivers({ from: "now", until: "24h" });
+  const receivers = await readReceivers({ from: "now", until: "24h", node: filter.node });
   const address = `/upcoming${query({ _end: jobsMax, ...filter, ...otherJobs(receivers) })}`;
   const fields = "job_name,next,count,offsets,later,jobs,last,frequent,plan";
   const jobs = await get(`${address}&fields=${fields}&grouped&plan`);
@@ -77,7 +78,8 @@ export function planCard(node) {
  */
 export function dueTable(dueTimes, total) {
   if (!dueTimes.length) {
-    return h("p.empty", total ? "The next jobs are all frequent ones." : "Nothing will run.");
+    const none = mayForAll("read") ? "Nothing will run." : "None of your jobs will run.";
+    return h("p.empty", total ? "The next jobs are all frequent ones." : none);
   }
   return planTable("Time", dueTimes.flatMap(({ at, ...item }) => {
     const when = h("time", { title: full(at) }, h("b", short(at)), " ", h("small", away(at)));

@@ -9,7 +9,8 @@ import { card, facts, form, h, input } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
 import { banner, isOpen, isProblem, isUndone, mark } from "../base/states.js";
 import {
-  count, ownZone, runPath, sentence, short, span, stamp, stopsAt, time, withValues, words, zoneOf,
+  count, ownZone, runPath, sentence, short, span, stamp, stopsAt, time, withLocalTime, withValues,
+  words, zoneOf,
 } from "../base/text.js";
 import { deletionBanner, readDeletion, withoutEntry } from "../parts/deletion.js";
 import { gridCard, isUnderWay } from "../parts/grid.js";
@@ -205,8 +206,10 @@ const lastRuns = (job, runs) => card("Last runs",
     h("a", { href: `#/runs${query({ job: job.name })}` }, "All runs")),
   runs.length ? runTable(runs, job) : h("p.empty", "There are no runs."));
 
-const explain = (name, { text, advice, at, timezone, offsets }) =>
-  card("Why did it run, or not?", null, h("div.card-body", h("p", text), advice && h("p", advice),
+// The time of a one-off job is a moment, which the zone of the job does not explain.
+const explain = (name, { text, advice, at, timezone, offsets, stage }) =>
+  card("Why did it run, or not?", null, h("div.card-body",
+    h("p", stage ? withLocalTime(text) : text), advice && h("p", advice),
     offsets && h("details", h("summary", "Offsets of the nodes"),
       facts(offsets.nodes.map((node) => [node.node_name, `+${span(node.offset_ms)}`]))),
     form(({ why }) => { location.hash = path("jobs", name) + (query({ why }) || "?why"); },

@@ -3,6 +3,7 @@
 import { drainButton } from "../actions/cluster.js";
 import { get, getOptional, query } from "../base/api.js";
 import { card, facts, h, table } from "../base/dom.js";
+import { mayForAll } from "../base/roles.js";
 import { OPEN_STATES, banner, mark } from "../base/states.js";
 import { count, jobLink, quote, time } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
@@ -15,7 +16,7 @@ const JOBS_SHOWN = 20;
 const RUNS_SHOWN = 10;
 const OPEN_RUNS_SHOWN = 20;
 const JOB_FIELDS = "name,parent_job,parent_on,status,states,last_outcome,next_run,timezone,zone,"
-  + "schedule_text,standing_problems,stop";
+  + "schedule_text,standing_problems,stop,stage,stage_text";
 
 /**
  * @param {string} name
@@ -46,7 +47,7 @@ export function nodeView(name) {
       return { node, voters, jobs, runs, open };
     },
     tools: ({ node, voters }) => node && [
-      node.drained && node.statusText !== "left" && drainButton(name, "Change the end"),
+      node.drained && node.statusText !== "left" && drainButton(name, node),
       nodeButtons(node, voters),
     ],
     render: ({ node, voters, jobs, runs, open }) => [
@@ -55,8 +56,9 @@ export function nodeView(name) {
         : banner("warning", h("b", "The cluster has no node of this name.")),
       node && open && openCard(name, open),
       node && jobs && [plan.render(), jobCard(name, jobs)],
-      card("Last runs", h("a", { href: `#/runs${query({ node: name })}` }, "All runs"),
-        runs.length ? runTable(runs) : h("p.empty", "There are no runs.")),
+      card(titled("Last runs"), h("a", { href: `#/runs${query({ node: name })}` }, "All runs"),
+        runs.length ? runTable(runs)
+          : empty("There are no runs.", "None of your jobs has run on this node.")),
     ],
   };
 }
@@ -70,17 +72,22 @@ const nodeFacts = (node, voters) => [
   ["Version", node.version],
 ];
 
+// A caller with a scope must not take the node for idle.
+const titled = (title) => (mayForAll("read") ? title : `${title} of your jobs`);
+const empty = (ofAll, ofOwn) => h("p.empty", mayForAll("read") ? ofAll : ofOwn);
+
 // Whoever is to reboot the host waits for this list to be empty.
-const openCard = (node, runs) => card("Open runs",
+const openCard = (node, runs) => card(titled("Open runs"),
   runs.length === OPEN_RUNS_SHOWN
     && h("a", { href: `#/runs${query({ node, state: OPEN_STATES })}` }, "All open runs"),
-  runs.length ? runTable(runs) : h("p.empty", "No run is open on this node."));
+  runs.length ? runTable(runs) : empty("No run is open on this node.",
+    "None of your jobs has an open run on this node. Other jobs may have."));
 
 const jobCard = (node, jobs) => card("Jobs that it may run",
   jobs.total > 0 && h("a", { href: `#/jobs${query({ node })}` },
     jobs.total > jobs.length ? `All ${count(jobs.total, "job")}` : count(jobs.total, "job")),
   jobs.length ? table(["State", "Name", "Schedule", "Next run"], jobs.map(jobRow))
-    : h("p.empty", "No job has this node."));
+    : empty("No job has this node.", "None of your jobs has this node."));
 
 function jobRow(job) {
   const [worst] = listedStates(job);

@@ -37,9 +37,9 @@ export function receiverView(receiver) {
   };
 }
 
-function verdict({ stages, queued, oldest }) {
+function verdict({ stages, queued, oldest, acknowledged = 0 }) {
   const behind = queued + stages.retrying;
-  const undone = stages.failed + stages.missed;
+  const undone = stages.failed + stages.missed - acknowledged;
   const lost = undone > 0 && `${count(undone, "call")} ended without being delivered.`;
   if (behind > 0) {
     const age = span(Math.max(0, now() - moment(oldest)), 1);
@@ -47,7 +47,9 @@ function verdict({ stages, queued, oldest }) {
     return banner("warning", h("b", text), " ", lost);
   }
   const calm = "No call waits beyond its time.";
-  return lost ? banner("failed", h("b", lost), " ", calm) : banner("fine", h("b", calm));
+  if (lost) return banner("failed", h("b", lost), " ", calm);
+  return banner("fine", h("b", calm),
+    acknowledged > 0 && ` Acknowledged: ${count(acknowledged, "undelivered call")}.`);
 }
 
 function figures({ receiver, stages, queued }) {
@@ -73,14 +75,17 @@ const details = ({ receiver, oldest, next, last_error: error }) => [
 ];
 
 function responseTable({ receiver, responses }) {
-  const row = ({ stage, http_status: status, count: number }) => {
+  const row = ({ stage, http_status: status, count: number, acknowledged = 0 }) => {
     const set = { receiver, stage, http_status: status ?? "none", count: number };
     const response = status ? `Status ${status}` : "No response";
+    const undone = acknowledged ? { ...set, state: "failing", count: number - acknowledged } : set;
     return [
-      `${stage} ${status}`, mark(stage), h("b", response),
-      h("a.listed", { href: callsAddress(set) }, count(number, "callback")),
+      `${stage} ${status}`, mark(undone.count ? stage : "acknowledged"), h("b", response),
+      [h("a.listed", { href: callsAddress(set) }, count(number, "callback")),
+        acknowledged > 0 && undone.count > 0 && h("small.below", `${acknowledged} acknowledged`)],
       h("div.tools", { role: "group", "aria-label": `Actions for ${stage}, ${response}` },
-        callbackButton("Rerun", set), stage === "failed" && callbackButton("Acknowledge", set),
+        undone.count > 0 && callbackButton("Rerun", undone),
+        undone.count > 0 && stage === "failed" && callbackButton("Acknowledge", undone),
         callbackButton("Delete", set)),
     ];
   };

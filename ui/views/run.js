@@ -18,12 +18,11 @@ import { versionList } from "../parts/versions.js";
 /** Among so many runs of the job, the view looks for those beside its own; then among more. */
 const HISTORY_SIZES = [30, 1_000];
 const HISTORY_FIELDS = "id,job_name,group,state,node_name,attempt,duration_ms,usual_ms,"
-  + "unknown_since,still_running,activity,resolution";
+  + "unknown_since,still_running,activity,resolution,acknowledged_by,acknowledged_reason";
 const RESOLUTIONS = {
   mended: "A retry or a rerun has succeeded since.",
   repeated: "A later attempt has taken its place, so far without success.",
   recovered: "A later due time has succeeded.",
-  acknowledged: "Somebody has acknowledged its incident.",
 };
 
 /**
@@ -93,8 +92,10 @@ async function readRun(name, id) {
   // The page of a job that is gone says what has become of it.
   if (failure?.status === 404) location.replace(`#${path("jobs", name)}`);
   if (failure) throw failure;
-  const { resolution } = history.find((other) => other.id === id) ?? {};
-  return { run: { usual_ms: history[0]?.usual_ms, resolution, ...run }, history, job };
+  const { resolution, acknowledged_by: author, acknowledged_reason: note } =
+    history.find((other) => other.id === id) ?? {};
+  const listed = { usual_ms: history[0]?.usual_ms, resolution, author, note };
+  return { run: { ...listed, ...run }, history, job };
 }
 
 // The banner of the job has the button for the run that its problem names.
@@ -112,12 +113,14 @@ const isUndone = (run) =>
 
 // Further banners would push the output off the screen, so this one has the worst state of the job.
 function outcomeBanner(run, job, versions) {
-  const { resolution } = run;
+  const { resolution, author, note } = run;
   const head = words(stateOf(run)) + (resolution ? `, ${resolution}` : "");
   const worst = job?.states && bannersOf(job, run)[0];
   const wasChanged = worst && versions.lastEdit(job)?.matches?.(".banner");
   return banner(resolution ?? stateOf(run), h("b", sentence(head)), " ",
-    resolution && [RESOLUTIONS[resolution], " "], sentence(reasonOf(run)),
+    RESOLUTIONS[resolution] && [RESOLUTIONS[resolution], " "], sentence(reasonOf(run)),
+    resolution === "acknowledged" && h("p.note", "Acknowledged", author && ` by ${author}`,
+      note ? [": ", withLinks(note)] : "."),
     isUndone(run) && !resolution && lastLines(run, run.reason),
     worst && h("div.job-now", "The job now: ", [...worst.lastChild.childNodes]),
     wasChanged && h("p.cause", "It was changed since its last success: see below the output."));

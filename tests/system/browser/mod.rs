@@ -5,6 +5,7 @@
 
 mod access;
 mod actions;
+mod aftermath;
 mod alerts;
 mod callbacks;
 mod cost;
@@ -22,6 +23,7 @@ mod looks;
 mod maintenance;
 mod much;
 mod navigation;
+mod outlook;
 mod output;
 mod overviews;
 mod past;
