@@ -359,6 +359,9 @@ fn start(call: &Call<'_>, job: &Job, due: &DueTime<'_>, mut work: Work) -> Handl
         if is_open(job, due) {
             return under_way(call, job, due);
         }
+        if work.leave_to_retries(call.view, job) {
+            return Ok(needless(call, job, UNDER_WAY));
+        }
         if !work.keep_undone(due) {
             return Ok(needless(call, job, ALREADY_DONE));
         }

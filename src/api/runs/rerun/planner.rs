@@ -191,6 +191,20 @@ impl Work {
         !due.is_done() && !self.repeated.is_empty()
     }
 
+    /// Leaves out the nodes on which a retry has begun. Returns whether that was all the work.
+    pub(super) fn leave_to_retries(&mut self, view: &ApiView<'_>, job: &Job) -> bool {
+        let has_begun = |it: &Execution| {
+            (it.run.is_open() && !it.run.is_waiting_retry())
+                || view.state.owed_retry(it.id()).is_some()
+        };
+        let had_runs = !self.repeated.runs.is_empty();
+        self.repeated.runs.retain(|failed| {
+            let Some(fire) = view.state.fire(job.id, failed.group) else { return true };
+            !fire.executions().any(|it| it.run.node == failed.run.node && has_begun(&it))
+        });
+        had_runs && self.repeated.is_empty()
+    }
+
     /// Leaves out the nodes that have failed again or recovered since, unless there are no others.
     pub(super) fn keep_last_failures(&mut self, job: &Job) {
         let runs = &mut self.repeated.runs;

@@ -75,9 +75,9 @@ fn a_rerun_that_cannot_take_over_a_retry_is_refused() {
 }
 
 /// The calls are listed while they wait for their retries, and are rerun while these begin.
-fn check_late_reruns(is_ephemeral: bool) {
+fn check_late_reruns(mut keys: Value) {
     let mut fleet = cluster(3, 0, 32, 1);
-    let keys = json!({"ephemeral": is_ephemeral, "retry_backoff": "10s"});
+    keys["retry_backoff"] = "10s".into();
     add_many(&mut fleet, 100, "shop", &format!("ms=300&until={}", DUE + 8), &keys);
     fleet.pass_until(1_000 * (DUE + 7));
     let mut paths = Vec::new();
@@ -102,8 +102,9 @@ fn check_late_reruns(is_ephemeral: bool) {
 
 #[test]
 fn a_rerun_of_undone_work_starts_nothing_that_is_done_or_under_way() {
-    check_late_reruns(false);
-    check_late_reruns(true);
+    check_late_reruns(json!({"ephemeral": false}));
+    check_late_reruns(json!({"ephemeral": true}));
+    check_late_reruns(json!({"ephemeral": true, "run_on": "all", "tags": {"node": "n1"}}));
 }
 
 #[test]
@@ -126,7 +127,7 @@ fn a_success_is_repeated_without_the_condition() {
 
 #[test]
 fn the_receiver_detects_each_fault_of_reruns() {
-    let late: fn() = || check_late_reruns(false);
+    let late: fn() = || check_late_reruns(json!({"ephemeral": false}));
     for (fault, check, complaint) in [
         (InjectedFault::RerunRepeatsDoneWork, late, ONCE),
         (InjectedFault::RerunHidesRetry, check_rerun_for_two_nodes, DONE_OR_REPORTED),
