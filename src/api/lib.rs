@@ -561,6 +561,7 @@ fn dispatch(
         return Ok(ApiAction::Later);
     }
     let mut action = (found.route.handler)(&call)?;
+    dry_run::seen::check(&call, &action)?;
     if let ApiAction::Stream(_, stream) = &mut action {
         stream.limit_to(&view.scope);
     }

@@ -7,7 +7,7 @@ use bellwether_http::{Headers, Request};
 use bellwether_job::Feature;
 
 use super::caller::{Caller, CallerOrigin};
-use crate::router::params::{DRY_RUN, IF_UNDONE, RouteParam, SET, SKIP};
+use crate::router::params::{DRY_RUN, IF_SEEN, IF_UNDONE, RouteParam, SET, SKIP};
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
 /// position in this list, so new fields must be added at the end.
@@ -40,8 +40,8 @@ const LIMITED_PATH: &str = "/limited";
 /// Parameters that limit what a change does.
 const LIMITING: [RouteParam; 2] = [DRY_RUN, SET];
 /// Parameters that a leader of version 0.7.0 would ignore.
-const CONDITIONS: [(RouteParam, Feature); 2] =
-    [(IF_UNDONE, Feature::UndoneReruns), (SKIP, Feature::Steps)];
+const CONDITIONS: [(RouteParam, Feature); 3] =
+    [(IF_UNDONE, Feature::UndoneReruns), (IF_SEEN, Feature::UndoneReruns), (SKIP, Feature::Steps)];
 
 /// Prepares a request and its caller for forwarding to the leader. This node has already authorised
 /// the caller, so the forwarded request has no credentials and no `Host`. It keeps only the header

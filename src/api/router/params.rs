@@ -196,8 +196,6 @@ pub(crate) const MEMBER_SORT: RouteParam = sort(&["id", "Name", "Status"]);
 
 pub(crate) const TEXT: RouteParam =
     text("q", "Only jobs with this substring in name or displayname, case-insensitive");
-pub(crate) const NAME_PART: RouteParam =
-    text("q", "Only jobs with this substring in the name, case-insensitive");
 pub(crate) const STATUS: RouteParam = word(
     "status",
     &["untriggered", "running", "success", "failed", "partially_failed", "failing"],
@@ -340,6 +338,8 @@ pub(crate) const FORCE_RERUN: RouteParam =
     flag("force", "Rerun even in a pause, after a clean-up, or if a lost run may still be running");
 pub(crate) const IF_UNDONE: RouteParam =
     flag("if_undone", "Start nothing if the work is done or under way; X-Unchanged then says so");
+pub(crate) const IF_SEEN: RouteParam =
+    text("if_seen", "Refuse the change unless its dry run would still return this as seen");
 pub(crate) const LAST_FAILURES: RouteParam =
     flag("last_failures", "Leave out the nodes that have failed again or recovered since");
 pub(crate) const DUE_AT: RouteParam =

@@ -14,11 +14,11 @@ use super::params::{
     ACK_NODE, ACK_REASON, ADD, ADOPT, AFTER_ENTRY, ALL_DUE, APPLY, AT, AUDIT_FILTERS, BEFORE,
     BEFORE_ENTRY, CALLBACK_FILTERS, CLUSTER, COUNT, DAYS, DELETE_UP_TO, DUE_AT, DUE_BEFORE,
     DUE_SINCE, DUE_UNTIL, END, ENDED_SINCE, ENDS_AFTER, ENDS_AT, ENTRIES, EXECUTION, EXPLAIN,
-    EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, IF_UNDONE, INCIDENT_STATE,
-    JOB, JOB_AGAIN, JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL, LAST_FAILURES,
-    LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED, MEMBER_SORT, NAME, NAME_PART, NEW, NODE, NOTE,
-    OF_USER, OLD, ON_NODE, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS, PARTIAL, PLAN,
-    PRUNE, REACHES, READER_ZONE, REASON, RECEIVER_STEP, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
+    EXTEND, FIELDS, FOLLOW, FORCE, FORCE_RERUN, FREQUENT, FROM, GROUPED, IF_SEEN, IF_UNDONE,
+    INCIDENT_STATE, JOB, JOB_AGAIN, JOB_FILTERS, JOB_NOTE, JOB_SORT, KEEP_DISABLED, KILL,
+    LAST_FAILURES, LOCAL_ZONE, LOGGED_SINCE, LOGGED_UNTIL, MASKED, MEMBER_SORT, NAME, NEW, NODE,
+    NOTE, OLD, ON_NODE, OPEN_RUN_SORT, OUTPUT_MAX, OWED_SINCE, PAGE, PARAMS, PARTIAL, PLAN, PRUNE,
+    REACHES, READER_ZONE, REASON, RECEIVER_STEP, REMOVE, REPLACE, RUN_ON_CREATE, RUN_SORT,
     SCHEDULE, SCHEMA, SELECTORS, SET, SILENCE_KEYS, SINCE, SKIP, START, STATE, STEP, TIMEZONE, TO,
     UNTIL, USER, VERSION, VOTER, WAIT, WITHDRAW, WITHOUT_NEXT,
 };
@@ -117,7 +117,7 @@ fn jobs_routes() -> Vec<Route> {
             .does("Create the job of this name, or change the given keys", Filtered),
         changes(Delete, "/v1/jobs/{job}", Role::Write, ReplyBody::Job, edit::delete)
             .does("Delete a job", Filtered)
-            .takes(&[KILL]),
+            .takes(&[KILL, IF_SEEN]),
         runs("/v1/jobs/{job}").does("Run a job now, even a disabled one", Filtered),
         runs("/v1/jobs/{job}/run").does("Run a job now", Filtered),
         sets("/v1/jobs/{job}/toggle", edit::toggle, &[REASON, JOB_NOTE, ENDS_AFTER, ENDS_AT])
@@ -125,10 +125,10 @@ fn jobs_routes() -> Vec<Route> {
             .takes(&[LOCAL_ZONE]),
         sets("/v1/jobs/{job}/enable", edit::enable, &[JOB_NOTE])
             .does("Enable a job", Filtered)
-            .takes(&[OWED_SINCE, LOCAL_ZONE]),
+            .takes(&[OWED_SINCE, LOCAL_ZONE, IF_SEEN]),
         sets("/v1/jobs/{job}/disable", edit::disable, &[REASON, JOB_NOTE, ENDS_AFTER, ENDS_AT])
             .does("Disable a job", Filtered)
-            .takes(&[EXTEND, LOCAL_ZONE]),
+            .takes(&[EXTEND, LOCAL_ZONE, IF_SEEN]),
         changes(Post, "/v1/jobs/{job}/notify-test", Role::Run, results, notify::test)
             .does("Send a test notification to each recipient of a job", Filtered)
             .unrecorded(),
@@ -288,7 +288,8 @@ fn control_routes() -> Vec<Route> {
         reads("/v1/deleted-jobs", json::<Vec<DeletedJob>>("the jobs"), versions::list_deleted)
             .does("List the deleted jobs that can be restored, the last deletion first", Filtered)
             .served_by(ServedBy::AnyServer)
-            .takes(&[START, END, NAME_PART, OF_USER]),
+            .takes(&[START, END])
+            .takes(&SELECTORS),
         changes(Delete, "/v1/jobs/{job}/versions", Role::Write, kept, versions::clear)
             .does("Forget the former versions of a job", Filtered)
             .takes(&[USER]),
@@ -306,10 +307,11 @@ fn control_routes() -> Vec<Route> {
             .does("Repeat the due time of an execution", Filtered),
         changes(Post, "/v1/jobs/{job}/silence", Role::Write, ReplyBody::Job, silence::begin)
             .does("Send no notifications about a job for some time", Filtered)
-            .takes(&[EXTEND, LOCAL_ZONE])
+            .takes(&[EXTEND, LOCAL_ZONE, IF_SEEN])
             .with(BodyKind::Keys(&SILENCE_KEYS)),
         changes(Post, "/v1/jobs/{job}/unsilence", Role::Write, ReplyBody::Job, silence::end)
-            .does("End all silences of a job", Filtered),
+            .does("End all silences of a job", Filtered)
+            .takes(&[IF_SEEN]),
         reads("/v1/suspensions", suspended, suspensions::list)
             .does("List the jobs that are silenced or disabled", Filtered)
             .served_by(ServedBy::AnyServer)
@@ -334,6 +336,7 @@ fn incident_routes() -> Vec<Route> {
             .takes(&[START, END, ENDED_SINCE, LOCAL_ZONE, INCIDENT_STATE, JOB, EXECUTION])
             .takes(&SELECTORS),
         ack.does("Acknowledge the open incidents of a job", Filtered)
+            .takes(&[IF_SEEN])
             .with(BodyKind::Keys(&[ACK_REASON, ACK_NODE])),
     ]
 }
@@ -365,19 +368,20 @@ fn cluster_routes() -> Vec<Route> {
             .does("Remove a node permanently", Refused),
         manages(Post, "/v1/members/{node}/drain", ReplyBody::Member, operations::drain)
             .does("Drain a node: start no new runs on it", Refused)
-            .takes(&[LOCAL_ZONE])
+            .takes(&[LOCAL_ZONE, IF_SEEN])
             .with(BodyKind::Keys(&[ENDS_AFTER, ENDS_AT])),
         manages(Post, "/v1/members/{node}/undrain", ReplyBody::Member, operations::undrain)
-            .does("Allow new runs on a node again", Refused),
+            .does("Allow new runs on a node again", Refused)
+            .takes(&[IF_SEEN]),
         reads("/v1/pause", pause_state, operations::pause_state)
             .does("Show whether the cluster is paused", Jobless),
         pauses("/v1/pause", operations::pause)
             .does("Pause all schedules", Refused)
-            .takes(&[EXTEND, SKIP, LOCAL_ZONE])
+            .takes(&[EXTEND, SKIP, LOCAL_ZONE, IF_SEEN])
             .with(BodyKind::Keys(&[NOTE, ENDS_AFTER, ENDS_AT])),
         pauses("/v1/unpause", operations::unpause)
             .does("Resume all schedules", Refused)
-            .takes(&[SKIP]),
+            .takes(&[SKIP, IF_SEEN]),
         reads("/v1/voters", voter_list, voters::list).does("List the voters", Jobless),
         manages(Post, "/v1/voters", voter_list, voters::change)
             .does("Add and remove voters", Refused)

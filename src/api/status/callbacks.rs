@@ -27,6 +27,8 @@ pub(crate) const EXAMINED_MAX: usize = if cfg!(test) { 500 } else { 10_000 };
 pub(crate) const ROWS_MAX: usize = 10;
 /// Most callbacks that a row names.
 const NAMED_MAX: usize = 10;
+/// Most callbacks that a row lists for an action on them.
+pub(super) const LISTED_MAX: usize = 500;
 /// The filter for the stage of a [`Key`] that is `retrying`.
 pub(super) const RETRYING: &str = "running,retrying";
 
@@ -74,7 +76,7 @@ impl<S> Default for CallbackParts<S> {
     }
 }
 
-impl<S: Ord + Copy> CallbackParts<S> {
+impl<S: Ord + Clone> CallbackParts<S> {
     /// Whether the next callback is to be [added](Self::add). Otherwise, this counts it.
     pub(super) fn takes_next(&mut self) -> bool {
         if self.examined == EXAMINED_MAX {
@@ -109,9 +111,9 @@ impl<S: Ord + Copy> CallbackParts<S> {
         self.unexamined + self.fold.parts.iter().map(|part| part.names.len()).sum::<usize>()
     }
 
-    /// How many are retried after the same `status` of one `receiver`.
-    pub(super) fn retrying(&self, receiver: &str, status: Option<u16>) -> usize {
-        let mut count = 0;
+    /// The names of those that are retried after the same `status` of one `receiver`.
+    pub(super) fn retrying(&self, receiver: &str, status: Option<u16>) -> Vec<&str> {
+        let mut found = Vec::new();
         for FoldedJobs { key: (_, key), names, .. } in &self.fold.parts {
             let has_status = match key.answer {
                 Answer::Status(own) => status == Some(own),
@@ -119,10 +121,10 @@ impl<S: Ord + Copy> CallbackParts<S> {
                 Answer::NoAttempt(_) => false,
             };
             if key.stage == Stage::Retrying && has_status && key.receiver == receiver {
-                count += names.len();
+                found.extend(names.iter().map(JsonStr::raw));
             }
         }
-        count
+        found
     }
 
     /// The rows of the largest parts, the worst first, and the worst state of the other parts.
@@ -134,9 +136,9 @@ impl<S: Ord + Copy> CallbackParts<S> {
     ) -> (Vec<TriageRow>, Option<S>) {
         let mut parts = self.fold.parts;
         parts.stable_sort_by_cached_key(|part| (Reverse(part.names.len()), part.key.clone()));
-        let worst_other = parts.iter().skip(ROWS_MAX).map(|part| part.key.0).min();
+        let worst_other = parts.iter().skip(ROWS_MAX).map(|part| part.key.0.clone()).min();
         parts.truncate(ROWS_MAX);
-        parts.stable_sort_by_key(|part| part.key.0);
+        parts.stable_sort_by_key(|part| part.key.0.clone());
         let least = if self.unexamined > 0 { "at least " } else { "" };
         let mut rows = Vec::new();
         for FoldedJobs { key: (state, key), first, mut names, since } in parts {
@@ -145,8 +147,8 @@ impl<S: Ord + Copy> CallbackParts<S> {
             if count > 1 || self.unexamined > 0 {
                 let cause =
                     format!("{least}{} {}", counted(count, "callback"), key.what(&first.reason));
+                row = key.row(count, &names, position + rows.len(), row);
                 names.truncate(NAMED_MAX);
-                row = key.row(count, position + rows.len(), row);
                 row = TriageRow { cause: cause.into(), job_names: names, since, ..row };
             }
             rows.push(row);
@@ -168,7 +170,7 @@ fn answer_of(view: &ApiView<'_>, job: &Job, reason: &str) -> (Answer, String) {
 
 impl Key {
     /// The filters that select `count` such callbacks, if they need no attention.
-    fn set(&self, count: usize) -> CallbackSet {
+    fn set(&self, count: usize, names: &[JsonStr<'static>]) -> CallbackSet {
         let stage = if self.stage == Stage::Retrying { RETRYING } else { self.stage.as_str() };
         let http_status = match self.answer {
             Answer::Status(status) => status.to_string(),
@@ -177,6 +179,7 @@ impl Key {
         };
         CallbackSet {
             count,
+            names: if count > LISTED_MAX { Vec::new() } else { names.to_vec() },
             receiver: self.receiver.clone().into(),
             stage: stage.into(),
             http_status: http_status.into(),
@@ -187,8 +190,14 @@ impl Key {
     }
 
     /// A row for such callbacks, without its cause. `position` makes its ID unique.
-    pub(super) fn row(&self, count: usize, position: usize, like: TriageRow) -> TriageRow {
-        let set = self.set(count);
+    pub(super) fn row(
+        &self,
+        count: usize,
+        names: &[JsonStr<'static>],
+        position: usize,
+        like: TriageRow,
+    ) -> TriageRow {
+        let set = self.set(count, names);
         let id = match &self.answer {
             Answer::Status(status) => status.to_string(),
             Answer::NoResponse(_) | Answer::NoAttempt(_) => position.to_string(),

@@ -101,8 +101,13 @@ fn a_pause_from_before_the_upgrade_does_not_defer() {
 }
 
 #[test]
-fn skip_is_not_forwarded_to_a_leader_that_would_ignore_it() {
-    for (target, is_known) in [("pause?skip", false), ("unpause?skip", false), ("unpause", true)] {
+fn a_condition_is_not_forwarded_to_a_leader_that_would_ignore_it() {
+    for (target, is_known) in [
+        ("pause?skip", false),
+        ("unpause?skip", false),
+        ("unpause?if_seen=0", false),
+        ("unpause", true),
+    ] {
         let request = request(&format!("POST /v1/{target}"));
         assert_eq!(knows_conditions(&request, 13), is_known, "{target}");
         assert!(knows_conditions(&request, SCHEMA), "{target}");

@@ -10,7 +10,11 @@ json_struct! {
     /// What `dry-run=effect` adds to the response.
     pub struct DryRunKeys {
         /// What the change would do. It is missing if no record would be written.
+        #[serde(skip_serializing_if = "Option::is_none")]
         pub effect: Option<Effect>,
+        /// The value for the parameter if_seen; missing if the change needs no such condition.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub seen: Option<JsonStr<'static>>,
     }
 
     /// What a change would do.

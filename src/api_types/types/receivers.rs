@@ -99,6 +99,9 @@ json_struct! {
     pub struct CallbackSet {
         /// Their number.
         pub count: usize,
+        /// All their names; missing if there are more than 500.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub names: Vec<JsonStr<'static>>,
         /// The value for the filter receiver; missing if they have several.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub receiver: JsonStr<'static>,

@@ -113,6 +113,10 @@ impl ApiRequest {
         Self { header: Some((name, value)), ..self }
     }
 
+    pub(super) fn parameter(self, parameter: &str) -> Self {
+        Self { target: with_parameter(&self.target, parameter), ..self }
+    }
+
     /// Makes `--dry-run` report the consequences, too.
     pub(super) fn with_effect(self) -> Self {
         Self { wants_effect: true, ..self }
@@ -128,6 +132,11 @@ impl ApiRequest {
     pub(super) fn without_timeout(self) -> Self {
         Self { has_timeout: false, ..self }
     }
+}
+
+pub(crate) fn with_parameter(target: &str, parameter: &str) -> String {
+    let separator = if target.contains('?') { '&' } else { '?' };
+    format!("{target}{separator}{parameter}")
 }
 
 impl<'a> ApiClient<'a> {
@@ -234,7 +243,7 @@ impl<'a> ApiClient<'a> {
 
     /// Sends a request, and returns the response unless it is an error.
     pub(super) fn send(&self, request: ApiRequest) -> Result<ClientResponse, Failure> {
-        let has_effect = request.wants_effect && self.line.is_dry_run();
+        let has_effect = request.wants_effect && self.line.is_dry_run() && !request.is_dry_run;
         let mut response = self.accepted(self.exchange(request)?)?;
         if has_effect {
             let keys: DryRunKeys = serde_json::from_slice(&response.buffer()?).unwrap_or_default();

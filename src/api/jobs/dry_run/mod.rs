@@ -1,11 +1,12 @@
 //! Dry runs: the response to a change as it would be, without the change.
 //!
 //! A dry run is checked in the same way as the change itself, by the leader and after all earlier
-//! changes of the same object. `effect` lists the consequences of the change, and `outlook` finds
-//! the work that is due in a pause or a drain.
+//! changes of the same object. `effect` lists the consequences of the change, `outlook` finds the
+//! work that is due in a pause or a drain, and `seen` lets the change do only what was shown.
 
 pub(crate) mod effect;
 mod outlook;
+pub(crate) mod seen;
 
 use bellwether_base::time::Second;
 use bellwether_http::{Body, Request, Response};
@@ -23,15 +24,14 @@ use crate::{ApiAction, ApiView, ChangeRequest, NotificationTest, OnApplied, left
 /// Gives an action that would commit a record the response to send instead.
 pub(crate) fn withhold(view: &ApiView<'_>, request: &Request, action: &mut ApiAction) {
     let ApiAction::Change(change) = action else { return };
-    if change.instead.is_some() {
-        return;
-    }
-    let mut response = response(view, change);
+    let is_unchanged = change.instead.is_some();
+    let mut response = change.instead.take().unwrap_or_else(|| response(view, change));
     if request.query.iter().any(|(key, value)| key == DRY_RUN.key && value == "effect")
         && let Body::Bytes(body) = &mut response.body
         && body.pop_if(|last| *last == b'}').is_some()
     {
-        DryRunKeys { effect: Some(effect::of(view, change)) }.finish_object(body);
+        let effect = if is_unchanged { None } else { Some(effect::of(view, change)) };
+        DryRunKeys { effect, seen: seen::of(view, change).map(JsonStr::from) }.finish_object(body);
     }
     change.instead = Some(response);
 }

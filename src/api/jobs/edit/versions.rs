@@ -26,7 +26,7 @@ use crate::jobs::read::stage;
 use crate::jobs::stored::{stored_spec, unreadable};
 use crate::response::etag::check_version;
 use crate::response::paging::Page;
-use crate::router::params::{NAME_PART, USER, VERSION};
+use crate::router::params::{USER, VERSION};
 use crate::runs::outcomes::has_succeeded;
 use crate::types::{ChangeSinceSuccess, DeletedJob, JobVersion};
 use crate::{
@@ -111,13 +111,11 @@ pub(in crate::jobs) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<Ch
 pub(crate) fn list_deleted(call: &Call<'_>) -> Handled {
     let view = call.view;
     let page = Page::limited(call, 2 * DELETED_MAX, usize::MAX)?;
-    let part = call.text(&NAME_PART).unwrap_or_default().to_lowercase();
     let mut by_name = BTreeMap::new();
     for job in view.state.deleted_jobs() {
         if let Some(deletion) = job.deletion()
-            && view.scope.contains(job)
-            && view.job_named(&job.name).is_none()
-            && job.name.to_lowercase().contains(&part)
+            && view.selects(job)
+            && view.state.job_named(&job.name).is_none_or(|it| !view.scope.contains(it))
         {
             by_name.insert(&job.name, (job, deletion));
         }

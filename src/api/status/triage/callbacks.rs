@@ -1,7 +1,7 @@
 //! The rows about callbacks: those with a problem, and those that wait for a retry.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::english::counted;
 use bellwether_base::ident::JobId;
@@ -14,9 +14,14 @@ use crate::ApiView;
 use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::jobs::read::state::{problems_of, stage_text};
-use crate::status::callbacks::{Answer, CallbackParts, Key, RETRYING, ROWS_MAX, others_row};
+use crate::status::callbacks::{
+    Answer, CallbackParts, EXAMINED_MAX, Key, LISTED_MAX, RETRYING, ROWS_MAX, others_row,
+};
 use crate::status::problems::Problems;
 use crate::types::{ATTENTION, JobGroup, JobStateName, JsonStr, RowKind, Stage, TriageRow};
+
+/// So many retried callbacks include those for a row, whichever of them are among the problems.
+const READ_MAX: usize = 2 * EXAMINED_MAX + LISTED_MAX;
 
 /// The rows of `parts`.
 pub(super) fn with_problem(
@@ -68,23 +73,28 @@ fn named(name: &str) -> TriageRow {
 /// A row for each receiver and status, without the callbacks that are among the `problems`.
 pub(super) fn retrying(view: &ApiView<'_>, problems: &Problems) -> Result<Vec<TriageRow>, Pending> {
     let callbacks = view.overview.callbacks(view, ListQuery::OpenCallbacks)?;
-    let mut found = BTreeMap::<(&str, Option<u16>), (usize, JobId)>::new();
+    let mut found = BTreeMap::<(&str, Option<u16>), (usize, Vec<JobId>)>::new();
     for (class, members) in callbacks.classes() {
         if class.stage == Stage::Retrying
             && let Some(receiver) = &class.receiver
-            && let Some(oldest) = members.by_time.first()
         {
-            found.entry((receiver, class.http_status)).or_insert((0, oldest.id)).0 +=
-                members.by_time.len();
+            let (all, oldest) = found.entry((receiver, class.http_status)).or_default();
+            *all += members.by_time.len();
+            let first = members.by_time.snapshot(0..members.by_time.len().min(READ_MAX));
+            oldest.extend(first.map(|it| it.id));
         }
     }
     let mut found = Vec::from_iter(found);
     found.stable_sort_by_key(|(_, (count, _))| Reverse(*count));
     let mut rows = Vec::new();
     for ((receiver, status), (all, oldest)) in found {
-        let shown = problems.callbacks.retrying(receiver, status)
-            + problems.silenced_callbacks.retrying(receiver, status);
-        let Some(job) = view.state.job(oldest).filter(|_| all > shown) else { continue };
+        let mut shown = BTreeSet::from_iter(problems.callbacks.retrying(receiver, status));
+        shown.extend(problems.silenced_callbacks.retrying(receiver, status));
+        let others = oldest.into_iter().filter_map(|id| view.state.job(id));
+        let others = others.filter(|job| !shown.contains(&*job.name)).take(LISTED_MAX);
+        let others = Vec::from_iter(others);
+        let count = all.saturating_sub(shown.len());
+        let (Some(job), 1..) = (others.first(), count) else { continue };
         let mut row = TriageRow {
             state: Stage::Retrying.as_str().into(),
             cause: stage_text(view, job).into(),
@@ -94,10 +104,11 @@ pub(super) fn retrying(view: &ApiView<'_>, problems: &Problems) -> Result<Vec<Tr
         if all > 1 {
             let answer = status.map_or(Answer::NoResponse(String::new()), Answer::Status);
             let key = Key { receiver: receiver.to_owned(), stage: Stage::Retrying, answer };
-            let noun = if shown > 0 { "further callback" } else { "callback" };
+            let noun = if shown.is_empty() { "callback" } else { "further callback" };
             let after = status.map_or("no response".to_owned(), |status| status.to_string());
-            row = key.row(all - shown, 0, row);
-            row.cause = format!("{} retrying after {after}", counted(all - shown, noun)).into();
+            let names = JsonStr::all(others.iter().map(|job| job.name.to_string()));
+            row = key.row(count, &names, 0, row);
+            row.cause = format!("{} retrying after {after}", counted(count, noun)).into();
         }
         row.since = job.executions().next().map(|first| first.scheduled_for());
         rows.push(row);

@@ -42,7 +42,7 @@ pub(super) struct EndedList {
     /// The jobs that have a row.
     shown: BTreeSet<JobId>,
     is_complete: bool,
-    callbacks: CallbackParts<IncidentState>,
+    callbacks: CallbackParts<(IncidentState, Remark)>,
     /// The last end first.
     pub(super) rows: Vec<TriageRow>,
     /// The number of all jobs whose incidents have ended in the last day, with or without a row. A
@@ -88,7 +88,8 @@ impl EndedList {
         {
             budget.read_state(view.scheduler, job);
             let reason = of_incident(view, job, incident).reason;
-            self.callbacks.add(view, job, state_of(incident), Some(incident.since), reason.raw());
+            let end = (state_of(incident), remark_of(incident));
+            self.callbacks.add(view, job, end, Some(incident.since), reason.raw());
         }
     }
 
@@ -97,7 +98,13 @@ impl EndedList {
             let budget = &mut Budget::step();
             Tally::new(view, id, budget).step(view, budget).ok()?.into_iter().next().map(into_row)
         });
-        self.rows.extend(rows);
+        for mut row in rows {
+            // Rows may differ only in their remarks.
+            if self.rows.iter().any(|other| other.id == row.id) {
+                row.id = format!("{}/{}", row.id.raw(), self.rows.len()).into();
+            }
+            self.rows.push(row);
+        }
     }
 
     /// Adds all rows of a job or a group, or none: nothing would tell that some are missing.
@@ -148,9 +155,20 @@ fn into_row(EndedPart { first, mut names, since, .. }: EndedPart) -> TriageRow {
 struct EndedKey {
     kind: IncidentKind,
     state: IncidentState,
-    /// The author and the reason of an acknowledgement.
-    words: [JsonStr<'static>; 2],
+    remark: Remark,
     cause: CauseKey,
+}
+
+/// The author and the reason of an acknowledgement; empty for another end.
+type Remark = [JsonStr<'static>; 2];
+
+fn remark_of(incident: &Incident) -> Remark {
+    match incident.end.as_ref().map(|end| &end.closure) {
+        Some(Closure::Acknowledged { author, reason }) => {
+            [author.to_string().into(), reason.to_string().into()]
+        }
+        Some(Closure::Recovered(_) | Closure::Gone(_)) | None => Remark::default(),
+    }
 }
 
 impl Tally {
@@ -199,7 +217,7 @@ impl Tally {
         let mut key = Some(EndedKey {
             kind: incident.kind,
             state: state_of(incident),
-            words: [own.author.clone(), own.note.clone()],
+            remark: remark_of(incident),
             cause: CauseKey::of(view, job, state, &share.reason, incident.last.run(), node),
         });
         if self.fold.lacks_room(&key, CAUSES_MAX) {
@@ -321,10 +339,5 @@ fn describe(row: &mut TriageRow, incident: &Incident, share: &Share) {
     row.state = state_of(incident).as_str().into();
     row.cause = share.reason.clone().into();
     row.execution_id = share.execution_id.clone();
-    if let Some(end) = &incident.end
-        && let Closure::Acknowledged { author, reason } = &end.closure
-    {
-        row.author = author.to_string().into();
-        row.note = reason.to_string().into();
-    }
+    [row.author, row.note] = remark_of(incident);
 }

@@ -2,6 +2,7 @@
 //! the words for what the agent reports. Nothing here uses a command.
 
 pub(super) mod changes;
+pub(super) mod conditions;
 pub(super) mod groups;
 pub(super) mod incidents;
 pub(super) mod receivers;

@@ -3,9 +3,9 @@
 use bellwether_api_types::types::Receiver;
 use bellwether_job::callback::short_receiver;
 
-use super::selection::{has_filter, narrowed, with_parameter};
+use super::selection::{has_filter, narrowed};
 use crate::client::failure::Failure;
-use crate::client::in_path;
+use crate::client::{in_path, with_parameter};
 use crate::context::CliContext;
 
 /// The receivers of the selected callbacks, if these are to be counted.

@@ -1,5 +1,4 @@
-//! Which jobs a command is about. A command on several jobs checks all of them before it changes
-//! the first.
+//! Which jobs a command is about.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +8,7 @@ use bellwether_base::text::{escape_control, quoted};
 use bellwether_job::shell_words::shell_word;
 
 use crate::client::failure::Failure;
-use crate::client::{ApiRequest, in_path};
+use crate::client::{in_path, with_parameter};
 use crate::context::CliContext;
 use crate::format::table::each;
 
@@ -24,6 +23,7 @@ const FILTERS: [(&str, &str); 4] = [
 /// An existing job.
 pub(crate) struct Selected {
     pub(crate) name: String,
+    pub(crate) version: u64,
     /// The jobs that run after it.
     pub(crate) children: Vec<String>,
 }
@@ -39,7 +39,7 @@ pub(crate) struct JobsOfUser {
 impl Selected {
     fn of(job: Job) -> Self {
         let children = job.totals.dependent_jobs.iter().map(ToString::to_string).collect();
-        Self { name: job.name.to_string(), children }
+        Self { name: job.name.to_string(), version: job.totals.version, children }
     }
 }
 
@@ -192,11 +192,6 @@ pub(crate) fn narrowed(cx: &CliContext<'_>, target: &str) -> String {
     target
 }
 
-pub(crate) fn with_parameter(target: &str, parameter: &str) -> String {
-    let separator = if target.contains('?') { '&' } else { '?' };
-    format!("{target}{separator}{parameter}")
-}
-
 /// The options that select the callbacks of a row, each after a space.
 pub(crate) fn options_for(set: &CallbackSet) -> String {
     let mut words = String::new();
@@ -308,29 +303,6 @@ pub(crate) fn names(jobs: &[Selected]) -> Vec<String> {
     jobs.iter().map(|job| job.name.clone()).collect()
 }
 
-/// Lets the agent check the `request` for each of several `names`, and changes nothing.
-///
-/// # Errors
-/// The first refusal, except one because of child jobs, which are deleted before their parent.
-pub(crate) fn check_all(
-    cx: &CliContext<'_>,
-    names: &[String],
-    request: impl Fn(&str) -> ApiRequest,
-) -> Result<(), Failure> {
-    if names.len() < 2 {
-        return Ok(());
-    }
-    for name in names {
-        if let Err(failure) = cx.client.preview(request(name))
-            && !failure.is(ErrorCode::HasDependents)
-            && !is_gone(cx, &failure)
-        {
-            return Err(failure.about(name));
-        }
-    }
-    Ok(())
-}
-
 fn user<'c>(cx: &'c CliContext<'_>) -> Result<Option<&'c str>, Failure> {
     match cx.line.option("user") {
         Some("") => Err(Failure::usage("--user needs the name of a user")),
@@ -356,7 +328,7 @@ fn listed(cx: &CliContext<'_>) -> Result<Vec<Selected>, Failure> {
 fn matching(cx: &CliContext<'_>) -> Result<Vec<Selected>, Failure> {
     check_filters(cx)?;
     let user = user(cx)?;
-    let mut target = narrowed(cx, "/v1/jobs?fields=name,dependent_jobs");
+    let mut target = narrowed(cx, "/v1/jobs?fields=name,version,dependent_jobs");
     if let Some(set) = cx.line.option("set") {
         target += &format!("&metadata[set]={}", in_path(set));
     }

@@ -9,21 +9,21 @@ use bellwether_base::sort::StableSort;
 
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, job_path};
+use crate::commands::common::conditions::Conditions;
 use crate::commands::common::selection::{self, JobsOfUser, Selected};
 use crate::context::{CliContext, named_jobs};
 use crate::format::table::each;
 
 pub(crate) fn delete(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let Some(JobsOfUser { existing, deleted, query }) = selection::all_of_user(cx)? else {
-        delete_jobs(cx, &selection::to_change(cx)?, None)?;
-        return Ok(ExitCode::SUCCESS);
+        return delete_jobs(cx, &selection::to_change(cx)?, None);
     };
     // The next account with this name and ID could read the secrets in the former versions.
     let mut names = BTreeSet::from_iter(deleted);
     names.extend(selection::names(&existing));
     let names = Vec::from_iter(names);
     let what = format!("{}, with all former versions", named_jobs(&names));
-    delete_jobs(cx, &existing, Some(&what))?;
+    let code = delete_jobs(cx, &existing, Some(&what))?;
     for name in &names {
         let request = ApiRequest::change("DELETE", &format!("{}/versions{query}", job_path(name)));
         match cx.client.send(request) {
@@ -34,11 +34,15 @@ pub(crate) fn delete(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     }
     let what = format!("the former versions of {}", named_jobs(&names));
     cx.report(&format!("Deleted {what}."), &format!("delete {what}"))?;
-    Ok(ExitCode::SUCCESS)
+    Ok(code)
 }
 
 /// `what` is for the question at a terminal, if it is more than the jobs.
-fn delete_jobs(cx: &CliContext<'_>, jobs: &[Selected], what: Option<&str>) -> Result<(), Failure> {
+fn delete_jobs(
+    cx: &CliContext<'_>,
+    jobs: &[Selected],
+    what: Option<&str>,
+) -> Result<ExitCode, Failure> {
     let request = |name: &str| ApiRequest::change("DELETE", &cx.with_options(&job_path(name)));
     let mut names = deletion_order(jobs, &BTreeSet::new()).map_err(|(parent, why)| {
         // Deleting its child jobs would not help if a file defines the job.
@@ -47,7 +51,7 @@ fn delete_jobs(cx: &CliContext<'_>, jobs: &[Selected], what: Option<&str>) -> Re
             Err(_) | Ok(_) => Failure::refused(why),
         }
     })?;
-    selection::check_all(cx, &names, request)?;
+    let mut conditions = Conditions::check_all(cx, &names, request)?;
     let is_named = names.len() == 1 && cx.line.args.contains(&names[0]);
     if !is_named && cx.must_confirm() {
         cx.confirm_deletion(what.unwrap_or(&named_jobs(&names)))?;
@@ -56,9 +60,15 @@ fn delete_jobs(cx: &CliContext<'_>, jobs: &[Selected], what: Option<&str>) -> Re
         // A kill frees a slot or a lock, which would start a run that is about to be deleted.
         names = deletion_order(jobs, &running_jobs(cx)?).unwrap_or(names);
     }
+    let versions = BTreeMap::from_iter(jobs.iter().map(|job| (&job.name, job.version)));
     for name in &names {
-        match cx.client.send(request(name).with_effect()) {
+        let mut request = conditions.apply(name, request(name));
+        if !is_named && let Some(version) = versions.get(name) {
+            request = request.header("If-Match", version.to_string());
+        }
+        match cx.client.send(request.with_effect()) {
             Ok(_) => {}
+            Err(failure) if conditions.leave_out(name, &failure) => continue,
             // The child jobs would be gone by now.
             Err(failure) if cx.line.is_dry_run() && failure.is(ErrorCode::HasDependents) => {}
             Err(failure) if selection::is_gone(cx, &failure) => {
@@ -69,7 +79,7 @@ fn delete_jobs(cx: &CliContext<'_>, jobs: &[Selected], what: Option<&str>) -> Re
         }
         cx.report(&format!("{name} was deleted"), &format!("delete {name}"))?;
     }
-    Ok(())
+    Ok(conditions.exit_code())
 }
 
 fn running_jobs(cx: &CliContext<'_>) -> Result<BTreeSet<String>, Failure> {
@@ -91,7 +101,7 @@ fn deletion_order<'a>(
     last: &BTreeSet<String>,
 ) -> Result<Vec<String>, (&'a str, String)> {
     let mut unvisited: BTreeMap<_, _> = jobs.iter().map(|job| (&job.name, job)).collect();
-    for Selected { name, children } in jobs {
+    for Selected { name, children, .. } in jobs {
         let kept = children.iter().filter(|child| !unvisited.contains_key(child));
         let kept: Vec<String> = kept.cloned().collect();
         if !kept.is_empty() {
@@ -133,7 +143,7 @@ mod tests {
         ] {
             let job = |text: &str| {
                 let mut names = text.split('>').map(str::to_owned);
-                Selected { name: names.next().unwrap(), children: names.collect() }
+                Selected { name: names.next().unwrap(), version: 1, children: names.collect() }
             };
             let selected: Vec<Selected> = jobs.split(' ').map(job).collect();
             let names = selected.iter().map(|job| job.name.clone());

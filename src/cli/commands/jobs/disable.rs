@@ -11,6 +11,7 @@ use bellwether_sys::clock;
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, job_path};
 use crate::commands::common::changes::{TimedRequest, change, change_job, next_run, planned};
+use crate::commands::common::conditions::Conditions;
 use crate::commands::common::selection;
 use crate::commands::common::times::until;
 use crate::context::CliContext;
@@ -77,9 +78,17 @@ fn switch(
     let keys = cx.line.option(option).map(|value| (option.to_owned(), value.into()));
     let ending = TimedRequest::of(cx, keys.into_iter().collect(), only_extends)?;
     let request = |name: &str| ending.request(&format!("{}/{action}", job_path(name)));
-    selection::check_all(cx, names, request)?;
+    let mut conditions = Conditions::check_all(cx, names, request)?;
     for name in names {
-        let (job, is_changed) = change_job(cx, name, request(name))?;
+        let mut request = request(name);
+        // What only extends a suspension is right whatever has happened since the check.
+        if !only_extends {
+            request = conditions.apply(name, request);
+        }
+        let (job, is_changed) = match change_job(cx, name, request) {
+            Err(failure) if conditions.leave_out(name, &failure) => continue,
+            result => result?,
+        };
         let rest = match until(cx, job.disabled_until) {
             until if until.is_empty() => next_run(cx, &job),
             until => until,
@@ -88,5 +97,5 @@ fn switch(
         let planned = planned(is_changed, action, name, &rest);
         cx.report(&format!("{name} is {action}d{rest}"), &planned)?;
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(conditions.exit_code())
 }

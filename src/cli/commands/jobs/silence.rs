@@ -9,6 +9,7 @@ use bellwether_api_types::types::Job;
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, job_path};
 use crate::commands::common::changes::{TimedRequest, change_job, planned};
+use crate::commands::common::conditions::Conditions;
 use crate::commands::common::selection;
 use crate::commands::common::times::{period, until};
 use crate::context::CliContext;
@@ -27,7 +28,7 @@ pub(crate) fn silence(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     }
     let ending = TimedRequest::of(cx, keys, names.len() > 1 || selection::is_for_many(cx))?;
     let request = |name: &str| ending.request(&format!("{}/silence", job_path(name)));
-    selection::check_all(cx, &names, request)?;
+    Conditions::check_all(cx, &names, request)?;
     for name in &names {
         let (job, is_changed) = change_job(cx, name, request(name))?;
         let (verb, times) = if cx.line.has("from") {
@@ -47,9 +48,13 @@ pub(crate) fn silence(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
 pub(crate) fn unsilence(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     let names = selection::names(&selection::to_change(cx)?);
     let request = |name: &str| ApiRequest::post(&format!("{}/unsilence", job_path(name)));
-    selection::check_all(cx, &names, request)?;
+    let mut conditions = Conditions::check_all(cx, &names, request)?;
     for name in &names {
-        let (Job { name, .. }, was_silenced) = change_job(cx, name, request(name))?;
+        let request = conditions.apply(name, request(name));
+        let (Job { name, .. }, was_silenced) = match change_job(cx, name, request) {
+            Err(failure) if conditions.leave_out(name, &failure) => continue,
+            result => result?,
+        };
         if was_silenced {
             cx.report(
                 &format!("{name} is no longer silenced"),
@@ -59,5 +64,5 @@ pub(crate) fn unsilence(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
             cx.report(&format!("{name} was not silenced"), &format!("not change {name}"))?;
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(conditions.exit_code())
 }

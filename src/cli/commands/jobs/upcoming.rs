@@ -9,10 +9,10 @@ use bellwether_base::time::Wall;
 use bellwether_cron::civil::parse_rfc3339;
 
 use crate::client::failure::Failure;
-use crate::client::read_json;
+use crate::client::{read_json, with_parameter};
 use crate::commands::common::changes::after_pause;
 use crate::commands::common::receivers::{ReceiverCounts, name_of};
-use crate::commands::common::selection::{check_selectors, narrowed, with_parameter};
+use crate::commands::common::selection::{check_selectors, narrowed};
 use crate::commands::common::states::stop_clause;
 use crate::commands::common::times::{until, with_times};
 use crate::context::CliContext;

@@ -12,6 +12,7 @@ use bellwether_scheduler::store::BackupName;
 use crate::client::failure::Failure;
 use crate::client::{ApiRequest, job_path};
 use crate::commands::common::changes::change;
+use crate::commands::common::conditions::Conditions;
 use crate::commands::common::incidents::clause;
 use crate::commands::common::{groups, selection};
 use crate::context::CliContext;
@@ -33,11 +34,13 @@ pub(crate) fn ack(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         on_node = format!(" on {}", escape_control(node));
     }
     let request = |name: &str| ApiRequest::post(&format!("{}/ack", job_path(name))).json(&body);
-    selection::check_all(cx, &names, request)?;
+    let mut conditions = Conditions::check_all(cx, &names, request)?;
     let mut changed = Vec::new();
     let mut unchanged = Vec::new();
     for name in &names {
-        let (done, is_changed) = match change::<Acknowledgement>(cx, request(name)) {
+        let request = conditions.apply(name, request(name));
+        let (done, is_changed) = match change::<Acknowledgement>(cx, request) {
+            Err(failure) if conditions.leave_out(name, &failure) => continue,
             Err(failure) if selection::is_gone(cx, &failure) => continue,
             result => result.map_err(|it| it.about(name))?,
         };
@@ -53,7 +56,7 @@ pub(crate) fn ack(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     }
     suggest_silence(cx, &changed);
     let (who, verb) = match unchanged[..] {
-        [] => return Ok(ExitCode::SUCCESS),
+        [] => return Ok(conditions.exit_code()),
         [name] => (name.to_string(), "has"),
         _ => (counted(unchanged.len(), "job"), "have"),
     };
@@ -62,7 +65,7 @@ pub(crate) fn ack(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     if cx.line.has("node") {
         log::info!("only a job for all nodes has incidents of a node; for others, omit --node");
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(conditions.exit_code())
 }
 
 fn ack_backup(cx: &CliContext<'_>, backup: BackupName, body: &Value) -> Result<ExitCode, Failure> {
