@@ -1,12 +1,13 @@
 // The one way to change something: a dry run, a dialog that shows its effect, then the change.
 
-import { differences } from "../base/changes.js";
 import { $, form, h, update } from "../base/dom.js";
 import { mark } from "../base/states.js";
-import { count, listed, sentence, withLocalTime } from "../base/text.js";
+import { sentence } from "../base/text.js";
 import { notice } from "../shell/notice.js";
 import { refreshAfterChange } from "../shell/page.js";
-import { commit, preview } from "./requests.js";
+import { effectOf, reportOf } from "./report.js";
+import { isPassing, preview } from "./requests.js";
+import { Runner, isSuccess } from "./runner.js";
 
 /** @typedef {import("./requests.js").Change} Change */
 
@@ -27,9 +28,7 @@ import { commit, preview } from "./requests.js";
 const AGAIN_MS = 2_000;
 /** The pause in the typing after which the effect is shown anew. */
 const TYPING_MS = 600;
-const PASSING = [0, 409, 502, 503, 504];
-/** A message counts more successes than these. */
-const REPORTED_MAX = 5;
+const CHANGED = "The effect has changed. Check it, and confirm again.";
 
 // What was typed into dialogs that were cancelled, by their titles.
 const drafts = new Map();
@@ -77,15 +76,16 @@ class Confirmation {
   constructor(action) {
     const { title, text, fields, isDrastic } = action;
     this.action = action;
-    this.key = crypto.getRandomValues(new Uint32Array(4)).join("-");
+    this.runner = new Runner();
     this.previews = [];
     this.effect = h("div.effect", { role: "status", tabindex: 0, "aria-label": "Effect" });
     this.error = h("div", { role: "alert" });
+    this.progress = h("div.advance");
     this.confirm = h(`button.${isDrastic ? "asks" : "main"}`, { autofocus: !fields && !isDrastic });
     const cancel = h("button",
       { type: "button", autofocus: !fields && isDrastic, onclick: () => this.dialog.close() },
       "Cancel");
-    this.form = form(() => this.submit(), fields?.(), this.effect, this.error,
+    this.form = form(() => this.submit(), fields?.(), this.effect, this.error, this.progress,
       h("div.tools", this.confirm, cancel));
     this.form.onchange = () => this.tryOut();
     this.form.oninput = () => {
@@ -94,7 +94,7 @@ class Confirmation {
       this.timer = setTimeout(() => this.dialog.open && this.tryOut(), TYPING_MS);
     };
     this.form.onkeydown = (event) => this.press(event);
-    this.dialog = h("dialog", { "aria-label": title, onclose: () => this.dialog.remove() },
+    this.dialog = h("dialog", { "aria-label": title, onclose: () => this.close() },
       h("h2", title), text && h("p.off", text), this.form);
     const draft = drafts.get(title);
     for (const field of draft ? this.form.querySelectorAll("input:not([type]), select") : []) {
@@ -113,6 +113,11 @@ class Confirmation {
     if (document.activeElement.matches("input:not([type])")) document.activeElement.select();
   }
 
+  close() {
+    this.runner.stop();
+    this.dialog.remove();
+  }
+
   press(event) {
     if (event.key !== "Enter") return;
     // The key that has opened the dialog may still be down.
@@ -126,20 +131,23 @@ class Confirmation {
   // Ends when the effect of the newest values is shown.
   tryOut() {
     clearTimeout(this.timer);
-    const trying = Promise.resolve(this.action.changes(this.values())).then(preview)
-      .then((previews) => (this.trying === trying ? this.showEffect(previews) : this.trying));
+    const values = this.values();
+    const trying = Promise.resolve(this.action.changes(values)).then(preview).then((previews) =>
+      (this.trying === trying ? this.showEffect(previews, values) : this.trying));
     this.trying = trying;
     return trying;
   }
 
-  showEffect(previews) {
+  showEffect(previews, values) {
     this.previews = previews;
+    this.previewed = JSON.stringify(values);
+    this.runner.note(previews);
     const isRefused = previews.every(({ failure }) => failure);
     update(this.effect, effectOf(previews));
     this.confirm.textContent = this.action.verb + (this.isForced() ? " anyway" : "");
     // Other values may be accepted.
     this.confirm.disabled = isRefused && !this.action.fields;
-    if (isRefused && PASSING.includes(previews[0]?.failure.status)) {
+    if (previews.some(isPassing) || (isRefused && previews[0]?.failure.status === 409)) {
       this.timer = setTimeout(() => this.dialog.open && this.tryOut(), AGAIN_MS);
     }
   }
@@ -153,106 +161,62 @@ class Confirmation {
     return this.previews.some(({ obstacle }) => obstacle);
   }
 
-  // What needs consent, apart from the open runs, which come and go.
-  concerns() {
-    return this.previews.flatMap(({ change, obstacle, awaited, body }) => [
-      obstacle,
-      awaited && "awaited",
-      change.needsSameJob && body?.version,
-      ...(body?.effect?.consequences ?? []).map(({ kind }) => kind !== "open_runs" && kind),
-    ].filter(Boolean).map((concern) => `${change.path} ${concern}`));
-  }
-
-  // The dialog may have been open for long, so the dry run is repeated.
   async submit() {
     if (this.form.ariaBusy) return;
     this.form.ariaBusy = "true";
     this.error.replaceChildren();
-    const seen = new Set(this.concerns());
-    await this.tryOut();
-    if (this.concerns().some((concern) => !seen.has(concern))) {
-      this.error.append(mark("warning", "The effect has changed. Check it, and confirm again."));
-    } else if (this.dialog.open && this.isPossible()) {
-      if (await this.send()) this.dialog.close();
+    const shown = this.previews;
+    if (this.previewed !== JSON.stringify(this.values()) || shown.some(isPassing)) {
+      await this.tryOut();
     }
+    if (this.dialog.open && this.isPossible() && await this.send(shown)) this.dialog.close();
     this.form.ariaBusy = null;
   }
 
-  // Returns whether anything was done.
-  async send() {
+  // Returns whether the action is over. Otherwise nothing was done, and the user may try again.
+  async send(shown = this.previews) {
     const command = this.action.command(this.values()) + (this.isForced() ? " --force" : "");
-    const results = await commit(this.previews, this.key);
-    const made = results.filter(({ failure }) => !failure);
-    for (const { change, response } of made) change.then?.(response);
+    const ends = await this.run(shown);
+    for (const { change, response } of ends.filter(isSuccess)) change.then?.(response);
     refreshAfterChange();
-    if (!made.length) {
-      this.error.replaceChildren(mark("failed", sentence(results[0].failure.message)));
-      await this.tryOut();
-      return false;
+    const [{ change: first, failure }] = ends;
+    const isOne = !this.runner.isStopped
+      && ends.every(({ change }) => change.subject === first.subject);
+    const isEach = (wanted) => isOne && ends.every(({ outcome }) => outcome === wanted);
+    if (isEach("failed")) return this.askAgain(mark("failed", sentence(failure.message)));
+    if (isEach("changed") && !first.saw) {
+      this.runner.forget();
+      return this.askAgain(mark("warning", CHANGED));
     }
-    drafts.delete(this.action.title);
-    const stays = results.some(({ failure, change, body }) => failure || change.hasFailed?.(body));
-    notice(report(results), command, { stays });
+    if (ends.every(isSuccess)) drafts.delete(this.action.title);
+    const stays = ends.some((end) => !isSuccess(end) || end.change.hasFailed?.(end.body));
+    notice(reportOf(ends), command, { stays });
     return true;
   }
-}
 
-// Hundreds of callbacks have the same few remarks.
-function effectOf(previews) {
-  const entries = new Map();
-  for (const preview of previews) {
-    const remarks = remarksOn(preview, previews);
-    const { subject } = preview.change;
-    const text = remarks.map((remark) => remark.textContent).join("\n");
-    const key = previews.length > REPORTED_MAX ? text : preview;
-    if (text) entries.set(key, { remarks, names: [...entries.get(key)?.names ?? [], subject] });
+  async run(shown) {
+    const { length: max } = this.previews;
+    const inputs = this.form.querySelectorAll("input, select, button:not([type])");
+    let value = 0;
+    const showProgress = () => update(this.progress, max > 1 && value < max ? [
+      h("progress", { value, max, "aria-label": "Progress" }), h("span", `${value} of ${max}`),
+    ] : []);
+    clearTimeout(this.timer);
+    for (const input of inputs) input.disabled = max > 1;
+    showProgress();
+    const ends = await this.runner.run(this.previews, shown, () => {
+      value += 1;
+      showProgress();
+    });
+    for (const input of inputs) input.disabled = false;
+    return ends;
   }
-  const hasNames = previews.some(({ change }) => change.subject !== previews[0].change.subject);
-  return [...entries.values()].map(({ remarks, names }) =>
-    h("div", hasNames && h("b.name", listed([...new Set(names)], REPORTED_MAX)), remarks));
-}
 
-function remarksOn({ change, failure, obstacle, awaited, response, body }, all) {
-  const { consequences = [], changes = [] } = body?.effect ?? {};
-  const isOneOfMany = all.some((other) => other.change.subject !== change.subject);
-  const startsParent = ({ change: { subject, job = subject }, failure: refusal }) =>
-    job === body?.parent_job && !refusal;
-  const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
-    && body?.parent_on !== "failure" && all.some(startsParent);
-  const after = runsTwice ? body.parent_job : awaited && nextSuccessOf(awaited);
-  return [
-    after && h("p", mark("warning", `It runs twice: now, and after ${after}.`)),
-    failure && h("p", mark("failed", sentence(failure.message))),
-    obstacle && h("p", mark("warning", sentence(obstacle))),
-    response?.headers.has("X-Unchanged") && h("p", "Nothing changes."),
-    ...consequences.filter(({ hint }) => !hint).map(({ text }) => h("p", sentence(text))),
-    ...(body && change.foresee?.(body) || []).map((text) => h("p", text)),
-    ...warningsIn(body),
-    change.needsSameJob && changes.length > 0 && differences(changes),
-  ].filter(Boolean);
-}
-
-const nextSuccessOf = ({ name, hasProblem }) => `the next success or rerun of ${name}, which `
-  + (hasProblem ? "needs attention" : "has an open run");
-
-const warningsIn = (body) => (body?.warnings ?? [])
-  .map((warning) => h("p", mark("warning", sentence(withLocalTime(warning)))));
-
-function report(results) {
-  const failed = results.filter(({ failure }) => failure);
-  const made = results.filter(({ failure }) => !failure);
-  // A job may have several due times that are rerun.
-  const jobs = new Set(made.map(({ change }) => change.job ?? change.subject ?? change));
-  return [
-    failed.map(({ change, failure }) =>
-      h("div", mark("failed", `${change.subject}: ${failure.message}`))),
-    made.length > REPORTED_MAX ? `Done for ${count(jobs.size, "job")}.` : made.map(successOf),
-  ];
-}
-
-function successOf({ change: { done, unchanged = done }, response, body }) {
-  const message = response.headers.has("X-Unchanged") ? unchanged : done;
-  return h("div", typeof message === "function" ? message(body) : message, warningsIn(body));
+  async askAgain(reason) {
+    await this.tryOut();
+    this.error.replaceChildren(reason);
+    return false;
+  }
 }
 
 addEventListener("hashchange", () => document.querySelector("dialog[open]")?.close());

@@ -1,27 +1,24 @@
 // The actions on jobs and on runs. A button is absent if the caller lacks the right.
 
-import { get, getOptional, now, path } from "../base/api.js";
+import { getOptional, now, path } from "../base/api.js";
 import { checkbox, h, input, select } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
 import { isOpen, mark } from "../base/states.js";
-import {
-  MINUTE, count, listed, moment, options, ownZone, quote, runPath, short,
-} from "../base/text.js";
+import { count, listed, moment, options, ownZone, quote, runPath, short } from "../base/text.js";
 import { button } from "./dialog.js";
-import { readEach } from "./requests.js";
+import { readJobs } from "./requests.js";
+import { byReason, keepingReasons, silenceOf, suspensionOf } from "./suspensions.js";
 
 /** @typedef {import("./dialog.js").Action} Action */
 
-/** Most jobs in one action. Each takes a request for its dry run, and one for its change. */
+/** Most jobs in one action. Each takes requests for its dry runs, and one for its change. */
 export const SELECTED_MAX = 500;
 /** Among so many of the newest runs of a job, the page looks for the one that it has started. */
 const STARTED_AMONG = 50;
 /** How many of the selected jobs a dialog names. */
 const NAMED_MAX = 20;
-/** The same for each of its choices. */
-const NAMED_IN_CHOICE_MAX = 5;
-/** Suspensions without a reason belong together if they have begun within this time. */
-const TOGETHER_MS = 10 * MINUTE;
+/** How many incidents of a job it describes. */
+const INCIDENTS_MAX = 3;
 const TIME_EXAMPLES = "2h, 18:00 or tomorrow 08:00";
 const DURATIONS = [
   ["1h", "1 hour"], ["4h", "4 hours"], ["12h", "12 hours"], ["24h", "1 day"], ["168h", "1 week"],
@@ -33,7 +30,7 @@ const DURATIONS = [
  *   verb: string, right: string, command: string, done: string, unchanged?: string, text?: string,
  *   fields?: () => Element[], body?: (values: object) => object,
  *   options?: (values: object) => object, foresee?: (job: object) => string[],
- *   ends?: (job: object) => ?{reason: string, since?: string},
+ *   ends?: import("./suspensions.js").TermsOf, extend?: import("./suspensions.js").TermsOf,
  * }>}
  */
 export const JOB_ACTIONS = {
@@ -50,6 +47,7 @@ export const JOB_ACTIONS = {
     options: (values) => ({ ...periodOf(values), reason: values.reason }),
     body: (values) => ({ ...periodOf(values), note: values.reason || undefined }),
     foresee: silencesOf,
+    extend: (job) => job.silence && { reason: job.silence.note },
   },
   unsilence: {
     verb: "Unsilence", right: "write", command: "unsilence", done: "sends notifications again",
@@ -61,6 +59,7 @@ export const JOB_ACTIONS = {
     text: "A disabled job does not run on its schedule. Open runs continue.",
     fields: () => [durationMenu("Until it is enabled"), input("reason", "Reason")],
     body: (values) => ({ for: values.for || undefined, reason: values.reason || undefined }),
+    extend: suspensionOf,
   },
   enable: {
     verb: "Enable", right: "write", command: "job enable", done: "is enabled", ends: suspensionOf,
@@ -76,16 +75,15 @@ export const JOB_ACTIONS = {
  */
 export function actionOn(kind, names, then) {
   const {
-    verb, command, done, unchanged = done, text, fields, body, ends, foresee,
+    verb, command, done, unchanged = done, text, fields, body, ends, extend, foresee,
     options: optionsOf = (values) => values,
   } = JOB_ACTIONS[kind];
   const areMany = names.length > 1;
-  return {
+  const action = {
     verb,
     title: `${verb} ${areMany ? count(names.length, "job") : names[0]}`,
     text: [areMany && `${listed(names, NAMED_MAX)}.`, text].filter(Boolean).join(" "),
     fields,
-    refine: areMany && ends ? () => byReason(kind, names, then) : undefined,
     command(values) {
       const given = optionsOf(values);
       const zone = given.from || given.until ? `TZ=${ownZone} ` : "";
@@ -97,6 +95,7 @@ export function actionOn(kind, names, then) {
       parameters: fields && { extend: true, timezone: ownZone },
       body: body?.(values),
       foresee: at === 0 ? foresee : undefined,
+      needsSameJob: kind === "run",
       startsRun: kind === "run",
       skipsParent: kind === "run",
       done: `${name} ${done}.`,
@@ -104,6 +103,9 @@ export function actionOn(kind, names, then) {
       then: (response) => then?.(name, response),
     })),
   };
+  const actionFor = (some) => actionOn(kind, some, then);
+  if (extend) return { ...action, refine: () => keepingReasons(actionFor, names, extend) };
+  return areMany && ends ? { ...action, refine: () => byReason(actionFor, names, ends) } : action;
 }
 
 // The agent counts a duration from the start, and a time from now.
@@ -162,14 +164,18 @@ const acknowledgement = (name, node, reason) => ({
   path: path("jobs", name, "ack"),
   // The first dry run needs a reason before one is typed.
   body: { reason: reason || "TEXT", node },
-  foresee: ({ incident_count: incidents, cancelled_catchups: catchups, open_runs: runs }) => [
-    incidents > 0 && `This ends ${count(incidents, "incident")}.`,
+  foresee: ({ incidents, incident_count: all, cancelled_catchups: catchups, open_runs: runs }) => [
+    all > 0 && `This ends ${count(all, "incident")}.`,
+    ...incidents.slice(0, INCIDENTS_MAX).map(describeIncident),
     catchups.length > 0 && `It cancels the catch-up of ${count(catchups.length, "due time")}.`,
     runs.length > 0 && `${count(runs.length, "open run")} will continue.`,
   ].filter(Boolean),
   done: `${name} is acknowledged${onNode(node)}.`,
   unchanged: `${name} has nothing to acknowledge${onNode(node)}.`,
 });
+
+const describeIncident = ({ kind, count: number, per_node: isOfNode, node_name: node, reason }) =>
+  `${count(number, `${kind} run`)}${onNode(isOfNode && node)}; the last time, ${reason}.`;
 
 const onNode = (node) => (node ? ` on ${node}` : "");
 
@@ -322,8 +328,14 @@ export const testButton = (job) => may("run", job) && button({
  * @param {object} job
  * @returns {Element | false}
  */
-export const disableButton = (job) => !job.source_disabled && may("write", job) && button(
-  { ...actionOn(job.disabled ? "enable" : "disable", [job.name]), isLight: job.disabled });
+export function disableButton(job) {
+  if (job.source_disabled || !may("write", job)) return false;
+  if (!job.disabled) return button(actionOn("disable", [job.name]));
+  const enable = actionOn("enable", [job.name]);
+  const changes = () =>
+    [{ ...enable.changes({})[0], needsSameJob: true, saw: { version: job.version } }];
+  return button({ ...enable, changes, isLight: true });
+}
 
 /**
  * Deletes a job.
@@ -332,28 +344,41 @@ export const disableButton = (job) => !job.source_disabled && may("write", job) 
  * @returns {Element | false}
  */
 export const deleteButton = (job, hasOpenRuns) => mayDefine(job)
-  && button(deletion([job.name], hasOpenRuns), { class: "danger" });
+  && button(deletion([job], hasOpenRuns), { class: "danger" });
 
 /**
- * Deletes these jobs, the newest first, and so a child before its parent.
+ * Deletes these jobs, each after its dependent jobs.
  * @param {string[]} names
  * @param {(name: string) => void} [then] is called for each success
  * @param {number} [hidden] how many of them the list does not show
  * @returns {Action}
  */
 export const deleteAction = (names, then, hidden = 0) => ({
-  ...deletion(names, true),
+  ...deletion(names.map((name) => ({ name })), true),
   async refine() {
-    const jobs = await readEach(names, (name) =>
-      getOptional(`${path("jobs", name)}?fields=created_at,open_runs`));
-    const ages = new Map(names.map((name, at) => [name, moment(jobs[at]?.created_at) ?? 0]));
-    const newestFirst = [...names].sort((one, other) => ages.get(other) - ages.get(one));
-    const action = deletion(newestFirst, jobs.some((job) => job?.open_runs > 0), then);
+    const jobs = await readJobs(names, "version,dependent_jobs,open_runs");
+    const hasOpenRuns = jobs.some((job) => job.open_runs > 0);
+    const action = deletion(childrenFirst(names, jobs), hasOpenRuns, then);
     return hidden ? { ...action, title: `${action.title}, ${hidden} not shown here` } : action;
   },
 });
 
-function deletion(names, hasOpenRuns, then) {
+// The dry run of a parent is refused while it has children, so it needs the version from here.
+function childrenFirst(names, jobs) {
+  const byName = new Map(jobs.map((job) => [job.name, job]));
+  const unvisited = new Set(names);
+  const visit = (name) => {
+    if (!unvisited.delete(name)) return [];
+    const { version, dependent_jobs: children } = byName.get(name) ?? {};
+    const isFreed = children?.length > 0 && children.every((child) => byName.has(child));
+    return isFreed ? [...children.flatMap(visit), { name, after: children, saw: { version } }]
+      : [{ name }];
+  };
+  return names.flatMap(visit);
+}
+
+function deletion(jobs, hasOpenRuns, then) {
+  const names = jobs.map(({ name }) => name);
   const areMany = names.length > 1;
   const its = areMany ? "their" : "its";
   return {
@@ -364,8 +389,10 @@ function deletion(names, hasOpenRuns, then) {
     fields: hasOpenRuns ? () => [checkbox("kill", `Also kill ${its} open runs`)] : undefined,
     isDrastic: true,
     command: ({ kill }) => `bellwether job delete ${names.join(" ")}${kill ? " --kill" : ""}`,
-    changes: ({ kill }) => names.map((name) => ({
+    changes: ({ kill }) => jobs.map(({ name, after, saw }) => ({
       subject: name,
+      after,
+      saw,
       method: "DELETE",
       path: path("jobs", name),
       parameters: { kill },
@@ -391,6 +418,7 @@ export const rollbackButton = (job, version, label) => mayDefine(job) && button(
     path: path("jobs", job.name, "rollback"),
     body: { version },
     needsSameJob: true,
+    showsDifferences: true,
     done: `${job.name} has the definition of version ${version} again.`,
   }],
 }, {}, label);
@@ -403,61 +431,6 @@ export const rollbackButton = (job, version, label) => mayDefine(job) && button(
  */
 export const durationMenu = (endless, chosen) =>
   select("for", "Duration", [["", endless], ...DURATIONS], chosen);
-
-// Lets the user choose which suspensions end, if the jobs have several. Null if they have one.
-async function byReason(kind, names, then) {
-  const { verb, ends } = JOB_ACTIONS[kind];
-  const jobs = await readEach(names, (name) =>
-    get(`${path("jobs", name)}?fields=name,states,planned_silences`)
-      .catch((failure) => (failure.status === 404 ? null : Promise.reject(failure))));
-  const batches = batchesOf(jobs.filter((job) => job && ends(job)), ends);
-  if (batches.length < 2) return null;
-  // If the newest is not also the commonest, either may be the one that is meant.
-  const isClear = batches.every((batch) => batch.names.length <= batches[0].names.length);
-  const choice = ({ reason, since, names }, at) => checkbox(`batch-${at}`,
-    h("span", h("b", reason || "No reason"), since > 0 && ` (since ${short(since)})`,
-      `: ${listed(names.sort(), NAMED_IN_CHOICE_MAX)}`), isClear && at === 0);
-  const chosen = (values) => {
-    const kept = batches.filter((_, at) => !values[`batch-${at}`]).flatMap((batch) => batch.names);
-    const others = names.filter((name) => !kept.includes(name));
-    return actionOn(kind, Object.keys(values).length ? others : [], then);
-  };
-  return {
-    verb,
-    title: `${verb} which jobs?`,
-    text: "Their reasons differ. Jobs that are not ticked stay as they are.",
-    fields: () => batches.map(choice),
-    command: (values) => chosen(values).command({}),
-    changes: (values) => chosen(values).changes({}),
-  };
-}
-
-// The jobs that were suspended together, the newest first.
-function batchesOf(jobs, termsOf) {
-  const all = jobs.map((job) => ({ name: job.name, ...termsOf(job) }))
-    .map((one) => ({ ...one, since: moment(one.since) ?? 0 }));
-  const batches = [];
-  for (const { name, reason, since } of all.sort((one, other) => other.since - one.since)) {
-    const batch = batches.find((known) =>
-      known.reason === reason && (reason || known.since - since < TOGETHER_MS));
-    if (batch) Object.assign(batch, { since, names: [...batch.names, name] });
-    else batches.push({ reason, since, names: [name] });
-  }
-  return batches;
-}
-
-function suspensionOf({ states }) {
-  const state = states.find(({ kind }) => kind === "disabled");
-  return state && { reason: state.note ?? "", since: state.since };
-}
-
-// The planned silences end too.
-function silenceOf({ states, planned_silences: planned = [] }) {
-  const state = states.find((one) => one.state === "silenced");
-  const plans = planned.map(({ since, note }) => `${note || "silence"} from ${short(since)}`);
-  const reason = [state?.reason, ...plans].filter(Boolean).join("; ");
-  return (state || reason) && { reason, since: state?.since };
-}
 
 async function openStartedRun(name, response) {
   const from = location.hash;

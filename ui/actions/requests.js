@@ -1,6 +1,6 @@
-// Tries changes in a dry run, and sends them.
+// The requests for changes, and for their dry runs.
 
-import { getOptional, path, query, request } from "../base/api.js";
+import { brokenOff, get, getOptional, path, query, request } from "../base/api.js";
 import { isProblem } from "../base/states.js";
 
 /**
@@ -10,13 +10,19 @@ import { isProblem } from "../base/states.js";
  * @property {object} [parameters] of the query
  * @property {object} [body]
  * @property {string} [subject] tells it from the other changes of its action
+ * @property {string} [job] its job, unless that is the subject; changes of a job keep their order
+ * @property {string[]} [after] the jobs whose changes make this one possible
  * @property {Error} [failure] why it is not even tried
+ * @property {string} [needless] why there is nothing to try
+ * @property {{version?: number, seen?: string}} [saw] its conditions, if the user has seen the job
+ *   before the dry run
  * @property {string | ((body: any) => any)} done the message after a success
  * @property {string} [unchanged] the message if the agent has left all as it was
  * @property {(body: any) => boolean} [hasFailed] whether its response reports a failure
  * @property {boolean} [isEssential] whether no other change is made if it is refused
  * @property {boolean} [needsSameJob] whether it fails if the job has changed since the dry run
- * @property {boolean} [startsRun] whether a repeated request would do its work twice
+ * @property {boolean} [showsDifferences] whether its dialog lists the keys that it changes
+ * @property {boolean} [startsRun]
  * @property {boolean} [skipsParent] whether it starts a run that does not wait for a parent
  * @property {(body: object) => string[]} [foresee] says what else its dry run has found
  * @property {(response: Response) => void} [then] is called after a success
@@ -29,6 +35,8 @@ import { isProblem } from "../base/states.js";
  * @property {Error} [failure]
  * @property {string} [obstacle] what only force overcomes
  * @property {?Awaited} [awaited] the job after which the run would start anyway
+ * @property {boolean} [isUnchanged] whether all stays as it is
+ * @property {boolean} [isDeferred] whether it can only be tried after other changes
  * @property {Response} [response]
  * @property {object} [body]
  */
@@ -41,50 +49,90 @@ const AT_ONCE = 4;
 const ANCESTORS_MAX = 20;
 
 /**
+ * Whether a request has failed because the agent or its cluster can't serve it at the moment.
+ * @param {Result} result
+ * @returns {boolean}
+ */
+export const isPassing = ({ failure }) => [0, 502, 503, 504].includes(failure?.status);
+
+/**
  * Asks what each change would do.
  * @param {Change[]} changes
  * @returns {Promise<Result[]>}
  */
-export const preview = (changes) => inTurns(changes, async (change) => {
+export function preview(changes) {
+  // After a failure that is not about its change, the others would only wait for the same.
+  let failure = null;
+  return inParallel(changes, async (change) => {
+    const result = failure ? { change, failure } : await tryChange(change);
+    if (isPassing(result) || result.failure?.status === 401) ({ failure } = result);
+    const isDeferred = change.after && result.failure?.code === "has_dependents";
+    return isDeferred ? { change, isDeferred, body: {} } : result;
+  });
+}
+
+/**
+ * Asks what one change would do.
+ * @param {Change} change
+ * @returns {Promise<Result>}
+ */
+export async function tryChange(change) {
   if (change.failure) return { change, failure: change.failure };
+  if (change.needless) return { change, isUnchanged: true, body: { warnings: [change.needless] } };
   const result = await exchange(change, { "dry-run": "effect" });
   if (result.failure?.remedy !== "force") return result;
   const forced = await exchange(change, { "dry-run": "effect", force: true });
   return forced.failure ? forced : { ...forced, obstacle: result.failure.message };
-});
+}
 
 /**
- * Makes the changes whose dry runs have succeeded.
- * @param {Result[]} previews
- * @param {string} key is the same if the user tries again, so that no run starts twice
- * @returns {Promise<Result[]>}
+ * Sends the request of a change.
+ * @param {Change} change
+ * @param {object} more parameters
+ * @param {object} [headers]
+ * @returns {Promise<Result>}
  */
-export const commit = (previews, key) => inTurns(previews, async (tried, at) => {
-  const { change, failure, obstacle, body } = tried;
-  if (failure) return tried;
-  const headers = {};
-  if (change.startsRun) headers["Idempotency-Key"] = `${key}-${at}`;
-  if (change.needsSameJob && body.version) headers["If-Match"] = String(body.version);
-  else if (change.needsSameJob) headers["If-None-Match"] = "*";
-  const result = await exchange(change, { force: Boolean(obstacle) }, headers);
-  if ([0, 502, 504].includes(result.failure?.status)) {
-    result.failure.message = result.failure.message.replace(/\.?$/, ". It may have been done.");
+export async function exchange(change, more, headers) {
+  const { method = "POST", parameters } = change;
+  try {
+    const address = change.path + query({ ...parameters, ...more });
+    const response = await request(method, address, { body: change.body, headers });
+    const body = await response.json().catch(brokenOff);
+    const mayRunTwice = more["dry-run"] && change.skipsParent && !body.disabled
+      && body.parent_on !== "failure";
+    const awaited = mayRunTwice ? await readAwaited(body) : null;
+    return { change, response, body, awaited, isUnchanged: response.headers.has("X-Unchanged") };
+  } catch (failure) {
+    return { change, failure };
   }
-  return result;
-});
+}
 
 /**
- * Reads something for each item, a few at a time.
+ * Does something for each item, a few at a time, beginning with the first.
  * @param {any[]} items
- * @param {(item: any) => Promise<any>} read
+ * @param {(item: any) => Promise<any>} work
  * @returns {Promise<any[]>}
  */
-export async function readEach(items, read) {
+export async function inParallel(items, work) {
   const values = [];
-  for (let first = 0; first < items.length; first += AT_ONCE) {
-    values.push(...await Promise.all(items.slice(first, first + AT_ONCE).map(read)));
-  }
+  const unbegun = items.entries();
+  const workOff = async () => {
+    for (const [at, item] of unbegun) values[at] = await work(item);
+  };
+  await Promise.all(Array.from({ length: AT_ONCE }, workOff));
   return values;
+}
+
+/**
+ * Reads some keys of each job. One that is gone is left out.
+ * @param {string[]} names
+ * @param {string} keys separated by commas
+ * @returns {Promise<object[]>}
+ */
+export async function readJobs(names, keys) {
+  const read = (name) => get(`${path("jobs", name)}?fields=name,${keys}`)
+    .catch((failure) => (failure.status === 404 ? null : Promise.reject(failure)));
+  return (await inParallel(names, read)).filter(Boolean);
 }
 
 /**
@@ -106,32 +154,4 @@ async function readAwaited(child) {
     name = !job.disabled && job.parent_job;
   }
   return awaited;
-}
-
-async function exchange(change, more, headers) {
-  const { method = "POST", parameters } = change;
-  try {
-    const address = change.path + query({ ...parameters, ...more });
-    const response = await request(method, address, { body: change.body, headers });
-    const body = await response.json().catch(() => ({}));
-    const mayRunTwice = more["dry-run"] && change.skipsParent && !body.disabled
-      && body.parent_on !== "failure";
-    return { change, response, body, awaited: mayRunTwice ? await readAwaited(body) : null };
-  } catch (failure) {
-    return { change, failure };
-  }
-}
-
-// After a failure that is not about its change, the others would only wait for the same.
-async function inTurns(items, send) {
-  const results = [];
-  for (let first = 0; first < items.length; first += AT_ONCE) {
-    const turn = items.slice(first, first + AT_ONCE);
-    results.push(...await Promise.all(turn.map((item, at) => send(item, first + at))));
-    const { status, code } = results.at(-1).failure ?? {};
-    if ([0, 401, 504].includes(status) || code === "no_leader") break;
-  }
-  const failure = new Error("Not sent, because of the error before");
-  const unsent = items.slice(results.length);
-  return [...results, ...unsent.map((item) => ({ change: item.change ?? item, failure }))];
 }

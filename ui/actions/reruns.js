@@ -6,11 +6,10 @@ import { may } from "../base/roles.js";
 import { count, listed, short, withValues } from "../base/text.js";
 import { button } from "./dialog.js";
 import { rerunOfRun } from "./jobs.js";
+import { inParallel } from "./requests.js";
 
 /** How many of the jobs or due times a dialog names. */
 const NAMED_MAX = 20;
-/** More requests would wait in the browser, where their time runs out. */
-const AT_ONCE = 4;
 
 /**
  * Does for each of these jobs what `bellwether rerun JOB` does.
@@ -25,11 +24,7 @@ export const rerunAction = (names, then) => ({
     + " the due times that it has missed. A retry that waits starts now.",
   command: () => `bellwether rerun ${names.join(" ")}`,
   async changes() {
-    const changes = [];
-    for (let first = 0; first < names.length; first += AT_ONCE) {
-      const turn = names.slice(first, first + AT_ONCE).map((name) => changesOf(name));
-      changes.push(...(await Promise.all(turn)).flat());
-    }
+    const changes = (await inParallel(names, (name) => changesOf(name))).flat();
     return changes.map((change) => ({ ...change, then: () => then?.(change.job) }));
   },
 });
@@ -92,15 +87,20 @@ async function changesOf(name, withEarlier) {
     const dueTimes = [...(withEarlier ? undone.earlier : []), ...undone.due_times];
     dueTimes.sort((one, next) => Date.parse(one.scheduled_for) - Date.parse(next.scheduled_for));
     if (dueTimes.length) return dueTimes.map((due) => rerun(name, due, withEarlier));
-    throw new Error(omissionsOf(undone)[0] ?? "There is nothing that can be rerun now");
+    const [omission] = omissionsOf({ ...undone, open: 0 });
+    if (omission) throw new Error(omission);
+    const { open_runs: open } = await get(`${path("jobs", name)}?fields=open_runs`);
+    const needless = open ? "already under way" : "there is nothing that can be rerun now";
+    return [{ job: name, subject: name, needless, done: `${name} needs no rerun.` }];
   } catch (failure) {
-    return [{ subject: name, failure }];
+    // The agent knows whether a success has deleted the job.
+    return [failure.status === 404 ? rerun(name, {}) : { subject: name, failure }];
   }
 }
 
 function rerun(job, due, withEarlier) {
-  const subject = `${job} for ${nameOf(due)}`;
   const { execution_id: id, scheduled_for: at } = due;
+  const subject = at ? `${job} for ${nameOf(due)}` : job;
   const isPartial = Boolean(due.earlier_failures) && !withEarlier;
   return {
     job,

@@ -1,4 +1,4 @@
-// The jobs that are selected for an action. They stay so across searches, filters and pages.
+// The jobs that are selected for an action. They stay so across the pages of one list.
 
 import { parameters } from "../base/address.js";
 import { h } from "../base/dom.js";
@@ -14,6 +14,16 @@ import { JOB_ACTIONS, SELECTED_MAX, acknowledgeAction, actionOn, deleteAction } 
 import { rerunAction } from "./reruns.js";
 
 const selected = new Set();
+let list = null;
+
+/**
+ * Drops the selection if it was made in another list. Call it before the rows are drawn.
+ * @param {?string} filter what tells the list from others; null while its rows are outdated
+ */
+export function selectIn(filter) {
+  if (filter !== list) selected.clear();
+  list = filter;
+}
 
 /**
  * The checkbox of a job, or of the group that it stands for.
@@ -36,8 +46,9 @@ export function selectionBar(rows, readList) {
   const unselect = (name) => selected.delete(name);
   const names = [...selected];
   const hidden = names.filter((name) => !jobs.some((job) => job.name === name)).length;
+  const own = list;
   const selectList = () => readList(SELECTED_MAX + 1)
-    .then((all) => choose(all, true), ({ message }) => refuse(message));
+    .then((all) => list === own && choose(all, true), ({ message }) => refuse(message));
   const clear = () => {
     selected.clear();
     draw();
@@ -45,7 +56,7 @@ export function selectionBar(rows, readList) {
   const isOnePage = rows.total <= rows.length;
   return may("run") && h("div.tools.selected", { key: "selection" },
     jobs.length > 0 && h("label.option", box(jobs), isOnePage ? "Select all" : "Select this page"),
-    !isOnePage && h("button.plain", { key: "list", onclick: selectList },
+    !isOnePage && h("button.plain", { key: "list", disabled: list === null, onclick: selectList },
       `Select all ${jobs.length > rows.length ? "pages" : count(rows.total, "job")}`),
     !names.length && isOnePage && jobs.length > rows.length
       && h("span.off", `${count(jobs.length, "job")} in ${count(rows.length, "row")}`),
@@ -65,6 +76,7 @@ export function selectionBar(rows, readList) {
 
 const box = (jobs, attributes) => h("input.pick", {
   type: "checkbox",
+  disabled: list === null,
   checked: selected.size > 0 && allowed(jobs).every((name) => selected.has(name)),
   onchange: ({ target }) => choose(jobs, target.checked),
   ...attributes,

@@ -1,7 +1,7 @@
 // The list of jobs, with a search box and filters. The URL has all of them.
 
 import { rollbackButton } from "../actions/jobs.js";
-import { selectBox, selectionBar } from "../actions/selection.js";
+import { selectBox, selectIn, selectionBar } from "../actions/selection.js";
 import { parameter, remember } from "../base/address.js";
 import { get, getOptional, query } from "../base/api.js";
 import { choices, facts, h, srOnly, table } from "../base/dom.js";
@@ -21,7 +21,7 @@ import { runAddress, stateLine } from "../parts/problems.js";
 import { clipped, expandableTable, lookups, splitName } from "../parts/rows.js";
 import { briefCause } from "../parts/run-table.js";
 import { noJobs } from "../parts/welcome.js";
-import { background, refresh } from "../shell/page.js";
+import { background, draw, refresh } from "../shell/page.js";
 import { readSummary } from "../shell/title.js";
 
 const PAGE_SIZE = 50;
@@ -62,12 +62,12 @@ export function jobsView(parameters) {
   const address = (changed) =>
     `#/jobs${query({ ...filters, filters: parameter("filters"), ...changed })}`;
   const metadata = metadataFilters(labels, address);
-  const isOfDeleted = state === "deleted";
   let first = Math.max(0, Number(start) || 0);
   let typingTimer = 0;
   const type = ({ target }) => {
     filters.q = target.value;
     first = 0;
+    draw();
     clearTimeout(typingTimer);
     typingTimer = setTimeout(() => {
       if (!target.isConnected || !location.hash.match(/^#\/jobs(\?|$)/)) return;
@@ -75,15 +75,11 @@ export function jobsView(parameters) {
       refresh();
     }, TYPING_MS);
   };
-  const listPath = (more) =>
-    `/jobs${query({ ...filters, ...selectors(filters.q), sort: "", _sort: sort, ...more })}`;
-  const readAll = (end) => get(listPath({ _end: end, fields: SCOPE_KEYS }));
-  const deletedPath = (page) => `/deleted-jobs${query({ q: filters.q.trim(), ...page })}`;
+  const readAll = (end) => get(listPath(filters, { _end: end, fields: SCOPE_KEYS }));
+  const deletedPath = (page) =>
+    `/deleted-jobs${query({ ...labels, ...selectors(filters.q), ...page })}`;
   const isFiltered = () => Boolean(query({ ...filters, sort: "" })) || first > 0;
   const stateAddress = (filter) => address({ state: "", status: "", disabled: "", ...filter });
-  const deletedLink = (deleted) => deleted?.total > 0 && h("p",
-    h("a", { href: stateAddress({ state: "deleted" }) }, count(deleted.total, "deleted job")),
-    filters.q && " with such a name");
   return {
     title: group ?? (node ? `Jobs on ${node}` : "Jobs"),
     parents: (group || node) && [["Jobs", "#/jobs"]],
@@ -91,14 +87,16 @@ export function jobsView(parameters) {
     isLive: () => state === "running",
     async load() {
       const page = { _start: first, _end: first + PAGE_SIZE };
-      if (isOfDeleted) return { jobs: await get(deletedPath(page)) };
-      const path = listPath({ ...page, grouped: isGrouped(filters), fields: FIELDS });
+      const key = listKey(filters);
+      if (state === "deleted") return { key, jobs: await readJobs(deletedPath(page), filters.q) };
+      const path = listPath(filters, { ...page, grouped: isGrouped(filters), fields: FIELDS });
       const jobs = await readJobs(path, filters.q);
       metadata.poll();
       summary.poll(COUNTS_MAX_AGE_MS, carriedText());
       outputs.poll(shownFailures(jobs, opened));
       const maySeekDeleted = selectors(filters.q).q || (!jobs.length && !isFiltered());
-      return { jobs, deleted: maySeekDeleted && await getOptional(deletedPath({ _end: 1 })) };
+      const deleted = maySeekDeleted && await getOptional(deletedPath({ _end: 1 }));
+      return { key, jobs, deleted };
     },
     tools: ({ jobs }) => [
       (jobs.length > 0 || isFiltered())
@@ -106,22 +104,33 @@ export function jobsView(parameters) {
       group ? h("a.button", { href: `#/runs${query({ job: group })}` }, "Runs")
         : may("write") && h("a.button.main", { href: "#/new" }, "New job"),
     ],
-    render({ jobs, deleted }) {
+    render({ key, jobs, deleted }) {
+      selectIn(key === listKey(filters) ? key : null);
       if (jobs.mistake) return banner("warning", sentence(jobs.mistake));
-      if (!jobs.length && !isFiltered()) return [noJobs(), deletedLink(deleted)];
-      const list = isOfDeleted ? deletedTable(jobs)
+      const deletedJobs = deletedLink(deleted, filters.q, stateAddress);
+      if (!jobs.length && !isFiltered()) return [noJobs(), deletedJobs];
+      const list = state === "deleted" ? deletedTable(jobs)
         : expandableTable(headings(sort, address), jobs.map((job) => rowOf(job, outputs)), opened);
       return [
         metadata.render([...otherFilters(filters, stateAddress), ...kindFilters(filters, address)]),
-        !isOfDeleted && selectionBar(jobs, readAll),
+        state !== "deleted" && selectionBar(jobs, readAll),
         h("div.card.jobs", { key: "list" },
           jobs.length ? list : h("p.empty", "No matching jobs.")),
         pages(jobs.total, first, PAGE_SIZE, jobs.some((job) => job.group) ? "row" : "job", address),
-        deletedLink(deleted),
+        deletedJobs,
       ];
     },
   };
 }
+
+const listPath = ({ sort, ...filters }, more) =>
+  `/jobs${query({ ...filters, ...selectors(filters.q), _sort: sort, ...more })}`;
+
+const listKey = (filters) => listPath({ ...filters, sort: "" });
+
+const deletedLink = (deleted, q, addressOf) => deleted?.total > 0 && h("p",
+  h("a", { href: addressOf({ state: "deleted" }) }, count(deleted.total, "deleted job")),
+  selectors(q).q && " with such a name");
 
 const isGrouped = ({ group, state, status, disabled }) =>
   !group && (!state || state === "attention") && !status && !disabled;
@@ -165,7 +174,11 @@ function commandFor({ q, state, status, disabled, group = "", node, sort }) {
   if (node) return `bellwether api ${quote(`/v1/jobs${query({ node })}`)}`;
   const names = (selectors(q).q || group).split(/\s+/).filter(Boolean);
   const words = [...names, ...selectorWords()].map(quote);
-  if (state === "deleted") return `bellwether jobs --deleted${q && ` ${quote(q.trim())}`}`;
+  if (state === "deleted") {
+    return selectorWords().length
+      ? `bellwether api ${quote(`/v1/deleted-jobs${query(selectors())}`)}`
+      : `bellwether jobs --deleted${q && ` ${quote(q.trim())}`}`;
+  }
   if (status === "untriggered") words.push("--never-ran");
   return ["bellwether jobs", ...words].join(" ")
     + options({ state: disabled === "true" ? "disabled" : state, sort });

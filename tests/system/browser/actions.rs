@@ -150,17 +150,15 @@ fn one_outage_takes_one_silence() {
     let tab = open(&browser, agent, "#/jobs");
     tab.click("main", "Select all 501 jobs");
     tab.sees("At most 500 jobs can be selected");
-    tab.click_on("document.querySelector('td [name=app-100]')");
     tab.write("/shop");
-    tab.sees("1 job selected, 1 not shown");
     tab.click("main", "Select all 52 jobs");
-    tab.sees("53 jobs selected, 3 not shown");
+    tab.sees("52 jobs selected, 2 not shown");
     tab.click(".selected", "Silence");
-    assert!(effect(&tab)[0].starts_with("It will be silenced until "), "{}", tab.text());
+    assert!(effect(&tab)[1].starts_with("It will be silenced until "), "{}", tab.text());
     assert!(effect(&tab)[2].starts_with("This keeps the earlier silence"), "{}", tab.text());
     tab.confirm("Silence");
-    tab.sees("Done for 53 jobs.");
-    assert_eq!(agent.get("/v1/jobs?state=silenced").header("x-total-count"), Some("53"));
+    tab.sees("51 done, 1 already done, 0 changed, 0 failed.");
+    assert_eq!(agent.get("/v1/jobs?state=silenced").header("x-total-count"), Some("52"));
     assert_eq!(agent.get("/v1/jobs/shop-0").json()["silence"]["note"], "earlier");
 
     agent.patch("/v1/jobs/shop-50", json!({"tags": {"rack": "none"}})).expect(201);

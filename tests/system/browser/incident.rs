@@ -119,6 +119,8 @@ fn a_bad_edit_is_silenced_and_rolled_back() {
     tab.sees("The effect has changed");
     assert!(tab.texts("dialog del").contains(&"− retries = 2".to_owned()));
     assert_eq!(job()["retries"], 2);
+    let [refusal] = &tab.complaints()[..] else { panic!("the browser reports one refusal") };
+    assert!(refusal.to_string().contains("status of 412"), "{refusal}");
     inspect(&tab, "rollback");
     tab.confirm("Roll back");
     tab.wait("document.querySelector('.command').innerText === 'echo sales'");

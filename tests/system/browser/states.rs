@@ -177,8 +177,8 @@ fn disabling_several_jobs_asks_for_the_terms_and_shortens_no_suspension() {
     }
     let after = jobs();
     assert_eq!(after[1], before[1]);
-    for job in [&after[0], &after[2]] {
-        assert_eq!(job["disabled_reason"], "outage");
+    for (job, reason) in [(&after[0], "outage"), (&after[2], "earlier; outage")] {
+        assert_eq!(job["disabled_reason"], reason);
         assert!(job["disabled_until"].as_str() > before[2]["disabled_until"].as_str(), "{job}");
     }
 }

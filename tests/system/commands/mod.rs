@@ -2,6 +2,7 @@
 
 mod add;
 mod completion;
+mod conditions;
 mod dry_run;
 mod examples;
 mod hostile;
