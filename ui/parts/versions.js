@@ -1,16 +1,20 @@
 // The versions of a job, with their differences and a way back to each.
 
-import { rollbackButton } from "../actions/jobs.js";
+import { button } from "../actions/dialog.js";
+import { actionOn, rollbackButton } from "../actions/jobs.js";
 import { parameter, remember } from "../base/address.js";
-import { get, getOptional, path } from "../base/api.js";
-import { differences } from "../base/changes.js";
+import { get, getOptional, path, query } from "../base/api.js";
+import { MASK, differences } from "../base/changes.js";
 import { card, h, joined } from "../base/dom.js";
+import { may, mayDefine } from "../base/roles.js";
 import { banner } from "../base/states.js";
 import { time } from "../base/text.js";
-import { background, draw } from "../shell/page.js";
+import { background, draw, refresh } from "../shell/page.js";
 
 /** How many versions are shown before the list is unfolded. */
 const FOLDED_MAX = 4;
+/** A rollback leaves these keys as they are. */
+const DISABLING_KEYS = ["disabled", "disabled_reason", "disabled_until"];
 
 /**
  * The versions of the job `name`. `loadOfDeleted` says whether a job that does not exist has any.
@@ -18,14 +22,25 @@ const FOLDED_MAX = 4;
  * @returns {{
  *   poll: (job: object) => void,
  *   loadOfDeleted: () => Promise<boolean>,
+ *   isMasked: () => boolean,
+ *   maskButton: (job: object) => Element | false,
  *   restoreButton: () => Element | false,
  *   lastEdit: (job: object) => Element | false,
  *   render: (job: object) => Element,
  * }}
  */
 export function versionList(name) {
-  const address = path("jobs", name, "versions");
-  const versions = background(() => get(address));
+  // Not in the address: a link must not uncover secrets on the screen of a colleague.
+  let isMasked = true;
+  const address = () => path("jobs", name, "versions") + query({ masked: isMasked });
+  const versions = background(() => get(address()));
+  const list = () => (versions.value ?? []).map(isMasked ? (version) => version : unmasked);
+  const toggleMask = () => {
+    isMasked = !isMasked;
+    refresh();
+  };
+  const maskButton = (job) => may("write", job)
+    && h("button", { onclick: toggleMask }, `${isMasked ? "Show" : "Hide"} secret values`);
   let isUnfolded = parameter("versions") === "all";
   const toggle = () => {
     isUnfolded = !isUnfolded;
@@ -33,26 +48,49 @@ export function versionList(name) {
     draw();
   };
   return {
-    poll: (job) => versions.poll(Infinity, `${job.version} ${job.last_success}`),
+    poll: (job) => versions.poll(Infinity, `${job.version} ${job.last_success} ${isMasked}`),
     async loadOfDeleted() {
-      versions.value = await getOptional(address);
+      versions.value = await getOptional(address());
       return versions.value?.length > 0;
     },
+    isMasked: () => isMasked,
+    maskButton,
     restoreButton() {
       const last = versions.value.find(({ deleted }) => !deleted);
       return Boolean(last) && rollbackButton({ name }, last.version);
     },
-    lastEdit: (job) => lastEdit(job, versions.value ?? []),
+    lastEdit: (job) => lastEdit(job, list()),
     render(job) {
-      const all = versions.value ?? [];
+      const all = list();
       const shown = isUnfolded ? all : all.slice(0, FOLDED_MAX);
-      return card("Versions", null,
+      const hasMask = !isMasked || JSON.stringify(shown.map((it) => it.changes)).includes(MASK);
+      return card("Versions", hasMask && maskButton(job),
         versions.error && h("p.empty", versions.error.message),
-        h("ol.versions", shown.map((version, at) =>
-          versionItem(job, { ...version, isLast: all[at - 1]?.deleted }, all[at + 1]))),
+        h("ol.versions", shown.map((version, at) => versionItem(version, all[at + 1],
+          wayBack(job, all.slice(0, at + 1), all[at + 1])))),
         all.length > FOLDED_MAX && h("div.card-foot", h("button", { onclick: toggle },
           isUnfolded ? "Show fewer" : `Show ${all.length - FOLDED_MAX} older`)));
     },
+  };
+}
+
+// The changes of a version are always masked. The definitions have the values.
+function unmasked(version, at, all) {
+  const valueIn = ({ definition } = {}, key, shown) => {
+    const [, own, part] = key.match(/^([^.]*)\.?([^]*)$/);
+    const whole = definition?.[own];
+    const value = part ? whole?.[part] ?? part.split(".").reduce((it, name) => it?.[name], whole)
+      : whole;
+    return JSON.stringify(shown).includes(MASK) ? value ?? shown : shown;
+  };
+  const after = (former, changes) => changes?.map(({ key, old, new: now }) =>
+    ({ key, old: valueIn(former, key, old), new: valueIn(version, key, now) }));
+  const since = version.since_success;
+  const succeeded = all.find((other) => other.version === since?.version);
+  return {
+    ...version,
+    changes: after(all.slice(at + 1).find(({ deleted }) => !deleted), version.changes),
+    since_success: since && { ...since, changes: after(succeeded, since.changes) },
   };
 }
 
@@ -69,14 +107,14 @@ function lastEdit(job, all) {
   return Boolean(current) && h("p.last-edit", "The job was last edited ", byWhom(current));
 }
 
-const versionItem = (job, version, before) => h("li", { key: version.version },
+const versionItem = (version, before, buttons) => h("li", { key: version.version },
   h("div.version-head",
     h("div", joined([
       h("b", `Version ${version.version}`),
       version.current && h("span.chip", "current"),
       h("span.off", time(version.time), version.author && ` by ${version.author}`),
     ], " ")),
-    wayBack(job, version, before)),
+    buttons),
   contentOf(version, before));
 
 function contentOf({ deleted, changes }, before) {
@@ -86,9 +124,19 @@ function contentOf({ deleted, changes }, before) {
   return changes.length ? differences(changes) : h("p.off", "No key has changed.");
 }
 
-function wayBack(job, { version, current, deleted, isLast }, before) {
+/** The buttons that undo `steps`, which are the newest versions. `before` precedes them. */
+function wayBack(job, steps, before) {
+  const { version, current, deleted } = steps.at(-1);
   if (deleted || job.isDone) return false;
-  if (!job.version || isLast) return rollbackButton(job, version, "Restore this");
+  if (!job.version || steps.at(-2)?.deleted) return rollbackButton(job, version, "Restore this");
   if (!before || before.deleted) return false;
-  return rollbackButton(job, before.version, current ? "Undo this change" : "Undo from here on");
+  const label = current ? "Undo this change" : "Undo from here on";
+  const needsRollback = steps.some(({ changes }) =>
+    !changes || changes.some(({ key }) => !DISABLING_KEYS.includes(key)));
+  const needsSwitch = Boolean(before.definition.disabled) !== job.disabled && mayDefine(job);
+  const action = actionOn(job.disabled ? "enable" : "disable", [job.name]);
+  return [
+    needsRollback && rollbackButton(job, before.version, label),
+    needsSwitch && button(action, {}, needsRollback ? action.verb : label),
+  ];
 }

@@ -1,6 +1,7 @@
 //! The editor of a job, as a form and as text.
 
 mod input;
+mod versions;
 
 use super::driver::{Browser, Tab};
 use super::{Cluster, add_job, open, restore_job};
