@@ -42,6 +42,7 @@ pub(super) static FILES: &[(&str, &str)] = files![
     "form/errors.js",
     "form/fields.js",
     "form/form.css",
+    "form/merge.js",
     "form/preview.js",
     "form/view.js",
     "icon.svg",

@@ -1,5 +1,6 @@
 // The kinds of controls in the form for a job. fields.js says which key has which.
 
+import { lineOrigins } from "../base/changes.js";
 import { h } from "../base/dom.js";
 import { count } from "../base/text.js";
 
@@ -11,6 +12,9 @@ import { count } from "../base/text.js";
  * @property {(state: any) => ?string} [mistake] What is wrong in a way that the API cannot see.
  * @property {(state: any, zone: string) => string} [brief] The state in a word or two.
  * @property {(state: any) => any} [meaning] What the state stands for, if that is not obvious.
+ * @property {(message: string) => string} [reword] An error of the API in the unit of the control.
+ * @property {{split: (value: any) => Map, join: (parts: any[][]) => any}} [parts] Turns a list into
+ *   named parts, which are merged one by one, and back.
  * @property {boolean} [isSecret] Whether its values are masked until they are clicked.
  * @property {"inline" | "group"} [layout] Whether the label follows it, or is a legend.
  *
@@ -29,6 +33,7 @@ import { count } from "../base/text.js";
 
 const MEBIBYTE = 2 ** 20;
 const LINES_MAX = 16;
+const LINE_END = /\r\n?|\n/g;
 const EXACT = { autocapitalize: "off", spellcheck: "false" };
 
 const asText = (value) => String(value ?? "");
@@ -69,6 +74,40 @@ export const text = ({ isCode, suggest } = {}) => ({
   },
 });
 
+/** @type {Control} The name of a time zone, in any case. */
+export const timeZone = {
+  ...text({ suggest: ({ names }) => names.zones }),
+  write: (state) => zoneNames().find((zone) => zone.toLowerCase() === state.trim().toLowerCase())
+    ?? (state || null),
+};
+
+let zones;
+/** @returns {string[]} */
+export const zoneNames = () =>
+  (zones ??= [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])]);
+
+/**
+ * A textarea turns each line end into a line feed. This gives them back to the edited text.
+ * @param {string} typed
+ * @param {?string} original
+ * @returns {string}
+ */
+export function withLineEnds(typed, original) {
+  if (!original?.includes("\r")) return typed;
+  const ends = original.match(LINE_END);
+  const typedLines = typed.split(LINE_END);
+  const origins = lineOrigins(original.split(LINE_END), typedLines);
+  let end = ends[0];
+  return typedLines.reduce((whole, line, at) => {
+    const afterFormer = ends[origins[at - 1]];
+    const beforeThis = ends[origins[at] - 1];
+    // In a job file, a CR must not get next to the lines that enclose a value.
+    if (afterFormer && beforeThis && afterFormer !== beforeThis) end = "\n";
+    else end = afterFormer ?? beforeThis ?? end;
+    return whole + end + line;
+  });
+}
+
 /**
  * Text that may have several lines.
  * @param {{isCode?: boolean}} [settings]
@@ -76,7 +115,7 @@ export const text = ({ isCode, suggest } = {}) => ({
  */
 export const lines = ({ isCode } = {}) => ({
   read: asText,
-  write: (state) => state || null,
+  write: (state, before) => withLineEnds(state, before) || null,
   render: ({ state, set, attributes }) => h(isCode ? "textarea.edit-code" : "textarea",
     { ...attributes, ...(isCode && EXACT), rows: lineCount(state, 2), oninput: onValue(set) },
     state),
@@ -119,6 +158,8 @@ export const mebibytes = {
   ...number,
   read: (value) => (value ? String(value / MEBIBYTE) : ""),
   write: (state) => (state === "" ? null : Math.round(state * MEBIBYTE)),
+  reword: (message) => message.replace(/a whole number from (\d+) to (\d+).*/,
+    (_, low, high) => `from ${low / MEBIBYTE} to ${high / MEBIBYTE} MiB`),
   render: (slot) => number.render(
     { ...slot, schema: { minimum: 1 }, attributes: { ...slot.attributes, step: "any" } }),
 };
@@ -273,13 +314,22 @@ const nameCell = (row, change, list) => h("input.edit-code", {
   oninput: onValue((name) => change({ name })),
 });
 
+// Enter saves, as in the inputs beside it. With Shift, it begins a second line.
+function submitOnEnter(event) {
+  const { key, shiftKey, isComposing, target } = event;
+  if (key !== "Enter" || shiftKey || isComposing || target.value.includes("\n")) return;
+  event.preventDefault();
+  target.form.requestSubmit();
+}
+
 // An input would drop the line breaks of a value.
 const valueCell = (slot, row, change) => h("textarea.edit-code", {
   ...partAttributes(slot, `${slot.attributes.name}.${row.name}`),
   "aria-label": "Value",
   placeholder: "Value",
   rows: lineCount(row.value, 1),
-  oninput: onValue((value) => change({ value })),
+  oninput: onValue((value) => change({ value: withLineEnds(value, row.value) })),
+  onkeydown: submitOnEnter,
 }, row.value);
 
 function maskedCell(slot, row, change) {
@@ -360,26 +410,35 @@ const headerRow = (line, id) => {
   return { id, name, value, line };
 };
 
+function headerRows(json) {
+  try {
+    return JSON.parse(json).map(headerRow);
+  } catch {
+    // There are none, or they are masked for a caller who cannot save the job.
+    return [];
+  }
+}
+
+const headerName = ({ name }) => name.replace(/:\s*$/, "").trim();
+const headerList = (list) => (list.length > 0 ? JSON.stringify(list) : null);
+
 /** @type {Control} The headers of a request, which the API has as JSON in a string. */
 export const headers = {
   ...pairs("header", { isSecret: true }),
-  read(json) {
-    try {
-      return JSON.parse(json).map(headerRow);
-    } catch {
-      // There are none, or they are masked for a caller who cannot save the job.
-      return [];
-    }
-  },
-  write(rows) {
-    const lineOf = ({ name, value, line }) => {
-      const before = headerRow(line ?? "");
-      return before.name === name && before.value === value ? line : `${name}: ${value}`;
-    };
-    return filled(rows).length > 0 ? JSON.stringify(filled(rows).map(lineOf)) : null;
-  },
+  read: headerRows,
+  write: (rows) => headerList(filled(rows).map((row) => {
+    const before = headerRow(row.line ?? "");
+    const isKept = before.name === row.name && before.value === row.value;
+    return isKept ? row.line : `${headerName(row)}: ${row.value}`;
+  })),
   // A header may be repeated.
-  mistake: undefined,
+  mistake: (rows) => rows.some((row) => headerName(row).includes(":"))
+    && "The name of a header cannot contain a colon.",
+  parts: {
+    split: (json) => Map.groupBy(headerRows(json).map(({ line }) => line),
+      (line) => headerName(headerRow(line)).toLowerCase()),
+    join: (parts) => headerList(parts.flatMap(([, list]) => list)),
+  },
 };
 
 const SECRET_WAYS = { file: "File", env: "Variable", header: "Header" };
@@ -411,32 +470,35 @@ export const secrets = {
 };
 
 function paramCells(slot, row, change) {
-  const part = (name, label, placeholder) => h("input.edit-code", {
+  const part = (name, label, placeholder, more) => h("input.edit-code", {
     ...partAttributes(slot, `params.${row.name}.${name}`),
+    ...more,
     "aria-label": label,
     placeholder,
     value: asText(row[name]),
     oninput: onValue((typed) => change({ [name]: typed })),
   });
+  const isRequired = row.default === null;
   return h("div.edit-rule",
-    h("div.edit-pair", nameCell(row, change), part("default", "Default", "Default")),
+    h("div.edit-pair", nameCell(row, change), isRequired
+      ? part("default", "Default", "No default", { key: "none", disabled: true })
+      : part("default", "Default", "Default")),
     part("pattern", "Pattern", "Pattern, such as [0-9a-z-]+"),
     h("label.edit-inline",
-      tickBox(row.default === null, (isOn) => change({ default: isOn ? null : "" })),
+      tickBox(isRequired, (isOn) => change({ default: isOn ? null : "" })),
       "Each run must set it"));
 }
 
 const paramRows = (rows) => rows.map((row) => ({ ...row, value: row.default || row.pattern }));
 
-/** @type {Control} The parameters of a job. A PATCH removes a part only if that is null. */
+/** @type {Control} The parameters of a job. */
 export const params = {
   ...pairs("parameter"),
   read: (object) => Object.entries(object ?? {})
     .map(([name, parts], id) => ({ id, name, default: null, ...parts })),
-  write: (rows, before) => Object.fromEntries(filled(paramRows(rows)).map((row) => {
-    const parts = Object.entries({ default: row.default, pattern: row.pattern || null })
-      .filter(([part, text]) => text !== null || before?.[row.name]?.[part] !== undefined);
-    return [row.name, Object.fromEntries(parts)];
+  write: (rows) => Object.fromEntries(filled(paramRows(rows)).map((row) => {
+    const parts = Object.entries({ default: row.default, pattern: row.pattern || null });
+    return [row.name, Object.fromEntries(parts.filter(([, text]) => text !== null))];
   })),
   mistake: (rows) => pairs("parameter").mistake(paramRows(rows)),
   render: (slot) => itemList(slot, "parameter", { "Add parameter": { name: "", default: "" } },
@@ -490,6 +552,11 @@ export const recipients = {
     .map((rule) => Object.fromEntries(
       Object.entries(rule).filter(([part, value]) => part !== "id" && value !== ""))),
   brief: (rules) => (isSilent(rules) ? "none" : String(rules.length)),
+  parts: {
+    split: (rules) =>
+      Map.groupBy(rules ?? [], (rule) => kindsOf(rule).map((kind) => rule[kind]).join(", ")),
+    join: (parts) => parts.flatMap(([, rules]) => rules),
+  },
   render(slot) {
     const { state, set } = slot;
     const additions = {

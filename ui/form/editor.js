@@ -1,5 +1,8 @@
-// The state of the form for a job, and its requests. A stored job gets only the keys that the user
-// has changed.
+// The state of the form for a job, and its requests.
+//
+// An edit has one base: the version `stored`. The form and the text both show that version with the
+// changes of the user. Saving sends only these changes, and only if the job still has that version.
+// Nothing but `merge` moves the base.
 
 import { get, now, path, query, request } from "../base/api.js";
 import { $ } from "../base/dom.js";
@@ -8,10 +11,12 @@ import { quote } from "../base/text.js";
 import { dropDraft, keepDraft } from "../shell/drafts.js";
 import { notice } from "../shell/notice.js";
 import { draw } from "../shell/page.js";
+import { withLineEnds, zoneNames } from "./controls.js";
 import { allErrors, located } from "./errors.js";
 import {
-  FIELDS, definitionOf, difference, fieldAt, isSame, patched, schemaOf, valueOf, withEntries,
+  FIELDS, definitionOf, difference, fieldAt, isSame, schemaOf, valueOf, withEntries,
 } from "./fields.js";
+import { merged } from "./merge.js";
 
 const TYPING_MS = 250;
 const PREVIEWED_RUNS = 5;
@@ -22,6 +27,9 @@ const SUGGESTED_JOBS = 200;
 const NEW_JOB = { shell: true };
 // The agent chooses run_on by these keys, unless the user does.
 const PLACING_KEYS = ["parent_job", "rolling", "tags"];
+const RUN_ON = fieldAt("run_on");
+
+export const DELETED = "The job was deleted in the meantime. Save restores it with your changes.";
 
 const byField = (states) => new Map(FIELDS.filter(({ name }) => name in states)
   .map((field) => [field, states[field.name]]));
@@ -44,8 +52,9 @@ export class Editor {
     this.generation = 0;
     this.typingTimer = 0;
     this.isSaving = false;
+    // The Idempotency-Key of a save that has failed. The next change of the user removes it.
+    this.saveKey = null;
     this.reset();
-    this.untouched = this.states();
   }
 
   reset() {
@@ -63,9 +72,10 @@ export class Editor {
     this.visited = new Set();
     // Fields that do not matter for this job, but that the agent has complained about.
     this.revealed = new Set();
-    // What the form says about the draft that it began with.
+    // What the form says about the draft that it began with, or about the deletion of the job.
     this.restored = "";
     this.restart(source || {}, source ? {} : NEW_JOB);
+    this.untouched = this.states();
   }
 
   /** Fills all fields anew. */
@@ -82,11 +92,17 @@ export class Editor {
   }
 
   /** A draft has the job that it is based on, so that saving it notices later changes. */
-  updateDraft() {
-    const { stored, source, file, fileOfForm, origin: { address, title } } = this;
-    if (!this.isFileChanged() && isSame(this.states(), this.untouched)) return dropDraft(address);
+  draft() {
+    if (!this.isFileChanged() && isSame(this.states(), this.untouched)) return null;
+    const { stored, source, file, fileOfForm, origin: { title } } = this;
     const states = Object.fromEntries([...this.entered].map(([{ name }, state]) => [name, state]));
-    keepDraft(address, { title, stored, source, states, file, fileOfForm });
+    return { title, stored, source, states, file, fileOfForm };
+  }
+
+  updateDraft() {
+    const draft = this.draft();
+    if (draft) keepDraft(this.origin.address, draft);
+    else dropDraft(this.origin.address);
   }
 
   restore({ stored, source, states, file, fileOfForm }, restored) {
@@ -139,15 +155,17 @@ export class Editor {
   enter(field, state) {
     this.entered.set(field, state);
     this.visited.add(field);
+    if (field.name === "parent_job") this.suggestNames(state);
     this.checkSoon();
   }
 
   enterFile(file) {
-    this.file = file;
+    this.file = withLineEnds(file, this.fileOfForm);
     this.checkSoon();
   }
 
   checkSoon() {
+    this.saveKey = null;
     this.updateDraft();
     this.revision += 1;
     clearTimeout(this.typingTimer);
@@ -166,21 +184,43 @@ export class Editor {
     return this.file !== null && this.file !== this.fileOfForm;
   }
 
-  /** Sends the job, and returns the response. It never replaces a job that it does not edit. */
+  /** Sends a change of the base, or a new job. It never replaces a job that it does not edit. */
   async send(search, headers, definition = this.definition()) {
-    const file = this.isFileChanged() && { file: this.file };
-    const changes = this.stored && !file && this.changesTo(definition);
-    if (changes && this.entered.has(fieldAt("run_on")) && this.mayMove(definition)) {
-      changes.run_on = definition.run_on;
+    if (!this.stored) {
+      const body = this.isFileChanged() ? { file: this.file } : definition;
+      const options = { body, headers: { ...headers, "If-None-Match": "*" } };
+      return (await request("POST", `/jobs${search}`, options)).json();
     }
+    const body = this.changesTo(definition);
+    const isChosen = this.entered.has(RUN_ON) || this.isFileChanged();
+    if (isChosen && this.mayMove(definition)) body.run_on = definition.run_on;
     // Even a dry run may change both the user and the command only if it names the version.
-    const seen = changes && "run_as_user" in changes && { "If-Match": this.stored.tag };
-    const response = this.stored
-      ? await request(file ? "PUT" : "PATCH", path("jobs", this.stored.name) + search,
-        { body: file || changes, headers: seen || headers })
-      : await request("POST", `/jobs${search}`,
-        { body: file || definition, headers: { "If-None-Match": "*" } });
-    return response.json();
+    const options = { body, headers: headers ?? ("run_as_user" in body && this.ifUnchanged()) };
+    return (await request("PATCH", path("jobs", this.stored.name) + search, options)).json();
+  }
+
+  ifUnchanged() {
+    return this.stored && { "If-Match": this.stored.tag };
+  }
+
+  /** The job that the agent would make of a text. */
+  async readFile(file) {
+    if (!this.stored) return this.send("?dry-run");
+    const address = `${path("jobs", this.stored.name)}?dry-run`;
+    return (await request("PUT", address, { body: { file } })).json();
+  }
+
+  /** The definition of the form, with what the user has changed in the text. */
+  async wanted() {
+    const form = this.definition();
+    if (!this.isFileChanged()) return form;
+    const read = async (file) => definitionOf(await this.readFile(file), this.schema);
+    if (!this.stored) return read(this.file);
+    // Both texts are read in the same way, so what a file cannot express is no change. The agent
+    // may refuse the first one, if an earlier release has stored the job.
+    const [base, mine] =
+      await Promise.all([read(this.fileOfForm).catch(() => form), read(this.file)]);
+    return merged({ base, mine, theirs: form }).definition;
   }
 
   errorOf(failure) {
@@ -215,11 +255,14 @@ export class Editor {
     });
   }
 
-  /** Lists time zones and parent jobs. The lists are long, and few edits need them. */
-  async suggestNames() {
-    const jobs = await get(`/jobs?fields=name&_end=${SUGGESTED_JOBS}`).catch(() => []);
+  /** Lists time zones, and parent jobs with `part` in their names. Few edits need these lists. */
+  async suggestNames(part = "") {
+    this.namePart = part;
+    const wanted = { fields: "name", q: part.trim(), _end: SUGGESTED_JOBS };
+    const jobs = await get(`/jobs${query(wanted)}`).catch(() => []);
+    if (part !== this.namePart) return;
     this.names = {
-      zones: [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone]),
+      zones: zoneNames().map((zone) => [zone]),
       jobs: jobs.filter(({ name }) => name !== this.stored?.name).map(({ name }) => [name]),
     };
     draw();
@@ -246,21 +289,26 @@ export class Editor {
   /** Asks the agent about the schedule and, once the job has a name, about the job. */
   async check() {
     const { revision } = this;
-    const definition = this.definition();
-    const hasName = this.isFileChanged() || definition.name;
-    const [times, job] = await Promise.allSettled([
-      definition.schedule && this.file === null ? this.explain(definition) : null,
-      hasName && this.maySave() ? this.send("?dry-run&fields=next,warnings,run_on") : null,
+    // Only the agent can read the text.
+    const [text] = await Promise.allSettled([this.isFileChanged() && this.readFile(this.file)]);
+    const definition = text.value ? definitionOf(text.value, this.schema) : this.definition();
+    const asks = !this.isFileChanged() && definition.name && this.maySave();
+    const [times, form] = await Promise.allSettled([
+      definition.schedule && !text.reason ? this.explain(definition) : null,
+      asks ? this.send("?dry-run&fields=next,warnings,run_on") : null,
     ]);
+    const job = text.value === false ? form : text;
     if (revision !== this.revision) return;
     const refusals = job.reason ? await this.errorsOf(job.reason) : [];
     if (revision !== this.revision) return;
     if (times.reason) refusals.push(this.errorOf(times.reason));
-    this.checked = { schedule: times.value, job: job.value };
+    this.checked = { schedule: times.value, job: job.value, ofText: text.value && definition };
     this.setErrors([...this.mistakes(), ...refusals]);
   }
 
   isCheckStale() {
+    // A check would replace the error of a save.
+    if (this.saveKey) return false;
     return this.errors.some(({ isTransient }) => isTransient)
       || now() - Date.parse(this.checked.schedule?.times[0]) > PREVIEW_STALE_MS;
   }
@@ -299,6 +347,7 @@ export class Editor {
 
   /** Runs an action of the user, unless the form has a mistake, and shows what goes wrong. */
   async attempt(action) {
+    if (this.isSaving) return;
     this.cancelCheck();
     const { revision } = this;
     const errors = this.mistakes();
@@ -320,51 +369,103 @@ export class Editor {
     const { revision } = this;
     if (this.file === null) {
       const isBlank = isSame(this.source, {}) && this.visited.size === 0;
-      const { file } = isBlank ? { file: "" } : await this.send("?dry-run&fields=file");
+      const job = isBlank ? { file: "" } : await this.sendToBase("?dry-run&fields=file");
       if (revision !== this.revision) return;
-      this.file = file;
-      this.fileOfForm = file;
+      if (!job) return this.turnAfterChange();
+      this.file = job.file;
+      this.fileOfForm = job.file;
     } else {
-      const job = this.isFileChanged() && await this.send("?dry-run");
+      const definition = await this.wanted();
       if (revision !== this.revision) return;
-      if (job) this.restart(definitionOf(job, this.schema));
-      this.file = null;
+      this.closeFile(definition);
     }
     this.errors = [];
-    this.updateDraft();
-    draw();
-    await this.check();
+    this.checkSoon();
+  }
+
+  /** The agent can write only its newest version as text, so the base must move there first. */
+  async turnAfterChange() {
+    const { revision } = this;
+    await this.readTheirs();
+    const isClear = this.theirs && !this.comparison().parts.some(({ isConflict }) => isConflict);
+    if (!isClear || revision !== this.revision) return this.showTheirs();
+    this.merge();
+    await this.turn();
+  }
+
+  closeFile(definition) {
+    if (this.isFileChanged()) this.restartAt(definition, this.mayMove(definition));
+    this.file = null;
+  }
+
+  /** Like `restart`. `isPlaced` says whether the user has chosen the nodes of the job. */
+  restartAt(definition, isPlaced) {
+    this.restart(definition, isPlaced ? { run_on: RUN_ON.control.read(definition.run_on) } : {});
+  }
+
+  /** Like `send`, but returns null if the job no longer has the version of the base. */
+  sendToBase(search, headers, definition) {
+    return this.send(search, { ...headers, ...this.ifUnchanged() }, definition)
+      .catch((failure) => (failure.status === 412 && this.stored ? null : Promise.reject(failure)));
   }
 
   async save() {
-    if (this.isSaving) return;
+    const button = $("edit-save");
+    // With the same key, the agent repeats its response to a request that it has carried out.
+    this.saveKey ??= crypto.getRandomValues(new Uint32Array(4)).join("-");
     this.isSaving = true;
+    this.setErrors([]);
     try {
-      const job = await this.send("", this.stored && { "If-Match": this.stored.tag });
-      dropDraft(this.origin.address);
-      notice(`${job.name} is saved.`, `bellwether job show ${quote(job.name)}`);
-      location.hash = path("jobs", job.name);
-    } catch (failure) {
-      if (failure.status !== 412 || !this.stored) throw failure;
-      const theirs = await get(path("jobs", this.stored.name));
-      // Only the form knows which keys were changed.
-      if (this.file !== null) await this.turn();
-      this.theirs = theirs;
-      draw();
-      $("edit-conflict")?.focus();
-      this.check();
-    } finally {
+      const definition = this.stored ? await this.wanted() : this.definition();
+      // A request with a key makes a new version even if it changes nothing.
+      const isEmpty = this.stored && isSame(this.changesTo(definition), {});
+      const headers = isEmpty ? {} : { "Idempotency-Key": this.saveKey };
+      const job = await this.sendToBase("", headers, definition);
+      if (job) {
+        dropDraft(this.origin.address);
+        notice(`${job.name} is saved.`, `bellwether job show ${quote(job.name)}`);
+        if (button.isConnected) location.hash = path("jobs", job.name);
+        return;
+      }
+      this.closeFile(definition);
+      await this.readTheirs();
       this.isSaving = false;
+      this.showTheirs();
+    } catch (failure) {
+      this.isSaving = false;
+      draw();
+      button.focus();
+      throw failure;
     }
   }
 
-  /** Applies the changes of this user to the job of the other one. */
-  merge() {
-    const mine = this.changesTo(this.definition());
-    this.stored = this.theirs;
-    this.theirs = null;
-    this.restored = "";
-    this.restart(patched(definitionOf(this.stored, this.schema), mine));
+  /** Reads what has become of the job. If it was deleted, the form goes on as that of a new one. */
+  async readTheirs() {
+    this.theirs = await get(path("jobs", this.stored.name))
+      .catch((failure) => (failure.status === 404 ? null : Promise.reject(failure)));
+    if (this.theirs) return;
+    this.stored = null;
+    this.restored = DELETED;
+  }
+
+  showTheirs() {
+    this.checkSoon();
+    ($("edit-conflict") ?? $("edit-draft"))?.focus();
+  }
+
+  comparison(keepsMine) {
+    const [base, theirs] = [this.stored, this.theirs].map((job) => definitionOf(job, this.schema));
+    return merged({ base, mine: this.definition(), theirs }, keepsMine);
+  }
+
+  /** Makes the job of the other user the base, and applies the changes of this one to it. */
+  merge(keepsMine) {
+    const { definition } = this.comparison(keepsMine);
+    const isPlaced = this.entered.has(RUN_ON);
+    const source = definitionOf(this.theirs, this.schema);
+    this.origin = { ...this.origin, source, stored: this.theirs };
+    this.reset();
+    this.restartAt(definition, isPlaced);
     this.checkSoon();
     $("edit-save")?.focus();
   }

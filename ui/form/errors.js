@@ -63,7 +63,7 @@ export function located({ message, detail, field: key, parameter, line, column, 
   if (!field || line) return { message, isTransient: status === 0 || status >= 500 };
   const clause = reworded(detail ?? message.replace(/^\w+: /, ""));
   const text = field.path === wrongPath ? clause : `${labelOf(wrongPath)}: ${clause}`;
-  return { field, wrongPath, message: sentence(text), column };
+  return { field, wrongPath, message: sentence(field.control.reword?.(text) ?? text), column };
 }
 
 /**

@@ -82,7 +82,7 @@ export const GROUPS = [
     title: "Timing",
     about: "Time zone, parent job, dates, disabling",
     fields: [
-      field("timezone", "Time zone", controls.text({ suggest: ({ names }) => names.zones })),
+      field("timezone", "Time zone", controls.timeZone),
       field("parent_job", "Parent job", controls.text({ suggest: ({ names }) => names.jobs }),
         { empty: "None", hint: "It starts this job, in place of the schedule." }),
       field("parent_on", "Start when the parent", select({
@@ -234,8 +234,9 @@ export const GROUPS = [
 /** @type {Field[]} */
 export const FIELDS = [...ESSENTIALS, ...GROUPS.flatMap(({ fields }) => fields)];
 
-// A PATCH changes these objects part by part, and replaces all other values.
-const MERGED_KEYS = ["env", "executor_config", "limits", "metadata", "params", "secrets", "tags"];
+/** A PATCH changes these objects part by part, and replaces all other values. */
+export const MERGED_KEYS =
+  ["env", "executor_config", "limits", "metadata", "params", "secrets", "tags"];
 // What Dkron's `executor_config` repeats of other keys.
 const REPEATED = ["command", "cwd", "env", "mem_limit", "payload", "shell", "su", "timeout"];
 
@@ -255,7 +256,7 @@ const only = (object, isKept) =>
  * @returns {object}
  */
 export const definitionOf = (job, schema) => ({
-  ...only(job, (key) => key in schema),
+  ...only(job, (key) => key in schema && key !== "zone"),
   timezone: job.zone ?? job.timezone,
   executor_config: only(job.executor_config, (key) => !REPEATED.includes(key)),
 });
@@ -311,7 +312,9 @@ export function withEntries(source, entered, isShown) {
  */
 export function withValue(definition, path, value) {
   const [key, part] = path.split(".");
-  return part ? patched(definition, { [key]: { [part]: value } }) : { ...definition, [key]: value };
+  if (!part) return { ...definition, [key]: value };
+  const parts = { ...definition[key], [part]: value };
+  return { ...definition, [key]: only(parts, (_, inner) => inner !== null) };
 }
 
 /** The entries of `after` that differ from `before`, and null for those that it lacks. */
@@ -329,33 +332,15 @@ function changedEntries(before, after) {
 export const difference = (before, after) => Object.fromEntries(
   changedEntries(before, after).flatMap(([key, value]) => {
     if (!MERGED_KEYS.includes(key)) return [[key, value]];
-    const parts = changedEntries(before[key], value);
+    const parts = changedEntries(before[key], value).map(([name, part]) =>
+      // A parameter keeps the parts that are not named.
+      [name, key === "params" && part ? { default: null, pattern: null, ...part } : part]);
     return parts.length > 0 ? [[key, Object.fromEntries(parts)]] : [];
   }));
-
-/**
- * What the agent makes of a definition and the body of a PATCH.
- * @type {(definition: object, patch: object) => object}
- */
-export function patched(definition, patch) {
-  const merged = Object.entries(patch).map(([key, value]) => [key, MERGED_KEYS.includes(key)
-    ? only({ ...definition[key], ...value }, (_, part) => part !== null)
-    : value]);
-  return { ...definition, ...Object.fromEntries(merged) };
-}
-
-/**
- * The values in the body of a PATCH, by paths such as "env.PATH".
- * @type {(patch: object) => Map<string, any>}
- */
-export const byPath = (patch) => new Map(Object.entries(patch).flatMap(([key, value]) =>
-  (MERGED_KEYS.includes(key)
-    ? Object.entries(value).map(([part, inner]) => [`${key}.${part}`, inner])
-    : [[key, value]])));
 
 /**
  * The field that has the value at a path such as "limits.nice" or "notify[0].mail".
  * @type {(path: string) => Field | undefined}
  */
 export const fieldAt = (path) => FIELDS.find((field) => field.path === path)
-  ?? FIELDS.find((field) => field.path === path.match(/^\w*/)[0]);
+  ?? FIELDS.find((field) => path.replace("[", ".").startsWith(`${field.path}.`));

@@ -1,10 +1,11 @@
 // What the form for a job shows beside its fields: what saving would do, and what is in its way.
 
 import { now } from "../base/api.js";
+import { differences } from "../base/changes.js";
 import { h } from "../base/dom.js";
 import { away, count, ownZone } from "../base/text.js";
 import { inWords, labelOf } from "./errors.js";
-import { byPath, fieldAt, isSame } from "./fields.js";
+import { fieldAt, isSame } from "./fields.js";
 
 const DAY = { weekday: "short", day: "numeric", month: "short", year: "numeric" };
 const CLOCK = { hour: "2-digit", minute: "2-digit", second: "2-digit" };
@@ -107,31 +108,41 @@ export function preview(checked, definition, zone, stored) {
 
 /**
  * Compares the changes of two users who have edited the same version of a job.
- * @param {object} mine The body of a PATCH.
- * @param {object} theirs The same for the change that is stored.
- * @param {() => void} merge
+ * @param {import("./merge.js").Part[]} parts
+ * @param {(keepsMine: (path: string) => boolean) => void} merge
  * @returns {Element}
  */
-export function conflict(mine, theirs, merge) {
-  const sides = [byPath(mine), byPath(theirs)];
-  const cell = (side, path) => {
-    if (!side.has(path)) return h("td.edit-quiet", "unchanged");
-    const value = side.get(path) ?? "";
-    if (value === "") return h("td.edit-quiet", "removed");
-    const text = typeof value === "string" ? value : JSON.stringify(value);
-    return h("td.edit-code",
-      fieldAt(path)?.control.isSecret ? h("details", h("summary", "Show"), text) : text);
+export function conflict(parts, merge) {
+  const onsubmit = (event) => {
+    event.preventDefault();
+    const choices = new FormData(event.target);
+    merge((path) => choices.get(`keep ${path}`) === "mine");
   };
-  const isClash = (path) =>
-    sides.every((side) => side.has(path)) && !isSame(...sides.map((side) => side.get(path)));
-  const paths = [...new Set(sides.flatMap((side) => [...side.keys()]))];
-  return h("section.edit-conflict",
+  const rows = parts.toSorted((one, other) => other.isConflict - one.isConflict);
+  return h("form.edit-conflict", { key: "conflict", onsubmit },
     h("h2", { id: "edit-conflict", tabindex: -1 }, "This job was changed concurrently"),
-    h("p", "Nothing is saved yet. Merge the two changes, check the form, and save again."),
+    h("p", "Nothing is saved yet. ", rows[0]?.isConflict && "Choose a side in each conflict. ",
+      "Merge the two changes, check the form, and save again."),
     h("table",
       h("thead", h("tr", ["Field", "Yours", "Stored now"].map((head) => h("th", head)))),
-      h("tbody", paths.map((path) => h("tr", { key: path },
-        h("th", { scope: "row" }, labelOf(path), isClash(path) && h("b", " conflict")),
-        sides.map((side) => cell(side, path)))))),
-    h("button", { type: "button", onclick: merge }, "Merge, keeping my changes"));
+      h("tbody", rows.map((part) => h("tr", { key: part.path },
+        h("th", { scope: "row" }, labelOf(part.path), " ", part.isConflict && h("b", "conflict")),
+        sideOf(part, "mine", "Keep yours"), sideOf(part, "theirs", "Keep stored"))))),
+    h("button", "Merge"));
+}
+
+function sideOf(part, side, label) {
+  const choice = { type: "radio", name: `keep ${part.path}`, value: side, required: true };
+  return h("td", part.isConflict && h("label.edit-inline", h("input", choice), label),
+    changeOf(part, part[side]));
+}
+
+function changeOf({ path, base }, value) {
+  if (isSame(base, value)) return h("span.edit-quiet", "unchanged");
+  if ((value ?? "") === "") return h("span.edit-quiet", "removed");
+  const text = [value].flat().map((one) => (typeof one === "string" ? one : JSON.stringify(one)));
+  const shown = typeof base === "string" && base.includes("\n")
+    ? differences([{ key: "Lines", old: base, new: value }])
+    : h("div.edit-code", text.join("\n"));
+  return fieldAt(path)?.control.isSecret ? h("details", h("summary", "Show"), shown) : shown;
 }

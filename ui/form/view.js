@@ -7,8 +7,8 @@ import { get, path, query } from "../base/api.js";
 import { h } from "../base/dom.js";
 import { banner } from "../base/states.js";
 import { count, quote } from "../base/text.js";
-import { dropDraft, readDraft } from "../shell/drafts.js";
-import { Editor } from "./editor.js";
+import { dropDraft, keepDraft, readDraft } from "../shell/drafts.js";
+import { DELETED, Editor } from "./editor.js";
 import {
   ESSENTIALS, FIELDS, GROUPS, defaultOf, definitionOf, fieldAt, isSame, schemaOf,
 } from "./fields.js";
@@ -60,14 +60,9 @@ async function loadEditor(name, from, title) {
   const editor = new Editor(schema, { address, title, source, stored: name ? job : null });
   // The words for a schedule end with its time zone.
   editor.defaultZone = daily.text.split(" ").at(-1);
-  const original = from && readDraft(addressOf(from));
   if (draft) {
     editor.restore({ ...draft, stored: job && draft.stored },
-      `Your unsaved changes were restored.${sinceDraft(draft, job)}`);
-  } else if (original) {
-    const file = original.file === original.fileOfForm ? null : original.file;
-    editor.restore({ ...original, stored: null, source: { ...original.source, name: "" }, file },
-      `This duplicate has your unsaved changes to ${from}.`);
+      draft.note ?? `Your unsaved changes were restored.${sinceDraft(draft, job)}`);
   }
   return editor;
 }
@@ -76,25 +71,44 @@ function sinceDraft({ stored }, job) {
   if (!stored || stored.version === job?.version) return "";
   return job
     ? " The job was changed in the meantime; Save shows both changes first."
-    : " The job was deleted in the meantime; Save creates it again.";
+    : ` ${DELETED}`;
+}
+
+// The changes are meant for the duplicate, and must not wait in the form of the original.
+function moveDraftToDuplicate(editor) {
+  const draft = editor.draft();
+  if (!draft) return;
+  const { name } = editor.stored;
+  keepDraft(addressOf(null, name), {
+    ...draft,
+    title: `Duplicate ${name}`,
+    note: `This duplicate has your unsaved changes to ${name}.`,
+    stored: null,
+    source: { ...draft.source, name: "" },
+    file: editor.isFileChanged() ? draft.file : null,
+  });
+  dropDraft(editor.origin.address);
 }
 
 function renderEditor(editor) {
   const definition = editor.definition();
-  const { theirs, schema, file, stored } = editor;
+  const { theirs, file, stored, checked, isSaving } = editor;
   const zone = editor.zoneOf(definition);
   const shown = (fields) => fields.filter((field) => editor.isShown(field, definition));
+  const previewed = (editor.isFileChanged() && checked.ofText) || definition;
   const onsubmit = (event) => {
     event.preventDefault();
     if (editor.maySave()) editor.attempt(() => editor.save());
   };
   return [
-    editor.restored && h("div.edit-draft", { key: "draft", role: "status" },
+    editor.restored && h("div.edit-draft",
+      { key: "draft", id: "edit-draft", role: "status", tabindex: -1, inert: isSaving },
       banner("warning", h("div.tools", editor.restored,
         h("button", { onclick: () => editor.discard() }, "Discard changes")))),
-    theirs && file === null && conflict(editor.changesTo(definition),
-      editor.changesTo(definitionOf(theirs, schema)), () => editor.merge()),
-    h("form.edit", { key: editor.generation, autocomplete: "off", novalidate: true, onsubmit },
+    theirs && conflict(editor.comparison().parts, (keepsMine) => editor.merge(keepsMine)),
+    // What is typed during a save would be lost.
+    h("form.edit",
+      { key: editor.generation, autocomplete: "off", novalidate: true, inert: isSaving, onsubmit },
       h("div.edit-main",
         file === null
           ? h("div.edit-essentials", { key: "essentials" },
@@ -103,7 +117,7 @@ function renderEditor(editor) {
         renderActions(editor),
         file === null && h("div.edit-groups", { key: "groups" }, GROUPS.map((group) =>
           renderGroup(editor, { ...group, fields: shown(group.fields) }, zone)))),
-      file === null && preview(editor.checked, definition, zone, stored)),
+      preview(checked, previewed, editor.zoneOf(previewed), stored)),
   ];
 }
 
@@ -130,15 +144,19 @@ function renderActions(editor) {
   const wrong = FIELDS.filter((field) => errorAt(editor, field) && isAtField({ field }));
   const back = `#${stored ? path("jobs", stored.name) : "/jobs"}`;
   return h("div.edit-actions", { key: "actions" },
-    h("button.main", { id: "edit-save" }, "Save"),
+    h("button.main", { id: "edit-save" }, editor.isSaving ? "Saving…" : "Save"),
     h("a.button", { href: back, onclick: () => dropDraft(editor.origin.address) }, "Cancel"),
     h("button", { type: "button", onclick: () => editor.attempt(() => editor.turn()) },
       file === null ? "As text" : "As a form"),
-    stored && h("a.button", { href: addressOf(null, stored.name) }, "Duplicate"),
+    stored && h("a.button",
+      { href: addressOf(null, stored.name), onclick: () => moveDraftToDuplicate(editor) },
+      "Duplicate"),
     wrong.length > 1 && h("p.edit-error", { key: "all" },
       `${count(wrong.length, "error")}: ${labelsOf(wrong)}`),
-    errors.filter((error) => !isAtField(error)).map(({ field, message }) =>
-      h("p.edit-error", { role: "alert" }, field && `${field.label}: `, message)));
+    errors.filter((error) => !isAtField(error)).map(({ field, message, isTransient }) =>
+      h("p.edit-error", { role: "alert" },
+        editor.saveKey && h("b", isTransient ? "Not saved, or not confirmed. " : "Not saved. "),
+        field && `${field.label}: `, message)));
 }
 
 const errorAt = ({ errors }, field) => errors.find((error) => error.field === field);

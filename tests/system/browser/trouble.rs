@@ -1,6 +1,6 @@
 //! What people see when something is wrong.
 
-use super::driver::{Browser, Tab};
+use super::driver::Browser;
 use super::proxy::Proxy;
 use super::{TROUBLE, add_job, open, restore_job};
 use crate::common::Agent;
@@ -101,38 +101,6 @@ fn the_page_says_who_could_not_be_told() {
         let is_fitting = "document.documentElement.scrollWidth <= 360";
         assert_eq!(tab.eval(is_fitting), true, "{view}");
     }
-}
-
-#[test]
-fn the_second_of_two_editors_sees_what_the_first_has_saved() {
-    let Some(browser) = Browser::start() else { return };
-    let agent = Agent::start();
-    add_job(&agent, "backup", json!({"command": "true"}));
-    let edit = |owner: &str| {
-        let tab = open(&browser, &agent, "#/jobs/backup/edit");
-        tab.wait("document.querySelector('[name=owner]')");
-        tab.eval("document.querySelectorAll('details').forEach((one) => { one.open = true; })");
-        tab.eval("document.querySelector('[name=owner]').focus()");
-        tab.write(owner);
-        tab
-    };
-    let first = edit("ann");
-    let second = edit("ben");
-    let save = |tab: &Tab<'_>| {
-        tab.eval("document.querySelector('form.edit button.main').click()");
-    };
-    save(&first);
-    first.wait("location.hash === '#/jobs/backup'");
-    save(&second);
-    second.sees("This job was changed concurrently");
-    second.sees("ann");
-    let owner = || agent.get("/v1/jobs/backup").json()["owner"].clone();
-    assert_eq!(owner(), "ann");
-    second.eval("document.querySelector('section button').click()");
-    second.wait("!document.body.innerText.includes('meanwhile')");
-    save(&second);
-    second.wait("location.hash === '#/jobs/backup'");
-    assert_eq!(owner(), "ben");
 }
 
 #[test]

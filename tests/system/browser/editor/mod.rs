@@ -1,6 +1,9 @@
 //! The editor of a job, as a form and as text.
 
+mod concurrent;
 mod input;
+mod random;
+mod saving;
 mod versions;
 
 use super::driver::{Browser, Tab};
@@ -26,6 +29,15 @@ fn fill(tab: &Tab<'_>, name: &str, text: &str) {
     tab.wait(&field);
     let event = "new Event('input', {bubbles: true})";
     tab.eval(&format!("{field}.value = {}; {field}.dispatchEvent({event})", json!(text)));
+}
+
+/// Replaces the last `old` in a field.
+#[track_caller]
+fn replace(tab: &Tab<'_>, name: &str, old: &str, new: &str) {
+    let text = value(tab, name);
+    let parts = text.as_str().and_then(|text| text.rsplit_once(old));
+    let (before, after) = parts.unwrap_or_else(|| panic!("{old:?} is not in {text}"));
+    fill(tab, name, &format!("{before}{new}{after}"));
 }
 
 /// Clicks a checkbox, a radio button or a button without a text.
@@ -481,7 +493,7 @@ fn hostile_text_stays_text_in_fields_errors_and_conflicts() {
     tab.sees(&format!("Metadata ({SHOWN})"));
     assert_eq!(tab.eval("document.querySelectorAll('main img').length"), 0);
     check_looks(&tab, "conflict");
-    click(&tab, "Merge, keeping my changes");
+    click(&tab, "Merge");
     let metadata = json!({"set": HOSTILE, "__proto__": "mine", HOSTILE: HOSTILE});
     assert_eq!(save(&tab, &agent, "job")["metadata"], metadata);
 }
@@ -547,7 +559,7 @@ fn a_new_job_can_be_pasted_as_text() {
     agent.unix().request("PATCH", "/v1/jobs/backup", Some(r#"{"owner":"ann"}"#)).expect(201);
     click(&tab, "Save");
     tab.sees("This job was changed concurrently");
-    click(&tab, "Merge, keeping my changes");
+    click(&tab, "Merge");
     tab.wait("!document.body.innerText.includes('changed concurrently')");
     click(&tab, "Save");
     tab.wait("location.hash === '#/jobs/backup'");
