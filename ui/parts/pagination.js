@@ -15,8 +15,13 @@ import { count } from "../base/text.js";
 export function pages(total, first, size, noun, address) {
   const link = (start, text) => h("a.button", { key: text, href: address({ start }) }, text);
   const [from, to] = [first + 1, Math.min(total, first + size)].map((n) => n.toLocaleString("en"));
-  return total > first && h("nav.tools", { "aria-label": "Pages" },
-    h("span.off", total > size && `${from}–${to} of `, count(total, noun)),
+  const bar = (...children) => h("nav.tools", { "aria-label": "Pages" }, children);
+  if (first >= total) {
+    const last = Math.max(0, Math.ceil(total / size) - 1) * size;
+    return first > 0
+      && bar(h("span.off", "The list ends before this page."), link(last, "Last page"));
+  }
+  return bar(h("span.off", total > size && `${from}–${to} of `, count(total, noun)),
     first > 0 && link(Math.max(0, first - size), "Previous"),
     first + size < total && link(first + size, "Next"));
 }

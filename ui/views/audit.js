@@ -3,9 +3,9 @@
 import { brokenOff, query, request } from "../base/api.js";
 import { differences } from "../base/changes.js";
 import { choices, form, h, input, joined, select, table } from "../base/dom.js";
-import { mark } from "../base/states.js";
-import { count, full, jobLink, options, ownZone, time, words } from "../base/text.js";
-import { inOwnZone, periodFields } from "./runs.js";
+import { banner, mark } from "../base/states.js";
+import { count, full, jobLink, options, ownZone, sentence, time, words } from "../base/text.js";
+import { inOwnZone, periodFields, trimmed } from "./runs.js";
 
 const PAGE_SIZE = 50;
 /** One request searches only a part of the log. A page makes at most so many. */
@@ -35,7 +35,8 @@ const LOGS = {
  * @param {object} parameters of the address
  * @returns {import("../shell/page.js").View}
  */
-export function auditView({ log: wanted, before, who, job, action, since, until }) {
+export function auditView(parameters) {
+  const { log: wanted, before, who, job, action, since, until } = trimmed(parameters);
   const log = Object.hasOwn(LOGS, wanted) ? wanted : "changes";
   const filters = { who, job, action, since, until };
   const address = (changed) => `#/audit${query({ log, ...filters, ...changed })}`;
@@ -46,23 +47,31 @@ export function auditView({ log: wanted, before, who, job, action, since, until 
     command: inOwnZone(`bellwether audit${options({ log, user: who, job, action, since, until })}`,
       since, until),
     async load() {
-      // A search is costly, so it is repeated only if the log has grown.
-      const { last } = await readEntries(log, { before: Number.MAX_SAFE_INTEGER, count: 1 });
-      if (!page || (page.last !== last && !before)) {
-        page = { ...await readPage(log, filters, before ?? Number.MAX_SAFE_INTEGER), last };
+      // Each refusal would be an entry in the log.
+      if (page?.mistake) return page;
+      try {
+        // A search is costly, so it is repeated only if the log has grown.
+        const { last } = await readEntries(log, { job, before: 1, count: 1 });
+        if (!page || (page.last !== last && !before)) {
+          page = { ...await readPage(log, filters, before ?? Number.MAX_SAFE_INTEGER), last };
+        }
+      } catch (failure) {
+        if (![400, 403].includes(failure.status) || failure.isSignedOff) throw failure;
+        page = { entries: [], mistake: failure.message };
       }
       return page;
     },
     tools: () => choices("Logs", Object.entries(LOGS).map(([name, { label }]) =>
       [label, address({ log: name, action: "" }), name === log])),
-    render: ({ entries, next }, { name: node }) => [
+    render: ({ entries, next, mistake }, { name: node }) => [
       form((values) => { location.hash = address(values); },
         input("who", "User or address", who), input("job", "Job", job),
         actions.length > 0 && select("action", "Action", [["", "Any"], ...actions], action),
         periodFields(since, until), h("button", "Filter")),
       LOGS[log].isOwn
         && h("p.off", `Each node has its own entries. These are those of ${node}.`),
-      h("div.card", entries.length ? entryTable(entries) : h("p.empty",
+      mistake && banner("warning", sentence(mistake)),
+      !mistake && h("div.card", entries.length ? entryTable(entries) : h("p.empty",
         next ? "No matching entries in this part of the log." : "No matching entries.",
         job && " The filter takes the full name of one job. For a group, add a host: NAME.HOST.")),
       h("nav.tools", { "aria-label": "Pages" },

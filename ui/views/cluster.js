@@ -53,7 +53,7 @@ export function clusterView({ start }) {
       health.voters?.under_way
         && banner("waiting", `The voters are changing to ${health.voters.wanted.join(", ")}.`),
       card("Nodes", null, nodeTable(nodes.slice(first, first + PAGE_SIZE), health.voters, runs)),
-      nodes.length > PAGE_SIZE
+      (nodes.length > PAGE_SIZE || first > 0)
         && pages(nodes.length, first, PAGE_SIZE, "node", (page) => `#/nodes${query(page)}`),
       locks && lockCard(locks, runs),
       suspensions.value?.length > 0 && suspensionCard(suspensions.value),

@@ -1,8 +1,8 @@
 // The runs of all jobs, newest first. The URL has the filters, so it can be kept or sent.
 
 import { get, getOptional, query } from "../base/api.js";
-import { choices, form, h, input, joined } from "../base/dom.js";
-import { filterText, selectors } from "../base/filter.js";
+import { card, choices, form, h, input, joined } from "../base/dom.js";
+import { callbackFilter, filterText, hasCallbackFilter, selectors } from "../base/filter.js";
 import { FAILED_STATES, OPEN_STATES, UNDONE_STATES, banner, isOpen } from "../base/states.js";
 import {
   count, jobLink, moment, options, ownZone, quote, runPath, sentence, short,
@@ -12,6 +12,7 @@ import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { background, draw } from "../shell/page.js";
 
 const PAGE_SIZE = 50;
+const CALLS_SHOWN = 5;
 const SUGGESTED_MAX = 10;
 const INCIDENT_KINDS = ["failed", "lost", "missed"];
 const INCIDENT_STATES = "open,recovered,acknowledged,ended";
@@ -31,7 +32,8 @@ const STATE_OPTIONS = { all: "", [FAILED_STATES]: " --failed", [OPEN_STATES]: " 
  * @param {object} parameters of the address
  * @returns {import("../shell/page.js").View}
  */
-export function runsView({ state = "all", before, job, node, since, until }) {
+export function runsView(parameters) {
+  const { state = "all", before, job, node, since, until } = trimmed(parameters);
   const q = filterText();
   const filters = { state, q, job, node, since, until };
   const address = (changed) => `#/runs${query({ ...filters, ...changed })}`;
@@ -48,19 +50,24 @@ export function runsView({ state = "all", before, job, node, since, until }) {
   const incidents = background(() =>
     getOptional(`/incidents${query({ state: INCIDENT_STATES, ...shared })}`));
   const command = filteredCommand(`bellwether runs${job ? ` ${quote(job)}` : ""}`) + selection;
+  const read = (more) =>
+    get(`/executions${query({ ...filters, ...shared, ...more })}&${RUN_FIELDS}`);
+  // The calls to one broken receiver would bury the runs of all other jobs.
+  const hasCallsApart = state !== "all" && !job && !hasCallbackFilter(q);
   return {
     title: "Runs",
     command: inOwnZone(command, since, until),
-    isLive: ({ runs }) => runs.some(isOpen),
-    load: () => get(
-      `/executions${query({ ...filters, ...shared, before, _end: PAGE_SIZE })}&${RUN_FIELDS}`)
-      .then((runs) => {
-        if (kinds.length > 0) incidents.poll(INCIDENTS_MAX_AGE_MS);
-        return !runs.length && q ? explainEmptiness(q) : { runs };
-      }, (failure) => explainMistake(failure, job)),
+    isLive: ({ runs, calls = [] }) => [...runs, ...calls].some(isOpen),
+    load: () => Promise.all([
+      read({ before, _end: PAGE_SIZE, ...(hasCallsApart && { kind: "job" }) }),
+      hasCallsApart && !before ? read({ kind: "callback", _end: CALLS_SHOWN + 1 }) : [],
+    ]).then(([runs, calls]) => {
+      if (kinds.length > 0) incidents.poll(INCIDENTS_MAX_AGE_MS);
+      return !runs.length && !calls.length && q ? explainEmptiness(q) : { runs, calls };
+    }, (failure) => explainMistake(failure, job)),
     tools: () => choices("States", STATES.map(([label, value]) =>
       [label, address({ state: value }), value === state])),
-    render({ runs, mistake, similar }) {
+    render({ runs, calls = [], mistake, similar }) {
       if (!runs.some((run) => run.group <= newest)) newest = null;
       newest ??= runs.length ? Math.max(...runs.map((run) => run.group)) : null;
       const shown = runs.filter((run) => run.group <= newest);
@@ -77,16 +84,25 @@ export function runsView({ state = "all", before, job, node, since, until }) {
             h("a", { href: address({ job: name }) }, name)), ", "),
           similar.total > similar.length && ` and ${similar.total - similar.length} more`]),
         !mistake && incidents.value && droppedRuns(incidents.value, kinds, node),
-        !mistake
+        !mistake && (runs.length > 0 || !calls.length)
           && h("div.card", runs.length ? runTable(shown) : h("p.empty", "No matching runs.")),
         h("nav.tools", { "aria-label": "Pages" },
           before && h("a.button", { key: "newest", href: address({}) }, "Newest"),
           runs.length === PAGE_SIZE
             && h("a.button", { key: "older", href: address({ before: runs.at(-1).id }) }, "Older")),
+        calls.length > 0 && callCard(calls, address({ q: callbackFilter({}) })),
       ];
     },
   };
 }
+
+/**
+ * The parameters of an address without the spaces that a pasted name often has.
+ * @param {Object<string, string>} parameters
+ * @returns {Object<string, string>}
+ */
+export const trimmed = (parameters) =>
+  Object.fromEntries(Object.entries(parameters).map(([name, value]) => [name, value.trim()]));
 
 /**
  * A command that reads the times of a filter in the zone of the browser, as the page does.
@@ -108,6 +124,10 @@ export const periodFields = (since, until) => [
   input("since", "Since", since, { placeholder: "yesterday 22:00" }),
   input("until", "Until", until, { placeholder: "2h" }),
 ];
+
+const callCard = (calls, href) => card("Callbacks",
+  calls.length > CALLS_SHOWN && h("a", { href }, "All calls"),
+  runTable(calls.slice(0, CALLS_SHOWN)));
 
 function droppedRuns(incidents, kinds, node) {
   // Of several runs on any node, an incident knows only the node of the last one.

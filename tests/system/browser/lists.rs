@@ -1,8 +1,12 @@
 //! The filters of the lists of jobs and of the audit log, and the list of problems.
 
+use super::access::inspect;
 use super::driver::Browser;
-use super::{add_job, open, run_to_end};
-use crate::common::Agent;
+use super::{TROUBLE, add_job, open, run_to_end};
+use crate::callbacks::callback;
+use crate::callbacks::receiver::Receiver;
+use crate::common::{Agent, DEADLINE, wait_until};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 #[test]
@@ -55,6 +59,59 @@ fn the_audit_log_is_filtered_and_paged() {
     tab.sees("No matching entries");
     run_to_end(&agent, "backup");
     tab.wait("document.querySelector('td')?.innerText === 'run'");
+
+    tab.go("#/audit?job=backup+&since=+1h", "+ command = false");
+    tab.go("#/audit?since=soonish", "soonish");
+    tab.reload("soonish");
+    assert_eq!(tab.eval(TROUBLE), "");
+    inspect(&tab, "audit-mistake");
+    tab.focus("[name=since]");
+    tab.write("1h");
+    tab.press("Enter");
+    tab.sees("job-49");
+}
+
+#[test]
+fn a_page_past_the_end_leads_to_the_last_one() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let job = json!({"name": "backup", "schedule": "@daily", "command": "true"});
+    agent.post("/v1/jobs", job).expect(201);
+    let tab = open(&browser, &agent, "#/runs");
+    tab.sees("No matching runs");
+    for (view, text) in [("jobs", "backup"), ("upcoming", "backup"), ("nodes", "leader")] {
+        tab.go(&format!("#/{view}?start=500"), "The list ends before this page");
+        tab.click("main", "Last page");
+        tab.wait(&format!(
+            "document.querySelector('main td')?.closest('tr').innerText.includes('{text}')"
+        ));
+    }
+}
+
+#[test]
+fn failed_calls_do_not_hide_a_failed_job() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    add_job(&agent, "backup", json!({"command": "false"}));
+    run_to_end(&agent, "backup");
+    let receiver = Receiver::always("HTTP/1.1 410 Gone\r\nContent-Length: 0\r\n\r\n");
+    for number in 0..60 {
+        let mut call = callback(&receiver.url(), Timestamp::now());
+        call["name"] = format!("call-{number}").into();
+        agent.post("/v1/jobs", call).expect(201);
+    }
+    wait_until(DEADLINE, "all calls have failed", || {
+        (agent.get("/v1/executions?state=failed").json().as_array()?.len() == 61).then_some(())
+    });
+    let tab = open(&browser, &agent, "#/runs");
+    tab.click(".heading", "Failed");
+    tab.wait("document.querySelector('td[data-label=Job]')?.innerText === 'backup'");
+    tab.sees("call-");
+    inspect(&tab, "runs-with-calls");
+    tab.click("main", "All calls");
+    tab.click("main", "Older");
+    tab.wait("document.querySelectorAll('main tbody tr').length === 10");
+    assert!(!tab.text().contains("backup"));
 }
 
 #[test]
