@@ -1,15 +1,23 @@
 // The API client. All paths are relative, so that a proxy can add any prefix.
 
+export const NO_RESPONSE = "The agent does not respond.";
+
 const TIMEOUT_MS = 30_000;
 const CACHED_MAX = 60;
 // The Date header has whole seconds, so smaller differences between the clocks mean nothing.
 const CLOCK_TOLERANCE_MS = 1_500;
 // A proxy may serve several clusters below one origin.
 const REMEMBERED_TOKEN = `token ${location.pathname.replace(/index.html$/, "")}`;
+const SIGNED_OUT_AT = `sign-out of ${REMEMBERED_TOKEN}`;
+const GATEWAY_STATUSES = [502, 503, 504];
 
 // The last response to each request, with its entity tag.
 const cache = new Map();
 let serverAheadMs = 0;
+let via = null;
+
+/** @returns {boolean} whether `bellwether ui` serves the page */
+export const isLocal = () => via === "1.1 bellwether-ui";
 
 /**
  * The time by the clock of the server, in milliseconds. The browser's may be wrong.
@@ -31,18 +39,33 @@ export function setToken(value, isRemembered) {
   sessionStorage.removeItem("token");
   if (isRemembered) localStorage[REMEMBERED_TOKEN] = value;
   else sessionStorage.token = value;
-  cache.clear();
+  forgetResponses();
 }
 
-/** Removes the token, and all else that this tab has stored. */
+/** Empties the cache of `get`. */
+export const forgetResponses = () => cache.clear();
+
+/** Removes the token. Each tab, also this one, learns of that from `followSignOut`. */
 export function forgetToken() {
   localStorage.removeItem(REMEMBERED_TOKEN);
-  sessionStorage.clear();
+  localStorage[SIGNED_OUT_AT] = Date.now();
+}
+
+/**
+ * Removes all that this tab has stored if any tab has signed out since the last call.
+ * @returns {boolean} whether one has
+ */
+export function followSignOut() {
+  const last = localStorage[SIGNED_OUT_AT] ?? "";
+  const isNew = (sessionStorage.signedOutAt ?? last) !== last;
+  if (isNew) sessionStorage.clear();
+  sessionStorage.signedOutAt = last;
+  return isNew;
 }
 
 /**
  * Sends a request. An error has the keys of the API's error and the `status`, which is 0 without a
- * response.
+ * response of the agent.
  * @param {string} method
  * @param {string} path below /v1
  * @param {{body?: object, headers?: object, timeout?: number, signal?: AbortSignal}} [options]
@@ -56,6 +79,9 @@ export async function request(method, path, options) {
   if (!error && (response.type === "opaqueredirect" || [401, 403].includes(response.status))) {
     throw failure(403, "The proxy refuses the request. Your sign-on has probably ended.",
       { isSignedOff: true });
+  }
+  if ((!error && GATEWAY_STATUSES.includes(response.status)) || details.code === "no_answer") {
+    throw failure(0, `${NO_RESPONSE} The proxy reports: ${error ?? `status ${response.status}`}.`);
   }
   const message = error ? forPeople(error, details)
     : `The request failed with status ${response.status}.`;
@@ -145,8 +171,11 @@ async function exchange(method, url, { body, headers, signal, timeout = TIMEOUT_
       signal: AbortSignal.any([AbortSignal.timeout(timeout), signal].filter(Boolean)),
     });
   } catch {
-    throw failure(0, "The agent does not respond.");
+    throw failure(0, NO_RESPONSE);
   }
+  via = response.headers.get("Via");
+  // A new tab needs the secret too, and nobody can type it. It ends with the command anyway.
+  if (response.ok && isLocal() && sessionStorage.token) setToken(token(), true);
   const aheadMs = Date.parse(response.headers.get("Date")) - Date.now();
   if (Math.abs(aheadMs - serverAheadMs) > CLOCK_TOLERANCE_MS) serverAheadMs = aheadMs;
   return response;
@@ -162,3 +191,6 @@ function forPeople(error, { code, detail = error, parameter, remedy }) {
 
 const failure = (status, message, details) =>
   Object.assign(new Error(message), details, { status });
+
+// The tab may have been at another site meanwhile.
+followSignOut();

@@ -53,6 +53,19 @@ export const mayDefine = (job) => !job.source_file && may("write", job);
 export const mayForAll = (right) => identity.roles.some(({ role, jobs, user, node, urls }) =>
   ROLES[right].includes(role) && !jobs?.length && !user && !node && !urls);
 
+/**
+ * Whether the caller may still do all that a former role has allowed.
+ * @param {object} former
+ * @returns {boolean}
+ */
+export const stillHas = (former) => identity.roles.some(({ role, jobs, user, node, urls }) =>
+  ROLES[former.role].includes(role) && isAsWide(jobs, former.jobs) && isAsWide(urls, former.urls)
+  && (!user || user === former.user) && (!node || node === former.node));
+
+// An empty list is no limit.
+const isAsWide = (limit = [], former = []) =>
+  !limit.length || (former.length > 0 && former.every((item) => limit.includes(item)));
+
 const isInScope = (job, { jobs: patterns, user, node }) =>
   (!patterns?.length || patterns.some((pattern) => matches(job.name, pattern)))
   && (!user || job.run_as_user === user)

@@ -1,13 +1,15 @@
-// Shows one view at a time and keeps it up to date.
+// Shows one view at a time and keeps it up to date, or else marks it as outdated.
 
-import { get, now, query } from "../base/api.js";
+import { NO_RESPONSE, forgetResponses, get, now, query } from "../base/api.js";
 import { $, h, joined, update } from "../base/dom.js";
 import { carriedText } from "../base/filter.js";
 import { banner } from "../base/states.js";
 import { short } from "../base/text.js";
-import { doubtIdentity, showIdentity, signInForm } from "./caller.js";
+import {
+  checkIdentity, doubtIdentity, showIdentity, signInForm, takeEndOfToken,
+} from "./caller.js";
 import { recallScroll, restoreScroll } from "./scroll.js";
-import { countProblems, setTitle } from "./title.js";
+import { countProblems, doubtCount, setTitle } from "./title.js";
 
 /**
  * @typedef {object} View
@@ -32,17 +34,28 @@ const TICK_MS = 1_000;
 const LIVE_MS = 2_000;
 const QUIET_MS = 4_000;
 const GATHER_MS = 30;
+/** A view is marked after so long without a response. A later response still counts. */
+const PATIENCE_MS = 5_000;
+/** How often each tab, also a hidden one, asks whether its caller has kept all rights. */
+const CALLER_MS = 3_000;
+const REFUSING = [401, 403, 429];
 
-// The wanted view, and what is on the screen: a view, its data, and when they were read.
+// The wanted view, and what is on the screen: a view with its data and their time, or a title.
 let view = null;
 let shown = {};
 let timer = 0;
+// Why the last request has failed, and since when one waits: for the view, and for the caller.
+const ofView = { error: null, askedAt: null };
+const ofCaller = { error: null, askedAt: null };
+// The parts in the background have the same keys. Each maps to the last refresh that wanted it.
+const parts = new Map();
 // Counts the refreshes, so that a slow one cannot overwrite a later one.
 let lastRefresh = 0;
 // Counts the changes that this page has made.
 let changes = 0;
 let drawTimer = 0;
 let pauseBanner = null;
+const pauseBox = h("div", { key: "pause" });
 
 /**
  * Sets what is shown above each view while all schedules are paused.
@@ -71,7 +84,8 @@ export async function refresh(isByTimer) {
   clearTimeout(timer);
   const number = ++lastRefresh;
   const requested = view;
-  let needsToken = false;
+  ofView.askedAt ??= performance.now();
+  setTimeout(showAge, PATIENCE_MS);
   carryFilter();
   $("progress").hidden = Boolean(isByTimer);
   try {
@@ -79,29 +93,36 @@ export async function refresh(isByTimer) {
     const [{ agent }, data] = await Promise.all([get(""), requested.load()]);
     const pause = agent.paused === "true" && await pauseBanner();
     if (number !== lastRefresh) return;
-    update($("trouble"), [!agent.leader && !view.verdict && leaderless(), pause]);
-    $("main").classList.toggle("stale", !agent.leader);
-    $("main").classList.remove("unread");
+    update(pauseBox, [pause]);
     show(data, agent, isByTimer);
+    endRefresh(null);
     countProblems();
   } catch (failure) {
     // Other errors are bugs in the page. What it still shows must not look current.
     if (failure.status === undefined) {
-      showFailure(new Error(`The page has an error: ${failure.message}`));
+      endRefresh(new Error(`The page has an error: ${failure.message}`));
       throw failure;
     }
-    needsToken = failure.status === 401;
-    if (number === lastRefresh) showFailure(failure);
-  } finally {
-    if (number === lastRefresh) {
-      $("progress").hidden = true;
-      const hasTrouble = $("trouble").firstChild || $("main").matches(".stale");
-      const waitMs = hasTrouble || isLive() ? LIVE_MS : QUIET_MS;
-      // The agent would lock out a browser that keeps sending a wrong token.
-      if (!document.hidden && !needsToken) timer = setTimeout(() => refresh(true), waitMs);
-    }
+    if (number === lastRefresh) endRefresh(failure);
   }
 }
+
+function endRefresh(error) {
+  for (const [part, number] of parts) if (number < lastRefresh) parts.delete(part);
+  lastRefresh += 1;
+  Object.assign(ofView, { error, askedAt: null });
+  if (error) doubtIdentity();
+  showAge();
+  $("trouble").querySelector("input")?.focus();
+  $("progress").hidden = true;
+  const hasTrouble = $("trouble").firstChild || $("main").matches(".stale");
+  clearTimeout(timer);
+  if (document.hidden || needsToken()) return;
+  timer = setTimeout(() => refresh(true), hasTrouble || isLive() ? LIVE_MS : QUIET_MS);
+}
+
+// The agent would lock out a browser that keeps sending a wrong token.
+const needsToken = () => ofView.error?.status === 401;
 
 /** Loads everything again, also what `background` would keep for longer. */
 export function refreshAfterChange() {
@@ -126,22 +147,25 @@ export function draw(isByTimer) {
 /**
  * A part of a view that is costly or less urgent, so that the view does not wait for it. `poll`
  * starts `load` if the `value` is older than `maxAgeMs`, or if `key` differs from the last one.
+ * The view is marked while a part fails or is late.
  * @param {(key: any) => Promise<any>} load
- * @returns {{value: any, error: ?Error, poll: (maxAgeMs: number, key?: any) => void}}
+ * @returns {{value: any, error: ?Error, poll: (maxAgeMs: number, key?: any) => Promise<void>}}
  */
 export function background(load) {
   let last = null;
-  const part = { value: null, error: null };
+  const part = { value: null, error: null, askedAt: null };
   part.poll = async (maxAgeMs, key) => {
+    parts.set(part, lastRefresh);
     const isCurrent = last && last.key === key && last.changes === changes;
     if (isCurrent && (last.isPending || (!part.error && Date.now() - last.at < maxAgeMs))) return;
     const attempt = { key, changes, at: Date.now(), isPending: true };
     last = attempt;
+    part.askedAt ??= performance.now();
     const { value = part.value, reason = null } = (await Promise.allSettled([load(key)]))[0];
     attempt.isPending = false;
     if (last !== attempt) return;
+    Object.assign(part, { value, error: reason, askedAt: null });
     if (reason && reason.status === undefined) throw reason;
-    Object.assign(part, { value, error: reason });
     drawSoon();
   };
   return part;
@@ -152,6 +176,7 @@ function drawSoon() {
   if (drawTimer) return;
   drawTimer = setTimeout(() => {
     drawTimer = 0;
+    showAge();
     draw(true);
   }, GATHER_MS);
 }
@@ -166,7 +191,7 @@ const isLive = () => shown.view === view && view.isLive?.(shown.data);
 
 function show(data, agent, isByTimer) {
   const isNew = shown.view !== view;
-  shown = { view, data, agent, at: now() };
+  shown = { view, data, agent, at: Date.now() };
   if (isNew) clear();
   draw(isByTimer);
   if (!isNew) return;
@@ -190,20 +215,68 @@ const heading = (tools, verdict, lead) => h("div.heading", { key: "heading" },
   lead && h("div.lead", { key: "lead" }, lead),
   tools && h("div.tools", { key: "tools" }, tools));
 
-function showFailure(failure) {
-  doubtIdentity();
+// Decides what stands above the view, and whether the view may call anything healthy.
+function showAge() {
+  if (!view) return;
+  const failure = failureOf(ofView);
+  if (isRefusal(failure)) dropCallersData(failure);
   // After a mistake in a filter, the old view stays, because it has the field to correct.
-  if (shown.view !== view && (failure.status !== 400 || !shown.view)) {
-    shown = {};
-    clear();
-    $("main").append(heading());
-  }
-  $("main").classList.add("stale", "unread");
-  update($("trouble"), [
-    failure.status === 401 ? signInForm(failure, () => refresh()) : complaint(failure),
+  else if (failure && shown.view !== view && (failure.status !== 400 || !shown.view)) showTitle();
+  const isLeaderless = Boolean(shown.agent && !shown.agent.leader);
+  const ofPart = !isLeaderless && [...parts.keys()].map(failureOf).find(isOutage);
+  // A tab that was hidden, or has slept, is old without any fault of the agent.
+  const isOld = !document.hidden && Date.now() - shown.at > QUIET_MS + PATIENCE_MS;
+  const isUnread = Boolean(failure || ofPart || isOld);
+  $("main").classList.toggle("unread", isUnread);
+  $("main").classList.toggle("stale", isUnread || isLeaderless);
+  // A hidden tab does not refresh its view.
+  doubtCount(isRefusal(failure)
+    || isOutage(document.hidden ? failureOf(ofCaller) : failure ?? ofPart));
+  update($("trouble"), needsToken() ? [signInForm(failure, retry)] : [
+    failure ? complaint(failure) : ofPart && partComplaint(ofPart),
+    !failure && isLeaderless && !shown.view.verdict && leaderless(),
+    !failure && pauseBox.firstChild && pauseBox,
   ]);
-  if (failure.isSignedOff) update($("caller"), []);
-  $("trouble").querySelector("input")?.focus();
+}
+
+function failureOf({ error, askedAt }) {
+  const isLate = askedAt !== null && performance.now() - askedAt >= PATIENCE_MS;
+  return error ?? (isLate ? { status: 0, message: NO_RESPONSE } : null);
+}
+
+const isRefusal = (error) => REFUSING.includes(error?.status);
+const isOutage = (error) => Boolean(error) && !(error.status >= 400 && error.status < 500);
+
+function showTitle() {
+  if (shown.titleOf === view) return;
+  shown = { titleOf: view };
+  clear();
+  $("main").append(heading());
+}
+
+// The view stays in memory, so that the same person finds a form as it was.
+function dropCallersData({ isSignedOff }) {
+  showTitle();
+  forgetResponses();
+  pauseBox.replaceChildren();
+  for (const dialog of document.querySelectorAll("dialog[open]:not(#keys)")) dialog.close();
+  for (const id of ["notices", "button-command"]) $(id).replaceChildren();
+  if (!isSignedOff && !needsToken()) return;
+  $("caller").replaceChildren();
+  $("audit-link").hidden = true;
+}
+
+async function watchCaller() {
+  ofCaller.askedAt = performance.now();
+  const error = needsToken() ? null : await checkIdentity().catch((failure) => failure);
+  Object.assign(ofCaller, { error, askedAt: null });
+  setTimeout(watchCaller, CALLER_MS);
+  if (isRefusal(error)) endRefresh(error);
+}
+
+function retry() {
+  doubtIdentity();
+  refresh();
 }
 
 const leaderless = () => banner("lost", h("b", `${NO_LEADER}.`), ` ${WITHOUT_LEADER} `,
@@ -214,17 +287,37 @@ function otherServers({ name, servers = "" } = {}) {
   return others.length > 0 && ` Try the dashboard of ${others.join(" or ")}.`;
 }
 
-const complaint = ({ message, status, isSignedOff }) => banner("lost", h("b", message),
-  shown.view === view && ` Last updated: ${short(shown.at)}.`,
-  status === 0 && otherServers(shown.agent), " ",
+const complaint = ({ message, status, isSignedOff }) => banner("lost",
+  h("p", h("b", message),
+    shown.view === view && ` Last updated: ${short(shown.at + now() - Date.now())}.`,
+    status === 0 && otherServers(shown.agent)),
   isSignedOff ? h("button", { onclick: () => location.reload() }, "Sign on again")
-    : h("button", { onclick: () => refresh() }, "Retry"));
+    : h("button", { onclick: retry }, "Retry"));
+
+// The output of a run may wait for another node.
+const partComplaint = ({ message, status }) => banner("lost",
+  h("b", "A part of this view is not up to date."), " ",
+  status === 0 ? "It gets no response." : message);
+
+function tick() {
+  const end = takeEndOfToken();
+  if (end) endRefresh(end);
+  showAge();
+  // Durations advance between two responses, and "now" must not stay for ever.
+  if (!document.hidden && (isLive() || $("main").matches(".unread"))) draw(true);
+}
 
 document.addEventListener("visibilitychange", () => {
-  if (document.hidden) clearTimeout(timer);
-  else refresh(true);
+  clearTimeout(timer);
+  if (document.hidden || !view) return;
+  tick();
+  doubtIdentity();
+  refresh(true);
 });
-// Durations advance between two responses.
-setInterval(() => {
-  if (!document.hidden && isLive()) draw(true);
-}, TICK_MS);
+// Timers of a hidden tab may be a minute late, but this event is not.
+addEventListener("storage", tick);
+new ResizeObserver(() => {
+  document.documentElement.style.setProperty("--trouble", `${$("trouble").offsetHeight}px`);
+}).observe($("trouble"));
+setInterval(tick, TICK_MS);
+setTimeout(watchCaller, CALLER_MS);

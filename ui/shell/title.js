@@ -8,11 +8,20 @@ const MAX_AGE_MS = 20_000;
 let viewTitle = "";
 let badge = "";
 let timer = 0;
+let isInDoubt = false;
 
 /** @param {string} title of the view */
 export function setTitle(title) {
   viewTitle = title;
-  document.title = `${badge && `(${badge}) `}${title} · bellwether`;
+  const count = isInDoubt ? "?" : badge;
+  document.title = `${count && `(${count}) `}${title} · bellwether`;
+}
+
+/** @param {boolean} isOutdated whether the count would mislead */
+export function doubtCount(isOutdated) {
+  if (isOutdated === isInDoubt) return;
+  isInDoubt = isOutdated;
+  setTitle(viewTitle);
 }
 
 /**

@@ -70,7 +70,7 @@ export function nowView(firstSummary) {
     },
     verdict: (summary, agent) => verdict(summary, agent, filter),
     tools: (summary, agent) => [
-      healthLine(agent, nodeCounts(summary), health.error ? null : health.value, summary),
+      healthLine(agent, nodeCounts(summary), health.value, summary),
       (summary.jobs > 0 || filter) && filterBox(),
     ],
     render(summary, agent) {

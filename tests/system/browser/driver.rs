@@ -314,6 +314,15 @@ impl Tab<'_> {
         self.call("Emulation.setEmulatedMedia", json!({"features": [scheme]}));
     }
 
+    /// Minimizes the window of the page, or restores it.
+    #[track_caller]
+    pub(crate) fn set_hidden(&self, is_hidden: bool) {
+        let window = self.call("Browser.getWindowForTarget", json!({}))["windowId"].clone();
+        let bounds = json!({"windowState": if is_hidden { "minimized" } else { "normal" }});
+        self.call("Browser.setWindowBounds", json!({"windowId": window, "bounds": bounds}));
+        self.wait(&format!("document.hidden === {is_hidden}"));
+    }
+
     /// Presses a key that writes nothing, such as `Tab`, or `Enter`.
     #[track_caller]
     pub(crate) fn press(&self, key: &str) {

@@ -138,4 +138,15 @@ fn the_printed_address_shows_the_dashboard() {
     tab.sees("There are no jobs yet");
     assert!(!tab.eval("location.href").to_string().contains(local.secret()));
     assert_eq!(tab.complaints(), Vec::<serde_json::Value>::new());
+
+    let other = browser.tab();
+    other.load(&local.address.replace(&format!("t={}", local.secret()), "/runs"));
+    other.sees("No matching runs");
+    other.click("header", "Sign out");
+    tab.sees("Open the whole address that bellwether ui has printed");
+    assert_eq!(tab.texts("input"), Vec::<String>::new());
+    tab.events("Page.loadEventFired");
+    tab.call("Page.navigate", json!({"url": local.address}));
+    tab.wait_for_load();
+    tab.sees("There are no jobs yet");
 }

@@ -6,6 +6,7 @@
 mod access;
 mod actions;
 mod aftermath;
+mod age;
 mod alerts;
 mod bulk;
 mod callbacks;
@@ -30,6 +31,7 @@ mod output;
 mod overviews;
 mod past;
 pub(crate) mod proxy;
+mod rights;
 mod roles;
 mod running;
 mod safety;

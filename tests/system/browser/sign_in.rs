@@ -11,7 +11,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 #[track_caller]
-fn sign_in(tab: &Tab<'_>, token: &str) {
+pub(super) fn sign_in(tab: &Tab<'_>, token: &str) {
     tab.wait("document.querySelector('[name=token]')");
     tab.eval("document.querySelector('[name=token]').value = ''");
     tab.focus("[name=token]");
@@ -20,7 +20,7 @@ fn sign_in(tab: &Tab<'_>, token: &str) {
 }
 
 #[track_caller]
-fn sign_out(tab: &Tab<'_>) {
+pub(super) fn sign_out(tab: &Tab<'_>) {
     tab.events("Page.loadEventFired");
     tab.click("header", "Sign out");
     tab.wait_for_load();

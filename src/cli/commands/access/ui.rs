@@ -36,6 +36,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const PIECE_BYTES: usize = 16 * 1024;
 /// The only names by which a browser on this host calls the port, also through `ssh -L`.
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
+/// The value of `Via`. It tells the dashboard that its token is the secret of this command.
+const VIA: &str = "1.1 bellwether-ui";
 /// What the agent gets and sends in addition to [`SENT_FIELDS`] and [`RESPONSE_FIELDS`].
 const MORE_REQUEST_FIELD: &str = "Range";
 const MORE_RESPONSE_FIELDS: [&str; 7] = [
@@ -148,11 +150,11 @@ impl<'a> DashboardProxy<'a> {
         let mut from_agent = match self.forward(request, stream) {
             Ok(from_agent) => from_agent,
             Err(response) => {
-                http.respond(response, clock::now());
+                http.respond(response.header("Via", VIA), clock::now());
                 return Ok(());
             }
         };
-        http.respond(head_of(&from_agent), clock::now());
+        http.respond(head_of(&from_agent).header("Via", VIA), clock::now());
         let mut buffer = vec![0; PIECE_BYTES];
         while http.stream_id().is_some() {
             let Ok(piece) = from_agent.read_some(&mut buffer) else {
