@@ -6,7 +6,7 @@ import { h, lasting } from "../base/dom.js";
 import { banner, isOpen, mark } from "../base/states.js";
 import { count, size } from "../base/text.js";
 import { notice } from "../shell/notice.js";
-import { draw } from "../shell/page.js";
+import { background, draw } from "../shell/page.js";
 import { numberedNodes, tailNodes } from "./lines.js";
 import { readLines, readNewer, readOlder, requestWhole, search } from "./reader.js";
 
@@ -17,6 +17,8 @@ const TYPING_MS = 300;
 const SAVE_MS = 60_000;
 /** So long a view waits for the output. The node that has it may be down. */
 const PATIENCE_MS = 1_000;
+/** A search reads the whole output. Before it is repeated, it rests so many times as long. */
+const SEARCH_REST_FACTOR = 10;
 const AT_END_TOLERANCE_PX = 20;
 
 /**
@@ -33,16 +35,16 @@ export function outputPanel(runPath) {
     finder.close();
     tail.scrollToEnd();
   };
-  let reading = null;
+  let newest = null;
+  const following = background(() => tail.follow(newest));
   return {
     async follow(run) {
       if (!run.node_name) return;
-      reading ??= tail.follow(run).finally(() => {
-        reading = null;
-        draw(true);
-      });
-      await Promise.race([reading, new Promise((resolve) => setTimeout(resolve, PATIENCE_MS))]);
-      finder.follow(run);
+      newest = run;
+      const patience = new Promise((resolve) => setTimeout(resolve, PATIENCE_MS));
+      await Promise.race([following.poll(0), patience]);
+      // A run gets its size only when it ends.
+      finder.follow(Math.max(run.output_bytes ?? 0, tail.end()));
     },
     render() {
       queueMicrotask(() => fitToWindow(card.querySelector(".output")));
@@ -87,6 +89,7 @@ function outputTail(runPath) {
       problem = failure.message;
       // The history has the last lines, even if the node is unreachable.
       if (!excerpt) box.replaceChildren(...tailNodes((await get(runPath)).output, false));
+      if (failure.status === 0) throw failure;
     }
   };
   const showOlder = async () => {
@@ -112,7 +115,7 @@ function outputTail(runPath) {
       box.firstChild ? box : !problem && h("p.empty", placeholder),
     ];
   };
-  return { follow, render, scrollToEnd };
+  return { follow, render, scrollToEnd, end: () => excerpt?.end ?? 0 };
 }
 
 /** Looks up lines in the whole output: those that match a text, or those around a number. */
@@ -128,21 +131,26 @@ class Finder {
     this.running = null;
     this.typingTimer = 0;
     this.outputBytes = 0;
+    this.restsUntil = 0;
   }
 
   isActive() {
     return Boolean(this.found);
   }
 
-  follow(run) {
-    this.outputBytes = run.output_bytes;
+  follow(outputBytes) {
+    this.outputBytes = outputBytes;
+    const { found } = this;
+    const isOutdated = found && !found.line && !found.isCut && found.outputBytes !== outputBytes;
     if (!this.running) this.load();
+    else if (isOutdated && Date.now() > this.restsUntil) this.load(0, true);
   }
 
   choose(wanted, line) {
     Object.assign(this, { wanted, line });
     remember({ find: wanted, line });
     this.running?.abort();
+    this.restsUntil = Infinity;
     clearTimeout(this.typingTimer);
   }
 
@@ -161,7 +169,9 @@ class Finder {
     if (document.activeElement === document.body) this.box.focus({ preventScroll: true });
   }
 
-  async load(target = this.line) {
+  async load(target = this.line, isRepeated = false) {
+    const begunAt = Date.now();
+    this.restsUntil = Infinity;
     this.running?.abort();
     this.running = new AbortController();
     const { path, wanted, line, outputBytes, running: { signal } } = this;
@@ -171,8 +181,12 @@ class Finder {
       : pattern && search(path, pattern, signal);
     const result = reading && await reading.catch((error) => ({ error, lines: [] }));
     if (signal.aborted) return;
+    this.restsUntil = Date.now() + SEARCH_REST_FACTOR * (Date.now() - begunAt);
+    // What the user has scrolled to or selected does not move.
+    const isSame = isRepeated && JSON.stringify(result?.lines) === JSON.stringify(this.found.lines);
     this.found = result && { ...result, line, outputBytes };
-    this.fill(result?.lines ?? [], pattern, target);
+    if (!isSame) this.fill(result?.lines ?? [], pattern, target);
+    this.needsScroll = !isRepeated;
     draw();
   }
 
@@ -185,7 +199,6 @@ class Finder {
         { "aria-label": `Show in context: line ${number}` }));
     }
     this.box.replaceChildren(...nodes);
-    this.needsScroll = true;
   }
 
   scrollToTarget() {
@@ -217,7 +230,7 @@ class Finder {
       line && first > 1 && button("Earlier lines", () => this.showLine(first)),
       line && isCut && button("Later lines", () => this.showLine(lines.at(-1).number)),
       line && this.wanted && button("All matches", () => this.showLine(0)),
-      !isCut && outputBytes !== this.outputBytes
+      !isCut && outputBytes !== this.outputBytes && this.restsUntil < Infinity
         && button(`${line ? "Show" : "Search"} the new output too`, () => this.load()),
     ];
   }
@@ -262,8 +275,14 @@ function fitToWindow(box) {
   if (wasAtEnd) box.scrollTop = box.scrollHeight;
 }
 
+// Such as backup-17-n1-1.txt for /jobs/backup/executions/17-n1-1/output.
+function fileName(path) {
+  const [, , job, , id] = path.split("/").map(decodeURIComponent);
+  return `${job}-${id}.txt`;
+}
+
 const downloadLink = (path) => h("a.button",
-  { href: `../v1${path}`, download: "output.txt", onclick: (event) => download(path, event) },
+  { href: `../v1${path}`, download: fileName(path), onclick: (event) => download(path, event) },
   "Download");
 
 async function download(path, event) {
@@ -272,7 +291,7 @@ async function download(path, event) {
   event.preventDefault();
   try {
     const href = URL.createObjectURL(await (await requestWhole(path)).blob().catch(brokenOff));
-    h("a", { href, download: "output.txt" }).click();
+    h("a", { href, download: fileName(path) }).click();
     setTimeout(() => URL.revokeObjectURL(href), SAVE_MS);
   } catch ({ message }) {
     notice(mark("failed", message), `bellwether api /v1${path}`);

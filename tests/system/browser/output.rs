@@ -35,6 +35,33 @@ fn following_keeps_characters_whole_and_lets_go_when_the_reader_scrolls_up() {
     tab.wait(&format!("{OUTPUT}.textContent.endsWith('café\\nlast\\n')"));
 }
 
+#[test]
+fn a_search_finds_what_a_running_job_prints_later() {
+    let Some(browser) = Browser::start() else { return };
+    let agent = Agent::start();
+    let home = agent.home().display();
+    let command = format!(
+        r"after() {{ until [ -e {home}/$1 ]; do sleep 0.1; done; }}
+        echo begun; after one; seq -f 'late %g' 100; after two; echo late again; after three"
+    );
+    add_job(&agent, "slow", json!({"command": command, "shell": true}));
+    let tab = open(&browser, &agent, "#/jobs/slow");
+    tab.click(".heading", "Run");
+    tab.confirm("Run");
+    tab.wait(&format!("{OUTPUT}?.textContent.includes('begun')"));
+    tab.focus("[name=find]");
+    tab.write("late");
+    tab.sees("No matching lines");
+    std::fs::write(agent.home().join("one"), "").expect("room");
+    tab.sees("100 matching lines");
+    tab.eval("document.querySelector('.output').scrollTop = 300");
+    std::fs::write(agent.home().join("two"), "").expect("room");
+    tab.sees("101 matching lines");
+    assert_eq!(tab.eval("document.querySelector('.output').scrollTop"), 300);
+    let id = agent.get("/v1/busy").json()[0]["id"].as_str().expect("an id").to_owned();
+    assert_eq!(tab.eval("document.querySelector('[download]').download"), format!("slow-{id}.txt"));
+}
+
 /// Holds back the output until `release()`, as a node does that has just died.
 const HOLDS_OUTPUT: &str = "const send = window.fetch;
     const released = new Promise((resolve) => { window.release = resolve; });
