@@ -5,6 +5,7 @@ import {
   acknowledgeAction, deleteButton, disableButton, runButton, silenceButton, testButton,
 } from "../actions/jobs.js";
 import { get, getOptional, path, query } from "../base/api.js";
+import { MASK } from "../base/changes.js";
 import { card, facts, form, h, input } from "../base/dom.js";
 import { may, mayDefine } from "../base/roles.js";
 import { banner, isOpen, isProblem, isUndone, mark } from "../base/states.js";
@@ -23,12 +24,10 @@ import { standingProblems, undelivered } from "../parts/problems.js";
 import { RUN_FIELDS, runTable } from "../parts/run-table.js";
 import { timeline } from "../parts/timeline.js";
 import { versionList } from "../parts/versions.js";
-import { refresh } from "../shell/page.js";
 
 const RUNS_SHOWN = 10;
 const DUE_TIMES_SHOWN = 5;
 const INCIDENTS_SHOWN = 20;
-const MASK = "********";
 
 /**
  * Shows a job. With `why`, it also explains that time, or the newest one without a success.
@@ -42,12 +41,6 @@ export function jobView(name, why) {
   const versions = versionList(name);
   // What changes only together with the job or its runs.
   let details = {};
-  // Not in the address: a link must not uncover secrets on the screen of a colleague.
-  let isMasked = true;
-  const toggleMask = () => {
-    isMasked = !isMasked;
-    refresh();
-  };
   // The search of the audit log is slow, so it is not repeated.
   let deletion;
   const searchLog = async () => (deletion ??= await readDeletion(name));
@@ -68,6 +61,7 @@ export function jobView(name, why) {
         if (failure.status !== 404) throw failure;
         return loadDeleted(name, why, { versions, searchLog, unknown: failure });
       }
+      const isMasked = versions.isMasked();
       const key = JSON.stringify([job, runs.tag, status.states?.filter(isProblem), isMasked]);
       // The explanation has the remedy for a call that was not sent.
       const asked = why ?? (isUndone({ ...job, ...status }) ? "" : undefined);
@@ -98,7 +92,7 @@ export function jobView(name, why) {
       lane.render(),
       !hasProblem(job) && lastRuns(job, runs),
       h("div.columns.even", { key: "definition" },
-        versions.render(job), definition(job, isMasked, toggleMask)),
+        versions.render(job), definition(job, versions)),
     ] : forgotten ? deletionBanner(forgotten) : deletedJob(name, explanation, versions)),
   };
 }
@@ -147,9 +141,8 @@ function recipientsOf(job) {
   return h("div.recipients", job.recipients.map(line), testButton(job));
 }
 
-const definition = (job, isMasked, toggle) => card("Definition",
-  may("write", job) && (!isMasked || job.file.includes(MASK))
-    && h("button", { onclick: toggle }, `${isMasked ? "Show" : "Hide"} secret values`),
+const definition = (job, versions) => card("Definition",
+  (!versions.isMasked() || job.file.includes(MASK)) && versions.maskButton(job),
   h("pre", job.file));
 
 const tools = (job, runs) => [
