@@ -68,12 +68,15 @@ function remarksOn({ change, failure, obstacle, awaited, isUnchanged, isDeferred
     obstacle && h("p", mark("warning", sentence(obstacle))),
     isUnchanged && h("p", "Nothing changes."),
     isDeferred && h("p", "It follows after its dependent jobs."),
-    ...consequences.filter(({ hint }) => !hint).map(({ text }) => h("p", sentence(text))),
+    ...consequences.filter(({ hint }) => !hint).map(consequence),
     ...(body && change.foresee?.(body) || []).map((text) => h("p", text)),
     ...warningsIn(body),
     change.showsDifferences && changes.length > 0 && differences(changes),
   ].filter(Boolean);
 }
+
+const consequence = ({ kind, text }) =>
+  h("p", kind === "lost" ? mark("warning", sentence(text)) : sentence(text));
 
 const nextSuccessOf = ({ name, hasProblem }) => `the next success or rerun of ${name}, which `
   + (hasProblem ? "needs attention" : "has an open run");

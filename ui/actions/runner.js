@@ -22,12 +22,15 @@ export const isSuccess = ({ outcome }) => ["done", "already"].includes(outcome);
 
 const idOf = ({ path, parameters }) => `${path} ${parameters?.at}`;
 
-// What needs consent, apart from the open runs, which come and go.
 const concernsOf = ({ obstacle, awaited, body }) => [
-  obstacle,
-  awaited && "awaited",
-  ...(body?.effect?.consequences ?? []).map(({ kind }) => kind !== "open_runs" && kind),
+  obstacle, awaited && "awaited", ...(body?.effect?.consequences ?? []).map(concernIn),
 ].filter(Boolean);
+
+// Open runs come and go. Lost work needs consent for each job.
+function concernIn({ kind, text }) {
+  if (kind === "lost") return text;
+  return kind !== "open_runs" && kind;
+}
 
 /** The changes of one dialog. */
 export class Runner {

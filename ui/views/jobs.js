@@ -10,8 +10,8 @@ import { groupLink, jobLinks, namesIn } from "../base/groups.js";
 import { SCOPE_KEYS, may } from "../base/roles.js";
 import { banner, icon, isProblem, isUndone, mark, outcomeOf, strip } from "../base/states.js";
 import {
-  afterOf, brief, cityOf, count, jobLink, options, ownZone, quote, sentence, short, span, stopText,
-  time, zoneOf,
+  afterOf, brief, cityOf, count, jobLink, options, ownZone, quote, sentence, span, stopText, time,
+  zoneOf,
 } from "../base/text.js";
 import { scheduleOf } from "../parts/job-facts.js";
 import { NOT_RUN, listedStates, stopState } from "../parts/job-status.js";
@@ -300,8 +300,9 @@ const stateIcon = (state) => [srOnly(`, ${state}`), icon(state)];
 function briefSchedule(job) {
   const zone = zoneOf(job);
   const schedule = scheduleOf(job);
-  const once = !job.parent_job && schedule?.match(/^once, at (\S+Z|\S+[+-]\d\d:\d\d)/);
-  if (once) return schedule.replace(once[1], short(once[1])).replace(`, ${zone}`, "");
+  if (!job.parent_job && schedule?.startsWith("once, at ")) {
+    return schedule.replace(`, ${zone}`, "");
+  }
   if (job.parent_job || !schedule?.endsWith(`, ${zone}`)) return schedule;
   const city = cityOf(zone);
   return [city !== cityOf(ownZone) && `${city}: `, schedule.replace(`, ${zone}`, "")];
