@@ -1,13 +1,15 @@
 //! Folds the callbacks that have the same problem, so that a thousand of them take one row.
 //!
-//! Callbacks share a *part* if they have the same receiver, state, stage and status. Without a
-//! status, the cause takes its place.
+//! Callbacks share a *part* if they have the same receiver, state, stage, status and note. Without
+//! a status, the cause takes its place.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use bellwether_base::english::counted;
 use bellwether_base::ident::JobId;
 use bellwether_base::sort::StableSort;
+use bellwether_base::text::abridged;
 use bellwether_base::time::Wall;
 use bellwether_job::callback::{is_callback, receiver, short_receiver};
 use bellwether_job::fields::value::Word;
@@ -27,6 +29,8 @@ pub(crate) const EXAMINED_MAX: usize = if cfg!(test) { 500 } else { 10_000 };
 pub(crate) const ROWS_MAX: usize = 10;
 /// Most callbacks that a row names.
 const NAMED_MAX: usize = 10;
+/// Most authors that a row names.
+const AUTHORS_MAX: usize = 2;
 /// Most callbacks that a row lists for an action on them.
 pub(super) const LISTED_MAX: usize = 500;
 /// The filter for the stage of a [`Key`] that is `retrying`.
@@ -51,6 +55,14 @@ pub(super) struct Key {
     /// `retrying` also stands for `running`, so that no callback changes its row at each attempt.
     pub(super) stage: Stage,
     pub(super) answer: Answer,
+    pub(super) note: String,
+}
+
+/// Who has silenced or acknowledged a problem, and why. It is empty if nobody has.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Remark {
+    pub(super) author: String,
+    pub(super) note: String,
 }
 
 /// What has become of the last attempt of a callback.
@@ -68,6 +80,8 @@ struct FirstCallback {
     id: JobId,
     /// Its cause, as a clause.
     reason: String,
+    /// Those of the remarks on all callbacks of the part.
+    authors: BTreeSet<String>,
 }
 
 impl<S> Default for CallbackParts<S> {
@@ -76,7 +90,7 @@ impl<S> Default for CallbackParts<S> {
     }
 }
 
-impl<S: Ord + Clone> CallbackParts<S> {
+impl<S: Ord + Copy> CallbackParts<S> {
     /// Whether the next callback is to be [added](Self::add). Otherwise, this counts it.
     pub(super) fn takes_next(&mut self) -> bool {
         if self.examined == EXAMINED_MAX {
@@ -95,15 +109,19 @@ impl<S: Ord + Clone> CallbackParts<S> {
         state: S,
         since: Option<Wall>,
         reason: &str,
+        Remark { author, note }: Remark,
     ) {
         let (answer, reason) = answer_of(view, job, reason);
         let stage = match stage::of(view, job) {
             Some(Stage::Running) => Stage::Retrying,
             stage => stage.unwrap_or(Stage::Missed),
         };
-        let key = Key { receiver: receiver(&job.spec).unwrap_or_default(), stage, answer };
-        let place = self.fold.place((state, key), FirstCallback { id: job.id, reason });
-        self.fold.parts[place].add(&job.name, since);
+        let key = Key { receiver: receiver(&job.spec).unwrap_or_default(), stage, answer, note };
+        let first = FirstCallback { id: job.id, reason, authors: BTreeSet::new() };
+        let place = self.fold.place((state, key), first);
+        let part = &mut self.fold.parts[place];
+        part.add(&job.name, since);
+        part.first.authors.insert(author);
     }
 
     /// The number of all callbacks.
@@ -136,9 +154,9 @@ impl<S: Ord + Clone> CallbackParts<S> {
     ) -> (Vec<TriageRow>, Option<S>) {
         let mut parts = self.fold.parts;
         parts.stable_sort_by_cached_key(|part| (Reverse(part.names.len()), part.key.clone()));
-        let worst_other = parts.iter().skip(ROWS_MAX).map(|part| part.key.0.clone()).min();
+        let worst_other = parts.iter().skip(ROWS_MAX).map(|part| part.key.0).min();
         parts.truncate(ROWS_MAX);
-        parts.stable_sort_by_key(|part| part.key.0.clone());
+        parts.stable_sort_by_key(|part| part.key.0);
         let least = if self.unexamined > 0 { "at least " } else { "" };
         let mut rows = Vec::new();
         for FoldedJobs { key: (state, key), first, mut names, since } in parts {
@@ -149,7 +167,8 @@ impl<S: Ord + Clone> CallbackParts<S> {
                     format!("{least}{} {}", counted(count, "callback"), key.what(&first.reason));
                 row = key.row(count, &names, position + rows.len(), row);
                 names.truncate(NAMED_MAX);
-                row = TriageRow { cause: cause.into(), job_names: names, since, ..row };
+                let author = abridged(&Vec::from_iter(first.authors), AUTHORS_MAX).into();
+                row = TriageRow { cause: cause.into(), job_names: names, since, author, ..row };
             }
             rows.push(row);
         }
@@ -199,8 +218,10 @@ impl Key {
     ) -> TriageRow {
         let set = self.set(count, names);
         let id = match &self.answer {
-            Answer::Status(status) => status.to_string(),
-            Answer::NoResponse(_) | Answer::NoAttempt(_) => position.to_string(),
+            Answer::Status(status) if self.note.is_empty() => status.to_string(),
+            Answer::Status(_) | Answer::NoResponse(_) | Answer::NoAttempt(_) => {
+                position.to_string()
+            }
         };
         TriageRow {
             id: format!("callbacks/{}/{}/{}/{id}", self.receiver, like.state, self.stage.as_str())

@@ -9,7 +9,7 @@ use bellwether_base::sort::StableSort;
 use bellwether_scheduler::schedule::{Budget, RecentRuns};
 use bellwether_scheduler::store::{GroupName, Job};
 
-use super::callbacks::{CallbackParts, is_folded};
+use super::callbacks::{CallbackParts, Remark, is_folded};
 use super::groups::GroupTally;
 use crate::ApiView;
 use crate::index::Pending;
@@ -271,7 +271,11 @@ impl ProblemList {
         let problems = problems_of(view, job);
         let Some(worst) = problems.states.first() else { return };
         let Some(state) = worst.state.known() else { return };
-        parts.add(view, job, state, worst.since, worst.reason.raw());
+        let mut remark = Remark::default();
+        if let Some(silence) = job.silence_at(view.now.wall) {
+            remark = Remark { author: silence.author.clone(), note: silence.note.clone() };
+        }
+        parts.add(view, job, state, worst.since, worst.reason.raw(), remark);
         if self.listed_callbacks.len() < EXAMINED_MAX {
             self.listed_callbacks.push(problems);
         }

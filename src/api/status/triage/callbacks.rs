@@ -103,7 +103,8 @@ pub(super) fn retrying(view: &ApiView<'_>, problems: &Problems) -> Result<Vec<Tr
         };
         if all > 1 {
             let answer = status.map_or(Answer::NoResponse(String::new()), Answer::Status);
-            let key = Key { receiver: receiver.to_owned(), stage: Stage::Retrying, answer };
+            let receiver = receiver.to_owned();
+            let key = Key { receiver, stage: Stage::Retrying, answer, note: String::new() };
             let noun = if shown.is_empty() { "callback" } else { "further callback" };
             let after = status.map_or("no response".to_owned(), |status| status.to_string());
             let names = JsonStr::all(others.iter().map(|job| job.name.to_string()));

@@ -22,7 +22,7 @@ use crate::response::incremental::{next_within, once};
 use crate::runs::history::id_of;
 use crate::runs::outcomes::node_of;
 use crate::runs::render::HistoryEntry;
-use crate::status::callbacks::{CallbackParts, is_folded};
+use crate::status::callbacks::{CallbackParts, Remark, is_folded};
 use crate::status::fold::{CauseKey, Fold, FoldedJobs, OTHER_CAUSES};
 use crate::status::incidents::state_of;
 use crate::types::{IncidentState, JsonStr, RowKind, TriageRow};
@@ -42,7 +42,7 @@ pub(super) struct EndedList {
     /// The jobs that have a row.
     shown: BTreeSet<JobId>,
     is_complete: bool,
-    callbacks: CallbackParts<(IncidentState, Remark)>,
+    callbacks: CallbackParts<IncidentState>,
     /// The last end first.
     pub(super) rows: Vec<TriageRow>,
     /// The number of all jobs whose incidents have ended in the last day, with or without a row. A
@@ -88,8 +88,9 @@ impl EndedList {
         {
             budget.read_state(view.scheduler, job);
             let reason = of_incident(view, job, incident).reason;
-            let end = (state_of(incident), remark_of(incident));
-            self.callbacks.add(view, job, end, Some(incident.since), reason.raw());
+            let state = state_of(incident);
+            let since = Some(incident.since);
+            self.callbacks.add(view, job, state, since, reason.raw(), remark_of(incident));
         }
     }
 
@@ -98,13 +99,7 @@ impl EndedList {
             let budget = &mut Budget::step();
             Tally::new(view, id, budget).step(view, budget).ok()?.into_iter().next().map(into_row)
         });
-        for mut row in rows {
-            // Rows may differ only in their remarks.
-            if self.rows.iter().any(|other| other.id == row.id) {
-                row.id = format!("{}/{}", row.id.raw(), self.rows.len()).into();
-            }
-            self.rows.push(row);
-        }
+        self.rows.extend(rows);
     }
 
     /// Adds all rows of a job or a group, or none: nothing would tell that some are missing.
@@ -159,13 +154,10 @@ struct EndedKey {
     cause: CauseKey,
 }
 
-/// The author and the reason of an acknowledgement; empty for another end.
-type Remark = [JsonStr<'static>; 2];
-
 fn remark_of(incident: &Incident) -> Remark {
     match incident.end.as_ref().map(|end| &end.closure) {
         Some(Closure::Acknowledged { author, reason }) => {
-            [author.to_string().into(), reason.to_string().into()]
+            Remark { author: author.to_string(), note: reason.to_string() }
         }
         Some(Closure::Recovered(_) | Closure::Gone(_)) | None => Remark::default(),
     }
@@ -339,5 +331,7 @@ fn describe(row: &mut TriageRow, incident: &Incident, share: &Share) {
     row.state = state_of(incident).as_str().into();
     row.cause = share.reason.clone().into();
     row.execution_id = share.execution_id.clone();
-    [row.author, row.note] = remark_of(incident);
+    let Remark { author, note } = remark_of(incident);
+    row.author = author.into();
+    row.note = note.into();
 }

@@ -1,5 +1,7 @@
 //! What the person on call sees and selects among many callbacks.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use bellwether_cron::civil::parse_rfc3339;
@@ -138,12 +140,37 @@ fn the_filters_of_a_row_select_none_of_the_callbacks_of_another() {
     let mut counts = Vec::new();
     for key in ["open", "retrying", "silenced", "ended"] {
         for row in items(&triage[key]).iter().filter(|row| row["kind"] == "jobs") {
-            let count = names_of_row(&mut fleet, row).len();
+            let selected = BTreeSet::from_iter(names_of_row(&mut fleet, row));
+            let listed = items(&row["callbacks"]["names"]).iter().map(|it| text(it).to_owned());
+            assert_eq!(BTreeSet::from_iter(listed), selected, "{row}");
+            let count = selected.len();
             assert_eq!(row["callbacks"]["count"], count, "{row}");
             counts.push(count);
         }
     }
     assert_eq!(counts, [120, 12, 12, 4, 3, 5]);
+}
+
+#[test]
+fn callbacks_have_a_row_for_each_reason_of_a_silence_or_an_acknowledgement() {
+    for (action, key, list) in [("ack", "reason", "ended"), ("silence", "note", "silenced")] {
+        let mut fleet = troubled();
+        let gone = names(&mut fleet, "http_status=410");
+        for (range, reason) in [(0..3, "refunded"), (3..5, "obsolete")] {
+            let mut body = json!({key: reason});
+            if action == "silence" {
+                body["for"] = "1h".into();
+            }
+            post_for_each(&mut fleet, &gone[range], action, &body);
+        }
+        let rows = fleet.get("/v1/summary")["triage"][list].take();
+        let row_of = |note| items(&rows).iter().find(|row| row["note"] == note).expect(note);
+        let counts = ["refunded", "obsolete"].map(|note| &row_of(note)["callbacks"]["count"]);
+        assert_eq!(counts, [3, 2], "{rows}");
+        assert_ne!(rows[0]["id"], rows[1]["id"]);
+        // Each request has another author.
+        assert!(text(&row_of("refunded")["author"]).ends_with(" and 1 more"), "{rows}");
+    }
 }
 
 #[test]
