@@ -660,6 +660,12 @@ fn a_worker_with_an_older_copy_of_its_directory_says_why_it_is_rejected() {
     worker.wait_until_ready_again();
     worker.stop();
     fs::copy(&copy, &hard).expect("room");
+    // The number of a start is up to a second ahead of the clock, for each of the three so far.
+    // With a lower number, the copy would be taken for a replay, and get no response.
+    let later = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(3);
+    wait_until(DEADLINE, "the clock passes them", || {
+        (jiff::Timestamp::now() > later).then_some(())
+    });
     worker.relaunch();
     worker.wait_until_listening();
     let status = wait_for_text(worker, "status", "restored from an older copy");
