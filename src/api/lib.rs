@@ -481,7 +481,7 @@ fn route(view: &ApiView<'_>, request: &Request, peer: &Caller) -> Result<ApiActi
     let is_dry = found.route.changes && wants_dry_run(request);
     let mut action = dispatch(view, request, peer, found, is_dry)?;
     if is_dry {
-        dry_run::withhold(view, request, &mut action);
+        dry_run::withhold(view, request, &found.route.query, &mut action);
     }
     if wants_pretty(request) {
         pretty::indent_action(&mut action);

@@ -97,7 +97,7 @@ class Confirmation {
     this.dialog = h("dialog", { "aria-label": title, onclose: () => this.close() },
       h("h2", title), text && h("p.off", text), this.form);
     const draft = drafts.get(title);
-    for (const field of draft ? this.form.querySelectorAll("input:not([type]), select") : []) {
+    for (const field of draft ? this.form.querySelectorAll("input:not([type])") : []) {
       field.value = draft[field.name] ?? field.value;
     }
   }
@@ -188,9 +188,11 @@ class Confirmation {
       this.runner.forget();
       return this.askAgain(mark("warning", CHANGED));
     }
-    if (ends.every(isSuccess)) drafts.delete(this.action.title);
-    const stays = ends.some((end) => !isSuccess(end) || end.change.hasFailed?.(end.body));
-    notice(reportOf(ends), command, { stays });
+    const isComplete = ends.every(isSuccess);
+    if (isComplete) drafts.delete(this.action.title);
+    const stays = !isComplete || ends.some(({ change, body }) => change.hasFailed?.(body));
+    // The command would also change what was left out.
+    notice(reportOf(ends), isComplete ? command : "", { stays });
     return true;
   }
 
@@ -201,7 +203,9 @@ class Confirmation {
     const showProgress = () => update(this.progress, max > 1 && value < max ? [
       h("progress", { value, max, "aria-label": "Progress" }), h("span", `${value} of ${max}`),
     ] : []);
+    // A dry run that is still under way would show the effect of a half-done action.
     clearTimeout(this.timer);
+    this.trying = null;
     for (const input of inputs) input.disabled = max > 1;
     showProgress();
     const ends = await this.runner.run(this.previews, shown, () => {

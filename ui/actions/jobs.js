@@ -89,12 +89,12 @@ export function actionOn(kind, names, then) {
       const zone = given.from || given.until ? `TZ=${ownZone} ` : "";
       return `${zone}bellwether ${command} ${names.join(" ")}${options(given)}`;
     },
-    changes: (values) => names.map((name, at) => ({
+    changes: (values) => names.map((name) => ({
       subject: name,
       path: path("jobs", name, kind),
       parameters: fields && { extend: true, timezone: ownZone },
       body: body?.(values),
-      foresee: at === 0 ? foresee : undefined,
+      foresee,
       needsSameJob: kind === "run",
       startsRun: kind === "run",
       skipsParent: kind === "run",

@@ -59,6 +59,8 @@ function remarksOn({ change, failure, obstacle, awaited, isUnchanged, isDeferred
   const isOneOfMany = all.some((other) => other.change.subject !== change.subject);
   const startsParent = ({ change: { subject, job = subject }, failure: refusal }) =>
     job === body?.parent_job && !refusal;
+  const isLeftAlone = () =>
+    all.every((other) => other.change.subject !== change.subject || other.isUnchanged);
   const runsTwice = isOneOfMany && change.startsRun && !obstacle && !body?.disabled
     && body?.parent_on !== "failure" && all.some(startsParent);
   const after = runsTwice ? body.parent_job : awaited && nextSuccessOf(awaited);
@@ -66,7 +68,7 @@ function remarksOn({ change, failure, obstacle, awaited, isUnchanged, isDeferred
     after && h("p", mark("warning", `It runs twice: now, and after ${after}.`)),
     failure && h("p", mark("failed", sentence(failure.message))),
     obstacle && h("p", mark("warning", sentence(obstacle))),
-    isUnchanged && h("p", "Nothing changes."),
+    isUnchanged && isLeftAlone() && h("p", "Nothing changes."),
     isDeferred && h("p", "It follows after its dependent jobs."),
     ...consequences.filter(({ hint }) => !hint).map(consequence),
     ...(body && change.foresee?.(body) || []).map((text) => h("p", text)),

@@ -272,6 +272,7 @@ fn control_routes() -> Vec<Route> {
     let reruns = |path, handler| {
         changes(Post, path, Role::Run, ReplyBody::Run, handler).takes(&[
             FORCE_RERUN,
+            IF_SEEN,
             IF_UNDONE,
             LAST_FAILURES,
             WAIT,

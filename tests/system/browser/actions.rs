@@ -58,6 +58,8 @@ fn no_single_key_starts_a_run_or_pauses_the_cluster() {
     tab.write("moving");
     tab.press("Enter");
     inspect(&tab, "pause");
+    tab.focus("dialog [name=for]");
+    tab.write("U");
     tab.confirm("Cancel");
     assert_eq!(pause()["paused"], false);
     tab.click("main", "Pause all schedules");

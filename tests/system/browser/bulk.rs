@@ -125,6 +125,7 @@ fn a_deletion_shows_its_progress_stops_on_cancel_and_leaves_out_what_has_changed
     tab.confirm("Delete");
     tab.sees("14 done, 0 already done, 2 changed, 0 failed.");
     tab.sees("It has changed in the meantime");
+    assert!(!tab.text().contains("job delete"), "{}", tab.text());
     inspect(&tab, "counts");
     assert_eq!(names(&agent, ""), ["job-30"]);
 }

@@ -170,6 +170,40 @@ fn the_buttons_of_a_row_of_callbacks_take_only_the_calls_of_that_row() {
 }
 
 #[test]
+fn a_rerun_leaves_out_the_calls_that_a_colleague_has_acknowledged_or_moved() {
+    let Some(browser) = Browser::start() else { return };
+    let receiver = Receiver::always("HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
+    let agent = Agent::start();
+    for name in ["acknowledged", "moved", "wanted"] {
+        let mut job = callback(&format!("{}{name}", receiver.url()), Timestamp::now());
+        job["name"] = name.into();
+        agent.post("/v1/jobs", job).expect(201);
+    }
+    let tab = open(&browser, &agent, "");
+    tab.click("[aria-label^='Actions for 3 callbacks failed']", "Rerun");
+    tab.sees("Rerun 3 jobs");
+    receiver.take();
+    agent.post("/v1/jobs/acknowledged/ack", json!({"reason": "sent by hand"})).expect(200);
+    let later = Timestamp::now() + jiff::SignedDuration::from_hours(2);
+    agent.patch("/v1/jobs/moved", json!({"schedule": format!("@at {later:.0}")})).expect(201);
+    tab.confirm("Rerun");
+    tab.sees("1 done, 0 already done, 2 changed, 0 failed.");
+    wait_until(SETTLES_WITHIN, "no call is open", || {
+        (agent.get("/v1/busy").json() == json!([])).then_some(())
+    });
+    let [request] = &receiver.take()[..] else { panic!("one call is repeated") };
+    assert!(request.starts_with("POST /wanted "), "{request}");
+
+    // A job with nothing to acknowledge is silenced all the same.
+    tab.go("#/jobs", "wanted");
+    open_for_all(&tab, 3, "Acknowledge");
+    tab.focus("dialog [name=end]");
+    tab.write("1h");
+    tab.wait("document.querySelector('.effect').innerText.split('will be silenced').length > 1");
+    assert!(!tab.text().contains("Nothing changes"), "{}", tab.text());
+}
+
+#[test]
 fn of_a_group_only_the_host_whose_failure_nobody_has_seen_sends_reminders() {
     let Some(browser) = Browser::start() else { return };
     let (hook, messages) = serve();

@@ -17,12 +17,18 @@ use bellwether_scheduler::store::{JobPut, Record};
 
 use crate::cluster::voters;
 use crate::jobs::read::{preview, render};
-use crate::router::params::DRY_RUN;
+use crate::router::params::{DRY_RUN, IF_SEEN, RouteParam};
 use crate::types::{DryRunKeys, JsonStr};
 use crate::{ApiAction, ApiView, ChangeRequest, NotificationTest, OnApplied, left};
 
-/// Gives an action that would commit a record the response to send instead.
-pub(crate) fn withhold(view: &ApiView<'_>, request: &Request, action: &mut ApiAction) {
+/// Gives an action that would commit a record the response to send instead. `params` are those of
+/// its route.
+pub(crate) fn withhold(
+    view: &ApiView<'_>,
+    request: &Request,
+    params: &[RouteParam],
+    action: &mut ApiAction,
+) {
     let ApiAction::Change(change) = action else { return };
     let is_unchanged = change.instead.is_some();
     let mut response = change.instead.take().unwrap_or_else(|| response(view, change));
@@ -31,7 +37,8 @@ pub(crate) fn withhold(view: &ApiView<'_>, request: &Request, action: &mut ApiAc
         && body.pop_if(|last| *last == b'}').is_some()
     {
         let effect = if is_unchanged { None } else { Some(effect::of(view, change)) };
-        DryRunKeys { effect, seen: seen::of(view, change).map(JsonStr::from) }.finish_object(body);
+        let seen = if params.contains(&IF_SEEN) { seen::of(view, change) } else { None };
+        DryRunKeys { effect, seen: seen.map(JsonStr::from) }.finish_object(body);
     }
     change.instead = Some(response);
 }

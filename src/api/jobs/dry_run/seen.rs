@@ -1,7 +1,7 @@
 //! Lets a change do only what its dry run has shown. `If-Match` does that for a definition.
 //!
 //! A dry run returns `seen`, a hash of the incidents, the suspension or the outcome that the change
-//! would end or replace. With that value as `if_seen`, the change is refused if they differ by now.
+//! would end, replace or repeat. With that value as `if_seen`, it is refused if they differ by now.
 
 use bellwether_base::codec::Encoder;
 use bellwether_base::ident::NodeId;
@@ -9,7 +9,7 @@ use bellwether_base::rng::stable_hash;
 use bellwether_job::fields::value::Word;
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_scheduler::schedule::RecentRuns;
-use bellwether_scheduler::store::{Job, Operation, Record};
+use bellwether_scheduler::store::{FireTrigger, Job, Operation, Record};
 
 use crate::jobs::read::stage;
 use crate::router::params::IF_SEEN;
@@ -28,7 +28,7 @@ pub(crate) fn check(call: &Call<'_>, action: &ApiAction) -> Result<(), ApiError>
         && let Some(seen) = call.text(&IF_SEEN)
         && of(call.view, change).as_deref() != Some(seen)
     {
-        let message = "what this would end or replace has changed since the dry run";
+        let message = "what this request is about has changed since its dry run";
         return Err(IF_SEEN.blame(ApiError::new(ErrorCode::VersionMismatch, message)));
     }
     Ok(())
@@ -64,6 +64,11 @@ fn describe_job(view: &ApiView<'_>, job: &Job, record: &Record, out: &mut Encode
             for silence in job.silences().unended(view.now.wall) {
                 out.put(silence);
             }
+        }
+        // A success is for `if_undone`. These are the ways in which a person gives work up.
+        Record::Claim(claim) if claim.trigger == FireTrigger::Rerun => {
+            out.put(&job.incidents().acknowledged_at()).put(&stage::coming_time(view, job));
+            out.put(&(stage::of(view, job) == Some(Stage::Cancelled)));
         }
         Record::JobPut(_) => {
             out.put(&job.facts.disabled).put(&job.disabled_until());
