@@ -210,6 +210,18 @@ pub enum InjectedFault {
     PauseDropsWork,
     /// The launcher forgets the end of a run before that is on the disk of its node.
     EndAckedBeforeFsync,
+    /// The padding of a log is taken for a torn group.
+    PaddingIsTorn,
+    /// Zeros pass for padding although they go on into another block.
+    AnyZerosArePadding,
+    /// The rest of the last block passes for padding although it is not all zeros.
+    RestOfBlockIsPadding,
+    /// The padding after an open group is taken for a torn record.
+    PaddingTearsOpenGroup,
+    /// The padding after a torn group is taken for a later write.
+    PaddingProvesLaterWrite,
+    /// The padding counts toward the length of a torn group.
+    PaddingLengthensTear,
 }
 
 /// Whether this build has the hooks for tests, which cost time.

@@ -160,9 +160,11 @@ fn run_to_its_end(client: &Client, job: &str) {
 fn frames(bytes: &[u8]) -> Vec<usize> {
     let mut found = Vec::new();
     let mut at = FILE_HEADER;
-    while let Some(length) = bytes.get(at + 4..at + 8) {
+    while let Some(header) = bytes.get(at..at + RECORD_HEADER)
+        && header != [0; RECORD_HEADER]
+    {
         found.push(at);
-        let length = u32::from_le_bytes(length.try_into().expect("four bytes"));
+        let length = u32::from_le_bytes(header[4..8].try_into().expect("four bytes"));
         at += RECORD_HEADER + length as usize;
     }
     found
@@ -289,11 +291,12 @@ fn an_incomplete_end_is_reported_but_is_no_damage() {
     for file in [JOURNAL, "runs"] {
         let stopped = Stopped::new();
         let good = stopped.read(file);
-        stopped.write(file, &good[..good.len() - 1]);
+        let length = frames(&good).last().expect("a record") + RECORD_HEADER;
+        stopped.write(file, &good[..length]);
         let what = format!("the last group of {file} was truncated");
         let lines = check(&["journal", "verify"], &stopped.dir, 0, &[&what, "is intact"]);
         assert!(of(&lines, file)["torn"]["offset"].is_u64(), "{lines:?}");
-        assert_eq!(stopped.read(file).len(), good.len() - 1, "it was cut");
+        assert_eq!(stopped.read(file).len(), length, "it was cut");
     }
 }
 

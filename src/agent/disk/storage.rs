@@ -140,7 +140,7 @@ impl Storage for FileStorage {
 
     fn append(&mut self, file: &str, bytes: &[u8]) -> Stored<()> {
         // Get the length by name, not from the open handle, to notice a file that was deleted.
-        let end = self.length(file).map_err(|error| gone("write", file, error))?;
+        let end = self.length(file).map_err(|error| error.of_expected_file("write", file))?;
         self.write_at(file, end, bytes)
     }
 
@@ -394,19 +394,6 @@ fn fill(from: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         }
     }
     Ok(filled)
-}
-
-/// For a file that should exist: turns `NotFound` into an error that names the file.
-fn gone(op: &'static str, file: &str, error: StorageError) -> StorageError {
-    match error {
-        StorageError::NotFound => {
-            StorageError::Other { op, file: file.to_owned(), detail: "it was removed".to_owned() }
-        }
-        StorageError::NoSpace
-        | StorageError::ReadOnly
-        | StorageError::Denied { .. }
-        | StorageError::Other { .. } => error,
-    }
 }
 
 fn failed(op: &'static str, file: &str, error: &io::Error) -> StorageError {

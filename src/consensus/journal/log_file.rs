@@ -1,5 +1,5 @@
-//! A log file: a segment of the journal, or the runs log. It consists of a [`super::header`] and of
-//! the records in [`super::frame`], without gaps.
+//! A log file: a segment of the journal, or the runs log. It consists of a [`super::header`], of
+//! the records in [`super::frame`], without gaps, and perhaps of [`super::padding`].
 //!
 //! The first invalid place of a log file is either a *tear* or damage. It is a tear of the last
 //! group if it looks like an interrupted write, and nothing after it was written later. Such a
@@ -9,8 +9,7 @@
 //! A failed sync is never repeated: the kernel reports the error only once and then treats the lost
 //! pages as clean. Writing can only continue after a full disk.
 
-use std::borrow::Cow;
-
+use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::{Epoch, Index};
 
 use super::error::{Damage, OpenError, Poison, WriteError};
@@ -19,6 +18,7 @@ use super::frame::{
     encode_group, encode_part, frames, in_groups,
 };
 use super::header::{DirectoryOwner, FILE_HEADER_BYTES, FileHeader, Magic, seal};
+use super::padding::{is_padding, padded_length, write_padded};
 use super::reader::GroupReader;
 use super::storage::{Storage, StorageError, Stored, copy, remove_if_there, replace, rewrite};
 
@@ -49,8 +49,8 @@ pub(crate) struct LogFile {
     pub(crate) before: LogPosition,
     /// The position after the last record.
     pub(crate) end: LogPosition,
-    /// The length of the complete groups, in bytes. Only an open group and the remains of a failed
-    /// write can follow them.
+    /// The length of the complete groups, in bytes. Only an open group, padding and the remains of
+    /// a failed write can follow them.
     pub(crate) length: u64,
     /// The epoch of the first record.
     first_epoch: Epoch,
@@ -187,11 +187,8 @@ impl LogFile {
     ) -> Result<(), WriteError> {
         poison.check()?;
         let encoded = encode_part(self.end.next(), self.position(), records, part);
-        let mut bytes = Cow::from(&encoded);
-        if self.open.written < self.open.bytes.len() {
-            bytes = [&self.open.bytes[self.open.written..], &encoded].concat().into();
-        }
-        if let Err(error) = storage.append(&self.name, &bytes) {
+        let unwritten = [&self.open.bytes[self.open.written..], &encoded].concat();
+        if let Err(error) = write_padded(storage, &self.name, self.written_bytes(), unwritten) {
             return Err(self.take_back(storage, poison, error));
         }
         if part == GroupPart::Open {
@@ -221,11 +218,21 @@ impl LogFile {
         }
         // Sync the cut before anything is appended, because a crash must not mix sectors of this
         // write with those of the next one.
-        let cut = storage.truncate(&self.name, self.length + self.open.written as u64);
-        match cut.and_then(|()| storage.sync_data(&self.name)) {
+        match self.trim(storage) {
             Ok(()) => WriteError::NoSpace,
             Err(error) => poison.fail(error),
         }
+    }
+
+    /// Durably removes all that follows the records, and gives back the space beyond them.
+    pub(crate) fn trim(&self, storage: &mut dyn Storage) -> Stored<()> {
+        storage.truncate(&self.name, self.written_bytes())?;
+        storage.sync_data(&self.name)
+    }
+
+    /// The offset at which the next write begins.
+    fn written_bytes(&self) -> u64 {
+        self.length + self.open.written as u64
     }
 
     /// The position after the last record, even if its group is open.
@@ -264,7 +271,11 @@ impl LogFile {
             visit(self.length + offset as u64, &header, payload)?;
             self.extend_open_group(&torn[offset..offset + header.frame_bytes()]);
         }
-        self.torn = torn[self.open_bytes()..].to_vec();
+        let rest = &torn[self.open_bytes()..];
+        let is_end = is_padding(self.valid_bytes(), rest);
+        if !is_end || is_injected(InjectedFault::PaddingTearsOpenGroup) {
+            self.torn = rest.to_vec();
+        }
         Ok(())
     }
 
@@ -430,22 +441,28 @@ impl LogFile {
         length: u64,
         damage: Damage,
     ) -> Result<Vec<u8>, OpenError> {
-        let rest = length.saturating_sub(self.length);
-        if rest > GROUP_MAX_BYTES as u64 {
+        let mut length_max = self.length + GROUP_MAX_BYTES as u64;
+        if !is_injected(InjectedFault::PaddingLengthensTear) {
+            length_max = padded_length(length_max);
+        }
+        if length > length_max {
             return Err(damage.into());
         }
-        let mut bytes = vec![0; rest as usize];
+        let mut bytes = vec![0; length.saturating_sub(self.length) as usize];
         let read = storage.read_at(&self.name, self.length, &mut bytes)?;
         bytes.truncate(read);
         let behind = bytes.get((damage.offset - self.length) as usize..).unwrap_or_default();
-        if was_followed(behind, self.end.next()) { Err(damage.into()) } else { Ok(bytes) }
+        if was_followed(damage.offset, behind, self.end.next()) {
+            return Err(damage.into());
+        }
+        Ok(bytes)
     }
 }
 
-/// Whether `bytes` prove that something was written after `group`, so that `group` was already
-/// durable. The proof is a complete record of a later group, or the last record of `group` with
-/// more bytes after it.
-fn was_followed(bytes: &[u8], group: Index) -> bool {
+/// Whether `bytes`, the rest of a file from `offset` on, prove that something was written after
+/// `group`, so that `group` was already durable. The proof is a complete record of a later group,
+/// or the last record of `group` with more than padding after it.
+fn was_followed(offset: u64, bytes: &[u8], group: Index) -> bool {
     let records_max = (bytes.len() / RECORD_HEADER_BYTES) as u64 + 1;
     (0..bytes.len()).any(|at| {
         let rest = bytes.get(at..).unwrap_or_default();
@@ -458,12 +475,17 @@ fn was_followed(bytes: &[u8], group: Index) -> bool {
             return false;
         }
         let Some(header) = RecordHeader::read(rest) else { return false };
-        let frame = rest.get(RECORD_HEADER_BYTES..header.frame_bytes());
-        frame.is_some_and(|payload| {
-            let is_whole = crc32fast::hash(payload) == header.payload_crc;
-            let ends_early = header.last && header.frame_bytes() < rest.len();
-            is_whole && (header.group > group || (header.group == group && ends_early))
-        })
+        let Some((frame, after)) = rest.split_at_checked(header.frame_bytes()) else {
+            return false;
+        };
+        let is_whole = crc32fast::hash(&frame[RECORD_HEADER_BYTES..]) == header.payload_crc;
+        let is_at_end = if is_injected(InjectedFault::PaddingProvesLaterWrite) {
+            after.is_empty()
+        } else {
+            is_padding(offset + (at + frame.len()) as u64, after)
+        };
+        let ends_early = header.last && !is_at_end;
+        is_whole && (header.group > group || (header.group == group && ends_early))
     })
 }
 

@@ -15,6 +15,7 @@ pub mod header;
 pub mod inspect;
 mod install;
 pub mod log_file;
+mod padding;
 mod reader;
 pub mod recovery;
 pub mod runs_log;
@@ -181,6 +182,7 @@ impl Journal {
         if !storage.may_replace(&self.newest.name) {
             return Err(WriteError::NoSpace);
         }
+        self.newest.trim(storage).map_err(|error| self.poison.judge(error))?;
         let created = new_segment(self.last()).create(storage, self.settings.owner, &[]);
         let undo = |error: StorageError| self.poison.undo(storage, &[SEGMENT.beside], error.into());
         let newest = created.map_err(undo)?;

@@ -5,7 +5,9 @@
 
 use super::error::{Damage, OpenError};
 use super::frame::{GROUP_MAX_BYTES, LogPosition, RECORD_HEADER_BYTES, RecordHeader, frames};
+use super::padding::{BLOCK_BYTES, is_padding};
 use super::storage::{Storage, Stored};
+use bellwether_base::fault::{InjectedFault, is_injected};
 use bellwether_base::ident::Index;
 use std::ops::Range;
 
@@ -43,7 +45,7 @@ impl<'s> GroupReader<'s> {
         self.group.end
     }
 
-    /// Goes to the next group and verifies it. Returns false at the end of the file.
+    /// Goes to the next group and verifies it. Returns false at the end of the records.
     ///
     /// # Errors
     /// [`OpenError::Damaged`] with the first invalid place, or [`OpenError::Storage`].
@@ -80,7 +82,7 @@ impl<'s> GroupReader<'s> {
     }
 
     /// Verifies the record at the offset `at`, which continues `position` and is in the group with
-    /// the index `group`, as far as they are known. Returns `None` at the end of the file.
+    /// the index `group`, as far as they are known. Returns `None` if only padding is left.
     fn record_at(
         &mut self,
         at: u64,
@@ -88,10 +90,12 @@ impl<'s> GroupReader<'s> {
         group: Option<Index>,
     ) -> Result<Option<RecordHeader>, OpenError> {
         let bytes = self.window.at(at, RECORD_HEADER_BYTES)?;
-        if bytes.is_empty() {
-            return Ok(None);
-        }
         let Some(header) = RecordHeader::read(bytes) else {
+            let rest = self.window.at(at, BLOCK_BYTES as usize)?;
+            let is_torn = is_injected(InjectedFault::PaddingIsTorn) && !rest.is_empty();
+            if is_padding(at, rest) && !is_torn {
+                return Ok(None);
+            }
             return Err(self.damage(at, "a record's header is not whole", true));
         };
         let payload_at = at + RECORD_HEADER_BYTES as u64;

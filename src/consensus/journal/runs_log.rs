@@ -137,7 +137,7 @@ impl RunsLog {
         Ok(())
     }
 
-    /// The length of the file, in bytes.
+    /// The length of the complete groups in the file, in bytes.
     pub fn bytes(&self) -> u64 {
         self.log.length
     }

@@ -44,6 +44,8 @@ pub enum Survival {
     Names,
     /// A random choice for each sector and each name, with this seed.
     Some(u64),
+    /// All names, and those of the [`SimStorage::unsynced_parts`] whose bit is set.
+    Subset(u64),
 }
 
 /// The simulated disk.
@@ -127,7 +129,13 @@ impl SimStorage {
             Survival::Some(seed) => seed,
             _ => 0,
         });
+        let mut parts = 0;
         let mut keep = |name: bool| match survival {
+            Survival::Subset(_) if name => true,
+            Survival::Subset(bits) => {
+                parts += 1;
+                bits >> (parts - 1) & 1 == 1
+            }
             Survival::Nothing => false,
             Survival::Everything => true,
             Survival::Writes => !name,
@@ -149,6 +157,18 @@ impl SimStorage {
         self.drop_nameless_files();
         self.fault = None;
         self.dead = false;
+    }
+
+    /// The number of sectors and truncations about which a crash would decide.
+    pub fn unsynced_parts(&self) -> u32 {
+        let mut count = 0;
+        for change in self.files.iter().flat_map(|file| &file.pending) {
+            change.apply(&mut Vec::new(), &mut || {
+                count += 1;
+                false
+            });
+        }
+        count
     }
 
     /// Restarts only the process, so everything in the page cache is kept. Removes the fault that

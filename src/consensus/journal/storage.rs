@@ -35,7 +35,8 @@ pub trait Storage {
     /// written. An implementation should keep the file open, so that this takes one system call.
     fn append(&mut self, file: &str, bytes: &[u8]) -> Stored<()>;
 
-    /// Overwrites `file` from `offset` on. After an error, any part may have been changed.
+    /// Overwrites `file` from `offset` on, and extends it if needed. After an error, any part may
+    /// have been changed.
     fn write_at(&mut self, file: &str, offset: u64, bytes: &[u8]) -> Stored<()>;
 
     /// Shortens `file` to `length` bytes.
@@ -88,8 +89,8 @@ pub trait Blocks: Storage {
     /// allocated. An error if `file` is not a regular file.
     fn reserved_bytes(&self, file: &str) -> Stored<u64>;
 
-    /// The disk space that is allocated beyond the end of `file`, in bytes. [`Storage::append`]
-    /// uses it up, and [`Storage::truncate`] gives it back.
+    /// The disk space that is allocated beyond the end of `file`, in bytes. Writes that extend the
+    /// file use it up, and [`Storage::truncate`] gives it back.
     fn bytes_beyond(&self, file: &str) -> Stored<u64>;
 
     /// Allocates `bytes` more beyond the end of `file`.
@@ -130,6 +131,16 @@ pub enum StorageError {
         /// The message of the operating system.
         detail: String,
     },
+}
+
+impl StorageError {
+    /// For a file that should exist: turns [`Self::NotFound`] into an error that names the file.
+    pub fn of_expected_file(self, op: &'static str, file: &str) -> Self {
+        if self == Self::NotFound {
+            return Self::Other { op, file: file.to_owned(), detail: "it was removed".to_owned() };
+        }
+        self
+    }
 }
 
 impl fmt::Display for StorageError {

@@ -275,7 +275,9 @@ fn a_torn_end_is_cut_kept_and_warned_of() {
     for file in [JOURNAL, "runs"] {
         for cut in [1, 30] {
             let stopped = Stopped::new();
-            let good = stopped.read(file);
+            let mut good = stopped.read(file);
+            let (start, length) = *frames(&good).last().expect("a record");
+            good.truncate(start + RECORD_HEADER + length);
             stopped.write(file, &good[..good.len() - cut]);
             let mut agent = stopped.start();
             let ready = agent.get("/ready").expect(200).json();
@@ -284,7 +286,6 @@ fn a_torn_end_is_cut_kept_and_warned_of() {
             let kept: Vec<String> =
                 stopped.contents().into_keys().filter(|name| name.starts_with("torn-")).collect();
             assert_eq!(kept.len(), 1, "{kept:?}");
-            let (start, _) = *frames(&good).last().expect("a record");
             let torn = stopped.read(&kept[0]);
             assert!(good[..good.len() - cut].ends_with(&torn), "{file}, {cut} bytes");
             assert!(torn.len() >= good.len() - cut - start, "{file}: the record is not whole");
@@ -430,7 +431,7 @@ fn make_fifo(path: &Path) {
 pub(crate) fn frames(bytes: &[u8]) -> Vec<(usize, usize)> {
     let mut found = Vec::new();
     let mut at = FILE_HEADER;
-    while at < bytes.len() {
+    while bytes[at..].iter().any(|&byte| byte != 0) {
         let length = u32_at(bytes, at + 4) as usize;
         found.push((at, length));
         at += RECORD_HEADER + length;

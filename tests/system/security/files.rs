@@ -26,7 +26,7 @@ fn all_files_are_closed_to_others_whatever_the_umask() {
     agent.stop();
     let runs = dir.join("runs");
     let bytes = fs::read(&runs).expect("the file");
-    fs::write(&runs, &bytes[..bytes.len() - 1]).expect("it is ours");
+    fs::write(&runs, [&bytes[..], b"half"].concat()).expect("it is ours");
     agent.restart();
     assert!(dir.join("torn-runs").exists());
     check_modes(&home.path().join("deep"));

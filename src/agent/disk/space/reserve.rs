@@ -26,14 +26,12 @@ pub(super) struct Reserve {
     is_refused: bool,
     /// The smaller reserve at the last refill, in bytes.
     left: u64,
-    /// The segment that has the reserve of the journal.
-    segment: Option<String>,
 }
 
 impl Reserve {
     pub(super) fn new(ballast_bytes: u64, is_reliable: bool) -> Self {
         let last_part = (ballast_bytes / BALLAST_DIVISOR).min(LAST_PART_MAX_BYTES);
-        Self { last_part, is_reliable, is_refused: false, left: 0, segment: None }
+        Self { last_part, is_reliable, is_refused: false, left: 0 }
     }
 
     /// Allocates what the runs log and the newest `segment` lack. Returns false if the disk is too
@@ -42,7 +40,6 @@ impl Reserve {
         if self.last_part == 0 {
             return true;
         }
-        self.move_to(disk, segment);
         loop {
             let of_journal = disk.bytes_beyond(segment).unwrap_or(0);
             let of_runs = disk.bytes_beyond(RUNS_FILE).unwrap_or(0);
@@ -92,16 +89,5 @@ impl Reserve {
 
     fn whole_bytes(&self) -> u64 {
         PARTS * self.last_part
-    }
-
-    /// Takes the reserve from a segment that is no longer the newest.
-    fn move_to(&mut self, disk: &mut dyn Blocks, segment: &str) {
-        if self.segment.as_deref() == Some(segment) {
-            return;
-        }
-        let Some(former) = self.segment.replace(segment.to_owned()) else { return };
-        // At worst, the space comes back when a snapshot removes the segment.
-        let _ = disk.length(&former).and_then(|length| disk.truncate(&former, length));
-        disk.close(&former);
     }
 }

@@ -65,8 +65,8 @@ fn the_reserve_grows_with_the_ballast_and_lasts_for_5000_runs_by_default() {
         let (mut disk, mut room) = with_logs(ballast);
         assert_eq!(room.runs_left(), runs, "{ballast}");
         assert_eq!(room.check(&mut disk, "new", Mono(0)), None);
-        let reserves = ["old", "new", RUNS_FILE].map(|log| disk.bytes_beyond(log).unwrap());
-        assert_eq!(reserves, [0, bytes, bytes], "{ballast}");
+        let reserves = ["new", RUNS_FILE].map(|log| disk.bytes_beyond(log).unwrap());
+        assert_eq!(reserves, [bytes, bytes], "{ballast}");
     }
 }
 

@@ -47,7 +47,7 @@ fn shown_by(fault: InjectedFault) -> Shown {
         InjectedFault::TwoConfigChanges => Shown::Scene(3, scenarios::out_one_by_one),
         InjectedFault::WipedSameId => Shown::Worlds(&[Wipe, Wipe, Slow, Cut, Stall, Crash]),
         InjectedFault::RolledBackDisk => Shown::Scene(3, scenarios::put_back_and_asked),
-        // The faults about encryption and runs have tests in their own modules.
+        // The faults about encryption, logs and runs have tests in their own modules.
         InjectedFault::ReplayWindowOff
         | InjectedFault::NewestSchema
         | InjectedFault::StartBeforeCommit
@@ -132,6 +132,12 @@ fn shown_by(fault: InjectedFault) -> Shown {
         | InjectedFault::DeletedCallIsOrdered
         | InjectedFault::RemedyIsUnchecked
         | InjectedFault::EndAckedBeforeFsync
+        | InjectedFault::PaddingIsTorn
+        | InjectedFault::AnyZerosArePadding
+        | InjectedFault::RestOfBlockIsPadding
+        | InjectedFault::PaddingTearsOpenGroup
+        | InjectedFault::PaddingProvesLaterWrite
+        | InjectedFault::PaddingLengthensTear
         | InjectedFault::ApplyReadsClock => panic!("{fault:?} is not seen by servers alone"),
     }
 }

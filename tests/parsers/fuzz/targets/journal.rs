@@ -22,13 +22,17 @@ use bellwether::time::{Second, Wall};
 const SEGMENT: &str = "journal/0000000000000001";
 const FILES: [&str; 5] = [SEGMENT, "hard", "runs", "snapshot", "journal/0000000000000003"];
 
+/// The length of a record of [`good_files`], with its header.
+const GOOD_RECORD_BYTES: usize = 51;
+
 const OWNER: DirectoryOwner = DirectoryOwner { cluster: ClusterId(7), store: StoreId(9) };
 
 /// A first byte from 128 on is for [`read_pieces`]. Of the others, an even one puts the rest into
 /// one of the files as it is; an odd one damages good files: each four bytes that follow say the
 /// file, the place (two bytes) and the new byte. Whatever is opened once is opened a second time
 /// with the same records, and the second time nothing is torn; after damage the records are the
-/// first of those that were written, none of them changed.
+/// first of those that were written, none of them changed. Some may be missing without a tear only
+/// if the file has nothing but zeros in their place.
 pub(crate) fn journal_open(bytes: &[u8]) {
     let Some((choice, rest)) = bytes.split_first() else { return };
     if *choice >= 128 {
@@ -43,9 +47,13 @@ pub(crate) fn journal_open(bytes: &[u8]) {
         written = open_all(&mut storage);
         rest.as_chunks::<4>().0.iter().for_each(|edit| damage(&mut storage, edit));
     }
-    if let Some((first, _)) = open_all(&mut storage) {
+    let image = storage.bytes(SEGMENT).unwrap_or_default().to_vec();
+    if let Some((first, is_torn)) = open_all(&mut storage) {
         if let Some((written, _)) = written {
             assert!(written.starts_with(&first), "{first:?} was never written");
+            let rest = &image[64 + first.len() * GOOD_RECORD_BYTES..];
+            let is_end = image.len() <= 4_096 && rest.iter().all(|&byte| byte == 0);
+            assert_eq!(is_torn, !is_end, "after {} records", first.len());
         }
         storage.restart();
         let (second, torn) = open_all(&mut storage).expect("what was opened is opened again");
@@ -324,7 +332,7 @@ fn good_files(storage: &mut SimStorage) {
     HardFile::create(storage, &hard).expect("an empty disk takes the file");
 }
 
-/// Changes one byte, or cuts the file there if the new byte is 0xff.
+/// Changes one byte. 0xff cuts the file there instead, and 0xfe puts zeros into the rest of it.
 fn damage(storage: &mut SimStorage, edit: &[u8]) {
     let [file, low, high, byte] = edit else { return };
     let name = FILES[usize::from(*file) % FILES.len()];
@@ -332,6 +340,7 @@ fn damage(storage: &mut SimStorage, edit: &[u8]) {
     let at = usize::from(u16::from_le_bytes([*low, *high])) % (image.len() + 1);
     match image.get_mut(at) {
         Some(_) if *byte == 0xff => image.truncate(at),
+        Some(_) if *byte == 0xfe => image[at..].fill(0),
         Some(there) => *there = *byte,
         None => image.push(*byte),
     }

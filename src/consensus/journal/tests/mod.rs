@@ -1,5 +1,7 @@
 //! Tests of the journal on a simulated disk that crashes, fails, fills up and damages data.
 
+mod padding;
+
 use bellwether_base::codec::{Decoder, Encoder};
 use bellwether_base::ident::{Boot, ClusterId, Epoch, Lineage, NodeId, StoreId};
 use bellwether_base::rng::Rng;
@@ -580,8 +582,7 @@ fn last_group(bytes: &[u8]) -> (usize, usize) {
     let mut start = 64;
     let mut count = 0;
     let mut before = 0;
-    while at < bytes.len() {
-        let header = RecordHeader::read(&bytes[at..]).unwrap();
+    while let Some(header) = RecordHeader::read(&bytes[at..]) {
         if header.group == header.index {
             (start, before) = (at, count);
         }
@@ -591,19 +592,24 @@ fn last_group(bytes: &[u8]) -> (usize, usize) {
     (start, count - before)
 }
 
+/// The offset at which the records of a log file end.
+fn records_end(bytes: &[u8]) -> usize {
+    64 + frame::frames(&bytes[64..]).map(|(header, _)| header.frame_bytes()).sum::<usize>()
+}
+
 fn segments(disk: &SimStorage) -> Vec<String> {
     let names = disk.list().unwrap().into_iter();
     names.filter(|name| parse_segment_name(name).is_some()).collect()
 }
 
-/// Opens the journal of a damaged disk. An error must name the place of the damage; without an
-/// error, only the last `torn` records may be missing.
+/// Opens the journal of a damaged disk. An error must name the place of the damage. Without an
+/// error, a tear must be allowed, and must take just the last `torn` records.
 #[track_caller]
 fn check_damaged(
     mut disk: SimStorage,
     file: &str,
     all: &[ModelRecord],
-    torn: usize,
+    torn: Option<usize>,
     scenario: &str,
 ) {
     match read_all(&mut disk) {
@@ -615,7 +621,7 @@ fn check_damaged(
         Ok((_, report, read)) => {
             let tear =
                 report.torn.unwrap_or_else(|| panic!("{scenario}: the damage was not detected"));
-            assert!(torn > 0, "{scenario}: damage was reported as a tear");
+            let torn = torn.unwrap_or_else(|| panic!("{scenario}: damage was reported as a tear"));
             assert_eq!(read, all[..all.len() - torn], "{scenario}");
             assert_eq!(tear.index.0 as usize, read.len() + 1, "{scenario}");
             assert_eq!(disk.length(&tear.kept_as).unwrap(), tear.bytes, "{scenario}");
@@ -636,11 +642,12 @@ fn any_flipped_byte_of_the_journal_is_detected() {
         let bytes = rig.disk.bytes(file).unwrap().to_vec();
         let newest = Some(file) == files.last().map(String::as_str);
         let (start, records) = if newest { last_group(&bytes) } else { (bytes.len(), 0) };
+        let end = if newest { records_end(&bytes) } else { bytes.len() };
         for at in 0..bytes.len() {
             let mut bad = bytes.clone();
             bad[at] ^= 1 << (at % 8);
             rig.disk.plant(file, &bad);
-            let torn = if at >= start { records } else { 0 };
+            let torn = if at >= end { Some(0) } else { (at >= start).then_some(records) };
             let scenario = format!("{file} bit {} of byte {at}", at % 8);
             check_damaged(rig.disk.clone(), file, &all, torn, &scenario);
         }
@@ -659,15 +666,21 @@ fn a_gap_is_a_tear_only_if_nothing_follows_the_last_group() {
     let start = last_group(&bytes).0;
     bytes[start..start + 60].fill(0);
     rig.disk.plant(&newest, &bytes);
-    check_damaged(rig.disk.clone(), &newest, &all, 3, "the first of three records is missing");
-    // Any bytes after the group, even torn ones, show that the group had been synced before.
+    check_damaged(
+        rig.disk.clone(),
+        &newest,
+        &all,
+        Some(3),
+        "the first of three records is missing",
+    );
+    // Any bytes after the padding, even torn ones, show that the group had been synced before.
     for behind in [&[0][..], &[7; 300]] {
         rig.disk.plant(&newest, &[&bytes, behind].concat());
-        check_damaged(rig.disk.clone(), &newest, &all, 0, "bytes after the last record");
+        check_damaged(rig.disk.clone(), &newest, &all, None, "bytes after the last record");
     }
     rig.disk.plant(&newest, &bytes);
     rig.append(&mut open, 1, 5, 0).unwrap();
-    check_damaged(rig.disk.clone(), &newest, &all, 0, "a later group");
+    check_damaged(rig.disk.clone(), &newest, &all, None, "a later group");
 }
 
 #[test]
@@ -675,6 +688,7 @@ fn any_flipped_byte_of_the_runs_log_or_the_hard_state_is_detected() {
     let mut rig = at_rest();
     let bytes = rig.disk.bytes("runs").unwrap().to_vec();
     let (start, torn) = last_group(&bytes);
+    let end = records_end(&bytes);
     let all = rig.runs.last().unwrap().clone();
     for at in 0..bytes.len() {
         let mut bad = bytes.clone();
@@ -691,7 +705,8 @@ fn any_flipped_byte_of_the_runs_log_or_the_hard_state_is_detected() {
             Err(error) => panic!("byte {at}: {error}"),
             Ok((_, tear)) => {
                 assert!(at >= start && tear.is_some(), "byte {at}: damage was reported as a tear");
-                assert_eq!(read, all[..all.len() - torn], "byte {at}");
+                let kept = if at < end { all.len() - torn } else { all.len() };
+                assert_eq!(read, all[..kept], "byte {at}");
             }
         }
     }
@@ -992,12 +1007,13 @@ fn writing_continues_when_a_full_disk_has_space_again() {
     for room in [0, 1, 63, 64, 65, 400, 999] {
         rig.disk.set_capacity(Some((used + room) as u64));
         let salt = rig.salt;
-        let outcome = rig.append(&mut open, 2, 700, 0);
+        // The group does not fit into the padding.
+        let outcome = rig.append(&mut open, 2, 3_000, 0);
         assert_eq!(outcome, Err(WriteError::NoSpace.to_string()), "room for {room}");
         rig.salt = salt;
     }
     rig.disk.set_capacity(None);
-    rig.append(&mut open, 2, 700, 0).unwrap();
+    rig.append(&mut open, 2, 3_000, 0).unwrap();
     rig.disk.crash(Survival::Nothing);
     check_restart(rig, "room again");
 }
@@ -1319,10 +1335,10 @@ fn the_longest_group_can_be_torn_but_longer_damage_is_not_a_tear() {
     assert_eq!(read_all(&mut rig.disk.clone()).unwrap().2, all);
     bytes[200] ^= 1;
     rig.disk.plant(&newest, &bytes);
-    check_damaged(rig.disk.clone(), &newest, &all, 3, "the longest tear");
-    bytes.resize(64 + GROUP_MAX_BYTES + 1, 0);
+    check_damaged(rig.disk.clone(), &newest, &all, Some(3), "the longest tear");
+    bytes.resize(GROUP_MAX_BYTES + 4_096 + 1, 0);
     rig.disk.plant(&newest, &bytes);
-    check_damaged(rig.disk.clone(), &newest, &all, 0, "longer than the longest group");
+    check_damaged(rig.disk.clone(), &newest, &all, None, "longer than the longest group");
 }
 
 /// Random operations, faults and restarts of a node, determined by `seed`.
