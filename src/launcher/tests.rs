@@ -767,6 +767,10 @@ fn the_whole_output_is_in_the_spool_and_a_silent_run_touches_no_disk() {
     agent.running(3);
     let until = Instant::now() + TIMEOUT;
     while spooled(&rig, 3) != b"begun\n" {
+        let mut flush = Vec::new();
+        protocol::encode_flush(run_id(3), &mut flush);
+        agent.stream.set_nonblocking(false).unwrap();
+        agent.stream.write_all(&flush).unwrap();
         assert!(Instant::now() < until);
         std::thread::yield_now();
     }

@@ -1,7 +1,7 @@
 //! Tests that all output of a run can be read, and that its end is kept as long as the run, even
 //! after its journal segment was removed.
 
-use crate::common::{Agent, Connection, DEADLINE, Reply, wait_until};
+use crate::common::{Agent, Connection, DEADLINE, Reply, send, wait_until};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs;
@@ -253,6 +253,30 @@ fn output_goes_on_while_the_agent_restarts() {
     let all = String::from_utf8(output(&agent, &path)).expect("text");
     assert_eq!(run["output_bytes"], all.len());
     assert!(all.lines().zip(1..).all(|(line, number)| line == number.to_string()));
+}
+
+/// A suspended launcher writes nothing, and the reader then gets what is there.
+#[test]
+fn the_first_read_has_all_that_a_running_job_has_printed() {
+    for (is_suspended, wanted) in [(false, &b"begun\n"[..]), (true, b"")] {
+        let agent = Agent::start();
+        let printed = agent.home().join("printed");
+        let command = format!("echo begun; touch {}; exec sleep 600", printed.display());
+        let path = start(&agent, "quiet", &command);
+        wait_until(DEADLINE, "it has printed", || printed.exists().then_some(()));
+        // The end of a later run shows that the launcher has read the pipe.
+        wait_for_end(&agent, &start(&agent, "later", "true"));
+        assert!(!agent.data_dir().join("spool").exists());
+        if is_suspended {
+            send(agent.launcher_pid(), libc::SIGSTOP).expect("it runs");
+        }
+        let found = output(&agent, &path);
+        send(agent.launcher_pid(), libc::SIGCONT).expect("it runs");
+        assert_eq!(found, wanted);
+        agent.post(&format!("{path}/kill"), "").expect(200);
+        wait_for_end(&agent, &path);
+        assert_eq!(output(&agent, &path), b"begun\n");
+    }
 }
 
 #[test]

@@ -306,7 +306,11 @@ impl Agent<'_> {
                 Effect::Snapshot(index, work) => self.disk.push(DiskTask::Snapshot(index, work)),
                 Effect::Audit(task) => self.audit.push(task),
                 Effect::ReadOutputs(id, list) => self.read(Read::Outputs(id, list)),
-                Effect::ReadSpool(to, question) => self.read(Read::Spool(to, question)),
+                Effect::ReadSpool(to, question) => {
+                    if let Some((to, question)) = self.link.prepare_read((to, question)) {
+                        self.read(Read::Spool(to, question));
+                    }
+                }
                 Effect::Send(to, message) => self.send_message(to, &message),
                 Effect::ReadSnapshot(to, index, part) => {
                     self.read(Read::Snapshot(to, index, part));
@@ -529,6 +533,9 @@ impl Agent<'_> {
             if has_policy {
                 self.audit_policy();
             }
+        }
+        for (to, question) in self.link.take_reads() {
+            self.read(Read::Spool(to, question));
         }
     }
 

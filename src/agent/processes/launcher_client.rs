@@ -2,6 +2,7 @@
 //! launcher if none is running. It also ends the connection to a launcher that does not respond:
 //! the next one then waits in the launcher's socket until that continues.
 
+use std::collections::VecDeque;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,8 +15,10 @@ use bellwether_base::buffer::Buffer;
 use bellwether_base::exec::order::{
     LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
 };
+use bellwether_base::exec::output::OutputQuestion;
 use bellwether_base::exec::policy::PolicyStatus;
 use bellwether_base::exec::{PREFERS_CURL, Tracking, is_delivery};
+use bellwether_base::ident::NodeId;
 use bellwether_base::time::{Mono, Now};
 use bellwether_launcher::protocol::{self, EventReader, ProtocolError};
 use bellwether_launcher::{self as launcher, SpoolLimits};
@@ -38,8 +41,13 @@ const READ_MAX_BYTES: usize = 1024 * 1024;
 /// Maximum number of unsent bytes. Above this limit, the connection is closed. The node repeats all
 /// important commands on the next connection.
 const BACKLOG_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Maximum number of reads of the spool that wait for the launcher. Further ones do not wait.
+const SPOOL_READS_MAX: usize = 4_096;
 /// Longest line of the launcher's log that is repeated in the log of the agent.
 const LAST_LINE_MAX_BYTES: i64 = 1_024;
+
+/// A question for output, and the node that has asked it.
+pub(crate) type SpoolRead = (NodeId, OutputQuestion);
 
 /// The agent's side of the link.
 #[derive(Debug)]
@@ -49,6 +57,10 @@ pub(crate) struct LauncherLink {
     token: Token,
     connection: Option<LauncherStream>,
     connecting: Backoff,
+    /// The protocol version of the next connection.
+    next_version: u32,
+    /// The reads of the spool that need not wait for the launcher any more.
+    ready_reads: Vec<SpoolRead>,
     /// The last launcher that this agent has started, and the time of its start.
     started: Option<(Pid, Mono)>,
     starting: Backoff,
@@ -78,6 +90,9 @@ struct LauncherStream {
     out: Buffer,
     /// `None` until the launcher has sent its first beat, which comes before its welcome.
     beats: Option<Beats>,
+    version: u32,
+    /// The reads of the spool that wait until the launcher has written the output, oldest first.
+    waiting_reads: VecDeque<SpoolRead>,
 }
 
 /// Exponential backoff: each pause between two attempts is twice as long as the previous one.
@@ -122,6 +137,8 @@ impl LauncherLink {
             token,
             connection: None,
             connecting,
+            next_version: protocol::VERSION,
+            ready_reads: Vec::new(),
             started: None,
             starting,
             is_stopping: false,
@@ -174,6 +191,7 @@ impl LauncherLink {
     /// When [`LauncherLink::tend`] and [`LauncherLink::flush`] must be called at the latest.
     pub(crate) fn poll_timeout(&self) -> Option<Mono> {
         match &self.connection {
+            _ if !self.ready_reads.is_empty() => Some(Mono(0)),
             Some(_) if self.has_new_commands => Some(Mono(0)),
             Some(connection) => connection.beats.as_ref()?.poll_timeout(),
             None => Some(self.connecting.next_at),
@@ -215,6 +233,30 @@ impl LauncherLink {
         Some(LauncherEvent::Run(order.run, ListedRun::Explained(failure, text)))
     }
 
+    /// Lets the launcher write the output that it holds back for a read of the spool. Returns the
+    /// read if it need not wait for that; otherwise [`LauncherLink::take_reads`] does so later.
+    pub(crate) fn prepare_read(&mut self, read: SpoolRead) -> Option<SpoolRead> {
+        let (_, question) = read;
+        // Only the beginning of an output is held back, and a silent launcher has sent no beat.
+        if question.offset == 0
+            && let Some(connection) = &mut self.connection
+            && connection.beats.is_some()
+            && connection.version != protocol::PREVIOUS_VERSION
+            && connection.waiting_reads.len() < SPOOL_READS_MAX
+        {
+            protocol::encode_flush(question.run, connection.out.end());
+            connection.waiting_reads.push_back(read);
+            self.has_new_commands = true;
+            return None;
+        }
+        Some(read)
+    }
+
+    /// The reads of the spool that have waited for the launcher, and need not wait any more.
+    pub(crate) fn take_reads(&mut self) -> Vec<SpoolRead> {
+        std::mem::take(&mut self.ready_reads)
+    }
+
     /// Asks the connected launcher to end its runs and then itself, unless it is a service of its
     /// own, and starts no other one. The second time, the launcher kills the runs.
     pub(crate) fn stop_launcher(&mut self) {
@@ -227,10 +269,13 @@ impl LauncherLink {
     /// Sends as much of the queue as the socket accepts. Call this once in each turn, after
     /// [`LauncherLink::read`]. Returns events only if the connection has ended.
     pub(crate) fn flush(&mut self, is_idle: bool, now: Mono) -> Vec<LauncherEvent> {
-        let Some(LauncherStream { stream, out, beats, .. }) = &mut self.connection else {
+        let Some(LauncherStream { stream, out, beats, waiting_reads, .. }) = &mut self.connection
+        else {
             return Vec::new();
         };
         self.has_new_commands = false;
+        // The reads must learn in time that the launcher is silent.
+        let is_idle = is_idle && waiting_reads.is_empty();
         match beats.as_mut().and_then(|beats| beats.step(is_idle, now)) {
             Some(BeatTask::Send) => protocol::encode_beat(out.end()),
             Some(BeatTask::GiveUp) => {
@@ -266,9 +311,19 @@ impl LauncherLink {
                 Ok(count) if count > 0 => {
                     taken += count;
                     reader.push(&buffer[..count]);
-                    if let Err(error) = self.take(events) {
-                        self.log_once(error);
-                        events.extend(self.gone());
+                    match self.take(events) {
+                        Ok(()) => {}
+                        Err(ProtocolError::Version {
+                            launcher: protocol::PREVIOUS_VERSION,
+                            ..
+                        }) => {
+                            self.next_version = protocol::PREVIOUS_VERSION;
+                            self.connection = None;
+                        }
+                        Err(error) => {
+                            self.log_once(error);
+                            events.extend(self.gone());
+                        }
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -324,7 +379,8 @@ impl LauncherLink {
 
     /// Reads the events that have arrived.
     fn take(&mut self, events: &mut Vec<LauncherEvent>) -> Result<(), ProtocolError> {
-        let Some(LauncherStream { reader, out, beats, .. }) = &mut self.connection else {
+        let Some(LauncherStream { reader, out, beats, waiting_reads, .. }) = &mut self.connection
+        else {
             return Ok(());
         };
         while let Some(event) = reader.next()? {
@@ -357,6 +413,8 @@ impl LauncherLink {
                 }
             }
         }
+        let flushed = waiting_reads.len().min(reader.take_flushed() as usize);
+        self.ready_reads.extend(waiting_reads.drain(..flushed));
         for (run, errno) in reader.take_resisting() {
             let why = io::Error::from_raw_os_error(errno);
             error!(run:%, why:%; "cannot end a run; it stays open until its processes have ended");
@@ -378,9 +436,16 @@ impl LauncherLink {
             return error!(why:% = error; "cannot wait for the launcher");
         }
         let mut out = Buffer::default();
-        protocol::encode_hello(protocol::VERSION, out.end());
-        let reader = EventReader::default();
-        self.connection = Some(LauncherStream { stream, reader, out, beats: None });
+        let version = std::mem::replace(&mut self.next_version, protocol::VERSION);
+        protocol::encode_hello(version, out.end());
+        self.connection = Some(LauncherStream {
+            stream,
+            reader: EventReader::default(),
+            out,
+            beats: None,
+            version,
+            waiting_reads: VecDeque::new(),
+        });
     }
 
     fn start(&mut self, now: Mono) {
@@ -404,7 +469,11 @@ impl LauncherLink {
     /// Closes the connection. The orders that were never sent are refused first, so that the leader
     /// can take them back when it learns that there is no launcher.
     fn gone(&mut self) -> Vec<LauncherEvent> {
-        let beats = self.connection.take().and_then(|connection| connection.beats);
+        let mut beats = None;
+        if let Some(connection) = self.connection.take() {
+            self.ready_reads.extend(connection.waiting_reads);
+            beats = connection.beats;
+        }
         let unsent = beats.into_iter().flat_map(|beats| beats.held.into_keys());
         unsent.map(LauncherEvent::Refused).chain([LauncherEvent::Gone]).collect()
     }
@@ -452,6 +521,33 @@ mod tests {
             now = now.max(link.poll_timeout().unwrap());
         }
         assert!(asked <= 20, "{asked} times in {} s", now.since(at(0)).as_secs());
+    }
+
+    /// Each hello is answered as by a launcher of that version, which then hangs up.
+    #[test]
+    fn only_a_launcher_of_the_previous_version_is_greeted_in_its_own() {
+        for (launcher, wanted) in [(8, [9, 8, 9]), (7, [9, 9, 9]), (10, [9, 9, 9])] {
+            let (mut link, dir, _temp) = link();
+            let listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
+            let poll = Poll::new().unwrap();
+            for (second, agent) in (0..).zip(wanted) {
+                link.tend(poll.registry(), at(second * 1_000));
+                assert_eq!(link.flush(false, at(0)), []);
+                let (mut stream, _) = listener.accept().unwrap();
+                let mut hello = [0; 9];
+                stream.read_exact(&mut hello).unwrap();
+                assert_eq!(u32::from(hello[5]), agent, "launcher {launcher}");
+                if agent != launcher {
+                    let mut reply = Vec::new();
+                    let mismatch = protocol::LauncherReply::Mismatch { agent, launcher };
+                    protocol::encode_answer(&mismatch, &mut reply);
+                    stream.write_all(&reply).unwrap();
+                }
+                drop(stream);
+                link.read(&mut Vec::new());
+                assert_eq!(link.logged_error.is_some(), launcher != 8);
+            }
+        }
     }
 
     /// If the launcher that holds the lock has lost its socket, every other one ends at once.

@@ -1,4 +1,4 @@
-//! Reads the spool. The agent does this while the launcher writes, without asking it: the launcher
+//! Reads the spool. The agent does this while the launcher writes, without a lock: the launcher
 //! only appends to files, and removes whole ones.
 
 use std::fs::File;

@@ -3,8 +3,6 @@
 //! A node keeps what a run has printed, except for parts that were too much. An offset counts all
 //! bytes that the run has printed, so it stays right when parts are removed.
 
-use std::time::Duration;
-
 use crate::codec::fields;
 use crate::english::counted;
 use crate::ident::RunId;
@@ -13,9 +11,6 @@ use crate::ident::RunId;
 pub const PIECE_BYTES: usize = 64 * 1024;
 /// Most ranges in the list of a part.
 pub const RANGES_MAX: usize = 64;
-
-/// How long the first output of a run may wait for its file.
-pub const HELD_FOR: Duration = Duration::from_millis(100);
 
 /// A question for a part of the output of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 //!
 //! A frame consists of the length of its payload as a `u32`, its kind as one byte, and the payload.
 //! The agent first sends a hello message. The launcher answers with a welcome message, the runs in
-//! its table, and a message that ends this list. If the launcher has another protocol version, it
+//! its table, and a message that ends this list. If the launcher does not speak that version, it
 //! answers with a mismatch message instead. Neither side trusts the other: a frame that is too
 //! long, malformed or out of order ends the connection.
 
@@ -21,9 +21,11 @@ use bellwether_base::time::Mono;
 
 use crate::spool::SpoolLimits;
 
-/// The version of this protocol. Agent and launcher must have the same one. A launcher outlives its
-/// agent, so an agent also meets the launcher of the previous release.
-pub const VERSION: u32 = 8;
+/// The version of this protocol.
+pub const VERSION: u32 = 9;
+/// The version of the previous release, which has no [`LauncherRequest::Flush`]. Both sides speak
+/// it too, because they are upgraded one after the other.
+pub const PREVIOUS_VERSION: u32 = 8;
 /// The number with which each welcome begins. It never changes, because `launcher.ends` has it too.
 const WELCOME_FORMAT: u32 = 1;
 /// Maximum number of bytes in the payload of a frame.
@@ -45,6 +47,8 @@ const PROGRAM: u8 = 7;
 const BEAT: u8 = 11;
 /// The kind of the deadline of an order.
 const DEADLINE: u8 = 12;
+/// The kind of the agent's request to write held output.
+const FLUSH: u8 = 13;
 
 /// Why a connection has to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -102,6 +106,8 @@ pub enum LauncherRequest {
     Beat,
     /// Refuse the next order unless it starts before this time of the launcher's clock.
     Deadline(Mono),
+    /// Write what this run has printed into the spool, and respond with [`LauncherReply::Flushed`].
+    Flush(RunId),
     /// Any other.
     Command(LauncherCommand),
 }
@@ -143,6 +149,8 @@ pub enum LauncherReply {
     /// The launcher works, and this is its clock: that of an agent in another time namespace
     /// differs. It comes before the welcome, and for each [`LauncherRequest::Beat`].
     Beat(Mono),
+    /// So many more of the [`LauncherRequest::Flush`] are done, in their order.
+    Flushed(u32),
 }
 
 fields!(SpoolLimits { bytes, reserve_bytes });
@@ -161,6 +169,7 @@ variants!(LauncherReply "kind" {
     Tracking = 75 (method),
     Leftovers = 76 (asker, found),
     Beat = 77 (clock),
+    Flushed = 78 (count),
 });
 
 /// The instance of a launcher, after [`WELCOME_FORMAT`].
@@ -207,6 +216,11 @@ pub fn encode_beat(out: &mut Vec<u8>) {
 /// Appends the deadline of the next order.
 pub fn encode_deadline(deadline: Mono, out: &mut Vec<u8>) {
     append(&(DEADLINE, deadline).to_bytes(), out);
+}
+
+/// Appends the request to write the held output of `run`.
+pub fn encode_flush(run: RunId, out: &mut Vec<u8>) {
+    append(&(FLUSH, run).to_bytes(), out);
 }
 
 /// Appends a command.
@@ -293,6 +307,7 @@ impl RequestReader {
             STOP => Decoder::new(payload).finish().map(|()| LauncherRequest::Stop),
             BEAT => Decoder::new(payload).finish().map(|()| LauncherRequest::Beat),
             DEADLINE => Mono::from_bytes(payload).map(LauncherRequest::Deadline),
+            FLUSH => RunId::from_bytes(payload).map(LauncherRequest::Flush),
             _ => LauncherCommand::from_bytes(&message).map(LauncherRequest::Command),
         };
         request.map(Some).map_err(|error| ProtocolError::Payload(kind, error))
@@ -308,6 +323,7 @@ pub struct EventReader {
     policy: Option<PolicyStatus>,
     tracking: Option<Tracking>,
     beat: Option<Mono>,
+    flushed: u32,
 }
 
 #[derive(Debug, Default)]
@@ -342,6 +358,11 @@ impl EventReader {
     /// The clock of the launcher, if it has sent a beat since the last call.
     pub fn take_beat(&mut self) -> Option<Mono> {
         self.beat.take()
+    }
+
+    /// How many [`LauncherRequest::Flush`] the launcher has done since the last call.
+    pub fn take_flushed(&mut self) -> u32 {
+        std::mem::take(&mut self.flushed)
     }
 
     /// The next event. Nothing comes before the only welcome, but for [`LauncherEvent::AnyWriter`].
@@ -390,6 +411,9 @@ impl EventReader {
                 }
                 (LauncherReply::Tracking(method), _) => self.tracking = Some(method),
                 (LauncherReply::Beat(clock), _) => self.beat = Some(clock),
+                (LauncherReply::Flushed(count), _) => {
+                    self.flushed = self.flushed.saturating_add(count);
+                }
                 (LauncherReply::OrphanEnded(run), ListingReader::Done) => {
                     return Ok(Some(LauncherEvent::OrphanEnded(run)));
                 }

@@ -37,6 +37,10 @@ impl Service {
                 Ok(Some(LauncherRequest::Program(path))) => self.follow_agent_upgrade(path.into()),
                 Ok(Some(LauncherRequest::Stop)) => self.stop(self.mode_of_stop_request()),
                 Ok(Some(LauncherRequest::Deadline(at))) => link.deadline = Some(at),
+                Ok(Some(LauncherRequest::Flush(run))) => {
+                    self.spool.flush(run);
+                    link.flushed = link.flushed.saturating_add(1);
+                }
                 Ok(Some(LauncherRequest::Beat)) => {
                     // At once, because the rest of a turn may take long.
                     self.table.beat(clock::mono());
@@ -63,7 +67,7 @@ impl Service {
 
     fn greet(&mut self, version: u32) {
         let Some(link) = &mut self.link else { return };
-        if version != protocol::VERSION {
+        if version != protocol::VERSION && version != protocol::PREVIOUS_VERSION {
             link.push(&LauncherReply::Mismatch { agent: version, launcher: protocol::VERSION });
             // This message fits in the buffer of a new socket.
             let _ = link.flush();
@@ -71,6 +75,7 @@ impl Service {
             return;
         }
         link.greeted = true;
+        self.spool.allow_holding(version != protocol::PREVIOUS_VERSION);
         self.policy.refresh();
         link.push(&LauncherReply::Tracking(self.cgroups.method()));
         link.push(&LauncherReply::Beat(clock::mono()));
@@ -128,6 +133,10 @@ impl Service {
             None => self.children.process_of(run, self.boot),
         };
         loop {
+            if link.flushed > 0 && link.has_room() {
+                let count = std::mem::take(&mut link.flushed);
+                link.push(&LauncherReply::Flushed(count));
+            }
             while link.has_room() {
                 let Some(reply) = self.table.poll_reply(&identify) else { break };
                 link.push(&reply);
@@ -135,7 +144,8 @@ impl Service {
             let Ok(is_flushed) = link.flush() else {
                 return self.drop_link("the agent has disconnected");
             };
-            if !is_flushed || !link.has_room() || !self.table.has_replies() {
+            let has_replies = link.flushed > 0 || self.table.has_replies();
+            if !is_flushed || !link.has_room() || !has_replies {
                 return;
             }
         }

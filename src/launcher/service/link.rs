@@ -34,6 +34,8 @@ pub(super) struct AgentLink {
     pub(super) policy: Option<PolicyStatus>,
     /// The [`LauncherRequest::Deadline`] for the next order.
     pub(super) deadline: Option<Mono>,
+    /// How many [`LauncherRequest::Flush`] are done and have had no reply.
+    pub(super) flushed: u32,
     reader: RequestReader,
     readable: bool,
     out: Buffer,
@@ -49,6 +51,7 @@ impl AgentLink {
             any_writer: Vec::new(),
             policy: None,
             deadline: None,
+            flushed: 0,
             reader: RequestReader::default(),
             // Assume that the socket is readable: bytes that arrived before its registration cause
             // no event.

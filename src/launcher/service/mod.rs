@@ -270,11 +270,11 @@ impl Service {
             }
             self.turn(&events)?;
             if let Some(program) = self.next_program.take() {
-                self.spool.flush();
+                self.spool.flush_all();
                 self.complete_upgrade(&program);
             }
         }
-        self.spool.flush();
+        self.spool.flush_all();
         self.refuse_waiting();
         if !endpoint::is_deleted(&self.lock) {
             ends::write(&self.dir, &mut self.table);
@@ -348,9 +348,7 @@ impl Service {
         }
         self.table.handle_timeout(now);
         self.secrets.sweep(now.mono);
-        if self.spool.poll_timeout().is_some_and(|at| at <= now.mono) {
-            self.spool.flush();
-        }
+        self.spool.handle_timeout(now.mono);
     }
 
     /// How long the loop may wait for the descriptors.

@@ -6,8 +6,9 @@
 //! disk to store them, because no decision depends on output. If a write fails, the output is
 //! dropped, and the run continues.
 //!
-//! A new file costs a disk more writes than the records of a run do. So the first output waits for
-//! a moment, and gets no file if the run ends meanwhile and the journal gets all of it.
+//! A new file costs a disk more writes than the records of a run do. So a short output waits in
+//! memory until the agent asks for it, and gets no file if the run ends meanwhile and the journal
+//! gets all of it.
 
 pub(super) mod directories;
 mod layout;
@@ -19,7 +20,7 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bellwether_base::exec::output::{HELD_FOR, SPOOL_MAX_BYTES};
+use bellwether_base::exec::output::SPOOL_MAX_BYTES;
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
 use bellwether_sys::clock;
@@ -38,7 +39,9 @@ const WRITE_MAX: Duration = Duration::from_millis(5);
 
 /// How many bytes of the first output of a run may wait for their file, and of how many runs.
 const HELD_MAX_BYTES: u64 = 4_096;
-const HELD_RUNS_MAX: usize = 64;
+const HELD_RUNS_MAX: usize = 1_024;
+/// How long it may wait. A launcher that is killed loses it.
+const HELD_FOR: Duration = Duration::from_secs(60);
 
 /// How much disk space the spool may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,9 +81,17 @@ pub(super) struct Spool {
     retry_at: Option<Mono>,
     /// How long the writes of this turn have taken.
     write_time: Duration,
-    /// The output that has no file yet, and when all of that gets one.
-    held: BTreeMap<RunId, Vec<u8>>,
-    held_until: Mono,
+    held: BTreeMap<RunId, HeldOutput>,
+    /// Whether output may wait for its file.
+    may_hold: bool,
+}
+
+/// Output that has no file yet.
+#[derive(Debug)]
+struct HeldOutput {
+    bytes: Vec<u8>,
+    /// When it gets one at the latest.
+    until: Mono,
 }
 
 impl Spool {
@@ -98,7 +109,7 @@ impl Spool {
             retry_at: None,
             write_time: Duration::ZERO,
             held: BTreeMap::new(),
-            held_until: Mono(0),
+            may_hold: true,
         };
         // The default limit of the agent depends on the link. `limit` reports a failure.
         let _ = spool.link();
@@ -173,36 +184,52 @@ impl Spool {
 
     /// Writes output of a run, or holds it back if it is the first and short.
     pub(super) fn write(&mut self, run: RunId, position: OutputPosition, bytes: &[u8]) {
-        if self.held.is_empty() {
-            self.held_until = clock::mono() + HELD_FOR;
-        }
-        let may_begin_to_wait = position.offset == 0 && self.held.len() < HELD_RUNS_MAX;
-        let may_wait = may_begin_to_wait || self.held.contains_key(&run);
+        let is_first = position.offset == 0 && self.may_hold && self.held.len() < HELD_RUNS_MAX;
+        let may_wait = is_first || self.held.contains_key(&run);
         if may_wait && position.offset + bytes.len() as u64 <= HELD_MAX_BYTES {
-            self.held.entry(run).or_default().extend_from_slice(bytes);
+            let new = || HeldOutput { bytes: Vec::new(), until: clock::mono() + HELD_FOR };
+            self.held.entry(run).or_insert_with(new).bytes.extend_from_slice(bytes);
             return;
         }
-        self.write_held(run);
+        self.flush(run);
         self.rights.as_root(|| self.write_all(run, position, bytes));
     }
 
-    /// When [`Spool::flush`] must be called.
-    pub(super) fn poll_timeout(&self) -> Option<Mono> {
-        if self.held.is_empty() { None } else { Some(self.held_until) }
-    }
-
-    /// Writes all output that has no file yet.
-    pub(super) fn flush(&mut self) {
-        while let Some(&run) = self.held.keys().next() {
-            self.write_held(run);
+    /// Sets whether output may wait for its file.
+    pub(super) fn allow_holding(&mut self, may_hold: bool) {
+        self.may_hold = may_hold;
+        if !may_hold {
+            self.flush_all();
         }
     }
 
-    fn write_held(&mut self, run: RunId) {
-        if let Some(bytes) = self.held.remove(&run) {
+    /// When [`Spool::handle_timeout`] must be called.
+    pub(super) fn poll_timeout(&self) -> Option<Mono> {
+        self.held.values().map(|held| held.until).min()
+    }
+
+    /// Writes the output that has waited long enough, as far as the turn has time for it.
+    pub(super) fn handle_timeout(&mut self, now: Mono) {
+        while !self.is_slow()
+            && let Some((&run, _)) = self.held.iter().find(|(_, held)| held.until <= now)
+        {
+            self.flush(run);
+        }
+    }
+
+    /// Writes all output that has no file yet.
+    pub(super) fn flush_all(&mut self) {
+        while let Some(&run) = self.held.keys().next() {
+            self.flush(run);
+        }
+    }
+
+    /// Writes the output of `run` that has no file yet.
+    pub(super) fn flush(&mut self, run: RunId) {
+        if let Some(held) = self.held.remove(&run) {
             // No limit removes the first file of a run.
             let position = OutputPosition { offset: 0, limit: u64::MAX };
-            self.rights.as_root(|| self.write_all(run, position, &bytes));
+            self.rights.as_root(|| self.write_all(run, position, &held.bytes));
         }
     }
 
@@ -245,7 +272,7 @@ impl Spool {
         if is_copied {
             self.held.remove(&run);
         }
-        self.write_held(run);
+        self.flush(run);
         self.layout.end(run, is_copied, seconds(clock::now().mono));
         self.rights.as_root(|| self.remove_files());
     }
@@ -384,3 +411,6 @@ fn write_some(file: &File, bytes: &[u8], at: u64) -> io::Result<usize> {
 fn seconds(time: Mono) -> i64 {
     time.since(Mono(0)).as_secs() as i64
 }
+
+#[cfg(test)]
+mod tests;

@@ -123,6 +123,7 @@ fn show(reply: &LauncherReply) -> String {
         LauncherReply::Leftovers(_, found) => format!("{found:?}"),
         LauncherReply::Tracking(method) => method.name().into(),
         LauncherReply::Beat(_) => "beat".into(),
+        LauncherReply::Flushed(count) => format!("{count} flushed"),
         LauncherReply::AnyWriter(users) => format!("any writer: {users:?}"),
     }
 }

@@ -110,7 +110,7 @@ fn a_run_needs_four_syncs_and_a_short_output_no_file() {
     let builder = Agent::builder().env("LD_PRELOAD", &compile(home.path()));
     let agent = builder.env("DISK_SYNCS", notes.to_str().expect("a plain path")).start();
     // It takes long enough for the launcher to report its process.
-    let job = r#"{"name":"a","schedule":"@manually","shell":true,"command":"sleep 0.1; echo a"}"#;
+    let job = r#"{"name":"a","schedule":"@manually","shell":true,"command":"echo a; sleep 0.2"}"#;
     agent.post("/v1/jobs", job).expect(201);
     let syncs = |log: &str| fs::read_to_string(&notes).expect("it is there").matches(log).count();
     let run = || agent.post("/v1/jobs/a/run?wait=20s", "").expect(200);
@@ -122,5 +122,5 @@ fn a_run_needs_four_syncs_and_a_short_output_no_file() {
     let after = [syncs("/journal/"), syncs("/runs\n")];
     assert_eq!([after[0] - before[0], after[1] - before[1]], [2 * RUNS, 2 * RUNS]);
     let files = fs::read_dir(agent.data_dir().join("spool")).map_or(0, Iterator::count);
-    assert!(files < RUNS, "only a run that is held up after its output gets a file: {files}");
+    assert_eq!(files, 0);
 }

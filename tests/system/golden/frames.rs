@@ -108,6 +108,7 @@ fn to_launcher(bytes: &[u8]) -> Result<Vec<u8>, String> {
             LauncherRequest::Program(path) => protocol::encode_program(&path, &mut out),
             LauncherRequest::Beat => protocol::encode_beat(&mut out),
             LauncherRequest::Deadline(at) => protocol::encode_deadline(at, &mut out),
+            LauncherRequest::Flush(run) => protocol::encode_flush(run, &mut out),
             LauncherRequest::Stop => protocol::encode_stop(&mut out),
             LauncherRequest::Command(command) => {
                 protocol::encode_command(&command, &mut out).map_err(text)?;

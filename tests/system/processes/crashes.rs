@@ -41,6 +41,13 @@ fn lines(agent: &Agent, file: &str) -> BTreeMap<usize, usize> {
     counts
 }
 
+/// Reads the output of the only run of a job, and returns whether there is any.
+fn has_printed(agent: &Agent, job: &str) -> bool {
+    let Some(run) = executions(agent, job).pop() else { return false };
+    let reply = agent.get(&format!("/v1/jobs/{job}/executions/{}/output", text(&run, "id")));
+    reply.status == 200 && !reply.body.is_empty()
+}
+
 /// The only run of each job, after all have ended.
 #[track_caller]
 fn runs(agent: &Agent) -> Vec<Value> {
@@ -228,9 +235,7 @@ fn the_end_of_a_process_is_known_even_if_its_launcher_was_killed() {
         // Once a later change is answered, the runs log has the processes.
         agent.post("/v1/jobs/good/disable", "").expect(200);
         wait_until(DEADLINE, "all have printed", || {
-            let files = fs::read_dir(agent.data_dir().join("spool")).ok()?.flatten();
-            let written = files.filter(|file| file.metadata().is_ok_and(|it| it.len() > 0));
-            (written.count() == jobs.len()).then_some(())
+            jobs.iter().all(|(name, ..)| has_printed(&agent, name)).then_some(())
         });
         if restarts_agent {
             agent.restart();
@@ -272,8 +277,8 @@ fn a_run_whose_launcher_was_killed_is_not_repeated() {
 }
 
 #[test]
-fn a_run_whose_launcher_was_killed_keeps_its_output() {
-    kill_launcher("printed");
+fn a_run_whose_launcher_was_killed_keeps_the_output_that_somebody_has_read() {
+    kill_launcher("read");
 }
 
 /// Kills the launcher when some of the runs have come that far.
@@ -283,8 +288,8 @@ fn kill_launcher(when: &str) {
         let mut agent = Agent::start();
         create_jobs(&agent);
         wait_until(DEADLINE, "some have come that far", || {
-            let spool = || fs::read_dir(agent.data_dir().join("spool")).map_or(0, Iterator::count);
-            let count = if when == "begun" { lines(&agent, "begun").len() } else { spool() };
+            let read = || (0..JOBS).filter(|n| has_printed(&agent, &format!("job-{n}"))).count();
+            let count = if when == "begun" { lines(&agent, "begun").len() } else { read() };
             (count >= BEGUN).then_some(())
         });
         if kills_agent {

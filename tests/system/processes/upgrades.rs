@@ -201,14 +201,14 @@ fn an_agent_names_the_remedy_for_an_older_launcher_and_goes_on_when_that_has_end
         let (mut stream, _) = wait_until(DEADLINE, "the agent connects", || launcher.accept().ok());
         let mut hello = [0; 9];
         stream.read_exact(&mut hello).expect("a hello");
-        assert_eq!(hello, [4, 0, 0, 0, 1, 8, 0, 0, 0]);
-        let mismatch = [8, 0, 0, 0, 70, 8, 0, 0, 0, 7, 0, 0, 0];
+        assert_eq!(hello, [4, 0, 0, 0, 1, 9, 0, 0, 0]);
+        let mismatch = [8, 0, 0, 0, 70, 9, 0, 0, 0, 7, 0, 0, 0];
         stream.write_all(&mismatch).expect("it is open");
     }
     drop(launcher);
     agent.wait_until_ready();
     assert!(agent.stop().success());
-    let message = "the launcher speaks protocol 7, but the agent 8; run bellwether reload \
+    let message = "the launcher speaks protocol 7, but the agent 9; run bellwether reload \
                    --launcher, and if that fails, stop the launcher when its jobs are done";
     let log = agent.whole_log();
     assert_eq!(log.matches(message).count(), 1, "{log}");

@@ -10,12 +10,12 @@ mod text;
 use std::time::Duration;
 
 use bellwether_api::{self as api, OutputRequest};
-use bellwether_base::exec::output::{HELD_FOR, OutputPart, OutputQuestion};
-use bellwether_base::ident::{NodeId, RequestId, StreamId};
+use bellwether_base::exec::output::{OutputPart, OutputQuestion};
+use bellwether_base::ident::{Index, NodeId, RequestId, StreamId};
 use bellwether_base::time::Mono;
 use bellwether_http::{Body, Response};
 use bellwether_scheduler::run::launch::node_name;
-use bellwether_scheduler::store::{Execution, FinalState, RunState};
+use bellwether_scheduler::store::{Execution, FinalState, RunState, State};
 
 use super::{Requests, Responder, Stream};
 use crate::effect::{Effect, Produced};
@@ -30,7 +30,6 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client that follows a run waits for the next look at its output.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(250);
-const _: () = assert!(FOLLOW_PAUSE.as_millis() > 2 * HELD_FOR.as_millis());
 /// Every so many looks, the node also looks for output after a missing part, which takes longer.
 const LOOKS_AROUND_EVERY: u32 = 8;
 
@@ -45,8 +44,8 @@ pub(super) struct OutputReader {
     step: ReaderStep,
     /// How many responses in a row had no output.
     misses: u32,
-    /// Whether the launcher has had time to write the first output.
-    has_waited: bool,
+    /// The last applied record when the reader has looked whether its run has ended.
+    seen: Index,
 }
 
 /// What the journal knows about the output of an ended run.
@@ -97,7 +96,7 @@ impl Responder<'_> {
             end: None,
             step: ReaderStep::Idle,
             misses: 0,
-            has_waited: false,
+            seen: Index(0),
         };
         let id = self.requests.streams.open(Stream::Output(Box::new(reader)));
         self.read_on(id);
@@ -147,14 +146,20 @@ impl Responder<'_> {
         }
     }
 
-    /// Asks again where a response is missing or new output may have come.
+    /// Asks again where a response is missing, new output may have come, or the run has ended.
     pub(crate) fn continue_outputs(&mut self) {
         let now = self.view.now.mono;
-        if self.requests.outputs_timeout().is_none_or(|at| at > now) {
+        let state = self.view.state();
+        let is_behind = |(_, reader): (_, &OutputReader)| {
+            matches!(reader.step, ReaderStep::Rests(_)) && reader.seen != state.applied()
+        };
+        let is_due = self.requests.outputs_timeout().is_some_and(|at| at <= now);
+        if !is_due && !self.requests.streams.outputs().any(is_behind) {
             return;
         }
         for id in self.requests.streams.outputs().map(|(id, _)| id).collect::<Vec<_>>() {
             let Some(reader) = self.requests.streams.output_mut(id) else { continue };
+            reader.stop_resting_at_end(self.view.state(), now);
             match &mut reader.step {
                 ReaderStep::SentRequest { late_at, .. } if *late_at <= now => {
                     self.give_up_output(id);
@@ -182,12 +187,8 @@ impl Responder<'_> {
     /// the output is known before the last question.
     fn read_on(&mut self, id: StreamId) {
         let Some(reader) = self.requests.streams.output_mut(id) else { return };
-        let job = reader.wanted.job;
-        let run = reader.wanted.run;
         if reader.end.is_none() {
-            let job = self.view.state().job_or_deleted(job);
-            let execution =
-                job.and_then(|job| job.execution(run).or_else(|| job.incidents().execution(run)));
+            let execution = reader.execution(self.view.state());
             reader.end = match execution.map(|execution| execution.run.state) {
                 Some(RunState::Open | RunState::Queued(_)) => return self.ask(id),
                 Some(RunState::Ended(ending)) => Some(RunOutputEnd {
@@ -249,12 +250,6 @@ impl Responder<'_> {
     /// Sends the head of the response, if that is still missing, and keeps the part for the client.
     fn take_part(&mut self, id: StreamId, part: OutputPart) {
         let Some(reader) = self.requests.streams.output_mut(id) else { return };
-        let may_be_held = reader.request.is_some() && reader.end.is_none() && part.kept.is_empty();
-        if may_be_held && !reader.has_waited && !reader.wanted.follows {
-            reader.has_waited = true;
-            reader.step = ReaderStep::Rests(self.view.now.mono + FOLLOW_PAUSE);
-            return;
-        }
         if let Some(request) = reader.request.take() {
             match reader.head(&part.kept) {
                 Ok(head) => self.reply(request, Response { body: Body::Stream(id), ..head }),
@@ -284,6 +279,23 @@ impl Responder<'_> {
 }
 
 impl OutputReader {
+    fn execution(&self, state: &State) -> Option<Execution> {
+        let job = state.job_or_deleted(self.wanted.job)?;
+        job.execution(self.wanted.run).or_else(|| job.incidents().execution(self.wanted.run))
+    }
+
+    /// Ends the pause of a follower whose run has ended, so that its client need not wait.
+    fn stop_resting_at_end(&mut self, state: &State, now: Mono) {
+        if !matches!(self.step, ReaderStep::Rests(_)) || self.seen == state.applied() {
+            return;
+        }
+        self.seen = state.applied();
+        let run = self.execution(state).map(|execution| execution.run.state);
+        if matches!(run, Some(RunState::Ended(_))) {
+            self.step = ReaderStep::Rests(now);
+        }
+    }
+
     /// Whether the client does not wait for further output of the run.
     fn is_over(&self) -> bool {
         self.end.is_some() || !self.wanted.follows

@@ -9,7 +9,7 @@ use bellwether_scheduler::store::{
 
 use super::*;
 use crate::PeerMessage;
-use crate::testing::{at, every_second, node_after, node_id, records_of, sync, wired};
+use crate::testing::{at, every_second, node_after, node_id, records_of, sync, sync_one, wired};
 use crate::{Input, Node};
 
 /// The whole output of the run in these tests.
@@ -77,6 +77,11 @@ fn end(node: &mut Node, of: NodeId, total: usize) {
 }
 
 fn end_as(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
+    append_end(end, node, of, total);
+    sync(node);
+}
+
+fn append_end(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
     let ending = Ending {
         output_bytes: total as u64,
         ..Ending::decided(end, bellwether_scheduler::store::Reason::Killed, Wall(0))
@@ -85,7 +90,6 @@ fn end_as(end: FinalState, node: &mut Node, of: NodeId, total: usize) {
     node.append(Record::Finished(finished), "test");
     let now = node.now;
     node.handle(Input::Tick, now);
-    sync(node);
 }
 
 /// A client that reads the output as soon as it can, and what it has got.
@@ -254,10 +258,11 @@ fn a_client_that_follows_a_run_gets_its_output_until_it_ends() {
             assert_eq!((&client.text, client.end), (&wanted, None));
         }
         assert!(client.questions < 100, "{} questions", client.questions);
-        end(&mut node, of, WHOLE.len());
-        let now = later(&node, FOLLOW_PAUSE);
-        node.handle(Input::Tick, now);
-        client.step(&mut node, Left { spool: &[(0, 4), (6, 9)], tail: 2 });
+        // No time passes between the end of the run and that of the response.
+        append_end(FinalState::Failed, &mut node, of, WHOLE.len());
+        while sync_one(&mut node, &mut Vec::new()) {
+            client.step(&mut node, Left { spool: &[(0, 4), (6, 9)], tail: 2 });
+        }
         let wanted = format!("ab\nc\n{}fgh\n{}ij", gap(2), gap(1));
         assert_eq!((client.text, client.end), (wanted, Some(Produced::Done)));
     }
@@ -265,21 +270,12 @@ fn a_client_that_follows_a_run_gets_its_output_until_it_ends() {
 
 #[test]
 fn a_client_that_does_not_follow_gets_what_there_is() {
-    for (spool, soon, range, status, wanted) in [
-        (&[(0, 5)][..], &[][..], "", 200, "ab\ncd"),
-        (&[], &[(0, 5)], "", 200, "ab\ncd"),
-        (&[], &[], "", 200, ""),
-        (&[], &[], "-5", 200, ""),
-    ] {
+    for (spool, range, status, wanted) in
+        [(&[(0, 5)][..], "", 200, "ab\ncd"), (&[], "", 200, ""), (&[], "-5", 200, "")]
+    {
         let mut node = leader(node_id());
         let mut client = Client::default();
         client.ask(&mut node, node_id(), "", range, Left { spool, tail: 0 });
-        if spool.is_empty() {
-            assert_eq!(client.status, 0, "the launcher may still hold the first output");
-            let now = later(&node, FOLLOW_PAUSE);
-            node.handle(Input::Tick, now);
-            client.step(&mut node, Left { spool: soon, tail: 0 });
-        }
         let found = (client.status, client.text.as_str(), client.end);
         assert_eq!(found, (status, wanted, Some(Produced::Done)), "{spool:?} {range}");
     }

@@ -36,6 +36,7 @@ pub(crate) fn launcher_request(bytes: &[u8]) {
             LauncherRequest::Spool(limits) => protocol::encode_spool_limits(*limits, &mut encoded),
             LauncherRequest::Beat => protocol::encode_beat(&mut encoded),
             LauncherRequest::Deadline(at) => protocol::encode_deadline(*at, &mut encoded),
+            LauncherRequest::Flush(run) => protocol::encode_flush(*run, &mut encoded),
             LauncherRequest::Stop => protocol::encode_stop(&mut encoded),
             LauncherRequest::Program(path) => protocol::encode_program(path, &mut encoded),
             LauncherRequest::Command(command) => {
