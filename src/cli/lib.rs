@@ -259,17 +259,21 @@ pub fn run(
 }
 
 /// Runs a launcher, perhaps with a policy file, and returns the exit code of the process. What
-/// needs root is left to `bellwether-launcher`, if that is installed as it must be.
+/// needs root is left to `bellwether-launcher`, if that is installed as it must be. So is the
+/// launcher of an agent, because that program needs less memory.
 pub fn run_launcher(settings: &launcher::LauncherSettings, policy: Option<PathBuf>) -> ExitCode {
     logger::start(LevelFilter::Info, false);
+    let program = programs::program_beside(programs::LAUNCHER_PROGRAM);
+    let args = launcher::command::arguments(settings, policy.as_deref());
     if policy.is_some() || settings.after_stop {
-        let program = programs::program_beside(programs::LAUNCHER_PROGRAM);
-        let args = launcher::command::arguments(settings, policy.as_deref());
         let why = match programs::check_installation() {
             Ok(()) => programs::execute(&program, &args),
             Err(why) => why,
         };
         warn!(why:%; "cannot use bellwether-launcher(8); using the built-in one until a reload");
+    } else if settings.idle_exit == Some(launcher::IDLE_EXIT) && programs::has_matching_launcher() {
+        // If this fails, the built-in launcher does the same work.
+        programs::execute(&program, &args);
     }
     launcher::run(settings, policy)
 }

@@ -13,7 +13,7 @@ use log::LevelFilter;
 
 use crate::programs::{self, LAUNCHER_PROGRAM, MAIN_PROGRAM};
 use crate::reload::{self, Daemon};
-use crate::{LauncherSettings, Resume};
+use crate::{IDLE_EXIT, LauncherSettings, Resume};
 
 const HELP: &str = "\
 Usage: bellwether-launcher --data-dir DIR [--policy FILE]
@@ -63,9 +63,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
             ExitCode::from(CANNOT_EXECUTE)
         }
         Ok(Command::Help) => print(HELP),
-        Ok(Command::Version) => {
-            print(&format!("{LAUNCHER_PROGRAM} {}\n", env!("CARGO_PKG_VERSION")))
-        }
+        Ok(Command::Version) => print(&programs::launcher_version()),
         Err(message) => {
             report(&format!("{message}; see --help"));
             ExitCode::from(USAGE)
@@ -76,6 +74,9 @@ pub fn main(args: &[OsString]) -> ExitCode {
 /// The arguments with which `bellwether-launcher` runs a launcher with these settings.
 pub fn arguments(settings: &LauncherSettings, policy: Option<&Path>) -> Vec<OsString> {
     let mut args = vec!["--data-dir".into(), settings.dir.clone().into()];
+    if settings.idle_exit.is_some() {
+        args.insert(0, "launcher".into());
+    }
     if let Some(policy) = policy {
         args.extend(["--policy".into(), policy.into()]);
     }
@@ -115,9 +116,11 @@ fn parse(args: &[OsString]) -> Result<Command, String> {
     };
     let words: Vec<&str> = matches.free.iter().map(String::as_str).collect();
     match words[..] {
-        // So that a unit can replace `bellwether` with this program and keep the arguments.
+        // With the word, the arguments mean the same as for `bellwether`.
         [] | ["launcher"] => {
-            Ok(Command::Run(LauncherSettings { dir, idle_exit: None, resume, after_stop }, policy))
+            let is_service = words.is_empty() || policy.is_some();
+            let idle_exit = if is_service { None } else { Some(IDLE_EXIT) };
+            Ok(Command::Run(LauncherSettings { dir, idle_exit, resume, after_stop }, policy))
         }
         ["reload"] if policy.is_none() && resume.is_none() && !after_stop => {
             Ok(Command::Reload(dir))
@@ -178,10 +181,12 @@ mod tests {
     #[test]
     fn a_command_line_is_understood_or_refused_with_its_cause() {
         let with_policy = || Ok(Command::Run(settings("/d"), Some("p".into())));
+        let of_agent = LauncherSettings { idle_exit: Some(IDLE_EXIT), ..settings("/d") };
         for (line, wanted) in [
             ("--data-dir /d --policy p", with_policy()),
             ("launcher --policy=p --data-dir=/d", with_policy()),
             ("--data-dir /d", Ok(Command::Run(settings("/d"), None))),
+            ("launcher --data-dir /d", Ok(Command::Run(of_agent, None))),
             ("reload --data-dir /d", Ok(Command::Reload("/d".into()))),
             ("job-request", Ok(Command::JobRequest)),
             ("job-caller", Ok(Command::JobRequest)),
@@ -207,8 +212,13 @@ mod tests {
     fn the_arguments_for_a_launcher_give_it_the_same_settings() {
         for dir in ["/d", "--help", "-", "a b=c", "reload"] {
             for resume in [None, Some(Resume::Check), Some(Resume::From(7))] {
-                for (policy, after_stop) in [(None, true), (Some(PathBuf::from("--p")), false)] {
-                    let settings = LauncherSettings { resume, after_stop, ..settings(dir) };
+                for (policy, after_stop, idle_exit) in [
+                    (None, true, None),
+                    (None, false, Some(IDLE_EXIT)),
+                    (Some(PathBuf::from("--p")), false, None),
+                ] {
+                    let settings =
+                        LauncherSettings { idle_exit, resume, after_stop, ..settings(dir) };
                     let args = arguments(&settings, policy.as_deref());
                     assert_eq!(parse(&args), Ok(Command::Run(settings, policy)));
                 }

@@ -6,8 +6,10 @@ use std::fmt::Display;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{fs, io};
 
+use bellwether_sys::file::FileVersion;
 use bellwether_sys::path::PathHandle;
 use bellwether_sys::process;
 
@@ -62,6 +64,51 @@ pub fn check_installation() -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Whether the launcher that an agent starts may be `bellwether-launcher`: it has the version of
+/// this program, and nobody can write it who cannot write this program, too.
+pub fn has_matching_launcher() -> bool {
+    let main = own_program();
+    let launcher = main.with_file_name(LAUNCHER_PROGRAM);
+    let (Ok(ours), Ok(its)) = (fs::metadata(&main), fs::symlink_metadata(&launcher)) else {
+        return false;
+    };
+    let writers = its.mode() & 0o022;
+    let is_as_safe = its.is_file()
+        && (its.uid(), its.gid()) == (ours.uid(), ours.gid())
+        && ours.mode() & writers == writers;
+    if !main.ends_with(MAIN_PROGRAM) || !is_as_safe {
+        return false;
+    }
+    let output = Command::new(&launcher).arg("--version").output();
+    output.is_ok_and(|output| output.stdout == launcher_version().as_bytes())
+}
+
+/// What `bellwether-launcher --version` prints.
+pub(crate) fn launcher_version() -> String {
+    format!("{LAUNCHER_PROGRAM} {}\n", env!("CARGO_PKG_VERSION"))
+}
+
+/// The program whose replacement upgrades a launcher.
+#[derive(Debug)]
+pub(crate) struct LauncherOrigin {
+    pub(crate) path: PathBuf,
+    /// The file that was there when the launcher started.
+    pub(crate) version: Option<FileVersion>,
+}
+
+impl LauncherOrigin {
+    /// A launcher that `belongs_to_agent` comes from `bellwether`, even if it runs the other
+    /// program, so that each upgrade of the agent chooses between the two again.
+    pub(crate) fn find(belongs_to_agent: bool) -> Self {
+        let own = own_program();
+        if belongs_to_agent && own.ends_with(LAUNCHER_PROGRAM) {
+            let path = own.with_file_name(MAIN_PROGRAM);
+            return Self { version: FileVersion::of(&path).ok(), path };
+        }
+        Self { path: own, version: FileVersion::of(Path::new("/proc/self/exe")).ok() }
+    }
 }
 
 fn path_error(path: &Path, why: impl Display) -> io::Error {

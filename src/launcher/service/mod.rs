@@ -42,6 +42,7 @@ use crate::process::children::Children;
 use crate::process::leftovers::Leftovers;
 use crate::process::spawner::Spawner;
 use crate::process::tracker::Tracker;
+use crate::programs::LauncherOrigin;
 use crate::reload::ReloadReport;
 use crate::secrets::RunSecrets;
 use crate::spool::Spool;
@@ -118,8 +119,7 @@ pub(super) struct Service {
     lock: File,
     /// Runs of earlier launchers that are being ended.
     orphans: Vec<OrphanedRun>,
-    /// The path of this program.
-    program: PathBuf,
+    origin: LauncherOrigin,
     successor: Option<Successor>,
     /// The program that takes over after this turn.
     next_program: Option<PathBuf>,
@@ -198,6 +198,7 @@ impl Service {
         let poll = create_poll(&mut listener, &signals, &policy)?;
         let secrets = upgrade_state.as_ref().and_then(|state| state.trailer.secrets);
         let (units, origins) = UnitRuns::open(&dir, policy.rights())?;
+        let origin = policy.rights().as_root(|| LauncherOrigin::find(settings.idle_exit.is_some()));
         let mut service = Self {
             poll,
             units,
@@ -231,7 +232,7 @@ impl Service {
             has_earlier_ends: false,
             lock,
             orphans: Vec::new(),
-            program: crate::programs::own_program(),
+            origin,
             successor: None,
             next_program: None,
         };
@@ -387,7 +388,7 @@ impl Service {
                     let TableSize { runs, alive } = self.table.counts();
                     log::info!(runs, alive; "state");
                 }
-                Signal::Hangup => self.begin_upgrade(self.program.clone()),
+                Signal::Hangup => self.begin_upgrade(self.origin.path.clone()),
                 // These are meant for the agent.
                 Signal::Interrupt | Signal::Power => {}
             }

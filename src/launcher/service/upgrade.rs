@@ -65,15 +65,15 @@ impl Service {
     }
 
     /// Becomes the program of an agent that has connected, if that is another one. If there is a
-    /// policy, or if the launcher is a program of its own, the agent can't choose the program, but
+    /// policy, or if the launcher is a service of its own, the agent can't choose the program, but
     /// shows that it is time to look for a new one.
     pub(super) fn follow_agent_upgrade(&mut self, agent_program: PathBuf) {
         let rights = self.policy.rights();
-        let keeps_own_path = rights.is_privileged() || self.program.ends_with(LAUNCHER_PROGRAM);
-        let program = if keeps_own_path { self.program.clone() } else { agent_program };
+        let own_path = &self.origin.path;
+        let keeps_own_path = rights.is_privileged() || own_path.ends_with(LAUNCHER_PROGRAM);
+        let program = if keeps_own_path { own_path.clone() } else { agent_program };
         let Ok(new_version) = rights.as_root(|| FileVersion::of(&program)) else { return };
-        let own_version = rights.as_root(|| FileVersion::of(Path::new("/proc/self/exe")));
-        if own_version.ok() != Some(new_version) {
+        if self.origin.version != Some(new_version) {
             self.begin_upgrade(program);
         }
     }

@@ -1,17 +1,18 @@
-//! Which of the two programs runs as root, and how a launcher gets from one to the other.
+//! Which of the two programs is the launcher, and how a launcher gets from one to the other.
 
 use super::demands::run_with;
 use super::requests::serve;
 use super::upgrades::{install, make_pipe, release, wait_for_program};
 use super::users::{output_as, start, start_with};
 use super::{text, wait_for_state};
-use crate::common::{Agent, NOBODY, copy_program, send};
+use crate::common::{Agent, NOBODY, copy_program, send, write_program};
 use bellwether_needs::{Need, has};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
 use std::path::Path;
 use std::process::Command;
+use tempfile::TempDir;
 
 const LAUNCHER: &str = "bellwether-launcher";
 const FALLBACK: &str = "cannot use bellwether-launcher(8)";
@@ -147,4 +148,79 @@ fn the_separate_launcher_stays_without_a_policy() {
     assert_eq!(text(&run_with(&agent, &json!({"command": "true"})), "state"), "succeeded");
     wait_for_program(agent.launcher_pid(), &program);
     assert!(!agent.log().contains("upgraded"), "{}", agent.log());
+}
+
+/// An agent without a policy, whose programs are in the returned directory.
+fn start_without_policy(prepare: &dyn Fn(&Path)) -> (TempDir, Agent) {
+    let home = tempfile::tempdir().expect("a directory");
+    let main = home.path().join("bellwether");
+    install(&main);
+    install(&home.path().join(LAUNCHER));
+    prepare(&home.path().join(LAUNCHER));
+    (home, Agent::builder().program(main).start())
+}
+
+#[test]
+fn an_agent_starts_the_separate_launcher_if_that_is_as_safe_and_as_new_as_itself() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
+    let remove = |path: &Path| fs::remove_file(path).expect("it is there");
+    let give_away = |path: &Path| chown(path, Some(NOBODY), None).expect("root gives it away");
+    let open = |path: &Path| {
+        fs::set_permissions(path, Permissions::from_mode(0o777)).expect("it is ours");
+    };
+    let older = |path: &Path| {
+        remove(path);
+        write_program(path, "#!/bin/sh\necho bellwether-launcher 0.7.0\n");
+    };
+    for (change, program) in [
+        (&(|_: &Path| {}) as &dyn Fn(&Path), LAUNCHER),
+        (&remove, "bellwether"),
+        (&give_away, "bellwether"),
+        (&open, "bellwether"),
+        (&older, "bellwether"),
+    ] {
+        let (home, agent) = start_without_policy(change);
+        assert_eq!(text(&request(&agent, "UP"), "state"), "succeeded", "{program}");
+        wait_for_program(agent.launcher_pid(), &home.path().join(program));
+        let log = fs::read_to_string(agent.data_dir().join("launcher.log")).expect("a log");
+        assert!(!log.contains("level=warn") && !log.contains("upgraded"), "{log}");
+    }
+}
+
+/// The agent moves to another directory twice, as with a link to the current release.
+#[test]
+fn the_separate_launcher_of_an_agent_follows_it_to_any_program() {
+    if !has(&[Need::Privileges]) {
+        return;
+    }
+    let home = tempfile::tempdir().expect("a directory");
+    let current = home.path().join("current");
+    let deploy = |release: &str, programs: &[&str]| {
+        let dir = home.path().join(release);
+        fs::create_dir(&dir).expect("it is new");
+        for program in programs {
+            install(&dir.join(program));
+        }
+        symlink(release, home.path().join("next")).expect("it is new");
+        fs::rename(home.path().join("next"), &current).expect("it is replaced");
+    };
+    deploy("1", &["bellwether", LAUNCHER]);
+    let mut agent = Agent::builder().program(current.join("bellwether")).start();
+    let launcher = agent.launcher_pid();
+    let go = home.path().join("go");
+    make_pipe(&go);
+    let command = format!("echo before; read x < {}; echo after", go.display());
+    let job = json!({"name": "long", "schedule": "@manually", "shell": true, "command": command});
+    agent.post("/v1/jobs", job).expect(201);
+    agent.post("/v1/jobs/long/run", "").expect(200);
+    wait_for_state(&agent, "long", "running");
+    for (release, programs) in [("2", &["bellwether"][..]), ("3", &["bellwether", LAUNCHER])] {
+        deploy(release, programs);
+        agent.restart();
+        wait_for_program(launcher, &current.join(programs[programs.len() - 1]));
+    }
+    let _held = release(&go, 1);
+    assert_eq!(text(&wait_for_state(&agent, "long", "succeeded"), "output"), "before\nafter\n");
 }

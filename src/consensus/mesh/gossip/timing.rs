@@ -36,9 +36,12 @@ pub(super) const LATE: Duration = Duration::from_millis(500);
 /// Messages of other clusters are reported once in this time.
 pub(super) const FOREIGN_EVERY: Duration = Duration::from_secs(3_600);
 
-/// How long a suspicion lasts in a cluster of `nodes` nodes: 4·max(1, log10 n) s.
+/// How long a suspicion lasts in a cluster of `nodes` nodes: 4·max(1, log10 n) s, rounded down to
+/// half a second.
 pub(super) fn suspicion_among(nodes: usize) -> Duration {
-    SUSPICION.mul_f64((nodes as f64).log10().max(1.0))
+    // `f64::log10` would make each process load libm.
+    const STEPS: u32 = 8;
+    SUSPICION * (nodes.max(10) as u128).saturating_pow(STEPS).ilog10() / STEPS
 }
 
 /// A random duration between 0 and `whole`.

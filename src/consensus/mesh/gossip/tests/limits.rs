@@ -176,7 +176,7 @@ fn the_number_of_last_pings_in_a_period_is_limited() {
 
 #[test]
 fn a_suspicion_lasts_longer_in_a_large_cluster() {
-    for (nodes, ms) in [(1, 4_000), (10, 4_000), (100, 8_000), (1_000, 12_000)] {
+    for (nodes, ms) in [(0, 4_000), (10, 4_000), (50, 6_500), (100, 8_000), (1_000, 12_000)] {
         assert_eq!(suspicion_among(nodes).as_millis(), ms, "{nodes} nodes");
     }
 }
