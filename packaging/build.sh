@@ -81,6 +81,7 @@ program() {
         return
     fi
     rustflags="--remap-path-prefix=$root=/bellwether --remap-path-prefix=$target=/target"
+    rustflags="$rustflags -Clink-arg=-T$root/packaging/order.ld"
     # Crates come from the registry, or from `cargo vendor --versioned-dirs`.
     "${CARGO:-cargo}" fetch --locked >&2
     # For the C code of ring.
