@@ -29,6 +29,8 @@ pub(super) struct CliContext<'a> {
     /// Whether the last line on standard output has no newline yet.
     pub(super) is_mid_line: Cell<bool>,
     pub(super) now: Wall,
+    /// The time zones that this host knows, once they are needed.
+    pub(super) zones: OnceCell<FileZones>,
     /// The time zone of this host, once it is needed.
     pub(super) zone: OnceCell<Zone>,
     /// Whether a person reads the output.
@@ -38,11 +40,16 @@ pub(super) struct CliContext<'a> {
 }
 
 impl CliContext<'_> {
+    /// The time zones that this host knows. Each file is read once.
+    pub(super) fn zones(&self) -> &FileZones {
+        self.zones.get_or_init(FileZones::system)
+    }
+
     /// The zone in which times of day are read and shown.
     pub(super) fn zone(&self) -> &Zone {
         self.zone.get_or_init(|| {
-            let zones = FileZones::system();
-            system_zone(&zones).ok().and_then(|name| zones.zone(&name)).unwrap_or_else(|| {
+            let zones = self.zones();
+            system_zone(zones).ok().and_then(|name| zones.zone(&name)).unwrap_or_else(|| {
                 log::warn!("the time zone of this host is not known; times are in UTC");
                 Zone::utc()
             })

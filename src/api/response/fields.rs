@@ -1,7 +1,5 @@
 //! The query parameter `fields`, with which a client gets only some keys of the objects in a list.
 
-use std::collections::BTreeSet;
-
 use bellwether_base::english::did_you_mean;
 use bellwether_base::text::{escape_control, nearest};
 use bellwether_json::compact::pairs;
@@ -17,7 +15,7 @@ const SHOWN_MAX: usize = 64;
 
 /// The keys that a client wants; all of them by default.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Fields(Option<BTreeSet<&'static str>>);
+pub(crate) struct Fields(Option<Vec<&'static str>>);
 
 impl Fields {
     /// Reads `fields` from the query. `known` are the keys that the objects of the list can have.
@@ -31,12 +29,14 @@ impl Fields {
         let Some(list) = call.text(&FIELDS) else {
             return Ok(Self::default());
         };
-        let mut keys = BTreeSet::new();
+        let mut keys = Vec::new();
         for word in list.split(',').map(str::trim) {
             let Some(key) = known.clone().find(|key| *key == word) else {
                 return Err(unknown_key(word, known));
             };
-            keys.insert(key);
+            if !keys.contains(&key) {
+                keys.push(key);
+            }
         }
         Ok(Self(Some(keys)))
     }
@@ -57,12 +57,12 @@ impl Fields {
 
     /// Whether the client wants `key`.
     pub(crate) fn has(&self, key: &str) -> bool {
-        self.0.as_ref().is_none_or(|keys| keys.contains(key))
+        self.0.as_ref().is_none_or(|keys| keys.contains(&key))
     }
 
     /// Whether the query names `key`.
     pub(crate) fn names(&self, key: &str) -> bool {
-        self.0.as_ref().is_some_and(|keys| keys.contains(key))
+        self.0.as_ref().is_some_and(|keys| keys.contains(&key))
     }
 
     /// Whether the query names a key with the state of a job.

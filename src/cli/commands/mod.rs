@@ -50,6 +50,7 @@ pub(super) fn run<'a>(
         out: out.into(),
         is_mid_line: Cell::new(false),
         now: clock::now().wall,
+        zones: OnceCell::new(),
         zone: OnceCell::new(),
         is_terminal,
         has_colours: is_terminal && color::wants_colours(world),

@@ -8,6 +8,7 @@
 
 use std::fmt::Write as _;
 
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use bellwether_base::english::did_you_mean;
@@ -18,6 +19,7 @@ use bellwether_cron as cron;
 use bellwether_json as json;
 
 use super::request::{SAFE_NAME, ZONE};
+use super::shown::ShownJob;
 use crate::dkron::is_default_zone;
 use crate::fields::part_names::shown_part;
 use crate::fields::value::{MASK, is_plain_key};
@@ -448,10 +450,12 @@ fn typed(field: &JobField, value: String) -> Result<Value, String> {
 /// The API shows a command in two spellings, of which the file has the one that means the same job.
 /// `context` has the time zones of this host; a job of another zone gets both.
 pub fn write(job: &Value, context: &Context<'_>) -> String {
+    let shown = ShownJob::deserialize(job).unwrap_or_default();
+    let job = &shown.0;
     let in_config =
         |field: &JobField| field.dkron.is_some_and(|key| !job["executor_config"][key].is_null());
     let mut plain = job.clone();
-    if let Some(config) = plain["executor_config"].as_object_mut() {
+    if let Some(config) = plain.get_mut("executor_config").and_then(Value::as_object_mut) {
         config.retain(|key, _| !ALL_FIELDS.iter().any(|field| field.dkron == Some(key)));
     }
     let mut by_config = job.clone();
@@ -460,7 +464,7 @@ pub fn write(job: &Value, context: &Context<'_>) -> String {
     }
     let same = |other: &&Value| {
         let again = shown_again(other, context);
-        again.is_some_and(|again| ALL_FIELDS.iter().all(|field| again[field.key] == job[field.key]))
+        again.is_some_and(|again| again.fields().eq(shown.fields()))
     };
     if let Some(keys) = [&plain, &by_config].into_iter().find(same) {
         return text_of(keys);
@@ -473,7 +477,7 @@ pub fn write(job: &Value, context: &Context<'_>) -> String {
 
 /// The job as the API would show it if it was created from these keys; `None` if it is not valid on
 /// this host.
-fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
+fn shown_again(job: &Value, context: &Context<'_>) -> Option<ShownJob> {
     let name = job["name"].as_str()?.to_owned();
     // A mask stays a mask.
     let mut known = Spec { name: name.clone(), ..Spec::default() };
@@ -491,10 +495,12 @@ fn shown_again(job: &Value, context: &Context<'_>) -> Option<Value> {
 
 /// The keys that a file must have, with their values.
 fn changed(job: &Value) -> impl Iterator<Item = (&'static JobField, &Value)> {
-    let fields = ALL_FIELDS.iter().filter(|field| field.key != "name");
+    let keys = Vec::from_iter(job.as_object().into_iter().flat_map(Map::keys).map(String::as_str));
+    let is_given = move |field: &&JobField| field.key != "name" && keys.contains(&field.key);
+    let fields = ALL_FIELDS.iter().filter(is_given);
     fields.map(|field| (field, &job[field.key])).filter(|(field, value)| {
-        let default: Value = serde_json::from_str(field.stored_default).unwrap_or_default();
-        !value.is_null() && (**value != default || needs_default(job, field.key))
+        let default = || serde_json::from_str::<Value>(field.stored_default).unwrap_or_default();
+        !value.is_null() && (**value != default() || needs_default(job, field.key))
     })
 }
 
@@ -504,7 +510,7 @@ fn needs_default(job: &Value, key: &str) -> bool {
         // The agent chooses it for new jobs.
         "run_on" => {
             let is_child = job["parent_job"].as_str().is_some_and(|parent| !parent.is_empty());
-            is_child || job["tags"].as_object().is_some_and(Map::is_empty)
+            is_child || job["tags"].is_null()
         }
         "shell" => {
             let command = job["command"].as_str().or(job["executor_config"]["command"].as_str());
@@ -557,7 +563,7 @@ fn text_of(job: &Value) -> String {
 /// Whether the agent has chosen the time zone of the job. Another agent might choose another one.
 fn has_default_zone(job: &Value) -> bool {
     let schedule = cron::parse(job["schedule"].as_str().unwrap_or_default().trim());
-    let is_default = job["timezone"].as_str().is_some_and(is_default_zone);
+    let is_default = is_default_zone(job["timezone"].as_str().unwrap_or_default());
     is_default && job[ZONE].is_string() && schedule.is_ok_and(|parsed| parsed.zone.is_none())
 }
 
@@ -772,7 +778,7 @@ mod tests {
             let job = serde_json::from_str(&job).expect("JSON");
             let shown = shown_again(&job, &context()).expect("a valid job");
             assert_eq!(
-                write(&shown, &context()).replacen("run_on = all\n", "", 1),
+                write(&shown.0, &context()).replacen("run_on = all\n", "", 1),
                 format!("[a]\ntimezone = UTC\nschedule = @daily\n{wanted}")
             );
         }

@@ -11,4 +11,5 @@ pub mod file;
 pub mod render;
 pub mod request;
 pub(super) mod schema;
+pub mod shown;
 mod times;

@@ -262,7 +262,10 @@ fn masked_changes(
     let new = object(after);
     let mut masked = None;
     let mut found = Vec::new();
-    for field in ALL_FIELDS.iter().filter(|field| field.key != "name") {
+    // A definition has few of the keys, and this is faster than a lookup of each.
+    let keys = Vec::from_iter(old.keys().chain(new.keys()).map(String::as_str));
+    for field in ALL_FIELDS.iter().filter(|field| field.key != "name" && keys.contains(&field.key))
+    {
         let values = [&old, &new].map(|job| job.get(field.key).unwrap_or(&Value::Null));
         if values[0] == values[1] {
             continue;

@@ -1,6 +1,5 @@
 //! Times and time zones in requests and messages.
 
-use bellwether_agent::FileZones;
 use bellwether_api_types::types::Job;
 use bellwether_base::text::escape_control;
 use bellwether_base::time::Wall;
@@ -37,7 +36,7 @@ pub(crate) fn is_foreign(cx: &CliContext<'_>, zone: &str) -> bool {
         return false;
     }
     let year = cx.now.second()..cx.now.second().plus(366 * 86_400);
-    !FileZones::system().zone(zone).is_some_and(|it| it.agrees_with(cx.zone(), year))
+    !cx.zones().zone(zone).is_some_and(|it| it.agrees_with(cx.zone(), year))
 }
 
 /// ` from` and ` until` with the local times of `silence`.

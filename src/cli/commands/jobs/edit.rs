@@ -23,7 +23,6 @@ use crate::client::{ApiRequest, incomplete, job_path, with_definition};
 use crate::commands::common::selection;
 use crate::context::CliContext;
 use crate::format::report::RestoreSummary;
-use bellwether_agent::FileZones;
 use bellwether_config::World;
 
 /// The variables that name an editor, and the editor of a user without them.
@@ -102,9 +101,8 @@ fn store(
 
 /// The job as a part of a file of jobs.
 pub(super) fn as_file(cx: &CliContext<'_>, job: &Value) -> String {
-    let zones = FileZones::system();
     let context = job::Context {
-        zones: &zones,
+        zones: cx.zones(),
         default_zone: "UTC",
         // The file may be applied where that is the default.
         default_run_on: RunOn::Any,

@@ -2,9 +2,8 @@
 
 use std::process::ExitCode;
 
-use serde_json::Value;
-
 use bellwether_api_types::types::{Job, JobStateName};
+use bellwether_job::format::shown::ShownJob;
 
 use super::edit::as_file;
 use super::list::{STATE_FIELDS, job_row, last_outcome, stage_clause};
@@ -72,12 +71,12 @@ pub(crate) fn show(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
 
 /// Prints the selected jobs, or all, as a file of jobs.
 pub(crate) fn export(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
-    let mut print = |job: Value| cx.print((as_file(cx, &job) + "\n").as_bytes());
+    let mut print = |ShownJob(job)| cx.print((as_file(cx, &job) + "\n").as_bytes());
     match selection::to_read(cx)?.as_slice() {
         [] => each(cx.client.open("/v1/jobs")?, &mut print)?,
         names => {
             for name in names {
-                print(cx.client.job_with_definition(name)?.1)?;
+                print(ShownJob(cx.client.job_with_definition(name)?.1))?;
             }
         }
     }

@@ -24,7 +24,6 @@ use crate::commands::common::{groups, incidents};
 use crate::context::CliContext;
 use crate::format::report::difference;
 use crate::format::table::{Format, copy, is_unstarted};
-use bellwether_agent::FileZones;
 use bellwether_job::shell_words::command_words;
 use serde_json::Value;
 
@@ -325,7 +324,7 @@ fn shared_causes(
 
 /// The time that `why` is about, in the zone in which the agent has read it.
 fn understood(cx: &CliContext<'_>, why: &Explanation<'_>) -> String {
-    let own = FileZones::system().zone(why.timezone.raw());
+    let own = cx.zones().zone(why.timezone.raw());
     let zone = own.as_ref().unwrap_or(cx.zone());
     format!("{} ({})", cron::civil::format_in(why.at.second(), zone), zone.name())
 }
