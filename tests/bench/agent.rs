@@ -6,7 +6,7 @@
 //! [burst] [callbacks] [large] [snapshot] [disk] [restore] [output] [sustained] [asked] [noisy]
 //! [backlog] [strangers] [pages] [nginx] [scraped] [stalls] [failover] [workers] [steps]
 //! [returns] [returns-all] [files] [tls] [handshakes] [audit] [locks] [versions] [restarts]
-//! [dkron]]`
+//! [writes] [dkron]]`
 #![allow(clippy::expect_used, clippy::panic, reason = "what fails here fails the bench")]
 #![allow(clippy::print_stdout, reason = "the numbers are for the person")]
 
@@ -35,6 +35,7 @@ mod steps;
 mod strangers;
 mod tls;
 mod versions;
+mod writes;
 
 use std::path::Path;
 
@@ -89,6 +90,7 @@ fn main() {
         ("locks", &|| locks::measure(&tools, runs)),
         ("versions", &|| versions::measure(runs)),
         ("restarts", &|| restarts::measure(runs)),
+        ("writes", &|| writes::measure(runs)),
         ("dkron", &|| dkron::measure(&tools, runs)),
     ];
     let is_named = |name: &str| args.iter().any(|arg| arg == name);

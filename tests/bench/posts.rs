@@ -103,6 +103,16 @@ fn measure(disk: &Slower, outstanding: usize, jobs: Jobs, aim: &str, runs: usize
     println!("POST/s / bare:  {} (aim {aim})", Spread::of(ratios));
 }
 
+/// How many changes a second one connection makes.
+pub(crate) fn rate_of_one_connection(agent: &Agent) -> f64 {
+    let mut client = Client::connect(agent, 1, Jobs::Kept);
+    let mut posts = Rate::default();
+    for _ in 0..SLICES {
+        posts.add(|| client.run());
+    }
+    posts.per_second()
+}
+
 /// How often something was done, and in what time.
 #[derive(Default)]
 struct Rate {

@@ -1,8 +1,7 @@
 #!/bin/bash
-# Compares what a run writes with cron, timers and version 0.3.0, on the host of small.sh. Runs in
-# the machine of machine.sh, beside new.deb and released.deb. The last check needs that version:
-# later ones write as little as this one.
-# needs: RELEASED=343e8b73 MACHINE_MEMORY=128M MACHINE_PACKAGES=cron,strace,jq
+# Compares what a run writes with cron and timers, on the host of small.sh. Runs in the machine of
+# machine.sh, in a directory with new.deb.
+# needs: MACHINE_MEMORY=128M MACHINE_PACKAGES=cron,strace,jq
 set -euo pipefail
 # shellcheck source=tests/guests/common.sh
 . ./common.sh
@@ -87,21 +86,10 @@ measure timers 1 logged_lines of-timer
 check "stop the timers" systemctl stop job{1..50}.timer
 rm $units/job*
 
-# That version did not log the start of a command, so the two are compared without the system log.
-check "keep the system log in memory" journalctl --relinquish-var
-step "the released version: each in its own second"
-install_package released.deb
-define "echo done"
-measure released "$agent $launcher" successes
-rm /etc/bellwether/jobs.d/jobs.conf
-check "purge" dpkg -P bellwether
-
 step "50 jobs print a line each minute"
 leave_200_mb
 install_package new.deb
 define "echo done"
-measure unlogged "$agent $launcher" successes
-check "write the system log again" journalctl --flush
 measure this "$agent $launcher" successes
 read -r runs syncs < <(awk '{ runs += $1; syncs += $2 } END { print runs, syncs }' /run/this)
 # A run that the first edge cuts is counted when it ends. One that the last edge cuts is added here.
@@ -112,6 +100,3 @@ step "$(awk -v runs="$runs" -v data="<$data/" '
     END { printf "each run writes %d bytes", bytes / runs }' /run/calls); memory: $(memory VmRSS) MB"
 show_ratios this cron
 show_ratios this timers
-show_ratios unlogged released
-check "a third fewer bytes than the released version" \
-    awk -v ratio="$(ratios unlogged released | sed -n 5p)" 'BEGIN { exit ratio > 2 / 3 }'
