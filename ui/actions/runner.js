@@ -1,6 +1,7 @@
 // Makes the changes that a user has confirmed. One that would no longer do what was shown is left
 // out, and the others go on.
 
+import { newIdempotencyKey } from "../base/api.js";
 import { exchange, inParallel, isPassing, tryChange } from "./requests.js";
 
 /** @typedef {import("./requests.js").Result} Result */
@@ -51,7 +52,7 @@ export class Runner {
       const id = idOf(change);
       if (failure || this.conditions.has(id)) continue;
       this.conditions.set(id, { version: body.version, seen: body.seen });
-      this.keys.set(id, this.keys.get(id) ?? crypto.getRandomValues(new Uint32Array(4)).join("-"));
+      this.keys.set(id, this.keys.get(id) ?? newIdempotencyKey());
     }
   }
 

@@ -1,5 +1,8 @@
 // The API client. All paths are relative, so that a proxy can add any prefix.
 
+/** With the same key, the agent repeats its response to a request that it has carried out. */
+export const newIdempotencyKey = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
+
 export const NO_RESPONSE = "The agent does not respond.";
 
 const TIMEOUT_MS = 30_000;

@@ -57,12 +57,15 @@ function isKnownZone(timeZone) {
   }
 }
 
+/** `zone`, or UTC if the browser does not know it. */
+export const knownZone = (zone) => (isKnownZone(zone) ? zone : "UTC");
+
 const formats = new Map();
 
 function format(at, zone, style) {
   const key = zone + JSON.stringify(style);
   if (!formats.has(key)) {
-    const timeZone = isKnownZone(zone || undefined) ? zone || undefined : "UTC";
+    const timeZone = knownZone(zone || undefined);
     formats.set(key, new Intl.DateTimeFormat(style.locale ?? "en-GB", { timeZone, ...style }));
   }
   return formats.get(key).format(moment(at));

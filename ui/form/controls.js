@@ -2,7 +2,7 @@
 
 import { lineOrigins } from "../base/changes.js";
 import { h } from "../base/dom.js";
-import { count } from "../base/text.js";
+import { count, knownZone } from "../base/text.js";
 
 /**
  * @typedef {object} Control Edits one value of a job. Its state is what the user has entered.
@@ -236,16 +236,6 @@ function timeOf(zone, clock) {
   const offsetAt = (ms) => Date.parse(`${clockIn(zone, ms)}Z`) - ms;
   // The first estimate may be on the wrong side of a clock change.
   return new Date(asUtc - offsetAt(asUtc - offsetAt(asUtc))).toJSON()?.replace(".000", "") ?? clock;
-}
-
-/** `zone`, or UTC if the browser does not know it. */
-function knownZone(zone) {
-  try {
-    clockIn(zone, 0);
-    return zone;
-  } catch {
-    return "UTC";
-  }
 }
 
 /** @type {Control} A time, entered in the time zone of the job. It stays if that zone changes. */

@@ -4,7 +4,7 @@
 // changes of the user. Saving sends only these changes, and only if the job still has that version.
 // Nothing but `merge` moves the base.
 
-import { get, now, path, query, request } from "../base/api.js";
+import { get, newIdempotencyKey, now, path, query, request } from "../base/api.js";
 import { $ } from "../base/dom.js";
 import { may } from "../base/roles.js";
 import { quote } from "../base/text.js";
@@ -411,8 +411,7 @@ export class Editor {
 
   async save() {
     const button = $("edit-save");
-    // With the same key, the agent repeats its response to a request that it has carried out.
-    this.saveKey ??= crypto.getRandomValues(new Uint32Array(4)).join("-");
+    this.saveKey ??= newIdempotencyKey();
     this.isSaving = true;
     this.setErrors([]);
     try {
