@@ -460,8 +460,8 @@ impl LogFile {
 }
 
 /// Whether `bytes`, the rest of a file from `offset` on, prove that something was written after
-/// `group`, so that `group` was already durable. The proof is a complete record of a later group,
-/// or the last record of `group` with more than padding after it.
+/// `group`, so that `group` was already durable. The proof is a valid header: one of a later
+/// group, or that of the last record of `group` with more than padding after that record.
 fn was_followed(offset: u64, bytes: &[u8], group: Index) -> bool {
     let records_max = (bytes.len() / RECORD_HEADER_BYTES) as u64 + 1;
     (0..bytes.len()).any(|at| {
@@ -475,17 +475,14 @@ fn was_followed(offset: u64, bytes: &[u8], group: Index) -> bool {
             return false;
         }
         let Some(header) = RecordHeader::read(rest) else { return false };
-        let Some((frame, after)) = rest.split_at_checked(header.frame_bytes()) else {
-            return false;
-        };
-        let is_whole = crc32fast::hash(&frame[RECORD_HEADER_BYTES..]) == header.payload_crc;
+        let after = rest.get(header.frame_bytes()..).unwrap_or_default();
         let is_at_end = if is_injected(InjectedFault::PaddingProvesLaterWrite) {
             after.is_empty()
         } else {
-            is_padding(offset + (at + frame.len()) as u64, after)
+            is_padding(offset + (at + header.frame_bytes()) as u64, after)
         };
         let ends_early = header.last && !is_at_end;
-        is_whole && (header.group > group || (header.group == group && ends_early))
+        header.group > group || (header.group == group && ends_early)
     })
 }
 

@@ -81,10 +81,11 @@ fn check_rules_of_the_reader() {
     let short = [Act::Append(2, 200, 0), Act::Runs(2, 200)];
     let long = [Act::Append(2, 2_000, 0), Act::Runs(2, 2_000)];
     let two = [short, short].concat();
+    let mixed = [short, long].concat();
     let open = [Act::Unsynced(2, 200)];
     let third = GROUP_MAX_BYTES / 3 - 45;
     let longest = [Act::Append(3, third, 0), Act::Runs(3, third)];
-    let rows: [(&str, &[Act], Change, Verdict); 16] = [
+    let rows: [(&str, &[Act], Change, Verdict); 17] = [
         ("padding", &short, |_| {}, End(3)),
         ("no padding", &[], |file| file.truncate(1_000), End(1)),
         ("a part of the padding", &short, |file| file.truncate(2_048), End(3)),
@@ -97,6 +98,7 @@ fn check_rules_of_the_reader() {
         ("a gap before a later group", &two, |file| file[1_000..1_024].fill(0), Damage),
         ("a gap before a later byte", &short, |file| (file[1_000], file[3_000]) = (0, 1), Damage),
         ("a gap before a later block", &short, |file| zero_and_extend(file, BLOCK + 1), Damage),
+        ("zeros after a last header", &mixed, |file| file[1_300..].fill(0), Damage),
         ("the longest tear", &longest, |file| file[1_100] ^= 1, Tear(1)),
         ("more than the longest tear", &[], |file| file.resize(GROUP_MAX_BYTES + 4_097, 0), Damage),
         ("an open group", &open, |_| {}, End(3)),
