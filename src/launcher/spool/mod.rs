@@ -192,6 +192,7 @@ impl Spool {
             return;
         }
         self.flush(run);
+        self.held.remove(&run);
         self.rights.as_root(|| self.write_all(run, position, bytes));
     }
 
@@ -219,27 +220,29 @@ impl Spool {
 
     /// Writes all output that has no file yet.
     pub(super) fn flush_all(&mut self) {
-        while let Some(&run) = self.held.keys().next() {
+        for run in Vec::from_iter(self.held.keys().copied()) {
             self.flush(run);
         }
     }
 
-    /// Writes the output of `run` that has no file yet.
+    /// Writes the output of `run` that has no file yet. It waits again if the disk takes nothing.
     pub(super) fn flush(&mut self, run: RunId) {
-        if let Some(held) = self.held.remove(&run) {
-            // No limit removes the first file of a run.
-            let position = OutputPosition { offset: 0, limit: u64::MAX };
-            self.rights.as_root(|| self.write_all(run, position, &held.bytes));
+        let Some(HeldOutput { bytes, .. }) = self.held.remove(&run) else { return };
+        // No limit removes the first file of a run.
+        let position = OutputPosition { offset: 0, limit: u64::MAX };
+        if self.rights.as_root(|| self.write_all(run, position, &bytes)) == 0 {
+            self.held.insert(run, HeldOutput { bytes, until: clock::mono() + HELD_FOR });
         }
     }
 
-    fn write_all(&mut self, run: RunId, position: OutputPosition, mut bytes: &[u8]) {
+    /// Returns how many of the bytes were written.
+    fn write_all(&mut self, run: RunId, position: OutputPosition, mut bytes: &[u8]) -> u64 {
         if self.limits.is_none() {
             self.set_limits(DEFAULT_LIMITS);
         }
         let started = clock::now().mono;
         if self.retry_at.is_some_and(|until| started < until) {
-            return;
+            return 0;
         }
         let mut at = position.offset;
         while !bytes.is_empty() {
@@ -265,14 +268,15 @@ impl Spool {
             }
         }
         self.write_time += clock::now().mono.since(started);
+        at - position.offset
     }
 
     /// Notes that a run has ended. `is_copied` says whether the journal gets its whole output.
     pub(super) fn end(&mut self, run: RunId, is_copied: bool) {
-        if is_copied {
-            self.held.remove(&run);
+        if !is_copied {
+            self.flush(run);
         }
-        self.flush(run);
+        self.held.remove(&run);
         self.layout.end(run, is_copied, seconds(clock::now().mono));
         self.rights.as_root(|| self.remove_files());
     }

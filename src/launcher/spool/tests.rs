@@ -4,7 +4,8 @@ use super::*;
 use crate::testing::run;
 
 /// Each word of a row is an event of run 1, unless it says otherwise: a write of so many bytes, a
-/// flush, a turn after so many seconds, or an end with or without a copy in the journal.
+/// flush, a turn after so many seconds, a change of the disk, or an end with or without a copy in
+/// the journal.
 #[test]
 fn a_short_output_gets_a_file_only_when_it_is_needed() {
     for (events, wanted) in [
@@ -19,6 +20,9 @@ fn a_short_output_gets_a_file_only_when_it_is_needed() {
         ("w6 forbid", Some(6)),
         ("forbid w6", Some(6)),
         ("crowd w6", Some(6)),
+        ("w6 full flush w1 freed flush", Some(7)),
+        ("w6 full flush freed w5000", Some(5_006)),
+        ("w6 full ended freed t61", None),
     ] {
         let temp = tempfile::tempdir().unwrap();
         let mut spool = Spool::open(Dir::open(temp.path()).unwrap(), FileRights::OWN, None);
@@ -30,6 +34,11 @@ fn a_short_output_gets_a_file_only_when_it_is_needed() {
                 "flush-other" => spool.flush(run(2)),
                 "forbid" => spool.allow_holding(false),
                 "copied" | "ended" => spool.end(run(1), event == "copied"),
+                "full" | "freed" => {
+                    let reserve_bytes = if event == "full" { u64::MAX } else { 0 };
+                    spool.limit(SpoolLimits { bytes: None, reserve_bytes });
+                    spool.retry_at = None;
+                }
                 "crowd" => {
                     for number in 0..HELD_RUNS_MAX as u64 {
                         spool.write(run(2 + number), position(0), b"x");
