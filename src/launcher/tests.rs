@@ -88,6 +88,10 @@ struct Agent {
 
 impl Agent {
     fn new(dir: &Dir) -> Self {
+        Self::of_version(dir, protocol::VERSION)
+    }
+
+    fn of_version(dir: &Dir, version: u32) -> Self {
         let deadline = Instant::now() + TIMEOUT;
         let mut stream = loop {
             match connect(dir) {
@@ -97,7 +101,7 @@ impl Agent {
             std::thread::yield_now();
         };
         let mut hello = Vec::new();
-        protocol::encode_hello(protocol::VERSION, &mut hello);
+        protocol::encode_hello(version, &mut hello);
         stream.write_all(&hello).unwrap();
         let reader = EventReader::default();
         let mut agent = Self { stream, reader, instance: Instance(0), table: BTreeMap::new() };
@@ -774,6 +778,15 @@ fn the_whole_output_is_in_the_spool_and_a_silent_run_touches_no_disk() {
         assert!(Instant::now() < until);
         std::thread::yield_now();
     }
+}
+
+#[test]
+fn nothing_is_held_back_from_an_agent_that_cannot_ask_for_it() {
+    let rig = Rig::new();
+    let mut agent = Agent::of_version(&rig.dir, 8);
+    agent.shell(1, "echo short");
+    agent.end(1);
+    assert_eq!(spooled(&rig, 1), b"short\n");
 }
 
 /// Somebody has put something else in the place of the spool.

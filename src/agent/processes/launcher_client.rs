@@ -311,19 +311,9 @@ impl LauncherLink {
                 Ok(count) if count > 0 => {
                     taken += count;
                     reader.push(&buffer[..count]);
-                    match self.take(events) {
-                        Ok(()) => {}
-                        Err(ProtocolError::Version {
-                            launcher: protocol::PREVIOUS_VERSION,
-                            ..
-                        }) => {
-                            self.next_version = protocol::PREVIOUS_VERSION;
-                            self.connection = None;
-                        }
-                        Err(error) => {
-                            self.log_once(error);
-                            events.extend(self.gone());
-                        }
+                    if let Err(error) = self.take(events) {
+                        self.handle_error(error);
+                        events.extend(self.gone());
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -422,9 +412,12 @@ impl LauncherLink {
         Ok(())
     }
 
-    /// A launcher of another version causes the same error at each attempt to connect.
-    fn log_once(&mut self, error: ProtocolError) {
-        if self.logged_error.replace(error) != Some(error) {
+    /// The launcher of the previous release is greeted again, in its version. One of another
+    /// version causes the same error at each attempt to connect, which is logged once.
+    fn handle_error(&mut self, error: ProtocolError) {
+        if matches!(error, ProtocolError::Version { launcher: protocol::PREVIOUS_VERSION, .. }) {
+            self.next_version = protocol::PREVIOUS_VERSION;
+        } else if self.logged_error.replace(error) != Some(error) {
             error!(why:% = error; "cannot use the launcher, so this node starts no runs");
         }
     }
@@ -483,6 +476,7 @@ impl LauncherLink {
 mod tests {
     use mio::Poll;
 
+    use bellwether_base::ident::{Index, RunId};
     use bellwether_sys::unix_socket;
 
     use super::*;
@@ -548,6 +542,37 @@ mod tests {
                 assert_eq!(link.logged_error.is_some(), launcher != 8);
             }
         }
+    }
+
+    #[test]
+    fn reads_of_the_spool_wait_for_the_reply_or_the_end_of_the_launcher() {
+        let (mut link, dir, _temp) = link();
+        let listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
+        link.tend(Poll::new().unwrap().registry(), at(0));
+        let (mut stream, _) = listener.accept().unwrap();
+        let mut reply = |link: &mut LauncherLink, reply| {
+            let mut bytes = Vec::new();
+            protocol::encode_answer(&reply, &mut bytes);
+            stream.write_all(&bytes).unwrap();
+            link.read(&mut Vec::new());
+        };
+        let run = RunId { group: Index(1), node: NodeId::MIN, attempt: 1 };
+        let read = |number, offset| {
+            (NodeId::MIN, OutputQuestion { number, run, offset, wants_ranges: false })
+        };
+        assert_eq!(link.prepare_read(read(0, 0)), Some(read(0, 0)), "it has not responded yet");
+        reply(&mut link, protocol::LauncherReply::Beat(at(0)));
+        assert_eq!(link.prepare_read(read(0, 1)), Some(read(0, 1)), "this is never held back");
+        let limit = SPOOL_READS_MAX as u64;
+        for number in 0..=limit {
+            assert_eq!(link.prepare_read(read(number, 0)).is_some(), number == limit);
+        }
+        assert_eq!(link.take_reads(), []);
+        reply(&mut link, protocol::LauncherReply::Flushed(2));
+        assert_eq!(link.take_reads(), [read(0, 0), read(1, 0)]);
+        drop(stream);
+        link.read(&mut Vec::new());
+        assert_eq!(link.take_reads(), Vec::from_iter((2..limit).map(|number| read(number, 0))));
     }
 
     /// If the launcher that holds the lock has lost its socket, every other one ends at once.
