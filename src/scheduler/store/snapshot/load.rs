@@ -290,7 +290,7 @@ impl SnapshotLoader {
         {
             return Err(SnapshotError::Order("jobs out of order"));
         }
-        if job.id.0 > self.state.applied.0 {
+        if job.id.0.max(job.version) > self.state.applied.0 {
             return Err(SnapshotError::Order("a job that is newer than the snapshot"));
         }
         self.position = LoadPosition::Job;
