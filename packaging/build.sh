@@ -81,7 +81,15 @@ program() {
         return
     fi
     rustflags="--remap-path-prefix=$root=/bellwether --remap-path-prefix=$target=/target"
-    rustflags="$rustflags -Clink-arg=-T$root/packaging/order.ld"
+    # GNU ld needs many minutes for the patterns in order.ld. The Rust of rustup comes with lld.
+    lld=$(dirname "$("${RUSTC:-rustc}" --print target-libdir)")/bin/gcc-ld
+    if [ -x "$lld/ld.lld" ]; then
+        for argument in "-B$lld" -fuse-ld=lld "-T$root/packaging/order.ld"; do
+            rustflags="$rustflags -Clink-arg=$argument"
+        done
+    else
+        warn "warning: this Rust has no lld, so the agent needs more memory when it is idle"
+    fi
     # Crates come from the registry, or from `cargo vendor --versioned-dirs`.
     "${CARGO:-cargo}" fetch --locked >&2
     # For the C code of ring.

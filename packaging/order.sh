@@ -47,3 +47,5 @@ wait $agent
         sed -E 's/Cs[0-9A-Za-z]{8,}_|B[0-9A-Za-z]{0,2}_|\.[0-9]+$/*/g; s/\*+/*/g' | sort -u
     echo ') } } INSERT BEFORE .text;'
 } >packaging/order.ld
+# cargo does not know that the program depends on that file.
+touch src/main.rs
