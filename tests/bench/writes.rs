@@ -18,11 +18,13 @@ use super::posts;
 use crate::common::{Agent, program};
 
 const DISK_BYTES: u64 = 2 << 30;
-/// Each job is due in its own second of the minute.
-const JOBS: u64 = 50;
 /// No run is open in this second.
 const QUIET_SECOND: u64 = 56;
-const COMMANDS: [&str; 2] = ["echo done", "echo begun; sleep 3"];
+const SHORT: &str = "echo done";
+const LONG: &str = "echo begun; sleep 3";
+/// A number of jobs and their command. Each job is due in its own second of the minute. Runs that
+/// are close together share the commits of the file system's journal.
+const CASES: [(u64, &str); 4] = [(1, SHORT), (1, LONG), (50, SHORT), (50, LONG)];
 
 /// An agent whose data directory is alone on its device.
 struct Host {
@@ -51,10 +53,10 @@ pub(crate) fn measure(runs: usize) {
 
 fn measure_runs(programs: &[PathBuf], minutes: usize) {
     let mut hosts = Vec::new();
-    for command in COMMANDS {
+    for (jobs, command) in CASES {
         for program in programs {
             let host = Host::start(program);
-            host.add_jobs(command);
+            host.add_jobs(jobs, command);
             hosts.push(host);
         }
     }
@@ -66,23 +68,23 @@ fn measure_runs(programs: &[PathBuf], minutes: usize) {
         pass(Duration::from_secs(60 - (now - QUIET_SECOND) % 60));
         counts.push(Vec::from_iter(hosts.iter().map(|host| (host.runs(), host.disk.written_kb()))));
     }
-    for (number, command) in COMMANDS.into_iter().enumerate() {
+    for (number, (jobs, command)) in CASES.into_iter().enumerate() {
         let mut trials = Vec::new();
         for [before, after] in counts.array_windows() {
-            let of_command = number * programs.len()..(number + 1) * programs.len();
-            let per_run = of_command.map(|host| {
-                assert_eq!(after[host].0 - before[host].0, JOBS, "each job has run once");
-                (after[host].1 - before[host].1) / JOBS as f64
+            let of_case = number * programs.len()..(number + 1) * programs.len();
+            let per_run = of_case.map(|host| {
+                assert_eq!(after[host].0 - before[host].0, jobs, "each job has run once");
+                (after[host].1 - before[host].1) / jobs as f64
             });
             trials.push(per_run.collect());
         }
-        print(&format!("kB for `{command}`"), &trials);
+        print(&format!("kB for one of {jobs} `{command}`"), &trials);
     }
 }
 
 /// Each trial has the figure of this program, and perhaps that of the base.
 fn print(name: &str, trials: &[Vec<f64>]) {
-    print!("{name:30} {}", Spread::of(trials.iter().map(|trial| trial[0])));
+    print!("{name:40} {}", Spread::of(trials.iter().map(|trial| trial[0])));
     if trials[0].len() > 1 {
         print!(", / base: {}", Spread::of(trials.iter().map(|trial| trial[0] / trial[1])));
     }
@@ -96,8 +98,8 @@ impl Host {
         Self { agent: Agent::builder().program(program).data_dir(data).start(), disk }
     }
 
-    fn add_jobs(&self, command: &str) {
-        for second in 1..=JOBS {
+    fn add_jobs(&self, count: u64, command: &str) {
+        for second in 1..=count {
             let job = json!({
                 "name": format!("job-{second}"), "schedule": format!("{second} * * * * *"),
                 "shell": true, "command": command,

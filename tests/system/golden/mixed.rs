@@ -525,7 +525,8 @@ fn a_run_of_the_released_launcher_outlives_an_upgrade() {
     let launcher = agent.launcher_pid();
     fs::remove_file(&link).and_then(|()| symlink(program(), &link)).expect("it is ours");
     agent.restart();
-    let wanted = program().canonicalize().expect("it is there");
+    let wanted = program().with_file_name("bellwether-launcher");
+    let wanted = wanted.canonicalize().expect("it is there");
     wait_until(DEADLINE, "the launcher runs the new program", || {
         (fs::read_link(format!("/proc/{launcher}/exe")).ok()? == wanted).then_some(())
     });
