@@ -224,7 +224,7 @@ impl Oracle {
         | Record::RestorePart(_) = &record
         {
             let what = "neither leaderships nor ends nor retries nor what is staged move a mark";
-            assert_eq!(marks(&self.state), marks_before, "{what}");
+            assert_eq!(marks(&self.state), marks_before, "{what}: {record:?} gives {change:?}");
         }
         if unpauses && !skips {
             assert_eq!(marks(&self.state), marks_before, "a pause drops no due time");

@@ -387,7 +387,9 @@ impl State {
         }
         let due = self.job_or_deleted(id).and_then(|job| job.ended_due_time_of(fire.group));
         let Some(due) = due else { return false };
-        let is_success = due.success().is_some();
+        // A rerun that has never started leaves an earlier success standing, but is none itself.
+        let adds_nothing = fire.is_rerun() && !fire.results().any(|(_, ending)| ending.is_done());
+        let is_success = due.success().is_some() && !adds_nothing;
         if let Some(verdict) = due.verdict()
             && self.past_of(id).judged == fire.group
         {

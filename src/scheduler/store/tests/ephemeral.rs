@@ -60,6 +60,18 @@ fn an_ephemeral_job_stays_until_reruns_have_succeeded_on_all_failed_nodes() {
 }
 
 #[test]
+fn a_rerun_that_never_starts_deletes_no_job_for_an_earlier_success() {
+    let script =
+        "put a; claim 3 due=200; end 4.1 succeeded; put a ephemeral; claim 3 rerun due=200";
+    for schema in [13, SCHEMA] {
+        for (end, is_kept) in [("missed", true), ("skipped", true), ("succeeded", false)] {
+            let world = outcomes::world(schema, &format!("{script}; end 7.1 {end}"));
+            assert_eq!(world.state.job(JobId(3)).is_some(), is_kept, "{end} in schema {schema}");
+        }
+    }
+}
+
+#[test]
 fn a_change_waits_for_each_end_that_deletes_the_job() {
     for (end, is_kept) in [("succeeded", false), ("skipped why=idle", false), ("failed", true)] {
         let mut world = on_two_nodes("end 4.1 succeeded");
