@@ -61,7 +61,6 @@ SECTIONS { .text.idle : { *(
 .text*._RINvMs_NtNtNt*5alloc11collections5btree6removeINtNt*4node6HandleINt*7NodeRefNtNt*6marker3MutNt*14bellwether_api9ChangeKeyNtNt*7set_val9SetValZSTNt*4LeafENt*2KVE14remove_leaf_kvNCNvMs5_NtNt*3map5entryINt*13OccupiedEntry*E9remove_kv0NtNt*5alloc6GlobalE*15bellwether_node
 .text*._RINvMs_NtNtNt*5alloc11collections5btree6removeINtNt*4node6HandleINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5IndexNtNtNt*15bellwether_node6leader7changes13PendingChangeNt*4LeafENt*2KVE14remove_leaf_kvNCNvMs5_NtNt*3map5entryINt*13OccupiedEntry*E9remove_kv0NtNt*5alloc6GlobalE*
 .text*._RINvMs_NtNtNt*5alloc11collections5btree6removeINtNt*4node6HandleINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5JobIdAINtNt*4core6option6OptionNtNt*4time6SecondEj4_Nt*4LeafENt*2KVE14remove_leaf_kvNCNvMs5_NtNt*3map5entryINt*13OccupiedEntry*E9remove_kv0NtNt*5alloc6GlobalE*15bellwether_node
-.text*._RINvMs_NtNtNt*5alloc11collections5btree6removeINtNt*4node6HandleINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5JobIdNt*5IndexNt*4LeafENt*2KVE14remove_leaf_kvNCNvMs5_NtNt*3map5entryINt*13OccupiedEntry*E9remove_kv0NtNt*5alloc6GlobalE*20bellwether_scheduler
 .text*._RINvMs_NtNtNt*5alloc11collections5btree6removeINtNt*4node6HandleINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5JobIdNtNt*4time6SecondNt*4LeafENt*2KVE14remove_leaf_kvNCNvMs5_NtNt*3map5entryINt*13OccupiedEntry*E9remove_kv0NtNt*5alloc6GlobalE*14bellwether_api
 .text*._RINvMs_NtNtNt*5alloc11collections5btree6removeINtNt*4node6HandleINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5RunIdNt*5JobIdNt*4LeafENt*2KVE14remove_leaf_kvNCNvMs5_NtNt*3map5entryINt*13OccupiedEntry*E9remove_kv0NtNt*5alloc6GlobalE*20bellwether_scheduler
 .text*._RINvMs_NtNtNt*5alloc11collections5btree6removeINtNt*4node6HandleINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5RunIdNtNtNt*19bellwether_launcher7service5admit12WaitingOrderNt*4LeafENt*2KVE14remove_leaf_kvNCNvMs5_NtNt*3map5entryINt*13OccupiedEntry*E9remove_kv0NtNt*5alloc6GlobalE*
@@ -85,7 +84,6 @@ SECTIONS { .text.idle : { *(
 .text*._RINvMsi_NtNtNt*5alloc11collections5btree3mapINt*8BTreeMapINtNt*4core6option6OptionNtNt*15bellwether_base5ident6NodeIdENtNtNtNt*20bellwether_scheduler5store4runs9admission9OccupantsE3get*E*
 .text*._RINvMsi_NtNtNt*5alloc11collections5btree3mapINt*8BTreeMapNt*14bellwether_api9ChangeKeyNtNt*7set_val9SetValZSTE6remove*E*15bellwether_node
 .text*._RINvMsi_NtNtNt*5alloc11collections5btree3mapINt*8BTreeMapNtNt*15bellwether_base5ident5JobIdINtNtNt*4core3ops5range5RangeNtNt*4time6SecondEE12remove_entry*E*20bellwether_scheduler
-.text*._RINvMsi_NtNtNt*5alloc11collections5btree3mapINt*8BTreeMapNtNt*15bellwether_base5ident5JobIdNt*5IndexE12remove_entry*E*20bellwether_scheduler
 .text*._RINvMsi_NtNtNt*5alloc11collections5btree3mapINt*8BTreeMapNtNt*15bellwether_base5ident5JobIdNtNt*7set_val9SetValZSTE12remove_entry*E*20bellwether_scheduler
 .text*._RINvMsi_NtNtNt*5alloc11collections5btree3mapINt*8BTreeMapNtNt*15bellwether_base5ident5JobIdNtNt*7set_val9SetValZSTE5mergeNCNv*6append0E*20bellwether_scheduler
 .text*._RINvMsi_NtNtNt*5alloc11collections5btree3mapINt*8BTreeMapNtNt*15bellwether_base5ident5RunIdNt*5JobIdE12remove_entry*E*20bellwether_scheduler
@@ -199,6 +197,7 @@ SECTIONS { .text.idle : { *(
 .text*._RINvNt*4core3ptr9drop_glueINtNt*6option6OptionNtNtNt*20bellwether_consensus7journal8log_file4TornEE*16bellwether_agent
 .text*._RINvNt*4core3ptr9drop_glueINtNt*6option6OptionNtNtNt*20bellwether_scheduler3run6worker7HeldRunEE*
 .text*._RINvNt*4core3ptr9drop_glueINtNt*6option6OptionNtNtNt*20bellwether_scheduler3run7blocked8BlockageEE*
+.text*._RINvNt*4core3ptr9drop_glueINtNt*6option6OptionNtNtNt*20bellwether_scheduler8problems4host9UnitFilesEE*
 .text*._RINvNt*4core3ptr9drop_glueINtNt*6option6OptionNtNtNtNt*14bellwether_api4jobs3why11explanation6SequelEE*
 .text*._RINvNt*4core3ptr9drop_glueINtNt*6option6OptionNtNtNtNt*14bellwether_api4jobs4read10dependents12ParentObjectEE*
 .text*._RINvNt*4core3ptr9drop_glueINtNt*6option6OptionNtNtNtNt*20bellwether_scheduler5store4jobs7origins6OriginEE*14bellwether_api
@@ -351,6 +350,7 @@ SECTIONS { .text.idle : { *(
 .text*._RINvNt*4core3ptr9drop_glueNtNtNt*20bellwether_scheduler5store6record7ServersE*
 .text*._RINvNt*4core3ptr9drop_glueNtNtNt*20bellwether_scheduler8problems4host10HostReportE*15bellwether_node
 .text*._RINvNt*4core3ptr9drop_glueNtNtNt*20bellwether_scheduler8problems4host10HostReportE*16bellwether_agent
+.text*._RINvNt*4core3ptr9drop_glueNtNtNt*20bellwether_scheduler8problems4host9HostFactsE*
 .text*._RINvNt*4core3ptr9drop_glueNtNtNtNt*14bellwether_api4jobs3why11explanation5EventE*
 .text*._RINvNt*4core3ptr9drop_glueNtNtNtNt*20bellwether_scheduler3run6worker7orphans6OrphanE*
 .text*._RINvNt*4core3ptr9drop_glueNtNtNtNt*20bellwether_scheduler5store4jobs5facts9JobTimingE*
@@ -765,7 +765,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMNtNt*15bellwether_node7routing7journalNt*4Node7applied
 .text*._RNvMNtNt*15bellwether_node7routing7journalNt*4Node9step_down
 .text*._RNvMNtNt*15bellwether_node7routing8requestsNt*4Node14handle_request
-.text*._RNvMNtNt*15bellwether_node7routing8requestsNt*4Node15output_received
 .text*._RNvMNtNt*15bellwether_node7routing8requestsNt*4Node21retry_waiting_changes
 .text*._RNvMNtNt*15bellwether_node8requests7outputsNt*8Requests15outputs_timeout
 .text*._RNvMNtNt*15bellwether_node8requests7streamsNt*7Streams6insert
@@ -793,10 +792,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMNtNt*16bellwether_agent8timezone6systemNt*11SystemFiles7of_path
 .text*._RNvMNtNt*16bellwether_agent8timezone6systemNt*11SystemFiles8of_files
 .text*._RNvMNtNt*16bellwether_agent9processes5beatsNt*5Beats9responded
-.text*._RNvMNtNt*19bellwether_launcher5spool11directoriesNt*16SpoolDirectories3new
-.text*._RNvMNtNt*19bellwether_launcher5spool11directoriesNt*16SpoolDirectories4file
-.text*._RNvMNtNt*19bellwether_launcher5spool11directoriesNt*16SpoolDirectories4find
-.text*._RNvMNtNt*19bellwether_launcher5spool11directoriesNt*16SpoolDirectories4list
 .text*._RNvMNtNt*20bellwether_consensus7cluster10leadershipNt*10Leadership10configured
 .text*._RNvMNtNt*20bellwether_consensus7cluster5shapeNt*8LogShape8epoch_at
 .text*._RNvMNtNt*20bellwether_consensus7cluster6votersNt*6Voters3new
@@ -894,6 +889,7 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMNtNtNt*20bellwether_scheduler3run8dispatch7retriesNt*14PendingRetries16forget_cancelled
 .text*._RNvMNtNtNt*20bellwether_scheduler3run8dispatch8releasesNt*8Dispatch10limit_call
 .text*._RNvMNtNtNt*20bellwether_scheduler3run8dispatch8unwantedNt*8Dispatch12end_unwanted
+.text*._RNvMNtNtNt*20bellwether_scheduler3run8dispatch9callbacksNt*8Dispatch12review_calls
 .text*._RNvMNtNtNt*20bellwether_scheduler5store4jobs12dependenciesNt*6Chains4link
 .text*._RNvMNtNtNt*20bellwether_scheduler5store4jobs6cursorNt*9JobCursor14next_with_runs
 .text*._RNvMNtNtNt*20bellwether_scheduler5store4jobs7returnsNt*10FormerJobs2of
@@ -940,6 +936,7 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMNtNtNtNt*3std3sys12thread_local3key4racyNt*7LazyKey9lazy_init
 .text*._RNvMNtNtNtNt*3std3sys3pal4unix4timeNt*8Timespec12sub_timespec
 .text*._RNvMNtNtNtNt*3std3sys3pal4unix4timeNt*8Timespec3now
+.text*._RNvMNtNtNtNt*3std3sys4sync5mutex5futexNt*5Mutex14lock_contended
 .text*._RNvMs0_*7getoptsNt*7Options12optflagmulti
 .text*._RNvMs0_*7getoptsNt*7Options3opt
 .text*._RNvMs0_Nt*10serde_json5errorNt*5Error6syntax
@@ -973,6 +970,7 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMs0_NtNt*20bellwether_scheduler5store4jobsNtNt*6record6JobPut16leaves_unchanged
 .text*._RNvMs0_NtNt*9jiff_core2tz5posixNt*8TimeZone12dst_info_utc
 .text*._RNvMs0_NtNt*9jiff_core2tz5posixNt*8TimeZone15next_transition
+.text*._RNvMs0_NtNtNt*20bellwether_scheduler3run8dispatch9receiversNt*9Receivers12node_changed
 .text*._RNvMs0_NtNtNt*20bellwether_scheduler3run8dispatch9receiversNt*9Receivers6remove
 .text*._RNvMs0_NtNtNt*20bellwether_scheduler3run8dispatch9receiversNt*9Receivers8set_slot
 .text*._RNvMs0_NtNtNt*20bellwether_scheduler5store4jobs5stepsNt*5State8progress
@@ -995,7 +993,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMs1_Nt*14bellwether_job10node_filesNt*15LockDefinitions5check
 .text*._RNvMs1_Nt*15bellwether_base5identNt*7Lineage3and
 .text*._RNvMs1_Nt*16bellwether_agent4diskNt*6Thread11check_space
-.text*._RNvMs1_Nt*16bellwether_agent4diskNt*6Thread4read
 .text*._RNvMs1_Nt*16bellwether_agent4diskNt*6Thread4send
 .text*._RNvMs1_Nt*4core6optionINt*6OptionRNtNtNtNt*20bellwether_scheduler5store6record6inputs6InputsE6cloned*
 .text*._RNvMs1_Nt*5alloc3vecINt*3VechE17extend_from_slice*20bellwether_consensus
@@ -1044,7 +1041,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMs2_NtNt*20bellwether_scheduler5store4jobsNt*7Timings4take
 .text*._RNvMs2_NtNt*20bellwether_scheduler5store4jobsNt*7Timings6define
 .text*._RNvMs2_NtNt*23bellwether_notification7deliver6outboxNt*6Outbox13count_dropped
-.text*._RNvMs2_NtNt*23bellwether_notification7deliver6outboxNt*6Outbox13first_attempt
 .text*._RNvMs2_NtNt*5alloc11collections9vec_dequeINt*8VecDequeNtNtNt*15bellwether_node6leader10node_files12FileDeliveryE9wrap_copy*
 .text*._RNvMs2_NtNt*5alloc11collections9vec_dequeINt*8VecDequeNtNtNtNt*20bellwether_scheduler5store4runs5fires4FireE9wrap_copy*
 .text*._RNvMs2_NtNt*5alloc11collections9vec_dequeINt*8VecDequeNtNtNtNt*20bellwether_scheduler5store4runs7summary7SummaryE9wrap_copy*
@@ -1109,7 +1105,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMs4_NtNt*5alloc11collections9vec_dequeINt*8VecDequeNtNtNtNt*20bellwether_scheduler5store4runs5fires4FireE4grow*
 .text*._RNvMs4_NtNt*5alloc11collections9vec_dequeINt*8VecDequeNtNtNtNt*20bellwether_scheduler5store4runs7summary7SummaryE13reserve_exact*
 .text*._RNvMs4_NtNt*5alloc11collections9vec_dequeINt*8VecDequeTNtNt*15bellwether_base5ident5IndexNt*14bellwether_api9ChangeKeyEE4grow*15bellwether_node
-.text*._RNvMs4_NtNt*5alloc11collections9vec_dequeINt*8VecDequeTNtNt*15bellwether_base5ident6NodeIdNtNtNt*4exec6output14OutputQuestionEE4grow*16bellwether_agent
 .text*._RNvMs4_NtNtNtNt*5alloc11collections5btree3map5entryINt*11VacantEntryNtNt*15bellwether_base5ident5JobIdNt*5IndexE12insert_entry*20bellwether_scheduler
 .text*._RNvMs4_NtNtNtNt*5alloc11collections5btree3map5entryINt*11VacantEntryNtNt*15bellwether_base5ident6NodeIdNtNt*4time4MonoE12insert_entry*20bellwether_scheduler
 .text*._RNvMs4_NtNtNtNt*5alloc11collections5btree3map5entryINt*11VacantEntryNtNt*15bellwether_base5ident6NodeIdNtNtNt*20bellwether_scheduler5store8absences8AbsencesE12insert_entry*
@@ -1150,7 +1145,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMs7_Nt*5alloc7raw_vecINt*6RawVecINtNt*9jiff_core4util8SmallStrKj6_EE8grow_one*
 .text*._RNvMs7_Nt*5alloc7raw_vecINt*6RawVecINtNtNt*4core3ops5range5RangeNtNt*15bellwether_base4time4WallEE8grow_one*20bellwether_scheduler
 .text*._RNvMs7_Nt*5alloc7raw_vecINt*6RawVecINtNtNtNt*11collections5btree3map8BTreeMapNtNt*6string6String*EE8grow_one*19bellwether_launcher
-.text*._RNvMs7_Nt*5alloc7raw_vecINt*6RawVecNt*14bellwether_tls3PemE8grow_one*16bellwether_agent
 .text*._RNvMs7_Nt*5alloc7raw_vecINt*6RawVecNt*7getopts8OptGroupE8grow_one*
 .text*._RNvMs7_Nt*5alloc7raw_vecINt*6RawVecNtNt*10serde_json5value5ValueE8grow_one*
 .text*._RNvMs7_Nt*5alloc7raw_vecINt*6RawVecNtNt*14bellwether_job11shell_words11CommandWordE8grow_one*
@@ -1249,7 +1243,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMsT_NtNtNt*5alloc11collections5btree4nodeINt*6HandleINt*7NodeRefNtNt*6marker5DyingNtNt*6string6StringNtNt*10serde_json5value5ValueNt*14LeafOrInternalENt*2KVE12drop_key_val*14bellwether_job
 .text*._RNvMsT_NtNtNt*5alloc11collections5btree4nodeINt*6HandleINt*7NodeRefNtNt*6marker5DyingNtNt*6string6StringNtNt*10serde_json5value5ValueNt*14LeafOrInternalENt*2KVE12drop_key_val*16bellwether_agent
 .text*._RNvMsY_NtNtNt*5alloc11collections5btree4nodeINt*7NodeRefNtNt*6marker3MutINtNt*2rc2RceENtNt*15bellwether_base5ident5IndexNt*14LeafOrInternalE16choose_parent_kv*20bellwether_scheduler
-.text*._RNvMsY_NtNtNt*5alloc11collections5btree4nodeINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5IndexINtNt*5boxed3BoxNtNtNtNt*20bellwether_scheduler5store4jobs7restore9StagedJobENt*14LeafOrInternalE16choose_parent_kv*
 .text*._RNvMsY_NtNtNt*5alloc11collections5btree4nodeINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5RunIdNtNtNt*20bellwether_scheduler3run6worker7HeldRunNt*14LeafOrInternalE16choose_parent_kv*
 .text*._RNvMsY_NtNtNt*5alloc11collections5btree4nodeINt*7NodeRefNtNt*6marker3MutNtNt*15bellwether_base5ident5RunIdTNtNtNt*20bellwether_scheduler3run7session5OrderNtNt*4time4MonoENt*14LeafOrInternalE16choose_parent_kv*
 .text*._RNvMsY_NtNtNt*5alloc11collections5btree4nodeINt*7NodeRefNtNt*6marker3MutNtNt*6string6StringNtNt*7set_val9SetValZSTNt*14LeafOrInternalE16choose_parent_kv*18bellwether_crontab
@@ -1345,7 +1338,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMs_NtNt*15bellwether_node6leader7restoreNt*6Leader16continue_uploads
 .text*._RNvMs_NtNt*15bellwether_node8requests11incrementalNt*9Responder20continue_incremental
 .text*._RNvMs_NtNt*15bellwether_node8requests7outputsNt*9Responder12begin_output
-.text*._RNvMs_NtNt*15bellwether_node8requests7outputsNt*9Responder3ask
 .text*._RNvMs_NtNt*15bellwether_node8requests7outputsNt*9Responder7read_on
 .text*._RNvMs_NtNt*15bellwether_node8requests7outputsNt*9Responder9take_part
 .text*._RNvMs_NtNt*15bellwether_node8requests7streamsNt*9Responder12reply_stream
@@ -1452,6 +1444,7 @@ SECTIONS { .text.idle : { *(
 .text*._RNvMs_NtNtNt*20bellwether_scheduler3run8dispatch8trackingNt*8Dispatch12is_reachable
 .text*._RNvMs_NtNtNt*20bellwether_scheduler3run8dispatch8trackingNt*8Dispatch12set_progress
 .text*._RNvMs_NtNtNt*20bellwether_scheduler3run8dispatch8trackingNt*8Dispatch5track
+.text*._RNvMs_NtNtNt*20bellwether_scheduler3run8dispatch8trackingNt*8Dispatch9can_start
 .text*._RNvMs_NtNtNt*20bellwether_scheduler3run8dispatch8trackingNt*8Dispatch9condition
 .text*._RNvMs_NtNtNt*20bellwether_scheduler3run8dispatch8trackingNt*8Dispatch9responded
 .text*._RNvMs_NtNtNt*20bellwether_scheduler3run8dispatch8trackingNt*8Dispatch9set_phase
@@ -1836,7 +1829,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvNtNt*16bellwether_agent4disk7storage5names
 .text*._RNvNtNt*16bellwether_agent4disk7storage6failed
 .text*._RNvNtNt*16bellwether_agent8timezone6system11system_zone
-.text*._RNvNtNt*16bellwether_agent9processes5spool8files_of
 .text*._RNvNtNt*20bellwether_consensus7journal4hard10write_copy
 .text*._RNvNtNt*20bellwether_consensus7journal4hard6encode
 .text*._RNvNtNt*20bellwether_consensus7journal5frame11encode_part
@@ -2032,7 +2024,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvXs0_Nt*14bellwether_cli8terminalNt*6StreamNtNtNt*4core3ops4drop4Drop4drop
 .text*._RNvXs0_Nt*14bellwether_job5validNt*8ValidJobNtNt*4core5clone5Clone5clone
 .text*._RNvXs0_Nt*14bellwether_sys6loggerNt*10LineFieldsNtNtNt*3log2kv6source11VisitSource10visit_pair
-.text*._RNvXs0_Nt*15bellwether_base5identNt*6NodeIdNtNt*4core3fmt7Display3fmt
 .text*._RNvXs0_Nt*19bellwether_settings5tableNt*8SettingsNtNt*4core5clone5Clone5clone
 .text*._RNvXs0_Nt*23bellwether_notification8settingsNt*20NotificationSettingsNtNt*4core5clone5Clone5clone
 .text*._RNvXs0_Nt*5alloc5sliceSRShINt*6ConcathE6concat*20bellwether_consensus
@@ -2120,7 +2111,6 @@ SECTIONS { .text.idle : { *(
 .text*._RNvXs1w_NtNt*15bellwether_base4exec5orderNt*10SpawnOrderNtNt*5codec5Codec6encode
 .text*._RNvXs1z_NtNt*15bellwether_base4exec5orderNt*7ProcessNtNt*5codec5Codec6decode
 .text*._RNvXs1z_NtNt*15bellwether_base4exec5orderNt*7ProcessNtNt*5codec5Codec6encode
-.text*._RNvXs2_Nt*15bellwether_base5identNt*5RunIdNtNt*4core3fmt7Display3fmt
 .text*._RNvXs2_NtNt*10serde_json5value4fromNt*5ValueINtNt*4core7convert4FromReE4from
 .text*._RNvXs2_NtNt*14bellwether_job4spec6readerNtNt*5alloc6string6StringNt*10FromStored11from_stored
 .text*._RNvXs2_NtNt*4core3num11float_parsedNtNtNt*3str6traits7FromStr8from_str

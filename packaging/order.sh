@@ -27,7 +27,7 @@ valgrind --tool=callgrind --demangle=no --compress-strings=no --separate-recs=1 
     --own-launcher=false --http-addr 127.0.0.1:0 --jobs-dir "$work/jobs" --cron-dir "$work/cron" \
     2>"$work/agent.log" &
 agent=$!
-trap 'kill $agent $launcher 2>/dev/null; wait; rm -rf "$work"' EXIT
+trap 'kill $agent $launcher 2>/dev/null || :; wait; rm -rf "$work"' EXIT
 
 get() { curl -fsS -o /dev/null --unix-socket "$BELLWETHER_ADDR" "$@"; }
 get --retry 60 --retry-delay 1 --retry-all-errors --no-show-error localhost/ready
