@@ -87,7 +87,7 @@ hardening() {
         grep -q 'FLAGS_1.* PIE' "$work/elf" || fail "$name is not position-independent"
         grep -q GNU_RELRO "$work/elf" || fail "$name has no RELRO"
         grep -q 'FLAGS_1.* NOW' "$work/elf" || fail "$name binds its symbols lazily"
-        grep -q 'GNU_STACK.* RW  0x' "$work/elf" || fail "the stack of $name can be executed"
+        grep -q 'GNU_STACK.* RW  0' "$work/elf" || fail "the stack of $name can be executed"
     done
     readelf --wide --dyn-syms "$work/old/usr/bin/bellwether" | grep -q __stack_chk_fail ||
         fail "the C code has no stack protector"
