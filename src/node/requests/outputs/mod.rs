@@ -58,6 +58,12 @@ struct RunOutputEnd {
     is_unsure: bool,
 }
 
+impl RunOutputEnd {
+    fn tail_start(&self) -> u64 {
+        self.total.saturating_sub(self.tail.len() as u64)
+    }
+}
+
 #[derive(Debug)]
 enum ReaderStep {
     /// The client has not taken the last part yet.
@@ -306,8 +312,8 @@ impl OutputReader {
         let mut kept = kept.to_vec();
         let last = kept.last().map_or(0, |last| last.1);
         let mut total = None;
-        if let Some(RunOutputEnd { total: whole, tail, .. }) = &self.end {
-            let start = whole.saturating_sub(tail.len() as u64);
+        if let Some(end @ RunOutputEnd { total: whole, tail, .. }) = &self.end {
+            let start = end.tail_start();
             match kept.last_mut() {
                 _ if *whole <= last => {}
                 Some(range) if start <= range.1 => range.1 = *whole,
@@ -329,9 +335,17 @@ impl OutputReader {
         if part.bytes.is_empty() {
             return None;
         }
+        let (mut start, mut bytes) = (part.start, &part.bytes);
+        // The end in the journal may have what a full disk has kept out of the spool.
+        if let Some(end) = &self.end
+            && start > self.text.next()
+            && (end.tail_start()..end.total).contains(&start)
+        {
+            (start, bytes) = (end.tail_start(), &end.tail);
+        }
         let mut text = Vec::new();
-        let is_missing = part.start > self.text.next() && !self.wanted.may_explain();
-        self.text.add(part.start, &part.bytes, &mut text);
+        let is_missing = start > self.text.next() && !self.wanted.may_explain();
+        self.text.add(start, bytes, &mut text);
         if is_missing { Some(None) } else { Some(Some(text)) }
     }
 
@@ -340,8 +354,8 @@ impl OutputReader {
     fn finish(&mut self) -> Option<Vec<u8>> {
         let mut text = Vec::new();
         let may_explain = self.wanted.may_explain();
-        if let Some(RunOutputEnd { total, tail, .. }) = &self.end {
-            let start = total.saturating_sub(tail.len() as u64);
+        if let Some(end @ RunOutputEnd { total, tail, .. }) = &self.end {
+            let start = end.tail_start();
             if may_explain || start <= self.text.next() {
                 self.text.add(start, tail, &mut text);
             }

@@ -205,6 +205,8 @@ fn an_output_is_joined_from_all_places_that_have_a_part_of_it() {
             (&[(0, 12)][..], 2, "", WHOLE.to_owned(), true),
             (&[(0, 3), (5, 12)], 2, "", format!("ab\n{}efgh\nij", gap(2)), true),
             (&[(0, 4)], 2, "", format!("ab\nc\n{}ij", gap(6)), true),
+            (&[(0, 3), (11, 12)], 4, "", format!("ab\n{}h\nij", gap(5)), true),
+            (&[(0, 3), (6, 8)], 10, "", WHOLE.into(), true),
             (&[(0, 11)], 2, "", WHOLE.into(), true),
             (&[], 2, "", format!("{}ij", gap(10)), true),
             (&[], 0, "", gap(12), true),
