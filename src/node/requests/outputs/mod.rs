@@ -328,24 +328,24 @@ impl OutputReader {
         Ok(head.response)
     }
 
-    /// The text of a part; `None` if it has no output. The inner value is `None` if output is
-    /// missing within a range.
+    /// The text of a part; `None` if it has no output that is needed. The inner value is `None` if
+    /// output is missing within a range.
     fn read(&mut self, part: &OutputPart) -> Option<Option<Vec<u8>>> {
         self.misses = if part.bytes.is_empty() { self.misses + 1 } else { 0 };
         if part.bytes.is_empty() {
             return None;
         }
-        let (mut start, mut bytes) = (part.start, &part.bytes);
-        // The end in the journal may have what a full disk has kept out of the spool.
+        let is_after_gap = part.start > self.text.next();
+        // `finish` adds the end from the journal, which has this part and maybe some of the gap.
         if let Some(end) = &self.end
-            && start > self.text.next()
-            && (end.tail_start()..end.total).contains(&start)
+            && is_after_gap
+            && (end.tail_start()..end.total).contains(&part.start)
         {
-            (start, bytes) = (end.tail_start(), &end.tail);
+            return None;
         }
         let mut text = Vec::new();
-        let is_missing = start > self.text.next() && !self.wanted.may_explain();
-        self.text.add(start, bytes, &mut text);
+        let is_missing = is_after_gap && !self.wanted.may_explain();
+        self.text.add(part.start, &part.bytes, &mut text);
         if is_missing { Some(None) } else { Some(Some(text)) }
     }
 
