@@ -276,7 +276,7 @@ settings! {
          the servers have a server-key. Requires encrypt-file.",
     );
     text("old-handshake", "POLICY", ValueKind::Word(&["accept", "refuse"], &[]))
-        .help("Has no effect: nodes with a key never connect with 0.6.0 or earlier.");
+        .help("Has no effect: nodes with a key speak only Noise.");
     flag("insecure").or("false").gives_access().help(
         "Communicates with other hosts without a key. Anyone who can reach this node can then run \
          any command on every node.",
@@ -325,7 +325,8 @@ settings! {
         .help(
             "Keeps at most COUNT callbacks open to each scheme, host and port, in the whole \
              cluster; 0 means no limit. A callback is an HTTP job with @at or @after. More calls \
-             wait in order, at most for their lock_timeout. Should be the same on all servers.",
+             wait, at most for their lock_timeout, and their URL paths take turns. Should be the \
+             same on all servers.",
         )
         => callbacks_max: usize = 32;
     text("http-client", "CLIENT", ValueKind::Word(&["built-in", "curl"], &[]))

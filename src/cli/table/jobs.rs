@@ -584,7 +584,7 @@ check what depends on the cluster, such as other jobs, nodes and users, use job 
   bellwether job apply -f jobs.conf --dry-run
   bellwether job apply -f jobs/ --set shop --prune
 
-bellwether-job(5) describes job files. A job that is disabled until some time stays disabled,
+bellwether-job(5) describes job files. A job that someone has disabled stays disabled,
 unless its file has the key disabled.",
         )
         .remote(jobs::apply::apply),
@@ -607,7 +607,8 @@ unless its file has the key disabled.",
         .aliases(&["disable"])
         .guesses(&["stop", "suspend", "job stop", "job pause", "job suspend"])
         .help(
-            "Disables jobs, so that only bellwether run starts them. Open runs continue:
+            "Disables jobs, so that only bellwether run starts them. Running processes continue;
+retries and queued runs are held until the job is enabled:
   bellwether job disable backup --reason 'until the disk is replaced'
   bellwether job disable backup --until 06:00",
         )

@@ -413,8 +413,8 @@ job_fields! {
     /// agree.
     lock_scope: LockScope = LockScope::Cluster, (), "\"cluster\"", schema = |_| 8,
         example = r#""node""#;
-    /// How long a run may wait for the lock, or a callback for a node or its turn at its receiver;
-    /// after that it is recorded as missed.
+    /// How long a run may wait for the lock or for its disabled job to be enabled, or a callback
+    /// for a node or its turn at its receiver; after that it is recorded as missed.
     lock_timeout: Duration = DAY, SECOND..=7 * DAY, "\"24h0m0s\"", schema = |_| 8,
         example = r#""2h""#;
     /// Whether the other processes of a run are ended when its first process has exited. By default
@@ -444,7 +444,7 @@ job_fields! {
         OptionalDuration { range: SECOND..=DAY, zero_is_none: true }, EMPTY,
         schema = |_| Feature::Spread.schema(), example = r#""30m""#;
     /// The exit codes that mean that there was nothing to do. Such a run is skipped: it is not
-    /// retried, and starts no dependent job.
+    /// retried, and starts only the dependent jobs whose `parent_on` is `always`.
     skip_codes: ExitCodes = ExitCodes::NONE, Empty::Allowed, "[]",
         schema = |_| Feature::SkipCodes.schema(), example = "[75]", is_strict = true;
     /// The parameters that a manual run may set, each with a `default` and a `pattern`. The
