@@ -1,6 +1,6 @@
 #!/bin/bash
 # Executes the commands of the chapter on clusters, on four machines of machine.sh with the
-# package. The directory has clusters.md, new.deb, and released.deb with the newest release. The
+# package. The directory has the manual, new.deb, and released.deb with the newest release. The
 # machine n1 runs the test, and reaches the others with ssh(1).
 # needs: RELEASED=841a7079 MACHINES=4
 set -euo pipefail
@@ -24,7 +24,7 @@ follow() {
         echo "$node $command"
         on "${node%$}" "$command" 2>&1 | tee /tmp/last || fail "$command"
         count=$((count + 1))
-    done < <(sed -n "/^## $1\$/,/^## /p" clusters.md | grep '^n[0-9]\$ ')
+    done < <(sed -n "/^## $1\$/,/^## /p" "${2:-clusters.md}" | grep '^n[0-9]\$ ')
     check "the section has commands" test "$count" -gt 0
 }
 
@@ -126,7 +126,7 @@ upgrade() {
     check "run" bellwether api POST /v1/jobs/long/run
     until_true 30 "it runs" is_sleeping
     order_callbacks 192.0.2.1:9000 6
-    follow 'Upgrade a cluster'
+    follow 'Upgrade a cluster' upgrade.md
     for node in n1 n2 n3; do
         # shellcheck disable=SC2016 # the node expands it
         check "$node runs the new agent" on $node \

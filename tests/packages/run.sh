@@ -115,7 +115,7 @@ verify() {
     mkdir "$2/rpmdb"
     cp "$1" "$2/signing-key.asc"
     for block in 1 2; do
-        sed -n '/^## Verify a release/,/^## U/p' docs/install.md |
+        sed -n '/^## Verify a release/,/^## Special cases/p' docs/install.md |
             awk -v block=$block '/^```/ { n++; next } n == 2 * block - 1' |
             sed "s|^rpmkeys|& --dbpath $2/rpmdb|" >"$work/block"
         grep -q signing-key.asc "$work/block" || fail "the manual has no block $block"
