@@ -153,6 +153,7 @@ impl Oracle {
         for run in dropped {
             let ending = Ending::decided(FinalState::Skipped, Reason::Overlap, wall);
             self.ended.insert(run, ending);
+            self.note_result(claim.job, run, &ending);
         }
         self.owed.retain(|run, _| !given_up.contains(run));
         self.counts.replaced += replaced.len() as u64;

@@ -312,8 +312,8 @@ impl Oracle {
             let is_over = gone == Some(run.node) && claimed[&run.group].runs_on_each();
             self.state.job(*job).is_some() && !is_over
         });
-        self.note_recoveries(wall);
         self.check_waiting(&record, wall);
+        self.note_recoveries(wall);
         self.take_turns(&change, wall);
         self.check_misses(&unfinished);
         for ended in self.state.ended().iter().filter(|it| it.execution.run.is_retry()) {
