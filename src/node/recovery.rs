@@ -36,6 +36,8 @@ pub struct Recovery {
     kept: Index,
     /// What the audit log is to say about the recovery.
     actions: Vec<(AuditAction, String)>,
+    /// Whether records are missing that may have started work.
+    lacks_records: bool,
     now: Now,
 }
 
@@ -45,9 +47,17 @@ impl Recovery {
         let now = Now { wall: now.wall.max(state.newest_wall()), ..now };
         let audited = state.audit_counts();
         let kept = state.applied();
-        let entries = Vec::new();
-        let actions = Vec::new();
-        Self { state, entries, lost_runs: 0, lost_due_times: 0, audited, kept, actions, now }
+        Self {
+            state,
+            entries: Vec::new(),
+            lost_runs: 0,
+            lost_due_times: 0,
+            audited,
+            kept,
+            actions: Vec::new(),
+            lacks_records: false,
+            now,
+        }
     }
 
     /// Lets the new cluster continue an audit log whose files end at `written`. Call this last. The
@@ -64,12 +74,8 @@ impl Recovery {
     /// `why`. A run whose end is in `runs_log` gets that end.
     pub fn give_up(&mut self, why: Reason, runs_log: &[RunsRecord], zones: &dyn Zones) {
         self.end_runs(why, runs_log);
-        // The ends above may have added such fires.
-        for (job, end) in self.state.chained().collect::<Vec<_>>() {
-            self.lost_runs += 1;
-            let skip = self.state.child_skip(job, SkipReason::Lost, end, self.now.wall);
-            self.add(Record::Skip(skip));
-        }
+        self.lacks_records = true;
+        self.give_up_children();
         if is_injected(InjectedFault::RecoveryCatchesUp) {
             return;
         }
@@ -93,6 +99,19 @@ impl Recovery {
                 Some(until) => Operation::PauseUntil(note, until),
                 None => Operation::Pause(note),
             }));
+        }
+    }
+
+    /// Records the pending fires of children as lost if the missing records may have started them.
+    /// Each step that ends runs of their parents can add such fires.
+    fn give_up_children(&mut self) {
+        if !self.lacks_records {
+            return;
+        }
+        for (job, end) in self.state.chained().collect::<Vec<_>>() {
+            self.lost_runs += 1;
+            let skip = self.state.child_skip(job, SkipReason::Lost, end, self.now.wall);
+            self.add(Record::Skip(skip));
         }
     }
 
@@ -129,6 +148,7 @@ impl Recovery {
                 self.actions.push((AuditAction::RemoveNode, member.name));
             }
         }
+        self.give_up_children();
     }
 
     /// Makes `after` the one voter of a new cluster, and records that the nodes `old` have left.
@@ -144,6 +164,7 @@ impl Recovery {
             let state = MemberState::Left;
             self.add(Record::Node(Member { store, state, ..member }));
         }
+        self.give_up_children();
     }
 
     /// Ends all open runs. Each end may need a retry, or take a run from a queue.
@@ -335,6 +356,35 @@ mod tests {
             assert_eq!((b.counts().error_count, b.counts().missed_count), (children, 0), "{what}");
             assert_eq!(a.decided_until, at(due_times).wall.second(), "{what}");
         }
+    }
+
+    /// The missing records may have enabled the parent, released its retry, and started the child.
+    #[test]
+    fn no_child_follows_a_held_retry_that_ends_only_with_its_node() {
+        use FinalState::{Failed, Succeeded};
+        let Record::Node(me) = records_of(&every_second()).swap_remove(2) else { panic!("a node") };
+        let Record::Claim(claim) = claim() else { panic!("a claim") };
+        let disabled = records_of(&Spec { disabled: true, ..every_second() }).pop();
+        let Some(Record::JobPut(mut disabling)) = disabled else { panic!("a job") };
+        disabling.facts.disabled = true;
+        let me = Member { schema: SCHEMA, ..me };
+        let other = NodeId::new(20).unwrap();
+        let on = |node| RunId { group: Index(10), node, attempt: 1 };
+        let end = |run, end| Record::Finished(Finished { run, ending: ending(end), tail: vec![] });
+        let more = vec![
+            end(run(), Succeeded),
+            Record::Node(me.clone()),
+            Record::Node(Member { id: other, name: "other".into(), ..me }),
+            Record::Claim(Claim { targets: vec![node_id(), other], ..claim }),
+            end(on(node_id()), Succeeded),
+            end(on(other), Failed),
+            Record::Retry(Retry { run: on(other), node: other, not_before: at(100).wall }),
+            Record::JobPut(disabling),
+        ];
+        let held = RunId { attempt: 2, ..on(other) };
+        assert_eq!(claimed(&every_second(), more.clone()).queue_of(held), Some(Queue::Held));
+        let state = recovered(more, &[]);
+        assert_eq!((state.open_runs().count(), state.chained().count()), (0, 0));
     }
 
     #[test]
