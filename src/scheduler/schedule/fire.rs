@@ -30,8 +30,7 @@ use super::targets::{NodeReach, TargetChoice, choose, first_nodes, nodes_after_p
 use super::{Scheduler, rules, whole_seconds};
 use crate::store::selection::{has_node, is_node_of};
 use crate::store::{
-    Claim, DueTime, FireTrigger, Inputs, Job, Origin, Record, Repeat, Skip, SkipReason, State,
-    TARGETS_MAX,
+    Claim, DueTime, FireTrigger, Inputs, Job, Origin, Record, Skip, SkipReason, State, TARGETS_MAX,
 };
 
 /// How long, in seconds, a fire waits if fewer nodes are reachable than its job requests. After
@@ -198,10 +197,9 @@ impl Scheduler {
             }
         }
         if let Some(due) = origin.and_then(|it| repeated_due_time(state, job, it, &claim.targets)) {
-            let repeat = Repeat { original: job.original_of(&due), is_node_catchup: false };
             claim.trigger = FireTrigger::Rerun;
             claim.due = Some(due.at);
-            claim.inputs = claim.inputs.repeating(repeat);
+            claim.inputs = claim.inputs.repeating(state.repeat(job, &due, false));
         }
         claim
     }

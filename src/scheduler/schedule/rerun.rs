@@ -11,7 +11,7 @@ use bellwether_job::{DefinitionError, Spec};
 use super::Repeated;
 use super::targets::{NodeReach, TargetChoice, choose, wanted_nodes};
 use crate::store::selection::{has_node, is_node_of};
-use crate::store::{DueTime, Inputs, Job, Repeat, State, TARGETS_MAX};
+use crate::store::{DueTime, Inputs, Job, State, TARGETS_MAX};
 
 /// Most open reruns of one job.
 pub const RERUNS_MAX: usize = 100;
@@ -198,5 +198,5 @@ pub fn rerun_inputs(
     }
     let mut inputs = Inputs::new(values, parent_due).following(step);
     inputs.is_other_work = former.is_other_work;
-    Ok(inputs.repeating(Repeat { original: job.original_of(due), is_node_catchup }))
+    Ok(inputs.repeating(state.repeat(job, due, is_node_catchup)))
 }

@@ -70,7 +70,7 @@ pub use record::codec::{ACTOR_MAX_BYTES, SCHEMA, SCHEMA_MIN, output_in};
 pub use record::condition::{Condition, Impairment};
 pub use record::failure::ProcessFailure;
 pub use record::hindrance::Hindrance;
-pub use record::inputs::{Inputs, Repeat};
+pub use record::inputs::{Inputs, Repeat, Successors};
 pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem};
 pub use record::report::RunReport;
 pub use record::step::{Original, ParentResult, ParentResults, Step};

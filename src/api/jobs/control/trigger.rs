@@ -21,7 +21,7 @@ use bellwether_scheduler::schedule::{
 };
 use bellwether_scheduler::store::{
     Claim, DueTime, FireKind, FireTrigger, Hindrance, Inputs, Job, JobTiming, Newcomer,
-    OWED_WAITING_MAX, Overlap, Queue, Reason, Repeat, RunState, State, WorkValues,
+    OWED_WAITING_MAX, Overlap, Queue, Reason, RunState, State, WorkValues,
 };
 
 use crate::error::{ApiError, ErrorCode, Remedy};
@@ -213,7 +213,7 @@ fn inputs_of_rerun(
     };
     let mut inputs = Inputs::new(values, None);
     inputs.is_other_work = is_other_work(job, spec, &inputs);
-    Ok(inputs.repeating(Repeat { original: job.original_of(due), is_node_catchup: false }))
+    Ok(inputs.repeating(view.state.repeat(job, due, false)))
 }
 
 /// Whether `job` has nodes, but none for `rerun`, even if all of them respond.

@@ -145,7 +145,7 @@ impl Oracle {
         if claim.trigger == FireTrigger::Manual {
             key.manual = Some(index);
         }
-        if let Some(Repeat { original: Original::Fire(first), .. }) = claim.inputs.repeats()
+        if let Some(&Repeat { original: Original::Fire(first), .. }) = claim.inputs.repeats()
             && self.due_fires.contains_key(&DueKey { manual: Some(first), ..key })
         {
             key.manual = Some(first);

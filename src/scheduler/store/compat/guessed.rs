@@ -12,6 +12,7 @@ use bellwether_job::Feature;
 
 use crate::store::State;
 use crate::store::jobs::Job;
+use crate::store::record::inputs::Successors;
 use crate::store::record::{FinalState, FireTrigger};
 use crate::store::runs::due_times::{DueTime, FireRuns, Role};
 use crate::store::runs::fires::Execution;
@@ -153,7 +154,7 @@ impl DueTime<'_> {
                 any_has_worked && is_missed && succeeded_nodes.contains(&execution.run.node);
             has_worked(execution, follows_error) || outdates_success
         };
-        self.add_results(rerun, &counts, &BTreeSet::new());
+        self.add_results(rerun, &counts, &BTreeSet::new(), Successors::NONE);
     }
 }
 

@@ -187,7 +187,7 @@ impl Job {
     }
 
     /// What the fire that was claimed at `group` repeats, if it is a rerun that says so.
-    pub(crate) fn repeat_of(&self, group: Index) -> Option<Repeat> {
+    pub(crate) fn repeat_of(&self, group: Index) -> Option<&Repeat> {
         self.inputs(group)?.repeats()
     }
 

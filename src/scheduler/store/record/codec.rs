@@ -144,7 +144,7 @@ impl Record {
             Self::RestoreCommit(RestoreCommit { foreign: Some(_), .. })
             | Self::Operation(Operation::AcknowledgeBackup(..)) => Feature::Backups.schema(),
             Self::Keyed(keyed) => keyed.record.schema(),
-            Self::Claim(claim) if claim.inputs.step().is_some() => Feature::Steps.schema(),
+            Self::Claim(claim) if claim.inputs.needs_steps() => Feature::Steps.schema(),
             Self::Skip(Skip { reason: SkipReason::Paused, .. })
             | Self::Operation(Operation::PauseSkipping(..) | Operation::UnpauseSkipping) => {
                 Feature::Steps.schema()

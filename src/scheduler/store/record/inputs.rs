@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use bellwether_base::codec::{Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields};
+use bellwether_base::codec::{
+    Codec, DecodeError, Decoded, Decoder, Encoder, Printed, fields, newtype,
+};
+use bellwether_base::ident::NodeId;
 use bellwether_base::time::Wall;
 use bellwether_job::fields::params::{NAME_MAX_BYTES, PARAMS_MAX, VALUES_MAX_BYTES};
 use bellwether_job::fields::value::Texts;
@@ -27,15 +30,37 @@ pub struct Inputs {
 }
 
 /// What a rerun repeats, and why.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Repeat {
     /// The fire or the skip that has first decided the due time.
     pub original: Original,
     /// Whether the leader catches up what a node has missed. Otherwise a user has asked.
     pub is_node_catchup: bool,
+    /// The hosts of the due time that were rebuilt since. Schemas before 14 do not have them.
+    pub successors: Successors,
 }
 
-fields!(Repeat { original, is_node_catchup as "node_catchup" });
+fields!(Repeat { original, is_node_catchup as "node_catchup", successors: Added });
+
+/// Nodes in ascending order, each with the node that has taken its name. The history of a job knows
+/// no names, so it needs these to tell whose result a rerun replaces.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Successors(pub(in crate::store) Vec<(NodeId, NodeId)>);
+
+newtype!(Successors);
+
+impl Successors {
+    /// No host was rebuilt.
+    pub const NONE: &Self = &Self(Vec::new());
+
+    /// The node that does the work of `node` now.
+    pub(in crate::store) fn of(&self, node: NodeId) -> NodeId {
+        match self.0.binary_search_by_key(&node, |(former, _)| *former) {
+            Ok(at) => self.0[at].1,
+            Err(_) => node,
+        }
+    }
+}
 
 impl Inputs {
     /// The inputs with these values of parameters, which the job has checked.
@@ -50,8 +75,8 @@ impl Inputs {
     }
 
     /// What the fire repeats, if it is a rerun that says so.
-    pub fn repeats(&self) -> Option<Repeat> {
-        self.repeats.as_deref().copied()
+    pub fn repeats(&self) -> Option<&Repeat> {
+        self.repeats.as_deref()
     }
 
     /// These inputs for a fire that follows `step`.
@@ -62,6 +87,11 @@ impl Inputs {
     /// The results of the parent job that the fire follows.
     pub fn step(&self) -> Option<&Step> {
         self.step.as_deref()
+    }
+
+    /// Whether they have a field of [`Feature::Steps`](bellwether_job::Feature).
+    pub(super) fn needs_steps(&self) -> bool {
+        self.step.is_some() || self.repeats().is_some_and(|it| it.successors != *Successors::NONE)
     }
 
     /// Whether there is no input, as for most fires.

@@ -14,12 +14,13 @@ use std::collections::BTreeSet;
 use bellwether_base::ident::{Index, NodeId, RunId};
 use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
-use bellwether_job::Status;
+use bellwether_job::{Feature, Status};
 
 use super::fires::{Execution, verdict_of};
+use crate::store::State;
 use crate::store::jobs::{Job, RecordedSkip};
-use crate::store::record::step::Original;
-use crate::store::record::step::ParentResult;
+use crate::store::record::inputs::{Repeat, Successors};
+use crate::store::record::step::{Original, ParentResult};
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 
 /// One due time, or the range of a skip.
@@ -244,7 +245,9 @@ impl<'a> DueTime<'a> {
 
     /// Adds the runs of its next fire, the original or a rerun. [`EarlierResults::accepts`] says
     /// which of them count.
-    pub(super) fn add_fire(&mut self, fire: FireRuns) {
+    pub(super) fn add_fire(&mut self, job: &Job, fire: FireRuns) {
+        let repeat = job.repeat_of(fire[0].execution.group);
+        let successors = repeat.map_or(Successors::NONE, |repeat| &repeat.successors);
         // A retry may have moved away from the node of its first attempt.
         let last_attempts = fire.iter().filter(|run| run.role != Role::Superseded);
         let fire_nodes: BTreeSet<NodeId> =
@@ -255,10 +258,10 @@ impl<'a> DueTime<'a> {
             run.role != Role::Result || run.execution.run.outcome().is_some_and(always_counts)
         };
         if fire.iter().all(is_undisputed) {
-            return self.add_results(fire, &|_| true, &fire_nodes);
+            return self.add_results(fire, &|_| true, &fire_nodes, successors);
         }
-        let earlier = EarlierResults::of(self, &fire_nodes);
-        self.add_results(fire, &|execution| earlier.accepts(execution), &fire_nodes);
+        let earlier = EarlierResults::of(self, &fire_nodes, successors);
+        self.add_results(fire, &|execution| earlier.accepts(execution), &fire_nodes, successors);
     }
 
     /// Adds the runs of `fire`. Those for which `counts` is true replace earlier results. A result
@@ -268,6 +271,7 @@ impl<'a> DueTime<'a> {
         mut fire: FireRuns,
         counts: &dyn Fn(&Execution) -> bool,
         protected_nodes: &BTreeSet<NodeId>,
+        successors: &Successors,
     ) {
         let has_counting_run =
             fire.iter().any(|run| run.role == Role::Result && counts(&run.execution));
@@ -283,7 +287,7 @@ impl<'a> DueTime<'a> {
                 }
             }
         }
-        self.supersede(&fire, protected_nodes);
+        self.supersede(&fire, protected_nodes, successors);
         self.runs.append(&mut fire);
     }
 
@@ -292,22 +296,29 @@ impl<'a> DueTime<'a> {
         let mut before = Self::new(self.at, self.skip);
         for fire in self.fires() {
             if is_kept(fire[0].execution.group) {
-                before.add_fire(with_roles(job, fire.to_vec()));
+                before.add_fire(job, with_roles(job, fire.to_vec()));
             }
         }
         before
     }
 
-    /// Each result of `rerun` replaces the earlier one on its node. If that node has no earlier
+    /// Each result of `rerun` replaces the earlier one on its host. If that host has no earlier
     /// result, it stands in for a node that the rerun could not use. The new result then replaces
     /// the most severe result whose work is not done, except on the `protected_nodes`.
-    fn supersede(&mut self, rerun: &FireRuns, protected_nodes: &BTreeSet<NodeId>) {
+    fn supersede(
+        &mut self,
+        rerun: &FireRuns,
+        protected_nodes: &BTreeSet<NodeId>,
+        successors: &Successors,
+    ) {
         let new_results = rerun.iter().filter(|run| run.role == Role::Result);
         // Sorted, as the runs of a fire are.
         let mut unmatched_nodes: Vec<NodeId> =
             new_results.map(|run| run.execution.run.node).collect();
         for earlier in self.runs.iter_mut().filter(|run| run.role == Role::Result) {
-            if let Ok(at) = unmatched_nodes.binary_search(&earlier.execution.run.node) {
+            if let Ok(at) =
+                unmatched_nodes.binary_search(&successors.of(earlier.execution.run.node))
+            {
                 unmatched_nodes.remove(at);
                 earlier.role = Role::Superseded;
             }
@@ -317,7 +328,7 @@ impl<'a> DueTime<'a> {
         }
         let mut replaceable = Vec::new();
         for earlier in self.runs.iter_mut().filter(|run| run.role == Role::Result) {
-            let node = earlier.execution.run.node;
+            let node = successors.of(earlier.execution.run.node);
             if severity_of_run(earlier) > Severity::Done && !protected_nodes.contains(&node) {
                 replaceable.push(earlier);
             }
@@ -346,18 +357,23 @@ struct EarlierResults {
 }
 
 impl EarlierResults {
-    fn of(due: &DueTime<'_>, rerun_nodes: &BTreeSet<NodeId>) -> Self {
+    fn of(due: &DueTime<'_>, rerun_nodes: &BTreeSet<NodeId>, successors: &Successors) -> Self {
+        let current = |nodes: BTreeSet<NodeId>| -> BTreeSet<NodeId> {
+            nodes.into_iter().map(|node| successors.of(node)).collect()
+        };
         let has_error = due.has_error();
-        let unstarted_nodes = if has_error { due.unstarted_nodes() } else { BTreeSet::new() };
-        let result_nodes = due.nodes_with(|_| true);
+        let unstarted_nodes =
+            if has_error { current(due.unstarted_nodes()) } else { BTreeSet::new() };
+        let result_nodes = current(due.nodes_with(|_| true));
         let mut added_nodes = BTreeSet::new();
         if !result_nodes.is_empty() && result_nodes.is_subset(rerun_nodes) {
             added_nodes.extend(rerun_nodes.difference(&result_nodes));
         }
-        let stopped_nodes = due.nodes_with(|ending| ending.parent_result().is_some());
+        let stopped_nodes = current(due.nodes_with(|ending| ending.parent_result().is_some()));
         let is_stopped = !stopped_nodes.is_empty() && stopped_nodes == result_nodes;
-        let broken_nodes =
-            due.nodes_with(|ending| ending.parent_result().is_some_and(ParentResult::is_failure));
+        let broken_nodes = current(
+            due.nodes_with(|ending| ending.parent_result().is_some_and(ParentResult::is_failure)),
+        );
         Self { has_error, unstarted_nodes, added_nodes, stopped_nodes, is_stopped, broken_nodes }
     }
 
@@ -471,6 +487,22 @@ fn is_retried_on_own_node(runs: &FireRuns, at: usize) -> bool {
     let run = runs[at].execution.id();
     let retry = RunId { attempt: run.attempt + 1, ..run };
     runs.get(at + 1).is_some_and(|next| next.execution.id() == retry)
+}
+
+impl State {
+    /// What a rerun of `due` repeats.
+    pub fn repeat(&self, job: &Job, due: &DueTime<'_>, is_node_catchup: bool) -> Repeat {
+        let mut successors = Successors::default();
+        if self.supports(Feature::Steps) {
+            for node in BTreeSet::from_iter(due.executions().map(|it| it.run.node)) {
+                let successor = self.successor(node);
+                if successor != node {
+                    successors.0.push((node, successor));
+                }
+            }
+        }
+        Repeat { original: job.original_of(due), is_node_catchup, successors }
+    }
 }
 
 impl Job {

@@ -63,7 +63,7 @@ impl Job {
                     run.role = Role::Superseded;
                 }
             }
-            part.add_fire(runs);
+            part.add_fire(self, runs);
         }
         part
     }

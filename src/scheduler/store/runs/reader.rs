@@ -179,7 +179,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
             due.runs = roles(due.runs, Role::Result);
         }
         for rerun in reruns.into_iter().rev() {
-            due.add_fire(rerun);
+            due.add_fire(self.job, rerun);
         }
         if is_pending {
             for run in due.runs.iter_mut().filter(|run| run.role == Role::Result) {
@@ -234,7 +234,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     /// Adds the reruns that name `original` to `due`, oldest first.
     fn add_named(&mut self, due: &mut DueTime<'a>, original: Original) {
         for rerun in self.take_reruns(due.at, Some(original)).into_iter().rev() {
-            due.add_fire(rerun);
+            due.add_fire(self.job, rerun);
         }
     }
 

@@ -133,7 +133,7 @@ impl Job {
             for run in runs.iter_mut().filter(|run| run.execution.run.is_open()) {
                 run.execution.run.state = RunState::Ended(replaced_retry(now));
             }
-            closed.add_fire(roles(runs, Role::Result));
+            closed.add_fire(self, roles(runs, Role::Result));
         }
         Some(closed)
     }

@@ -42,7 +42,7 @@ fn fire(world: &mut World, what: &str, ends: &str) {
     } else if what == "again" {
         let job = world.state.job(JOB).unwrap();
         let due = job.due_times().next().unwrap();
-        let repeat = Repeat { original: job.original_of(&due), is_node_catchup: false };
+        let repeat = world.state.repeat(job, &due, false);
         claim.trigger = FireTrigger::Rerun;
         claim.due = Some(due.at);
         claim.inputs = job.inputs_of(&due).cloned().unwrap().repeating(repeat);

@@ -201,7 +201,8 @@ fn the_original_of_a_rerun_survives_encoding_and_needs_the_new_schema() {
         else {
             panic!("a claim")
         };
-        claim.inputs = claim.inputs.repeating(Repeat { original, is_node_catchup: true });
+        let repeat = Repeat { original, is_node_catchup: true, successors: Successors::default() };
+        claim.inputs = claim.inputs.repeating(repeat);
         let record = Record::Claim(claim);
         assert_eq!(record.schema(), Feature::OwedWork.schema());
         assert_eq!(decode(6, &record.encode(Wall(0), "")).map(|it| it.record), Ok(record));

@@ -177,7 +177,9 @@ fn rerun_of(rng: &mut Rng, job: Option<&Job>, claim: Claim) -> Claim {
     let rerun = Claim { trigger: FireTrigger::Rerun, due: Some(mark), parent: None, ..claim };
     let Some(job) = job else { return rerun };
     let Some(due) = job.due_times().nth(rng.below(4) as usize) else { return rerun };
-    let repeat = Repeat { original: job.original_of(&due), is_node_catchup: rng.chance(1, 3) };
+    let original = job.original_of(&due);
+    let repeat =
+        Repeat { original, is_node_catchup: rng.chance(1, 3), successors: Successors::default() };
     Claim { due: Some(due.at), inputs: Inputs::default().repeating(repeat), ..rerun }
 }
 

@@ -169,6 +169,7 @@ impl World {
                     Some(claim) => Inputs::default().repeating(Repeat {
                         original: Original::Fire(Index(claim as u64)),
                         is_node_catchup: false,
+                        successors: Successors::default(),
                     }),
                     None => {
                         let mut inputs = Inputs::default();

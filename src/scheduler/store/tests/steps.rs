@@ -170,7 +170,7 @@ fn disturbance(rng: &mut Rng, state: &State) -> Record {
             Record::Finished(Finished { run, ending, tail: Vec::new() })
         }
         14..18 if let Some(due) = job.due_times().next() => {
-            let repeat = Repeat { original: job.original_of(&due), is_node_catchup: false };
+            let repeat = state.repeat(job, &due, false);
             let mut rerun = claim(rng, state, job);
             rerun.targets = vec![any(rng, &rerun.targets)];
             rerun.inputs = Inputs::default().repeating(repeat);

@@ -21,7 +21,7 @@ use super::super::machine::{MS, SECOND};
 use super::super::plan::Fault;
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS, PARAMETER};
 
-const SEEDS: u64 = 30;
+const SEEDS: u64 = 36;
 /// Further ones in CI.
 const FRESH_SEEDS: u64 = 8;
 const WORKS: &str = "a remedy works as printed";

@@ -55,6 +55,24 @@ fn a_killed_due_time_makes_its_job_late_until_it_is_done_or_given_up() {
     check(&frequent, None, &rows.each_ref().map(|(steps, wanted)| (&**steps, *wanted)));
 }
 
+#[test]
+fn the_work_of_a_rebuilt_host_is_not_credited_to_another_host() {
+    let rerun = "post /v1/jobs/a/rerun?at=2026-06-01T00:01:00Z, wait 5";
+    for (rebuilt, other) in [(2, 3), (3, 2)] {
+        let both_away = format!("until 20, stop {other} 500, stop {rebuilt}, until 200");
+        let caught_up = format!("{both_away}, reinstall {rebuilt}, until 800");
+        let both_failed = format!("next SFF, until 70, reinstall {rebuilt}, wait 120, next SSS");
+        let repeated = format!("{both_failed}, drain {other}, {rerun}, undrain {other}, {rerun}");
+        for (steps, wanted) in [(caught_up, [1, 1, 1]), (repeated, [1, 2, 2])] {
+            let mut fleet = with_job(json!({ "schedule": DAILY }));
+            act(&mut fleet, &steps);
+            let count = |node: &str| fleet.processes().filter(|it| it.node == node).count();
+            assert_eq!(["n1", "n2", "n3"].map(count), wanted, "{steps}");
+            assert_eq!(fleet.open_incidents(), Vec::<Value>::new(), "{steps}");
+        }
+    }
+}
+
 /// The messages of the standing problems.
 fn problems(fleet: &mut Fleet) -> Vec<String> {
     let summary = fleet.get("/v1/summary");
