@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_definition_is_not_reported_as_a_missing_time_zone() {
+    fn an_unreadable_definition_is_a_standing_problem_and_no_missing_time_zone() {
         let mut records = records_of(&every_second());
         let Some(Record::JobPut(put)) = records.last_mut() else { panic!("the job comes last") };
         put.spec = b"{".to_vec();
@@ -297,6 +297,11 @@ mod tests {
         let (status, body) = get(&mut node, "/ready");
         assert_eq!((status, body.matches("definition_unreadable").count()), (503, 2), "{body}");
         assert!(!body.contains("zone_missing"), "{body}");
+        node.handle(Input::Tick, at(3));
+        sync(&mut node);
+        let problems = Vec::from_iter(node.state().standing_problems().map(|(_, it)| &it.finding));
+        assert!(matches!(problems[..], [it] if it.job == "a"), "{problems:?}");
+        assert!(problems[0].message.contains("cannot read its stored definition"), "{problems:?}");
     }
 
     /// The job of a file may be disabled, which only the state says.

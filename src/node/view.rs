@@ -299,7 +299,10 @@ impl<'a> View<'a> {
             self.problem_check(ProblemKind::DefaultUserUnavailable),
             ReadinessCheck::new("clock", !self.clock.is_trusted()),
             ReadinessCheck::new("zone_missing", self.scheduler.waiting_for_zone() > 0),
-            ReadinessCheck::new(DEFINITION_UNREADABLE, self.scheduler.unreadable_jobs() > 0),
+            ReadinessCheck::new(
+                DEFINITION_UNREADABLE,
+                !self.scheduler.unreadable_jobs().is_empty(),
+            ),
             ReadinessCheck::new("overdue", self.undecided_for() > OVERDUE),
             ReadinessCheck::new(api::DISK_FULL, self.health.space() != DiskSpace::Enough),
             ReadinessCheck::new(api::NO_COMMIT, self.commits_nothing()),

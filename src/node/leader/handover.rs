@@ -71,7 +71,7 @@ impl Leader {
         let now = cx.now.mono;
         let is_tried = cx.lifecycle.has_tried_zones(now);
         let is_free = !cx.lifecycle.is_leaving() && !cx.lifecycle.is_handing_over();
-        let stuck = cx.scheduler.waiting_for_zone() + cx.scheduler.unreadable_jobs();
+        let stuck = cx.scheduler.waiting_for_zone() + cx.scheduler.unreadable_jobs().len();
         if stuck == 0 || is_tried || !is_free || self.sessions.age(now) < VOTERS_HEARD_AFTER {
             return;
         }

@@ -324,6 +324,12 @@ impl ProblemTracker {
         for job in without_zone.filter(|job| !job.facts.disabled).take(PROBLEMS_MAX) {
             add(&mut wanted, &missing_zone(job), None);
         }
+        if ProblemCause::JobInvalid.schema() <= state.schema() {
+            let unreadable = scheduler.unreadable_jobs().iter().filter_map(|id| state.job(*id));
+            for job in unreadable.filter(|job| !job.facts.disabled).take(PROBLEMS_MAX) {
+                add(&mut wanted, &unreadable_job(job), None);
+            }
+        }
         let live = self.index.of_definitions().iter().filter(|(job, _)| live_name(**job).is_some());
         for (_, finding) in live.take(PROBLEMS_MAX) {
             if finding.cause.schema() <= state.schema() {
@@ -424,6 +430,16 @@ fn missing_zone(job: &Job) -> Finding {
     );
     let finding = Finding::new(ProblemCause::ZoneMissing, ProblemSubject::Zone(zone), &message);
     Finding { job: job.name.to_string(), ..finding }
+}
+
+fn unreadable_job(job: &Job) -> Finding {
+    let message = "it does not run, because the leader cannot read its stored definition; define \
+                   the job again, or delete it";
+    let subject = ProblemSubject::Job(job.name.to_string());
+    Finding {
+        job: job.name.to_string(),
+        ..Finding::new(ProblemCause::JobInvalid, subject, message)
+    }
 }
 
 /// Not so if it is disabled, its only due time has passed, or it has expired.

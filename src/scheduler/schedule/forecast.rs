@@ -121,10 +121,10 @@ impl Scheduler {
         self.unplanned.difference(&self.unreadable).copied()
     }
 
-    /// The number of jobs that don't run because this node can't read their schedule or definition.
+    /// The jobs that don't run because this node can't read their schedule or definition.
     /// Only the leader reads a definition, when the job is due.
-    pub fn unreadable_jobs(&self) -> usize {
-        self.unreadable.len()
+    pub fn unreadable_jobs(&self) -> &BTreeSet<JobId> {
+        &self.unreadable
     }
 
     fn timeline_of<'a>(&'a self, job: &'a Job) -> Option<JobTimeline<'a>> {

@@ -444,10 +444,10 @@ fn an_unreadable_job_is_reported_once_and_keeps_its_undecided_due_times() {
         assert_eq!(leader.scheduler.take_unplanned(), reported, "at {now}");
         assert_eq!(leader.scheduler.next_alarm(), None, "there is no alarm for an unreadable job");
         assert_eq!(leader.scheduler.waiting_for_zone(), 0);
-        assert_eq!(leader.scheduler.unreadable_jobs(), 1);
+        assert_eq!(leader.scheduler.unreadable_jobs().len(), 1);
     }
     leader.put(&spec("@every 10s"), 0);
-    assert_eq!(leader.scheduler.unreadable_jobs(), 0);
+    assert_eq!(leader.scheduler.unreadable_jobs().len(), 0);
     assert_eq!(leader.fire(20), "c10 c20");
 }
 
