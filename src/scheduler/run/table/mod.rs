@@ -24,6 +24,10 @@ use super::runs_log::RunsRecord;
 use super::session::RunReport;
 use crate::store::{Ending, FinalState, Reason};
 
+/// The output of a run that has none on disk when it outlives its launcher. The launcher may have
+/// had some in memory.
+const OUTPUT_UNKNOWN: &str = "bellwether: output may be missing: the launcher has ended\n";
+
 /// The phase of a run on its node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RunPhase {
@@ -261,7 +265,11 @@ fn orphaned(
     };
     match event {
         RunEvent::ProcessGone(None) => lost(run, Reason::LauncherGone, started, now),
-        RunEvent::ProcessGone(Some(OrphanEnd { status, output_bytes, tail })) => {
+        RunEvent::ProcessGone(Some(OrphanEnd { status, mut output_bytes, mut tail })) => {
+            if output_bytes == 0 {
+                tail = OUTPUT_UNKNOWN.into();
+                output_bytes = tail.len() as u64;
+            }
             let duration_ms = u64::try_from(now.ms_since(started)).unwrap_or(0);
             let cpu_ms = 0;
             let max_rss_bytes = 0;
