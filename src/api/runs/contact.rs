@@ -49,6 +49,11 @@ impl<'a> ApiView<'a> {
         self.leads?.dispatch.awaited_receiver(run)
     }
 
+    /// Whether this node knows that no node has an order for the open `run`.
+    pub(crate) fn is_unsent(&self, run: RunId) -> bool {
+        self.state.is_queued(run) || self.leads.is_some_and(|it| it.dispatch.is_unsent(run))
+    }
+
     /// Whether the run waits for other runs: of its job, of its lock or to its receiver.
     pub(crate) fn awaits_turn(&self, execution: &Execution) -> bool {
         matches!(execution.run.state, RunState::Queued(Queue::Job | Queue::Lock))

@@ -222,8 +222,7 @@ fn store_with_time(
 ) -> Handled {
     let view = call.view;
     let stored = view.job_named(&job.spec().name);
-    // A correction of a call that is still retried, and so gets the new definition.
-    let is_correction = is_retried_correction(stored, job.spec(), kind);
+    let is_correction = is_correction(view, stored, job.spec(), kind);
     if is_correction {
         job.warnings.retain(|warning| warning != NEVER_FIRES);
     }
@@ -264,13 +263,14 @@ fn already_done(call: &Call<'_>, job: ValidJob, times: Times, then: StoredJobRes
     Ok(without_record(call, put, response))
 }
 
-fn is_retried_correction(stored: Option<&Job>, new: &Spec, kind: PutKind) -> bool {
+/// Whether a call still waits for its turn or for a retry, and so gets the `new` definition.
+fn is_correction(view: &ApiView<'_>, stored: Option<&Job>, new: &Spec, kind: PutKind) -> bool {
     let Some(stored) = stored.filter(|job| job.timing.schedule == new.schedule) else {
         return false;
     };
-    let is_retried =
-        stored.owed_retries().next().is_some() || stored.queued_runs().any(|run| run.attempt > 1);
-    kind == PutKind::Plain && is_retried
+    let follows = |run| view.state.follows_edits(run) && view.is_unsent(run);
+    let waits = stored.owed_retries().next().is_some() || stored.open_runs().any(follows);
+    kind == PutKind::Plain && waits
 }
 
 /// Whether `draft` says both when and what to run, as a new job must.
@@ -432,7 +432,7 @@ fn about_effects(
         if !new.disabled {
             let mut runs = Vec::from_iter(stored.open_fires().flat_map(Fire::executions));
             runs.retain(|it| it.run.awaits_offset() || view.awaits_turn(it));
-            runs.retain(|it| !it.run.is_retry());
+            runs.retain(|it| !view.state.follows_edits(it.id()));
             warnings.extend(about_queued(runs.len(), Some(&stored.name)));
         }
         warnings.extend(about_full_nodes(view, stored));

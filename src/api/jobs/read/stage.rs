@@ -212,7 +212,11 @@ fn open(view: &ApiView<'_>, job: &Job) -> Option<Basis<'static>> {
     let mut found = None;
     for execution in job.open_fires().flat_map(Fire::executions) {
         let run = execution.run;
-        if run.is_open() && OpenRun::of(view, &execution).is_some_and(|it| !it.is_waiting()) {
+        let is_waiting = || {
+            view.is_unsent(execution.id())
+                || OpenRun::of(view, &execution).is_none_or(|it| it.is_waiting())
+        };
+        if run.is_open() && !is_waiting() {
             return Some(Basis::Open(Stage::Running, execution));
         }
         if run.is_open() && run.is_retry() {

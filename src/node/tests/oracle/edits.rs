@@ -12,8 +12,8 @@ use super::due_times::time_of_at;
 
 #[derive(Default)]
 pub(super) struct Edits {
-    /// The definitions that each retry has had, and each run that has waited for its job to
-    /// be enabled, for its parent or for its turn.
+    /// The definitions that each retry or callback has had, and each run that has waited for its
+    /// job to be enabled, for its parent or for its turn.
     of_runs: BTreeMap<RunId, Vec<Spec>>,
     pub(super) manual_fires: BTreeSet<Index>,
     /// The runs for the former time of a one-off job.
@@ -68,8 +68,10 @@ impl Oracle {
                 StateChange::Retried(_, new) | StateChange::Moved(_, _, new) => new == run,
                 _ => false,
             };
+            let is_call = self.claimed[&run.group].is_callback()
+                && !self.edits.manual_fires.contains(&run.group);
             if (is_edit || is_new)
-                && (is_held || (run.attempt > 1 && self.state.is_queued(run)))
+                && (is_held || ((run.attempt > 1 || is_call) && self.state.is_queued(run)))
                 && let Some(job) = self.state.job(id)
             {
                 let spec = Spec::from_bytes(&job.spec).unwrap();

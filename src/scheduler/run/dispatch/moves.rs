@@ -196,11 +196,11 @@ impl Dispatch {
         other
     }
 
-    /// Whether `run` is released, but its node has gone without starting it. The next leader could
-    /// not tell that.
-    fn must_wait_again(&self, state: &State, run: RunId) -> bool {
-        self.nodes.get(run.node).link() != Link::Open
-            && self.phase(run).is_unsent()
+    /// Whether `run` is released and has no order, but must not get one: its node has gone, which
+    /// the next leader could not tell, or its job has changed since.
+    pub(super) fn must_wait_again(&self, state: &State, run: RunId) -> bool {
+        self.phase(run).is_unsent()
+            && (self.nodes.get(run.node).link() != Link::Open || state.has_missed_edit(run))
             && state.may_wait_again(run)
     }
 

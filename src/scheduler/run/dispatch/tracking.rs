@@ -217,6 +217,13 @@ impl Dispatch {
         self.runs.get(&(run.node, run)).map_or(Phase::unknown(), |tracked| tracked.phase)
     }
 
+    /// Whether `run` is certain to have had no process: it has no order, and is at most being
+    /// moved or ended.
+    pub fn is_unsent(&self, run: RunId) -> bool {
+        let phase = self.phase(run);
+        phase.is_unsent() || (phase.progress().is_none() && !self.has_started(run))
+    }
+
     /// Whether the node of `run` has reported a process to this leader.
     pub fn has_started(&self, run: RunId) -> bool {
         self.runs.get(&(run.node, run)).is_some_and(|tracked| tracked.has_started)

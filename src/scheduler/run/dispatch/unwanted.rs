@@ -12,12 +12,18 @@ use crate::store::{Ending, FinalState, Finished, Job, Reason, Record, State};
 
 impl Dispatch {
     /// Ends the runs of `job` that are no longer wanted. A run without an order is skipped. An
-    /// order is taken back, and a process is killed if the state says so.
+    /// order is taken back, and a process is killed if the state says so. A released run that has
+    /// missed an edit waits again.
     pub(super) fn end_unwanted(&mut self, state: &State, job: JobId, now: Now) {
         self.retries.forget_cancelled(state, job);
         let is_deleted = state.job(job).is_none();
         for run in state.job_or_deleted(job).into_iter().flat_map(Job::open_runs) {
-            let Some(why) = state.why_unwanted(run) else { continue };
+            let Some(why) = state.why_unwanted(run) else {
+                if self.must_wait_again(state, run) {
+                    self.advance(state, run, now);
+                }
+                continue;
+            };
             if self.phase(run).is_unsent() {
                 self.decide(run, FinalState::Skipped, why, now);
             } else if state.is_to_end(run) {

@@ -677,6 +677,7 @@ impl State {
                 self.events.note_if_ended(id, &job.name, execution, Vec::new());
             }
         }
+        self.forget_unstarted_one_off(&job);
         self.keep_deleted(&mut job, wall);
         self.deleted.insert(id, job);
         for execution in &last_attempts {

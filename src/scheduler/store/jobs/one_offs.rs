@@ -15,7 +15,7 @@ use bellwether_job::{Feature, SpecReader};
 
 use super::Job;
 use crate::store::record::hindrance::Hindrance;
-use crate::store::record::{LatePut, Skip, SkipReason};
+use crate::store::record::{LatePut, Reason, Skip, SkipReason};
 use crate::store::runs::fires::{Execution, Fire};
 use crate::store::{State, StateChange};
 
@@ -128,6 +128,22 @@ impl State {
         {
             let has_succeeded = if self.supports(Feature::Endings) { Some(false) } else { None };
             self.one_offs.insert(&job.name, at, wall.second(), has_succeeded);
+        }
+    }
+
+    /// Forgets the claim of the one-off time of `job`, whose deletion has ended its runs, if none
+    /// of them has started. A client may change a call by deleting it and posting it again.
+    pub(in crate::store) fn forget_unstarted_one_off(&mut self, job: &Job) {
+        let Some(at) = one_off_time(&job.timing.schedule) else { return };
+        let is_cancelled = |it: Execution| {
+            !it.trigger.is_requested()
+                && it.due == Some(at)
+                && it.run.attempt == 1
+                && it.run.outcome().is_some_and(|end| end.reason == Some(Reason::JobDeleted))
+        };
+        let mut runs = job.executions().peekable();
+        if runs.peek().is_some() && runs.all(is_cancelled) && self.supports(Feature::Steps) {
+            self.one_offs.known.remove(&(at, stable_hash(job.name.as_bytes())));
         }
     }
 

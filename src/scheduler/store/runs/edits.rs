@@ -1,7 +1,7 @@
 //! Adapts the runs that wait to a new definition of their job.
 //!
-//! A retry has the current definition until its release. It then keeps that one, because it may
-//! have started. The other runs of its fire keep theirs, so hosts that are still running are judged
+//! A retry or a callback has the current definition until its release. It then keeps that one,
+//! because it may have started, unless the leader takes the release back. The other runs of its fire keep theirs, so hosts that are still running are judged
 //! by the definition that they have got.
 //!
 //! While the job is disabled, its queued runs are in [`Queue::Held`], without their place and their
@@ -13,11 +13,12 @@ use std::rc::Rc;
 
 use bellwether_base::ident::{Index, JobId, RunId};
 use bellwether_base::time::Wall;
+use bellwether_job::callback::is_callback;
 use bellwether_job::{Feature, Lock, SpecReader};
 
 use super::fires::{FireKind, Queue, RunState};
 use crate::store::jobs::facts::Overlap;
-use crate::store::record::{Ending, FinalState, Reason};
+use crate::store::record::{Ending, FinalState, FireTrigger, Reason};
 use crate::store::{Job, State, rules};
 
 impl State {
@@ -97,11 +98,28 @@ impl State {
         }
     }
 
-    /// Gives `run` the current definition, and the lock of that, if it is a queued retry, or waits
-    /// for its job to be enabled, for its parent or for its turn.
+    /// Whether the open `run` gets a new definition of its job while it is queued. Each manual run
+    /// of a callback keeps its own, because a client may post one name with several bodies.
+    pub fn follows_edits(&self, run: RunId) -> bool {
+        let fire = self.open_run(run).and_then(|id| self.fire(id, run.group));
+        let is_call =
+            fire.is_some_and(|it| it.trigger != FireTrigger::Manual && is_callback(&it.spec));
+        let waits = matches!(self.queue_of(run), Some(Queue::Held | Queue::Parent | Queue::Turn));
+        (run.attempt > 1 || is_call || waits)
+            && self.supports(Feature::YieldingRetries)
+            && rules::retry_follows_edit()
+    }
+
+    /// Whether the released `run` would be held or get another definition if it were queued again.
+    pub(crate) fn has_missed_edit(&self, run: RunId) -> bool {
+        let Some(job) = self.job_of_open_run(run) else { return false };
+        let is_edited = job.fire(run.group).is_some_and(|fire| *fire.spec_of(run) != job.spec);
+        is_edited && (self.follows_edits(run) || self.must_hold(job.id, run))
+    }
+
+    /// Gives the queued `run` the current definition, and the lock of that, if it follows edits.
     fn follow_edit(&mut self, id: JobId, run: RunId, wall: Wall) {
-        let Some(queue) = self.queue_of(run) else { return };
-        if run.attempt == 1 && !matches!(queue, Queue::Held | Queue::Parent | Queue::Turn) {
+        if !self.is_queued(run) || !self.follows_edits(run) {
             return;
         }
         let former = Rc::clone(self.fire_of(id, run).0.spec_of(run));

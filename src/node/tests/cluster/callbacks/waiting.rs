@@ -107,6 +107,56 @@ fn only_a_fast_receiver_has_one_round_of_calls_released_ahead() {
 }
 
 #[test]
+fn a_change_reaches_each_call_that_waits_even_if_it_is_released_ahead() {
+    let changes = [
+        (json!({"disabled": true}), 0),
+        (json!({"executor_config": {"url": "http://mended/a?ms=1"}}), 8),
+        (json!({"schedule": schedule(DUE + 500)}), 0),
+    ];
+    for (keys, mended) in changes {
+        let mut fleet = cluster(3, 0, 4, 1);
+        // The receiver is fast, until four calls hang.
+        add_many(&mut fleet, 4, "shop", "ms=1", &json!({}));
+        for number in 0..12 {
+            add(&mut fleet, &format!("slow-{number:02}"), "shop", "ms=20000", &json!({}));
+        }
+        fleet.pass_until(1_000 * (DUE + 2));
+        let state = &fleet.world.watch.oracle.state;
+        assert_eq!(state.open_runs().filter(|(run, _)| !state.is_queued(*run)).count(), 8);
+        for name in (0..12).map(|number| format!("slow-{number:02}")) {
+            if calls(&fleet, &format!("shop/{name}")).is_empty() {
+                let (_, job) = fleet.request(Method::Patch, &format!("/v1/jobs/{name}"), &keys);
+                assert_eq!(job["stage"], "waiting", "{keys}: {job}");
+                let warnings = job["warnings"].to_string();
+                assert!(!warnings.contains("unchanged") && !warnings.contains("never"), "{job}");
+            }
+        }
+        fleet.pass_seconds(100);
+        let counts = ["shop/slow", "mended"].map(|start| calls(&fleet, start).len());
+        assert_eq!(counts, [4, mended], "{keys}");
+    }
+}
+
+#[test]
+fn a_call_that_is_deleted_while_it_waits_can_be_posted_again() {
+    let mut fleet = cluster(1, 0, 1, 1);
+    add(&mut fleet, "first", "shop", "ms=5000", &json!({}));
+    add(&mut fleet, "second", "shop", "ms=1", &json!({}));
+    fleet.pass_until(1_000 * (DUE + 2));
+    for name in ["first", "second"] {
+        assert_eq!(fleet.request(Method::Delete, &format!("/v1/jobs/{name}"), &Value::Null).0, 200);
+        add(&mut fleet, name, "mended", "ms=1", &json!({}));
+    }
+    fleet.pass_seconds(100);
+    let targets = Vec::from_iter(calls(&fleet, "").into_iter().map(|call| call.target));
+    assert!(
+        matches!(&targets[..], [a, b] if a.starts_with("shop/first") && b.starts_with("mended/second")),
+        "{targets:?}"
+    );
+    assert_eq!(events(&mut fleet, "second"), "");
+}
+
+#[test]
 fn new_workers_take_what_waited_for_the_former_ones() {
     for departure in [Fault::Stop, Fault::Leave, Fault::Machine] {
         let mut fleet = prepared(1, 4, 2, 1, &as_containers);
