@@ -627,6 +627,12 @@ mod tests {
             (false, 22, response, "the response, with the status 400, was not as expected"),
             (true, 22, "", "the response was not as expected"),
             (true, 7, "", "curl failed with error 7: no connection could be made"),
+            (
+                true,
+                28,
+                "",
+                "curl failed with error 28: it timed out, so the receiver may have handled it",
+            ),
             (false, 56, "half a linecurl: (56) reset\n", "curl: (56) reset"),
             (false, 22, "output of an earlier command", "it exited with status 22"),
         ] {

@@ -419,6 +419,7 @@ pub fn failure(stored: Option<&[u8]>, code: i32, result: &CallResult<'_>) -> Opt
         let meaning = match code {
             6 => ": the host was not found",
             7 => ": no connection could be made",
+            28 => ": it timed out, so the receiver may have handled it",
             60 => ": the certificate is not trusted",
             _ => "",
         };

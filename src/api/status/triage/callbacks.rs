@@ -42,7 +42,9 @@ pub(super) fn with_problem(
                 callbacks.state = row.state.clone();
                 callbacks.except_state = silenced.into();
             }
-            row.can_rerun |= callbacks.stage == RETRYING && view.state.paused().is_none();
+            // A first attempt that is still open has no status, and no retry to replace.
+            let has_failed = callbacks.stage == RETRYING && !callbacks.http_status.is_empty();
+            row.can_rerun |= has_failed && view.state.paused().is_none();
             row.remedies.clear();
         }
     }
