@@ -723,7 +723,7 @@ impl Restore {
 fn about_deferred(view: &ApiView<'_>, put: &JobPut) -> Option<String> {
     let stored = view.state.job_named(&put.name)?;
     let drops = put.facts.disabled || *stored.timing != put.timing;
-    if drops { deferred::about_dropped(view, stored) } else { None }
+    if drops { deferred::about_dropped(view, stored, put) } else { None }
 }
 
 /// A name that is not checked, for a response.

@@ -4,7 +4,7 @@
 use bellwether_base::ident::Index;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_utc;
-use bellwether_scheduler::store::{Job, Paused, State};
+use bellwether_scheduler::store::{Job, JobPut, Paused, State};
 
 use crate::ApiView;
 
@@ -33,8 +33,8 @@ pub(crate) fn has_step(state: &State, job: &Job) -> bool {
     origins.any(|origin| origin.step.is_some() && origin.starts_now(job))
 }
 
-/// The warning for a change that drops the deferred due times of `job`, if it has any.
-pub(crate) fn about_dropped(view: &ApiView<'_>, job: &Job) -> Option<String> {
+/// The warning for `put`, which disables `job` or moves its mark, if it has deferred due times.
+pub(crate) fn about_dropped(view: &ApiView<'_>, job: &Job, put: &JobPut) -> Option<String> {
     let first = first(view, job)?;
     let later = view.scheduler.planned_runs(job)?.count(first, view.now.wall.second());
     let at = format_utc(first.wall());
@@ -42,9 +42,14 @@ pub(crate) fn about_dropped(view: &ApiView<'_>, job: &Job) -> Option<String> {
         0 => format!("the due time {at}"),
         _ => format!("{} due times from {at} on", later + 1),
     };
+    let unless = if put.timing == *job.timing && put.facts.disabled {
+        ", unless you enable the job before it is due again"
+    } else {
+        ""
+    };
     Some(format!(
-        "this drops {which}, which the pause has deferred; to do that work after the pause: \
-         bellwether run {}",
+        "this drops {which}, which the pause has deferred{unless}; to do that work after the \
+         pause: bellwether run {}",
         job.name
     ))
 }

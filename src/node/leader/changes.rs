@@ -392,10 +392,17 @@ pub(super) fn has_undecided_due_times(view: View<'_>) -> bool {
 }
 
 /// Prevents an edit from making decided due times due again after the clock was set back a
-/// little.
+/// little. Also keeps the due times that a pause has deferred through a brief suspension, as in a
+/// deployment.
 pub(super) fn keep_decided_due_times(view: View<'_>, record: &mut Record) {
     let Some(put) = record.job_put_mut() else { return };
     let Some(job) = view.state().job_named(&put.name) else { return };
+    if let Some(mark) = put.mark
+        && put.timing == *job.timing
+        && view.scheduler.owes_from_before_disabling(view.state(), job, mark)
+    {
+        put.mark = None;
+    }
     put.mark = rules::mark_after_edit(put.mark, view.scheduler.decided_until(job));
 }
 

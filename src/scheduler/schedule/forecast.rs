@@ -76,6 +76,21 @@ impl Scheduler {
         Some(times)
     }
 
+    /// Whether a pause has deferred a due time of `job` before that was disabled, and it has had no
+    /// due time since then up to `mark`.
+    pub fn owes_from_before_disabling(&self, state: &State, job: &Job, mark: Second) -> bool {
+        let Some(enabled) = job.revisions().last() else { return false };
+        if !job.facts.disabled || enabled.disabled || enabled.timing != job.timing {
+            return false;
+        }
+        let Some(times) = self.timeline_of(job) else { return false };
+        let since = enabled.until.second();
+        let Some(first) = times.next_after(self.nothing_due_until(job)) else { return false };
+        let is_deferred = state.former_deferral(first).is_some()
+            || state.paused().is_some_and(|it| it.keeps_due_times() && it.since < first);
+        is_deferred && first <= since && times.next_after(since).is_none_or(|due| due > mark)
+    }
+
     /// The first of [`Scheduler::coming_runs`] after now.
     pub fn next_run(&self, state: &State, job: &Job, now: Now) -> Option<Second> {
         self.coming_runs(state, job)?.next_after(now.wall.second())

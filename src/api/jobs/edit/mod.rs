@@ -405,7 +405,7 @@ fn about_effects(
         }
     }
     if new.disabled || put.mark.is_some() {
-        warnings.extend(deferred::about_dropped(view, stored));
+        warnings.extend(deferred::about_dropped(view, stored, put));
     }
     let held = stored.open_fires().flat_map(|fire| fire.runs_in(Queue::Held)).count();
     if held > 0 && !new.disabled {

@@ -233,8 +233,20 @@ impl Oracle {
             owed += u64::from(is_late);
             self.edits.misses = Some((job.id, job.counts().missed_count + owed));
         }
+        if spec.disabled && !old.disabled {
+            self.edits.disabled_at.insert(job.id, now);
+        }
         let Some(mark) = put.mark else {
-            assert!(!moves, "{}: an edit of the times or an enable moves the mark", put.name);
+            // An enable may leave due times undecided if the job was enabled at each of them.
+            let mut may_stay = !moves;
+            if let Some(&since) = self.edits.disabled_at.get(&job.id)
+                && moves
+                && put.timing == *job.timing
+            {
+                let until = old.disabled_until.map_or(now, |at| at.second_rounded_up().plus(-1));
+                may_stay = self.next(job, &spec, since).is_none_or(|due| due > until.min(now));
+            }
+            assert!(may_stay, "{}: an edit of the times or an enable moves the mark", put.name);
             return;
         };
         assert!(moves, "{}: other edits leave the mark", put.name);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, RunId};
-use bellwether_base::time::Wall;
+use bellwether_base::time::{Second, Wall};
 use bellwether_job::Spec;
 use bellwether_scheduler::store::{Ending, FinalState, Queue, Reason, StateChange};
 
@@ -20,6 +20,8 @@ pub(super) struct Edits {
     pub(super) withdrawn: BTreeSet<RunId>,
     /// How many misses a job must count after this record, apart from the runs that it ends.
     pub(super) misses: Option<(JobId, u64)>,
+    /// When each job was last disabled.
+    pub(super) disabled_at: BTreeMap<JobId, Second>,
 }
 
 impl Edits {

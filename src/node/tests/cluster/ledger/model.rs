@@ -92,7 +92,9 @@ fn cancel_before_offset(story: &Story, work: &mut Work) {
     }
     let waits = span(work.due, work.turn.from).widened(-SLACK_MS);
     let is_claimed = story.is_calm(work.job, work.place, span(work.due, work.turn.until));
-    let is_claimed = is_claimed && !absences(story, work, work.turn).contains(&Cause::Drained);
+    let is_claimed = is_claimed
+        && !absences(story, work, work.turn).contains(&Cause::Drained)
+        && !may_be_caught_up(story, work);
     if is_claimed && job.disabled.is_ever_on(waits) {
         work.may_start = false;
     }
