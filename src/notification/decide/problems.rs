@@ -8,9 +8,11 @@ use bellwether_scheduler::store::{NotificationChanges, State, Subject};
 
 use super::cluster::{ClusterAlerts, Course};
 
-/// A problem, or its end, is notified when it has lasted for this time. A deployment or a restart
-/// takes less.
-const NOTIFIED_AFTER: Duration = Duration::from_secs(60);
+/// A problem is notified when it has lasted for a minute; a deployment or a restart takes less. Its
+/// node looks again only after that minute, and needs some seconds to see that it is mended.
+const NOTIFIED_AFTER: Duration = Duration::from_secs(75);
+/// The end of a problem is notified if it has not returned within this time.
+const OVER_AFTER: Duration = Duration::from_secs(60);
 
 /// Adds the notifications that are due about standing problems at `now` to `changes`.
 pub fn examine_problems(
@@ -23,13 +25,13 @@ pub fn examine_problems(
     for (id, to, notified) in state.notifications().problem_alerts() {
         let course = match state.problem(id).map(|problem| problem.ended) {
             Some(None) => Course::Lasts,
-            Some(Some(ended)) if !has_lasted(ended, now) => continue,
+            Some(Some(ended)) if !has_lasted(ended, OVER_AFTER, now) => continue,
             Some(Some(_)) | None => Course::Over,
         };
         alerts.follow((Subject::Problem(id), to), notified, course, 0);
     }
     for (id, problem) in state.standing_problems() {
-        if !has_lasted(problem.since, now) || state.is_problem_held(problem, now) {
+        if !has_lasted(problem.since, NOTIFIED_AFTER, now) || state.is_problem_held(problem, now) {
             continue;
         }
         for to in alerts.unaware_of(Subject::Problem(id)) {
@@ -39,6 +41,6 @@ pub fn examine_problems(
 }
 
 /// Also if the clock was set back since.
-fn has_lasted(since: Wall, now: Wall) -> bool {
-    since + NOTIFIED_AFTER <= now || now + NOTIFIED_AFTER <= since
+fn has_lasted(since: Wall, time: Duration, now: Wall) -> bool {
+    since + time <= now || now + time <= since
 }

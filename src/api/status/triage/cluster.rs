@@ -82,8 +82,10 @@ pub(super) fn end_of_absence(view: &ApiView<'_>, names: &[JsonStr<'_>]) -> Optio
 }
 
 fn members<'a>(view: &ApiView<'a>, is_wanted: impl Fn(&&Member) -> bool) -> Vec<&'a Member> {
-    let registered = view.state.members().filter(|it| it.state == MemberState::Registered);
-    let mut found = Vec::from_iter(registered.filter(is_wanted));
+    // The old entry of a rebuilt server is missed for as long as it has the vote.
+    let voters = &view.state.servers().wanted;
+    let is_needed = |it: &&Member| it.state == MemberState::Registered || voters.contains(&it.id);
+    let mut found = Vec::from_iter(view.state.members().filter(is_needed).filter(is_wanted));
     found.sort_unstable_by_key(|member| &member.name);
     found
 }

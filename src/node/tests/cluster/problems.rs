@@ -32,6 +32,8 @@ use crate::Input;
 use crate::testing::get;
 
 const USERS: [&str; 3] = ["ann", "bob", "cid"];
+/// A standing problem is notified after 75 seconds.
+const NOTIFIED_WITHIN: u64 = 85 * SECOND;
 
 fn report(world: &mut World, at: usize, report: HostReport) {
     world.machines[at].host = Some(Box::new(report.clone()));
@@ -48,7 +50,7 @@ fn allow(world: &mut World, at: usize, users: &[&str]) {
     report(world, at, HostReport { facts, ..HostReport::default() });
 }
 
-fn read(world: &mut World, path: &str) -> Value {
+pub(super) fn read(world: &mut World, path: &str) -> Value {
     // The second request finds its lists ready.
     assert_eq!(request(world, Method::Get, path, &Value::Null), 200);
     let leader = world.leader().expect("there is a leader");
@@ -91,7 +93,8 @@ fn a_problem_is_shown_until_it_is_gone_and_notified_once_whoever_leads() {
     assert_eq!(listed(&mut world, "/v1/jobs/a/why", "message"), [wanted]);
     assert_eq!(listed(&mut world, "/v1/jobs/elsewhere/why", "message"), [""; 0]);
     let since = listed(&mut world, "/v1/summary", "since");
-    world.pass(55 * SECOND);
+    // A node that was mended at once says so only after its next look at its files.
+    world.pass(70 * SECOND);
     assert_eq!(told(&world), [[Failure; 0]; 0]);
     world.pass(15 * SECOND);
     assert_eq!(told(&world), [[Failure]]);
@@ -239,7 +242,7 @@ fn a_cron_that_is_gone_is_a_problem_only_beside_a_newly_moved_line() {
         ("new", json!({ "crontab": "n4:user:ann", "crontab_beside": "cron" }), 1),
     ] {
         add(&mut world, name, json!({ "tags": { "node": "n4" }, "metadata": metadata }));
-        world.pass(70 * SECOND);
+        world.pass(NOTIFIED_WITHIN);
         assert_eq!(listed(&mut world, "/v1/summary", "kind"), vec!["file_not_read"; problems]);
     }
     assert!(listed(&mut world, "/v1/summary", "message")[0].contains("/etc/crontab:19"));
@@ -273,7 +276,7 @@ fn a_moved_line_whose_comment_is_gone_is_a_problem_once_the_launcher_has_had_tim
     world.pass(200 * SECOND);
     assert_eq!(comments(&mut world, None), [""; 0]);
     assert_eq!(comments(&mut world, Some(&["a"])), ["b"]);
-    world.pass(70 * SECOND);
+    world.pass(NOTIFIED_WITHIN);
     assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["crontab_changed"]);
     assert!(listed(&mut world, "/v1/summary", "message").concat().ends_with("delete the job too"));
     assert_eq!(told(&world), [[Failure]]);
@@ -361,7 +364,7 @@ fn one_acknowledgement_of_a_backup_holds_for_all_servers_and_leaders() {
     };
     list(&mut world, 0, backup(20));
     list(&mut world, 1, backup(10));
-    world.pass(70 * SECOND);
+    world.pass(NOTIFIED_WITHIN);
     assert_eq!(listed(&mut world, "/v1/summary", "kind"), ["backup_unrestored"]);
     assert!(listed(&mut world, "/v1/summary", "message")[0].contains("bellwether restore"));
     let reason = json!({ "reason": "a new beginning" });
@@ -416,7 +419,7 @@ fn a_job_whose_last_node_is_removed_has_a_problem_until_it_has_another() {
     assert_eq!(listed(&mut world, "/v1/summary", "message"), [""; 0]);
 
     assert_eq!(request(&mut world, Method::Delete, "/v1/members/n4", &Value::Null), 200);
-    world.pass(70 * SECOND);
+    world.pass(NOTIFIED_WITHIN);
     let wanted =
         "a: no registered node that runs jobs has all the tags; add one, or change the tags";
     assert_eq!(listed(&mut world, "/v1/summary", "message"), [wanted]);
@@ -468,7 +471,7 @@ fn a_job_that_is_both_stored_and_in_a_job_file_has_a_problem() {
             }
             assert_eq!(listed(&mut world, "/v1/summary", "message"), wanted, "{stored} {file}");
             if !wanted.is_empty() {
-                world.pass(70 * SECOND);
+                world.pass(NOTIFIED_WITHIN);
                 assert_eq!(request(&mut world, Method::Delete, "/v1/jobs/a", &Value::Null), 200);
                 world.pass(70 * SECOND);
                 assert_eq!(told(&world), [[Failure, Recovery]]);

@@ -16,6 +16,7 @@ use bellwether_scheduler::store::{FinalState, MemberState, Reason, Record, RunSt
 use super::super::disk::decode;
 use super::machine::{MS, Machine, NEVER, SECOND};
 use super::plan::{Fault, Plan};
+use super::problems::read;
 use super::world::{Crew, World};
 use crate::testing::get;
 use crate::{DiskSpace, Input};
@@ -99,12 +100,15 @@ fn a_server_says_that_it_waits_for_its_name_and_then_replaces_its_holder() {
     let new = world.machines[3].id;
     world.run_to("the new name", |world| world.watch.oracle.state.member(new).is_some());
     world.pass(SECOND);
+    let open_rows = |world: &mut World| read(world, "/v1/summary")["triage"]["open"].to_string();
+    assert!(open_rows(&mut world).contains("bellwether voters replace"), "its vote is missing");
     for _ in 0..2 {
         assert_eq!(ask(&mut world, leader, replace(), &body), 200);
         let others = world.machines.iter().filter(|machine| !machine.is_gone);
         let voters: Vec<_> = others.map(|machine| machine.id).collect();
         assert_eq!(world.watch.oracle.state.servers().voters, voters);
     }
+    assert_eq!(open_rows(&mut world), "[]");
     let path = format!("/v1/members/n{}", old + 1);
     assert_eq!(ask(&mut world, leader, (Method::Delete, &path), ""), 200);
     assert_eq!(world.watch.oracle.state.member(world.machines[old].id), None);
