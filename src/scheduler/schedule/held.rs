@@ -11,7 +11,7 @@ use super::{deadline_source, rules};
 use crate::store::selection::is_selected;
 use crate::store::{
     ABSENCE_GRACE, Execution, FinalState, FireKind, Hindrance, Impairment, Incident, IncidentKind,
-    Job, Reason, SkipReason, State,
+    Job, Queue, Reason, SkipReason, State,
 };
 
 /// Whose absence can have caused a miss.
@@ -59,7 +59,8 @@ fn is_catching_up(state: &State, job: &Job, incident: &Incident) -> bool {
 ///
 /// 1. The job has open misses: whether all of them are held back.
 /// 2. It has a [`deadline_source`]: whether that job is held.
-/// 3. Whether it has an open run on a node that is within the grace period of its stop.
+/// 3. Whether it has an open run on a node that is within the grace period of its stop. A run that
+///    waits for its turn in a roll does not wait for its own node.
 pub fn is_job_held(state: &State, job: &Job, now: Wall) -> bool {
     let mut misses = job.incidents().open().iter().filter(|it| it.is_unstarted()).peekable();
     if misses.peek().is_some() {
@@ -68,7 +69,8 @@ pub fn is_job_held(state: &State, job: &Job, now: Wall) -> bool {
     if let Some(source) = deadline_source(state, job) {
         return is_job_held(state, source, now);
     }
-    job.open_runs().any(|run| state.grace_of_stop(run.node).is_some_and(|it| it.contains(&now)))
+    let mut runs = job.open_runs().filter(|run| state.queue_of(*run) != Some(Queue::Turn));
+    runs.any(|run| state.grace_of_stop(run.node).is_some_and(|it| it.contains(&now)))
 }
 
 /// The grace periods that contain the last miss of `incident`. Only nodes whose absence explains

@@ -205,6 +205,20 @@ fn a_failed_dump_sends_one_alert_and_a_disabled_one_shows_what_it_stops() {
 }
 
 #[test]
+fn the_kill_of_a_step_that_hangs_spares_the_hosts_that_are_still_to_come() {
+    let hosts = Hosts::start();
+    backup(&hosts);
+    hosts.set("upload hangs on n2");
+    hosts.set("dump hangs on n3");
+    hosts.check("run dump", 0, &[]);
+    hosts.await_starts("upload", "n1 n2 n4 n5 n6");
+    hosts.await_starts("prune", "n1 n4 n5 n6");
+    hosts.check("kill upload", 0, &["-n2-1 of upload", "upload still starts where it waits"]);
+    hosts.repair("dump hangs on n3");
+    hosts.await_starts("prune", "n1 n3 n4 n5 n6");
+}
+
+#[test]
 fn a_clean_up_runs_on_each_host_whatever_has_happened_there() {
     let hosts = Hosts::start();
     hosts.store("mount", json!({"schedule": "@manually", "run_on": "all"}));
@@ -243,6 +257,7 @@ fn a_broken_roll_stops_sends_one_alert_and_resumes_after_its_repair() {
     assert_eq!(hosts.starts("restart"), ["n1", "n2", "n3"]);
     let alert = hosts.check_alert(&["restart failed on n3", progress, resume]);
     hosts.check("status", 0, &[progress, resume]);
+    hosts.check("run restart --dry-run", 0, &["until one fails: n3, n1, n2, n4"]);
     hosts.check("why restart", 0, &[progress, resume]);
     hosts.check("runs restart", 0, &["the roll has stopped at another host"]);
     let upcoming = screen(hosts.server(), "upcoming --for 8784h");

@@ -140,7 +140,10 @@ impl Consequences {
         if nodes.len() > 1 {
             let count = nodes.len();
             let text = if let Some(width) = job.rolling() {
-                let names = node_names(view, &nodes);
+                let mut order = nodes.clone();
+                view.state.sort_by_turn(job, &mut order, |node| *node);
+                let names = Vec::from_iter(order.into_iter().map(|node| name_of(view, node)));
+                let names = abridged(&names, NAMED_MAX);
                 format!("it rolls over {count} nodes, {width} at a time, until one fails: {names}")
             } else if job.facts.per_node {
                 format!("it runs on {count} nodes: {}", node_names(view, &nodes))

@@ -156,6 +156,10 @@ impl Work {
         if view.state.repeats_open_run(&claim) {
             return Err(still_open(job, due));
         }
+        if let Some(node) = view.state.node_with_open_parent(job, &claim) {
+            let name = view.state.last_name(node).unwrap_or_default();
+            return Err(refused(format!("its parent_job has not ended on {name} yet")));
+        }
         if let Some(retry) = self.stranded_retry(view, job, &claim) {
             let message = format!(
                 "a rerun would replace the retry {}, but cannot start all its work now, because a \

@@ -72,10 +72,16 @@ fn kill_once(cx: &CliContext<'_>) -> Result<Round, Failure> {
         left.extend(found);
     }
     // The kill of the host that has the turn stops a roll, so that a rerun can resume it.
-    let awaits_turn = |run: &mut Execution| {
-        awaits(run, Awaited::Turn) && cx.line.args.iter().all(|word| run.id != word.as_str())
-    };
+    let is_unnamed = |run: &Execution| cx.line.args.iter().all(|word| run.id != word.as_str());
+    let awaits_turn = |run: &mut Execution| awaits(run, Awaited::Turn) && is_unnamed(run);
     let rolls = BTreeSet::from_iter(runs.extract_if(.., awaits_turn).map(|run| run.job_name));
+    // Whoever kills a step that hangs on one host does not mean the hosts that are still to come.
+    let begun = runs.iter().filter(|run| !awaits(run, Awaited::Parent));
+    let begun = BTreeSet::from_iter(begun.map(|run| run.job_name.clone()));
+    let is_to_come = |run: &mut Execution| {
+        awaits(run, Awaited::Parent) && is_unnamed(run) && begun.contains(&run.job_name)
+    };
+    let spared = BTreeSet::from_iter(runs.extract_if(.., is_to_come).map(|run| run.job_name));
     let mut unstopped = rolls.clone();
     let mut advised = BTreeSet::new();
     let mut seen = BTreeSet::new();
@@ -110,6 +116,12 @@ fn kill_once(cx: &CliContext<'_>) -> Result<Round, Failure> {
         for job in &rolls {
             log::info!("the roll of {job} stops; to resume it: bellwether rerun {job}");
         }
+    }
+    for job in &spared {
+        log::info!(
+            "{job} still starts where it waits for its parent; to hold it there: bellwether job \
+             disable {job}"
+        );
     }
     let mut seen = BTreeSet::new();
     for run in left.iter().filter(|run| seen.insert(&run.id)) {

@@ -26,6 +26,8 @@ pub(super) struct Chains {
     given: BTreeSet<(JobId, Index)>,
     /// The fires that have succeeded on all their nodes at once.
     successes: BTreeSet<Index>,
+    /// Each run that has succeeded, with the jobs that were then the children of its job.
+    children_then: BTreeSet<(RunId, JobId)>,
     /// The fire of the parent that each fire of a child follows.
     followed: BTreeMap<Index, Index>,
     /// The due time that each fire passes on to children.
@@ -73,6 +75,8 @@ impl Oracle {
     /// for all nodes need one only if `is_complete`.
     pub(super) fn check_followers(&mut self, job: JobId, run: RunId, is_complete: bool, at: Wall) {
         let Some(parent) = self.state.job(job) else { return };
+        let children = self.state.children(&parent.name);
+        self.chains.children_then.extend(children.map(|child| (run, child.id)));
         let is_only_fire = !self.repeated.contains_key(&run.group)
             && self.repeated.values().all(|earlier| !earlier.contains(&run.group));
         let is_complete = is_complete && is_only_fire;
@@ -91,7 +95,17 @@ impl Oracle {
                 && spec.expires_at.is_none_or(|it| it.second() >= at.second())
                 && self.state.chained_of(child.id).len() < CHAINED_MAX;
             let follows_node = spec.run_on == RunOn::Parent && spec.tags.is_empty();
+            // A job that follows each host leaves out those that ended before it became a child.
+            let has_seen_success = self.ended.iter().any(|(other, ending)| {
+                other.group == run.group
+                    && ending.end == FinalState::Succeeded
+                    && self.chains.children_then.contains(&(*other, child.id))
+            });
+            let is_too_late = spec.run_on == RunOn::Parent
+                && self.claimed[&run.group].runs_on_each()
+                && !has_seen_success;
             if may_run
+                && !is_too_late
                 && spec.parent_on != ParentOn::Failure
                 && (is_complete || follows_node && is_alone)
             {
@@ -131,8 +145,11 @@ impl Oracle {
             let may_run = self.state.member(run.node).is_some_and(|member| {
                 member.work && member.state == MemberState::Registered && spec.tags.is_empty()
             });
-            let has_succeeded = self.ended[run].end == FinalState::Succeeded;
-            assert!(!may_run || !has_succeeded || claim.targets.contains(&run.node), "{claim:?}");
+            // A host that had gone on before the job became a child does not follow.
+            let is_owed = self.ended[run].end == FinalState::Succeeded
+                && (self.chains.children_then.contains(&(*run, claim.job))
+                    || !self.claimed[&run.group].runs_on_each());
+            assert!(!may_run || !is_owed || claim.targets.contains(&run.node), "{claim:?}");
         }
     }
 

@@ -110,8 +110,14 @@ impl Oracle {
                 self.failures.was_idle(ended.execution.id());
                 self.ended.insert(ended.execution.id(), ended.ending);
             }
-            // The simulation of steps checks when a roll stops.
-            if ended.ending.reason == Some(Reason::Hindered(Hindrance::Stopped)) {
+            // The simulation of steps checks when a roll stops, and what a new parent takes over.
+            let is_taken_over = ended.ending.reason == Some(Reason::Edited)
+                && self.starts.waiting.contains_key(&ended.execution.id())
+                && self.state.job(ended.job).is_some_and(|job| {
+                    let mut former = self.specs_of(ended.execution.id());
+                    former.any(|spec| spec.parent_job != job.timing.parent)
+                });
+            if is_taken_over || ended.ending.reason == Some(Reason::Hindered(Hindrance::Stopped)) {
                 self.ended.insert(ended.execution.id(), ended.ending);
             }
         }

@@ -212,7 +212,7 @@ impl State {
 
     /// Ends the incidents of a node that is being removed. Three kinds stay open: that of a run
     /// which the removal makes `lost`, because somebody must check its effects; those of a job that
-    /// has run on no other node; and a miss of a transient worker, because no node has done that
+    /// has run on no other node, or has last found nothing to do there; and a miss of a transient worker, because no node has done that
     /// work. All stay open if this is only the old entry of a host that was reinstalled.
     pub(in crate::store) fn end_incidents_of_node(
         &mut self,
@@ -240,10 +240,17 @@ impl State {
             ending.is_none_or(|it| it.reason != Some(Reason::NodeRemoved))
         };
         let affected = self.jobs().filter(|job| job.incidents().open.iter().any(is_gone));
-        let is_elsewhere = |execution: Execution| !entries.contains(&execution.run.node);
-        let shared = affected.filter(|job| job.newest_executions().any(is_elsewhere));
+        let has_steps = self.has_steps(self.applying());
+        let shared = affected.filter(|job| {
+            let others = job.newest_executions().filter(|it| !entries.contains(&it.run.node));
+            let mut others = others.peekable();
+            let Some(newest) = others.peek().map(|it| it.group) else { return false };
+            let is_idle = |it: Execution| it.run.outcome().is_some_and(|ending| ending.is_idle());
+            !(has_steps && others.take_while(|it| it.group == newest).all(is_idle))
+        });
         for id in shared.map(|job| job.id).collect::<Vec<_>>() {
             self.end_incidents(id, Removed::Node, wall, is_gone);
+            self.miss_barriers(id, wall);
         }
     }
 

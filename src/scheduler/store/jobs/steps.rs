@@ -9,7 +9,7 @@
 //! Any other child is a *barrier*: it gets its fire when no fire of the parent's due time is open.
 //! `docs/chains.md` has the rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -18,7 +18,7 @@ use bellwether_job::{ParentOn, Spec, SpecReader};
 use super::Job;
 use super::origins::Origin;
 use crate::store::record::step::{Original, ParentResult, ParentResults, Step};
-use crate::store::record::{Ending, FinalState, FireTrigger, Reason};
+use crate::store::record::{Claim, Ending, FinalState, FireTrigger, Reason};
 use crate::store::runs::due_times::DueTime;
 use crate::store::runs::fires::{Fire, FireKind, Killed, Queue, Run, RunState};
 use crate::store::selection::has_node;
@@ -148,7 +148,7 @@ impl State {
                 continue;
             }
             let origin = if child.runs_on_parent() {
-                self.origin_for_nodes(child, &whole, fire.per_node)
+                self.origin_for_nodes(child, &since_link(child, fire, &whole), fire.per_node)
             } else {
                 closed.as_ref().and_then(|closed| self.origin_for_barrier(child, &whole, closed))
             };
@@ -394,6 +394,62 @@ impl State {
         if result.starts(on) { None } else { Some(Ending::after_parent(result, wall)) }
     }
 
+    /// A target of `claim`, a rerun of `child`, on which the parent is still at work for the same
+    /// due time.
+    pub fn node_with_open_parent(&self, child: &Job, claim: &Claim) -> Option<NodeId> {
+        let original = claim.inputs.step()?.original;
+        if !child.runs_on_parent() {
+            return None;
+        }
+        let parent = self.job_named(&child.timing.parent)?;
+        let fires = parent.open_fires().filter(|it| parent.original_of_fire(it.group) == original);
+        let mut nodes = fires.flat_map(Fire::unfinished).map(|run| run.node);
+        nodes.find(|node| claim.targets.contains(node))
+    }
+
+    /// Skips the runs of the job `id` that wait for its former parent, on the nodes on which a job
+    /// above its new one is unfinished. The new chain brings these runs again.
+    pub(super) fn leave_former_parent(&mut self, id: JobId, index: Index, wall: Wall) {
+        let Some(job) = self.job(id) else { return };
+        let above = self.ancestors(job).flat_map(Job::open_fires).flat_map(Fire::unfinished);
+        let coming = BTreeSet::from_iter(above.map(|run| run.node));
+        let mut runs = Vec::new();
+        for fire in job.open_fires() {
+            let waiting = fire.runs.iter().filter(|it| it.awaits_parent());
+            runs.extend(waiting.filter(|it| coming.contains(&it.node)).map(|it| fire.run_id(it)));
+        }
+        let skipped = Ending::decided(FinalState::Skipped, Reason::Edited, wall);
+        self.end_queued(runs, skipped, index, wall);
+    }
+
+    /// Lets the barriers below the job `id` miss their newest due time if only a node that was just
+    /// removed has stopped it. The incident of that node has ended, so nothing else would alert.
+    pub(in crate::store) fn miss_barriers(&mut self, id: JobId, wall: Wall) {
+        for below in self.descendants(id) {
+            if let Some(origin) = self.job(below).and_then(|it| self.unstopped_origin(it, wall)) {
+                let missed = Origin { kind: FireKind::AfterRerun, is_missed: true, ..origin };
+                self.give_fire(below, self.applying(), &missed, self.applying(), wall);
+            }
+        }
+    }
+
+    /// What the newest due time of the barrier `child` has followed, if its parent has stopped it
+    /// then, and would start it now.
+    fn unstopped_origin(&self, child: &Job, wall: Wall) -> Option<Origin> {
+        let newest = child.due_times().next()?;
+        let is_stopped = child.needs_all_nodes()
+            && child.is_enabled_at(wall.second())
+            && self.chained_of(child.id).len() == 0
+            && !newest.is_open()
+            && newest.worst()?.1.parent_result().is_some();
+        if !is_stopped {
+            return None;
+        }
+        let origin = self.last_origin(child, None)?;
+        let followed = child.due_time_after(origin.step.as_ref()?.original, origin.due)?;
+        if followed == newest { Some(origin) } else { None }
+    }
+
     /// Whether each run that waits for its parent will be told of an unfinished run there.
     pub(in crate::store) fn steps_are_sound(&self) -> bool {
         let mut parents = BTreeMap::new();
@@ -472,6 +528,28 @@ fn origin_of(job: &Job, fire: &Fire, progress: &Progress) -> Origin {
         is_missed: false,
         step: Some(progress.step.clone()),
     }
+}
+
+/// `whole` without the nodes on which `fire` had ended before `child` got its parent. The chain has
+/// gone on there in its former shape.
+fn since_link(child: &Job, fire: &Fire, whole: &Origin) -> Origin {
+    let mut origin = whole.clone();
+    let former = child.revisions().iter().rfind(|it| it.timing.parent != child.timing.parent);
+    let linked = former.map_or(Index(child.id.0), |revision| revision.index);
+    if !fire.per_node || linked < fire.group {
+        return origin;
+    }
+    let mut earlier = BTreeSet::new();
+    for run in &fire.runs {
+        if !run.retried && !fire.is_unfinished(run) && run.record < linked {
+            earlier.insert(run.node);
+        }
+    }
+    origin.nodes.retain(|node| !earlier.contains(node));
+    if let Some(step) = &mut origin.step {
+        step.results.retain(|(node, _)| !earlier.contains(node));
+    }
+    origin
 }
 
 /// A due time of a parent whose last open fire has just ended.

@@ -39,13 +39,18 @@ impl Fire {
 impl State {
     /// The runs of `fire` that wait for their turn, the next one first.
     pub fn turn_order(&self, job: &Job, fire: &Fire) -> Vec<RunId> {
-        let failing = self.failing_nodes(job);
         let waiting = fire.runs.iter().filter(|run| run.awaits_turn());
         let mut order: Vec<RunId> = waiting.map(|run| fire.run_id(run)).collect();
-        order.stable_sort_by_cached_key(|run| {
-            (!failing.contains(&run.node), self.last_name(run.node))
-        });
+        self.sort_by_turn(job, &mut order, |run| run.node);
         order
+    }
+
+    /// Sorts `items` in the order in which a roll of `job` reaches their nodes.
+    pub fn sort_by_turn<T>(&self, job: &Job, items: &mut [T], node_of: fn(&T) -> NodeId) {
+        let failing = self.failing_nodes(job);
+        items.stable_sort_by_cached_key(|item| {
+            (!failing.contains(&node_of(item)), self.last_name(node_of(item)))
+        });
     }
 
     fn failing_nodes(&self, job: &Job) -> BTreeSet<NodeId> {

@@ -164,6 +164,8 @@ fn a_node_keeps_its_incident_while_it_belongs_to_the_job() {
         ("SFS, drain 2, SSS, stop 2, wait 30, remove 2", "failure resolved"),
         (r#"SFS, edit {"tags":{"node":"n3"}}, SSS"#, "failure recovery"),
         (r#"SFS, drain 2, edit {"run_on":"any"}, SSS"#, "failure recovery"),
+        ("IFI, cut 2, wait 70, remove 2", "failure; failed on n2"),
+        ("IFI, cut 2, wait 70, remove 2, IIS", "failure recovery"),
         ("SFS, reinstall 2, wait 120, drain 2, SSS", "failure; failed on n2"),
         ("SFS, reinstall 2, wait 120, SFS, ack 2", "failure resolved"),
         ("SFS, reinstall 2, wait 120, SSS", "failure recovery"),

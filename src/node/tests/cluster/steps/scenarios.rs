@@ -17,6 +17,11 @@ enum Act {
     /// Gives the processes of a job these [`ends`].
     Mend(&'static str, &'static str),
     Post(&'static str),
+    /// Stores a job.
+    Store(Value),
+    /// Sends this verb about the newest run of a job on the worker with this number, and expects
+    /// this status.
+    OnRun(&'static str, &'static str, usize, u16),
     Refused(&'static str),
     /// Sends `rerun JOB`, which must start so many due times.
     Rerun(&'static str, usize),
@@ -29,7 +34,7 @@ enum Act {
     Crash(usize, u64),
 }
 
-use Act::{Away, Crash, Mend, Post, Refused, Remove, Rerun, Restart};
+use Act::{Away, Crash, Mend, OnRun, Post, Refused, Remove, Rerun, Restart, Store};
 
 /// The variables of a process that takes ten seconds, and ends on n4, n5 and n6 as `letters` say.
 fn ends(letters: &str, edition: u64) -> Value {
@@ -81,6 +86,16 @@ fn check(jobs: &[Value], acts: &[(u64, Act)], processes: &str, incidents: &str) 
         match act {
             Mend(job, letters) => history.edit(job, &json!({"env": ends(letters, 2)})),
             Post(path) => drop(history.fleet.post(path, &Value::Null)),
+            Store(job) => drop(history.fleet.post("/v1/jobs", job)),
+            OnRun(verb, job, number, wanted) => {
+                let (_, runs) = status(
+                    Method::Get,
+                    &format!("/v1/executions?job={job}&node=n{number}&state=all"),
+                );
+                let path = format!("/v1/jobs/{job}/executions/{}/{verb}", text(&runs[0]["id"]));
+                let (found, body) = status(Method::Post, &path);
+                assert_eq!(found, *wanted, "{path}: {body}");
+            }
             Refused(path) => assert_eq!(status(Method::Post, path).0, 409, "{path}"),
             Rerun(job, count) => assert_eq!(history.rerun(job, false), *count, "{acts:?}"),
             Restart(job) => restart(&mut history, job),
@@ -188,6 +203,65 @@ fn a_clean_up_does_not_run_under_the_copy_that_has_taken_its_parents_place() {
     let jobs = [first("SFS", keys), child("c", "a", "", CLEAN_UP)];
     let acts = [(100, Mend("a", "SSS")), (100, Rerun("a", 1))];
     check(&jobs, &acts, &format!("{FIRST_NIGHT} c4@7 c6@7 a5'@10 c5@11"), "");
+}
+
+#[test]
+fn a_step_is_not_rerun_before_its_parent_has_ended_on_its_host() {
+    let jobs = [first("", json!({"start_deadline": "10m"})), child("b", "a", "", EACH)];
+    let acts = [
+        (50, Away(6, 50)),
+        (90, OnRun("kill", "b", 6, 200)),
+        (105, OnRun("rerun", "b", 6, 409)),
+        (130, OnRun("rerun", "b", 6, 200)),
+    ];
+    check(&jobs, &acts, "a4@6 a5@6 b4@7 b5@7 a6@10 b6@13", "");
+}
+
+#[test]
+fn a_chain_that_is_changed_under_way_runs_each_step_once_on_each_host() {
+    let jobs = [
+        first("", json!({"start_deadline": "10m"})),
+        child("b", "a", "", EACH),
+        child("c", "b", "", EACH),
+    ];
+    let below = |name, parent| (100, Store(child(name, parent, "", EACH)));
+    let away = (50, Away(6, 70));
+    let early = "a4@6 a5@6 b4@7 b5@7 c4@8 c5@8 a6@12";
+    let inserted = [away.clone(), below("v", "b"), below("c", "v")];
+    check(&jobs, &inserted, &format!("{early} b6@13 v6@14 c6@15"), "");
+    let renamed = [away.clone(), below("u", "a"), below("c", "u"), (100, Remove("/v1/jobs/b"))];
+    check(&jobs, &renamed, &format!("{early} u6@13 c6@14"), "");
+    check(&jobs, &[away, below("c", "a")], &format!("{early} b6@13 c6@13"), "");
+}
+
+#[test]
+fn a_barrier_is_missed_if_the_host_that_has_stopped_it_is_removed() {
+    let mut report = child("r", "a", "", BARRIER);
+    report["tags"] = json!({"node": "n4"});
+    let mut late_report = report.clone();
+    late_report["parent_job"] = "b".into();
+    let direct = [first("", json!({})), report];
+    let after_step = [first("", json!({})), child("b", "a", "", EACH), late_report];
+    for (jobs, night) in [(&direct[..], "a4@6 a6@6"), (&after_step, "a4@6 a6@6 b4@7 b6@7")] {
+        let acts = [(50, Away(5, 900)), (200, Remove("/v1/members/n5")), (300, Rerun("r", 1))];
+        let mut history = check(jobs, &acts[..2], night, "r4");
+        assert_eq!(history.fleet.get("/v1/jobs/r?fields=state")["state"], "missed");
+        check(jobs, &acts, &format!("{night} r4@30"), "");
+    }
+}
+
+#[test]
+fn a_due_time_in_a_pause_outlasts_a_suspension_in_which_the_job_is_not_due() {
+    let [pause, unpause, disable, enable] =
+        ["/v1/pause", "/v1/unpause", "/v1/jobs/a/disable", "/v1/jobs/a/enable"].map(Post);
+    for (acts, wanted) in [
+        ([(30, &pause), (70, &disable), (80, &enable), (100, &unpause)], "a4@10 a5@10 a6@10"),
+        ([(30, &pause), (70, &disable), (80, &unpause), (100, &enable)], "a4@10 a5@10 a6@10"),
+        ([(30, &pause), (50, &disable), (80, &enable), (100, &unpause)], ""),
+    ] {
+        let acts = acts.map(|(second, act)| (second, act.clone()));
+        check(&[first("", json!({}))], &acts, wanted, "");
+    }
 }
 
 const ROLL: &str = "a4@6 a5@7 a6@8";
