@@ -578,7 +578,10 @@ impl<'a> NotificationFacts<'a> {
         let Some(run) = self.execution else { return String::new() };
         let mut text = String::new();
         if run.trigger == FireTrigger::Rerun {
-            text += &format!(", in a rerun for {}", self.clock.show(run.scheduled_for()));
+            let repeat = self.job.and_then(|job| job.inputs(run.group)?.repeats());
+            let kind =
+                if repeat.is_some_and(|it| it.is_node_catchup) { "catch-up" } else { "rerun" };
+            text += &format!(", in a {kind} for {}", self.clock.show(run.scheduled_for()));
         }
         if run.trigger.is_requested()
             && let Some(inputs) = self.job.and_then(|job| job.inputs(run.group))
