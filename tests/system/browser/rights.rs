@@ -92,6 +92,7 @@ fn signing_out_clears_all_tabs_also_without_the_agent() {
     editor.eval("setTimeout(() => document.querySelector('.sign-out').click())");
     has_only_the_form(&other);
     site.agent.signal(libc::SIGCONT);
+    has_only_the_form(&editor);
 }
 
 #[test]
