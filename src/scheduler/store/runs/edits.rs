@@ -1,8 +1,9 @@
 //! Adapts the runs that wait to a new definition of their job.
 //!
 //! A retry or a callback has the current definition until its release. It then keeps that one,
-//! because it may have started, unless the leader takes the release back. The other runs of its fire keep theirs, so hosts that are still running are judged
-//! by the definition that they have got.
+//! because it may have started, unless the leader takes the release back. The other runs of its
+//! fire keep theirs, so hosts that are still running are judged by the definition that they have
+//! got.
 //!
 //! While the job is disabled, its queued runs are in [`Queue::Held`], without their place and their
 //! lock. When it is enabled, they pass the admission again, with the definition of that moment: a
@@ -111,10 +112,13 @@ impl State {
     }
 
     /// Whether the released `run` would be held or get another definition if it were queued again.
+    /// An edit from before the upgrade has left all runs as they were.
     pub(crate) fn has_missed_edit(&self, run: RunId) -> bool {
         let Some(job) = self.job_of_open_run(run) else { return false };
         let is_edited = job.fire(run.group).is_some_and(|fire| *fire.spec_of(run) != job.spec);
-        is_edited && (self.follows_edits(run) || self.must_hold(job.id, run))
+        is_edited
+            && self.has_steps(Index(job.version))
+            && (self.follows_edits(run) || self.must_hold(job.id, run))
     }
 
     /// Gives the queued `run` the current definition, and the lock of that, if it follows edits.
