@@ -251,6 +251,9 @@ impl State {
     /// time; [`State::check`] has the others.
     fn complete_record(&mut self, change: &StateChange, index: Index, wall: Wall) {
         assert_eq!(index, self.applying(), "invariant: applied records have consecutive indexes");
+        for id in std::mem::take(&mut self.events.relinked) {
+            self.leave_former_parent(id, index, wall);
+        }
         self.grant_locks(wall);
         self.complete_incidents(wall);
         self.applied = index;

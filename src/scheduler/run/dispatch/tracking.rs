@@ -217,8 +217,7 @@ impl Dispatch {
         self.runs.get(&(run.node, run)).map_or(Phase::unknown(), |tracked| tracked.phase)
     }
 
-    /// Whether `run` is certain to have had no process: it has no order, and is at most being
-    /// moved or ended.
+    /// Whether `run` has no order, or is being moved or ended without a known process.
     pub fn is_unsent(&self, run: RunId) -> bool {
         let phase = self.phase(run);
         phase.is_unsent() || (phase.progress().is_none() && !self.has_started(run))

@@ -212,8 +212,9 @@ impl State {
 
     /// Ends the incidents of a node that is being removed. Three kinds stay open: that of a run
     /// which the removal makes `lost`, because somebody must check its effects; those of a job that
-    /// has run on no other node, or has last found nothing to do there; and a miss of a transient worker, because no node has done that
-    /// work. All stay open if this is only the old entry of a host that was reinstalled.
+    /// has run on no other node, or has last found nothing to do there; and a miss of a transient
+    /// worker, because no node has done that work. All stay open if this is only the old entry of a
+    /// host that was reinstalled.
     pub(in crate::store) fn end_incidents_of_node(
         &mut self,
         node: NodeId,

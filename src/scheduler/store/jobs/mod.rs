@@ -572,8 +572,8 @@ impl State {
         if let Some(past) = &mut job.past {
             past.history.trim(usize::from(job.facts.keep), has_outcomes);
         }
-        let has_new_parent = before.parent != job.timing.parent;
-        if has_new_parent {
+        if before.parent != job.timing.parent {
+            self.events.relinked.push(id);
             self.chains.unlink(id, &before.parent);
             self.chains.link(id, &job.timing.parent);
         }
@@ -585,9 +585,6 @@ impl State {
         }
         self.end_incidents_of_params(id, wall);
         self.settle_chained(id, index, wall);
-        if has_new_parent {
-            self.leave_former_parent(id, index, wall);
-        }
         self.adapt_runs(id, index, wall);
     }
 

@@ -409,7 +409,7 @@ impl State {
 
     /// Skips the runs of the job `id` that wait for its former parent, on the nodes on which a job
     /// above its new one is unfinished. The new chain brings these runs again.
-    pub(super) fn leave_former_parent(&mut self, id: JobId, index: Index, wall: Wall) {
+    pub(in crate::store) fn leave_former_parent(&mut self, id: JobId, index: Index, wall: Wall) {
         let Some(job) = self.job(id) else { return };
         let above = self.ancestors(job).flat_map(Job::open_fires).flat_map(Fire::unfinished);
         let coming = BTreeSet::from_iter(above.map(|run| run.node));

@@ -139,6 +139,8 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) dequeued: Vec<(JobId, RunId)>,
     pub(in crate::store) unretried: Vec<RunId>,
     pub(in crate::store) followers: Vec<JobId>,
+    /// The jobs that have got another parent, which a restore may store only after them.
+    pub(in crate::store) relinked: Vec<JobId>,
     pub(in crate::store) changed_incidents: BTreeSet<JobId>,
     pub(in crate::store) unretried_losses: Vec<(JobId, Execution)>,
 }

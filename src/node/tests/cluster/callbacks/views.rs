@@ -8,7 +8,8 @@ use bellwether_cron::civil::parse_rfc3339;
 use bellwether_http::Method;
 
 use super::super::fleet::{Fleet, items, text};
-use super::{DUE, add, add_many, calls, cluster, messages, schedule};
+use super::super::plan::Fault;
+use super::{DUE, FOR_GOOD, add, add_many, calls, cluster, messages, schedule};
 use crate::tests::witness::{EDITION, FAILS_PERCENT, LASTS_MAX_MS, LASTS_MIN_MS};
 
 /// The receivers fail until this second.
@@ -185,6 +186,18 @@ fn a_rerun_of_a_row_calls_each_of_its_callbacks_once_and_no_other() {
     let delivered = Vec::from_iter(calls(&fleet, "shop").into_iter().filter(|it| it.status == 200));
     assert_eq!(delivered.len(), 120);
     assert!(delivered.iter().all(|call| call.target.starts_with("shop/broken-")));
+}
+
+#[test]
+fn no_rerun_is_offered_for_first_attempts_that_are_still_open() {
+    let mut fleet = cluster(1, 1, 8, 1);
+    add_many(&mut fleet, 3, "shop", "ms=20000", &json!({"tags": {"node": "n2"}}));
+    fleet.pass_until(1_000 * (DUE + 2));
+    fleet.world.fault(Fault::Machine(1, FOR_GOOD));
+    fleet.pass_seconds(20);
+    let rows = fleet.get("/v1/summary")["triage"]["open"].take();
+    let row = items(&rows).iter().find(|row| text(&row["cause"]).ends_with("with an open call"));
+    assert!(row.is_some_and(|row| row["can_rerun"] != true), "{rows}");
 }
 
 #[test]

@@ -148,11 +148,8 @@ fn a_call_that_is_deleted_while_it_waits_can_be_posted_again() {
         add(&mut fleet, name, "mended", "ms=1", &json!({}));
     }
     fleet.pass_seconds(100);
-    let targets = Vec::from_iter(calls(&fleet, "").into_iter().map(|call| call.target));
-    assert!(
-        matches!(&targets[..], [a, b] if a.starts_with("shop/first") && b.starts_with("mended/second")),
-        "{targets:?}"
-    );
+    let targets = ["shop/first", "shop/second", "mended/first", "mended/second"];
+    assert_eq!(targets.map(|start| calls(&fleet, start).len()), [1, 0, 0, 1]);
     assert_eq!(events(&mut fleet, "second"), "");
 }
 

@@ -73,6 +73,14 @@ fn the_work_of_a_rebuilt_host_is_not_credited_to_another_host() {
     }
 }
 
+#[test]
+fn the_message_about_a_failed_catch_up_does_not_call_it_a_rerun() {
+    let mut fleet = with_job(json!({ "schedule": DAILY }));
+    act(&mut fleet, "next SFS, until 20, stop 2 200, until 400");
+    let messages = about_job(&mut fleet);
+    assert!(messages.iter().any(|it| it.text().contains(", in a catch-up for ")), "{messages:?}");
+}
+
 /// The messages of the standing problems.
 fn problems(fleet: &mut Fleet) -> Vec<String> {
     let summary = fleet.get("/v1/summary");

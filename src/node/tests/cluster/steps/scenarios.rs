@@ -17,7 +17,7 @@ enum Act {
     /// Gives the processes of a job these [`ends`].
     Mend(&'static str, &'static str),
     Post(&'static str),
-    /// Stores a job.
+    /// Stores a job, or applies a list of jobs.
     Store(Value),
     /// Sends this verb about the newest run of a job on the worker with this number, and expects
     /// this status.
@@ -86,6 +86,7 @@ fn check(jobs: &[Value], acts: &[(u64, Act)], processes: &str, incidents: &str) 
         match act {
             Mend(job, letters) => history.edit(job, &json!({"env": ends(letters, 2)})),
             Post(path) => drop(history.fleet.post(path, &Value::Null)),
+            Store(jobs) if jobs.is_array() => drop(history.fleet.post("/v1/restore?apply", jobs)),
             Store(job) => drop(history.fleet.post("/v1/jobs", job)),
             OnRun(verb, job, number, wanted) => {
                 let (_, runs) = status(
@@ -229,6 +230,8 @@ fn a_chain_that_is_changed_under_way_runs_each_step_once_on_each_host() {
     let early = "a4@6 a5@6 b4@7 b5@7 c4@8 c5@8 a6@12";
     let inserted = [away.clone(), below("v", "b"), below("c", "v")];
     check(&jobs, &inserted, &format!("{early} b6@13 v6@14 c6@15"), "");
+    let both = Store(json!([child("c", "v", "", EACH), child("v", "b", "", EACH)]));
+    check(&jobs, &[away.clone(), (100, both)], &format!("{early} b6@13 v6@14 c6@15"), "");
     let renamed = [away.clone(), below("u", "a"), below("c", "u"), (100, Remove("/v1/jobs/b"))];
     check(&jobs, &renamed, &format!("{early} u6@13 c6@14"), "");
     check(&jobs, &[away, below("c", "a")], &format!("{early} b6@13 c6@13"), "");
@@ -279,6 +282,19 @@ fn a_roll_stops_at_a_host_that_is_down_and_passes_over_one_that_is_drained() {
     check(&healthy, &acts, "a4@6 a5@30 a6@31", "");
     check(&healthy, &[(65, Post("/v1/members/n5/drain"))], "a4@6 a6@7", "a5");
     check(&roll("SIS", json!({})), &[], ROLL, "");
+}
+
+#[test]
+fn a_roll_that_hangs_is_not_excused_by_the_restart_of_a_host_that_waits_for_its_turn() {
+    let mut history = History::new(3, Rng::new(7));
+    history.fleet.pass_seconds(20);
+    history.fleet.post("/v1/jobs", &roll("", json!({}))[0]);
+    history.fleet.world.fault(Fault::Stop(5, 5 * SECOND));
+    history.fleet.pass_until(65_000);
+    history.fleet.world.fault(Fault::Machine(3, 900 * SECOND));
+    history.fleet.pass_until(100_000);
+    let triage = history.fleet.get("/v1/summary")["triage"].take();
+    assert!(items(&triage["open"]).iter().any(|row| row["job_name"] == "a"), "{triage}");
 }
 
 #[test]
