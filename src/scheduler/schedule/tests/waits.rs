@@ -183,9 +183,9 @@ fn many_new_connections_cause_only_one_new_try() {
 fn succeed(leader: &mut Office, job: JobId, second: i64) {
     let claim = Claim {
         job,
-        version: job.0,
+        version: leader.state.job(job).unwrap().version,
         due: None,
-        clock_era: 0,
+        clock_era: leader.state.clock_era(),
         trigger: FireTrigger::Manual,
         targets: vec![node(1)],
         parent: None,
@@ -308,4 +308,26 @@ fn a_due_time_that_a_wrong_clock_has_missed_too_is_caught_up_once() {
     let past = PastTimes { state: &leader.state, zones: &Utc };
     let awaited = awaited_catchups(past, &leader.scheduler, job, &spec, &|_| false, at(3_700).wall);
     assert_eq!(awaited.len(), 1);
+}
+
+#[test]
+fn a_manual_run_after_a_jump_of_the_clock_decides_no_due_time() {
+    // The history limit, and the time from which the clock was corrected to 100.
+    for (keep, wrong) in [(0, 200), (10, 200), (10, 90_000)] {
+        let (mut leader, job) = leadership(1, &on(RunOn::Any, "@every 100s"));
+        leader.away.clear();
+        let member = leader.state.member(node(1)).unwrap().clone();
+        leader.apply(Record::Node(Member { schema: SCHEMA, ..member }), at(0));
+        leader.apply(Record::Config(Servers::of(ClusterId(1), vec![node(1)])), at(0));
+        let Record::JobPut(mut put) = leader.anchored(job, 0) else { unreachable!() };
+        put.facts.keep = keep;
+        put.mark = Some(Second(BEGIN + wrong));
+        leader.apply(Record::JobPut(put), at(wrong));
+        leader.apply(Record::ClockCorrected { to: Second(BEGIN + 100) }, at(100));
+        leader.lead(100);
+        assert_eq!(leader.fire(200), "c200");
+        succeed(&mut leader, job, 1_050);
+        leader.lead(1_060);
+        assert_eq!(leader.fire(1_060), "s300-900(7) u1000", "keep {keep}, from {wrong}");
+    }
 }

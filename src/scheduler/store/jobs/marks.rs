@@ -88,6 +88,16 @@ impl Job {
     /// The due times that the history has runs of, and the last one with a result.
     fn claimed_due_times(&self) -> impl Iterator<Item = Second> + '_ {
         let originals = self.executions().filter(|run| run.trigger != FireTrigger::Rerun);
-        originals.filter_map(|run| run.due).chain(self.last_judged_due())
+        originals.filter_map(|run| run.due).chain(self.forgotten_due_time())
+    }
+
+    /// The last due time with a result, if the history has lost its runs. A manual fire has the
+    /// time of its claim instead, which decides nothing if the clock had jumped by then.
+    fn forgotten_due_time(&self) -> Option<Second> {
+        let past = self.past.as_ref()?;
+        let marks = &self.former_marks.as_ref()?.marks;
+        let was_reached = marks.iter().any(|mark| past.judged_due <= mark.decided_until);
+        let is_kept = self.executions().any(|run| run.group == past.judged);
+        if was_reached && !is_kept { Some(past.judged_due) } else { None }
     }
 }
