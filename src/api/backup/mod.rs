@@ -675,8 +675,8 @@ impl Restore {
         if kept == Kept::default() {
             job.spec().check_new(view.state.job_named(&name).map(|job| &*job.spec))?;
         }
-        let times =
-            Times { mark: kept.decided_until, anchor: kept.anchor_of(&job.spec().schedule) };
+        let mark = kept.decided_until.max(deferred::mark_of_enabling(view, job.spec()));
+        let times = Times { mark, anchor: kept.anchor_of(&job.spec().schedule) };
         let put = editor.put_or_keep(view, &job, times)?.into_inner();
         if stored.is_some() || !editor.is_admin {
             self.plan.depend_on(view, &name);

@@ -4,6 +4,7 @@
 use bellwether_base::ident::Index;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_utc;
+use bellwether_job::Spec;
 use bellwether_scheduler::store::{Job, JobPut, Paused, State};
 
 use crate::ApiView;
@@ -31,6 +32,19 @@ pub(crate) fn has_step(state: &State, job: &Job) -> bool {
     }
     let mut origins = state.chained_of(job.id).filter_map(|end| state.origin(job.id, end));
     origins.any(|origin| origin.step.is_some() && origin.starts_now(job))
+}
+
+/// The mark that `spec` needs if it enables its job in a pause, where a restore moves no mark.
+pub(crate) fn mark_of_enabling(view: &ApiView<'_>, spec: &Spec) -> Option<Second> {
+    view.state.paused()?;
+    let job = view.state.job_named(&spec.name)?;
+    let now = view.now.wall.second();
+    let enables = job.facts.disabled && !spec.disabled;
+    if enables && !view.scheduler.owes_from_before_disabling(view.state, job, now) {
+        Some(now)
+    } else {
+        None
+    }
 }
 
 /// The warning for `put`, which disables `job` or moves its mark, if it has deferred due times.

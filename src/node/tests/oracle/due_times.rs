@@ -280,8 +280,10 @@ impl Oracle {
             }
             let job = self.state.job(*id).cloned().expect("it is restored");
             // A pause keeps what it has deferred, unless the job gets another schedule.
-            let is_same = |old: &Job| !old.facts.disabled && old.timing == job.timing;
+            let is_same = |old: &Job| old.timing == job.timing;
+            let stays_disabled = old.is_some_and(|old| old.facts.disabled && job.facts.disabled);
             let decided = match self.state.paused() {
+                _ if stays_disabled && old.is_some_and(is_same) => job.decided_until,
                 Some(pause) if pause.defers() && old.is_some_and(is_same) => pause.since.min(now),
                 Some(_) | None => now,
             };

@@ -435,12 +435,17 @@ impl State {
         }
         let decided_in_backup = definition.mark;
         let start = definition.timing.starts.map(|starts| starts.plus(-1));
-        // A deployment during a pause must not drop the due times that the pause defers.
-        let keeps_due_times = self.paused().is_some_and(Paused::defers)
-            && stored.is_some_and(|job| !job.facts.disabled && !has_other_timing(job));
-        let floor = if keeps_due_times { self.owed_until(now) } else { now };
-        definition.mark =
-            [Some(floor), definition.mark, start, decided].into_iter().flatten().max();
+        // A deployment must not drop the due times that a pause has deferred. What passes while the
+        // job is disabled is left out by the mark of the change that enables it.
+        let mut floor = Some(now);
+        if let Some(job) = stored.filter(|job| !has_other_timing(job)) {
+            if job.facts.disabled && definition.facts.disabled && self.has_steps(index) {
+                floor = None;
+            } else if self.paused().is_some_and(Paused::defers) {
+                floor = Some(self.owed_until(now));
+            }
+        }
+        definition.mark = [floor, definition.mark, start, decided].into_iter().flatten().max();
         let audited = self.audited_put(&name, &definition.spec, definition.facts.disabled);
         let id = self.put_job_as(new, Rc::clone(&name), definition, index, wall);
         self.add_audit(audited, index, wall);

@@ -257,7 +257,15 @@ fn a_barrier_is_missed_if_the_host_that_has_stopped_it_is_removed() {
 fn a_due_time_in_a_pause_outlasts_a_suspension_in_which_the_job_is_not_due() {
     let [pause, unpause, disable, enable] =
         ["/v1/pause", "/v1/unpause", "/v1/jobs/a/disable", "/v1/jobs/a/enable"].map(Post);
+    let apply = |disabled: bool| Store(json!([first("SSS", json!({"disabled": disabled}))]));
+    let [apply_off, apply_on] = [true, false].map(apply);
+    let deployment =
+        [(30, &pause), (70, &disable), (72, &apply_off), (80, &enable), (100, &unpause)];
+    let deployment = deployment.map(|(second, act)| (second, act.clone()));
+    check(&[first("", json!({}))], &deployment, "a4@10 a5@10 a6@10", "");
     for (acts, wanted) in [
+        ([(30, &pause), (70, &apply_off), (80, &apply_on), (100, &unpause)], "a4@10 a5@10 a6@10"),
+        ([(30, &pause), (50, &apply_off), (80, &apply_on), (100, &unpause)], ""),
         ([(30, &pause), (70, &disable), (80, &enable), (100, &unpause)], "a4@10 a5@10 a6@10"),
         ([(30, &pause), (70, &disable), (80, &unpause), (100, &enable)], "a4@10 a5@10 a6@10"),
         ([(30, &pause), (50, &disable), (80, &enable), (100, &unpause)], ""),
