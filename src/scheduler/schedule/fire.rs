@@ -284,7 +284,11 @@ fn repeated_due_time<'a>(
         let due = state.missed_follow_up(job, origin.due)?;
         return if origin.is_missed || due.is_open() || due.is_done() { None } else { Some(due) };
     };
-    let due = job.due_time_after(step.original, origin.due)?;
+    let mut due = job.due_time_after(step.original, origin.due);
+    if due.is_none() && job.runs_on_parent() {
+        due = job.due_time_of_former_parent(origin.due);
+    }
+    let due = due?;
     // A run on a further node would take the place of another node's failure.
     let nodes: BTreeSet<NodeId> = due.executions().map(|execution| execution.run.node).collect();
     let has_fixed_nodes = job.runs_on_parent() && state.job_for_all_nodes_above(job).is_some();

@@ -103,7 +103,7 @@ impl Oracle {
             });
             let is_too_late = spec.run_on == RunOn::Parent
                 && self.claimed[&run.group].runs_on_each()
-                && !has_seen_success;
+                && (!has_seen_success || self.has_followed_former_parent(&child.name, run.group));
             if may_run
                 && !is_too_late
                 && spec.parent_on != ParentOn::Failure
@@ -114,6 +114,24 @@ impl Oracle {
                 assert!(has_fire, "{}: it gets no fire after the success of {run}", child.name);
             }
         }
+    }
+
+    /// A job that leaves its parent and comes back is a new child to the runs that have ended.
+    pub(super) fn forget_former_children(&mut self) {
+        self.chains.children_then.retain(|(run, child)| {
+            let parent = self.claimed[&run.group].name.as_str();
+            self.state.job(*child).is_some_and(|child| &*child.timing.parent == parent)
+        });
+    }
+
+    /// Whether `child` has had a fire from another parent for the time that `fire` passes on.
+    fn has_followed_former_parent(&self, child: &str, fire: Index) -> bool {
+        let Some(times) = self.chains.dues.get(&fire) else { return false };
+        self.chains.followed.keys().any(|own| {
+            self.claimed[own].name == child
+                && self.claimed[own].parent_job != self.claimed[&fire].name
+                && self.chains.dues[own].iter().any(|time| times.contains(time))
+        })
     }
 
     /// Checks the due time and the nodes that `claim` has from its parent.
@@ -146,9 +164,10 @@ impl Oracle {
                 member.work && member.state == MemberState::Registered && spec.tags.is_empty()
             });
             // A host that had gone on before the job became a child does not follow.
+            let is_in_time = self.chains.children_then.contains(&(*run, claim.job))
+                && !self.has_followed_former_parent(&spec.name, run.group);
             let is_owed = self.ended[run].end == FinalState::Succeeded
-                && (self.chains.children_then.contains(&(*run, claim.job))
-                    || !self.claimed[&run.group].runs_on_each());
+                && (is_in_time || !self.claimed[&run.group].runs_on_each());
             assert!(!may_run || !is_owed || claim.targets.contains(&run.node), "{claim:?}");
         }
     }
@@ -157,6 +176,7 @@ impl Oracle {
     pub(super) fn turn_after(&self, claim: &Claim, origin: &Origin) -> Turn {
         match &origin.step {
             Some(step) if claim.parent != Some(step.fire) => Turn::OfNode,
+            Some(_) if origin.kind == FireKind::AfterRerun => Turn::OfNode,
             Some(step) if self.turn_of[&step.fire] == Turn::Rerun => Turn::OfNode,
             Some(step) => self.turn_of[&step.fire],
             None => match origin.kind {

@@ -61,6 +61,7 @@ impl Oracle {
             for &run in unfinished {
                 self.withdraw_if_moved(run, wall);
             }
+            self.forget_former_children();
         }
         for (run, id) in self.state.open_runs() {
             let is_held =

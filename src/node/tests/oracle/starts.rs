@@ -111,7 +111,7 @@ impl Oracle {
                 self.ended.insert(ended.execution.id(), ended.ending);
             }
             // The simulation of steps checks when a roll stops, and what a new parent takes over.
-            let is_taken_over = ended.ending.reason == Some(Reason::Edited)
+            let is_taken_over = ended.ending.parent_result() == Some(ParentResult::Missed)
                 && self.starts.waiting.contains_key(&ended.execution.id())
                 && self.state.job(ended.job).is_some_and(|job| {
                     let mut former = self.specs_of(ended.execution.id());

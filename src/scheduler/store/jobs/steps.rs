@@ -97,6 +97,25 @@ impl Job {
         })
     }
 
+    /// The record that has given this child its parent.
+    fn linked(&self) -> Index {
+        let former = self.revisions().iter().rfind(|it| it.timing.parent != self.timing.parent);
+        former.map_or(Index(self.id.0), |revision| revision.index)
+    }
+
+    /// The due time that this child has got from a former parent in the chain of `parent_due`.
+    pub fn due_time_of_former_parent(&self, parent_due: Wall) -> Option<DueTime<'_>> {
+        let linked = self.linked();
+        if linked.0 == self.id.0 {
+            return None;
+        }
+        self.due_times().find(|due| {
+            due.trigger() == FireTrigger::Parent
+                && due.first_execution().is_some_and(|first| first.group < linked)
+                && self.parent_due_of(due) == Some(parent_due)
+        })
+    }
+
     /// What has first decided the due time of the fire `group`.
     pub(in crate::store) fn original_of_fire(&self, group: Index) -> Original {
         self.repeat_of(group).map_or(Original::Fire(group), |repeat| repeat.original)
@@ -408,7 +427,8 @@ impl State {
     }
 
     /// Skips the runs of the job `id` that wait for its former parent, on the nodes on which a job
-    /// above its new one is unfinished. The new chain brings these runs again.
+    /// above its new one is unfinished. The new chain brings these runs again, as it would after a
+    /// missed step, so that a barrier below them goes on waiting.
     pub(in crate::store) fn leave_former_parent(&mut self, id: JobId, index: Index, wall: Wall) {
         let Some(job) = self.job(id) else { return };
         let above = self.ancestors(job).flat_map(Job::open_fires).flat_map(Fire::unfinished);
@@ -418,7 +438,7 @@ impl State {
             let waiting = fire.runs.iter().filter(|it| it.awaits_parent());
             runs.extend(waiting.filter(|it| coming.contains(&it.node)).map(|it| fire.run_id(it)));
         }
-        let skipped = Ending::decided(FinalState::Skipped, Reason::Edited, wall);
+        let skipped = Ending::after_parent(ParentResult::Missed, wall);
         self.end_queued(runs, skipped, index, wall);
     }
 
@@ -530,24 +550,34 @@ fn origin_of(job: &Job, fire: &Fire, progress: &Progress) -> Origin {
     }
 }
 
-/// `whole` without the nodes on which `fire` had ended before `child` got its parent. The chain has
-/// gone on there in its former shape.
+/// `whole` without the nodes on which the chain has gone on in a former shape: `fire` had ended
+/// there before `child` got its parent, or `child` has had its run there from another parent.
 fn since_link(child: &Job, fire: &Fire, whole: &Origin) -> Origin {
     let mut origin = whole.clone();
-    let former = child.revisions().iter().rfind(|it| it.timing.parent != child.timing.parent);
-    let linked = former.map_or(Index(child.id.0), |revision| revision.index);
-    if !fire.per_node || linked < fire.group {
+    if !fire.per_node {
         return origin;
     }
-    let mut earlier = BTreeSet::new();
-    for run in &fire.runs {
-        if !run.retried && !fire.is_unfinished(run) && run.record < linked {
-            earlier.insert(run.node);
+    let linked = child.linked();
+    let mut passed = BTreeSet::new();
+    for execution in fire.executions().filter(|it| it.end_record() < linked) {
+        if !execution.run.retried && !fire.is_unfinished(&execution.run) {
+            passed.insert(execution.run.node);
         }
     }
-    origin.nodes.retain(|node| !earlier.contains(node));
+    if !whole.kind.is_serial()
+        && let Some(former) = child.due_time_of_former_parent(whole.due)
+    {
+        // The other nodes complete that due time, so that a barrier sees all results together.
+        origin.kind = FireKind::AfterRerun;
+        for execution in former.executions() {
+            if execution.run.outcome().is_none_or(|ending| ending.parent_result().is_none()) {
+                passed.insert(execution.run.node);
+            }
+        }
+    }
+    origin.nodes.retain(|node| !passed.contains(node));
     if let Some(step) = &mut origin.step {
-        step.results.retain(|(node, _)| !earlier.contains(node));
+        step.results.retain(|(node, _)| !passed.contains(node));
     }
     origin
 }

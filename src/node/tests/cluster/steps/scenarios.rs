@@ -234,7 +234,22 @@ fn a_chain_that_is_changed_under_way_runs_each_step_once_on_each_host() {
     check(&jobs, &[away.clone(), (100, both)], &format!("{early} b6@13 v6@14 c6@15"), "");
     let renamed = [away.clone(), below("u", "a"), below("c", "u"), (100, Remove("/v1/jobs/b"))];
     check(&jobs, &renamed, &format!("{early} u6@13 c6@14"), "");
-    check(&jobs, &[away, below("c", "a")], &format!("{early} b6@13 c6@13"), "");
+    check(&jobs, &[away.clone(), below("c", "a")], &format!("{early} b6@13 c6@13"), "");
+    let swapped = [(85, Store(child("c", "a", "", EACH))), (85, Store(child("b", "c", "", EACH)))];
+    check(&jobs, &swapped, &format!("{FIRST_NIGHT} b4@7 b5@7 b6@7 c4@8 c5@8 c6@8"), "");
+
+    let mut report = child("r", "c", "", BARRIER);
+    report["tags"] = json!({"node": "n4"});
+    let mut jobs = [&jobs[..], &[report]].concat();
+    for (acts, rest) in
+        [(&inserted[..], "b6@13 v6@14 c6@15 r4@16"), (&renamed, "u6@13 c6@14 r4@15")]
+    {
+        let history = check(&jobs, acts, &format!("{early} {rest}"), "");
+        assert!(!history.fleet.messages().iter().any(|it| it.names("r")), "{acts:?}");
+    }
+    jobs[2] = child("c", "b", "FSS", EACH);
+    let inserted = [away, below("v", "a"), below("b", "v")];
+    check(&jobs, &inserted, &format!("{early} v6@13 b6@14 c6@15"), "c4");
 }
 
 #[test]
