@@ -212,7 +212,7 @@ impl Oracle {
         let origin = self.chains.origins.get(&(child, end));
         let Some(Origin { is_missed: false, step: Some(step), .. }) = origin else { return true };
         if spec.run_on != RunOn::Parent {
-            return self.starts_barrier(spec, step);
+            return ParentResult::start_barrier(&step.results, spec.parent_on);
         }
         step.results.iter().any(|(_, result)| result.starts(spec.parent_on))
     }
