@@ -206,15 +206,19 @@ impl Oracle {
         if starts { Signal::Start } else { Signal::Stop }
     }
 
-    /// Whether the pending fire `end` of a child with this `spec` is more than the record that its
-    /// parent has not started it.
-    pub(super) fn has_work(&self, spec: &Spec, child: JobId, end: Index) -> bool {
+    /// Whether the pending fire `end` of a child, whose definition changes from `old` to `spec`, is
+    /// more than the record that its parent has not started it.
+    pub(super) fn has_work(&self, old: &Spec, spec: &Spec, child: JobId, end: Index) -> bool {
         let origin = self.chains.origins.get(&(child, end));
         let Some(Origin { is_missed: false, step: Some(step), .. }) = origin else { return true };
-        if spec.run_on != RunOn::Parent {
-            return ParentResult::start_barrier(&step.results, spec.parent_on);
+        if spec.run_on == RunOn::Parent {
+            step.results.iter().any(|(_, result)| result.starts(spec.parent_on))
+        } else if old.run_on == RunOn::Parent {
+            // A job that followed each host has got its fire before the parent had ended.
+            ParentResult::start_barrier(&step.results, spec.parent_on)
+        } else {
+            self.starts_barrier(spec, step)
         }
-        step.results.iter().any(|(_, result)| result.starts(spec.parent_on))
     }
 
     /// Whether the release of `run`, which has waited for its parent, has skipped it for that.

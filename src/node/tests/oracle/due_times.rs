@@ -228,7 +228,7 @@ impl Oracle {
         if put.facts.disabled || spec.parent_job.is_empty() {
             // The end of a parent's run may have been recorded after the decisions for the edit.
             let is_owed =
-                |&&(id, end): &&(JobId, Index)| id == job.id && self.has_work(&spec, id, end);
+                |&&(id, end): &&(JobId, Index)| id == job.id && self.has_work(&old, &spec, id, end);
             let mut owed = self.chains.pending.keys().filter(is_owed).count() as u64;
             owed += u64::from(is_late);
             self.edits.misses = Some((job.id, job.counts().missed_count + owed));
