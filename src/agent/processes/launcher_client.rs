@@ -495,6 +495,11 @@ mod tests {
         Mono(1_000_000_000 + ms * 1_000_000)
     }
 
+    /// Closing is not enough: a child that another test has forked holds a copy until its `exec`.
+    fn hang_up(stream: &std::os::unix::net::UnixStream) {
+        stream.shutdown(std::net::Shutdown::Both).unwrap();
+    }
+
     /// A launcher of another version, which stays as long as it has runs, closes each connection.
     #[test]
     fn a_launcher_that_hangs_up_is_contacted_again_after_a_pause() {
@@ -507,7 +512,7 @@ mod tests {
             link.tend(poll.registry(), now);
             if link.connection.is_some() {
                 asked += 1;
-                drop(listener.accept().unwrap());
+                hang_up(&listener.accept().unwrap().0);
                 let mut events = Vec::new();
                 assert!(!link.read(&mut events));
                 assert_eq!(events, [LauncherEvent::Gone]);
@@ -537,7 +542,7 @@ mod tests {
                     protocol::encode_answer(&mismatch, &mut reply);
                     stream.write_all(&reply).unwrap();
                 }
-                drop(stream);
+                hang_up(&stream);
                 link.read(&mut Vec::new());
                 assert_eq!(link.logged_error.is_some(), launcher != 8);
             }
@@ -570,7 +575,7 @@ mod tests {
         assert_eq!(link.take_reads(), []);
         reply(&mut link, protocol::LauncherReply::Flushed(2));
         assert_eq!(link.take_reads(), [read(0, 0), read(1, 0)]);
-        drop(stream);
+        hang_up(&stream);
         link.read(&mut Vec::new());
         assert_eq!(link.take_reads(), Vec::from_iter((2..limit).map(|number| read(number, 0))));
     }
