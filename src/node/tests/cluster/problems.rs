@@ -613,7 +613,7 @@ fn live_through_changes(seed: u64) {
         }
         assert_eq!(found, wanted, "seed {seed}, step {step}");
     }
-    world.pass(70 * SECOND);
+    world.pass(NOTIFIED_WITHIN);
     let told = told(&world);
     for kinds in &told {
         let alternates = kinds.iter().zip([Failure, Recovery].iter().cycle()).all(|(a, b)| a == b);
