@@ -35,9 +35,13 @@ impl Job {
     /// The latest time up to `now` until which the job is known to have been decided before the
     /// clock was set back. `None` unless that is later than its `decided_until`.
     ///
-    /// A mark after `now` is ignored, because it may come from a clock that was far ahead.
+    /// A mark after `now` is ignored, because it may come from a clock that was far ahead. So is the
+    /// end of a skip that was recorded after `now`.
     pub fn decided_before_step(&self, now: Second) -> Option<Second> {
         let marks = self.former_marks.as_ref()?.marks.iter().map(|mark| mark.decided_until);
+        let is_premature =
+            |at| self.skips().any(|it| it.skip.until == at && it.wall.second() > now);
+        let marks = marks.filter(|&at| !is_premature(at));
         let known = marks.chain(self.claimed_due_times()).chain([self.created.second()]);
         known.filter(|at| self.decided_until < *at && *at <= now).max()
     }

@@ -152,6 +152,7 @@ fn the_books_balance_in_rare_cases_with_an_operator() {
         (6_468, "a drained node misses two backfills, and another node's miss is sent in between"),
         (10_599, "a child is disabled in a pause, in which its parent has not succeeded"),
         (10_695, "a job is acknowledged between the attempts of an overdue run"),
+        (1_182_874_967, "a clock that was ahead has missed a one-off time, which a pause defers"),
         (1_696_740_485, "the clock steps past an offset, and the next due time is caught up"),
         (1_768_609_247, "a parent is replaced while its agent is away, and fails by itself"),
         (1_992_155_426, "a job is acknowledged while its run is open on a node that has crashed"),
