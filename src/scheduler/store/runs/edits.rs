@@ -79,10 +79,12 @@ impl State {
 
     /// Lets the held runs of the job `id` wait for their place, or gives it to them.
     fn end_holds(&mut self, id: JobId, index: Index, wall: Wall) {
-        let mut held = self.queued_runs_of(id);
-        held.retain(|&run| self.queue_of(run) == Some(Queue::Held));
         let mut others = Vec::new();
-        for run in held {
+        for run in self.queued_runs_of(id) {
+            // A run that is missed stops its roll, which ends the other held runs.
+            if self.queue_of(run) != Some(Queue::Held) {
+                continue;
+            }
             let is_forbidden = self.job(id).is_some_and(|job| job.facts.overlap == Overlap::Forbid);
             if !is_forbidden || self.fire_of(id, run).0.kind != FireKind::Ordinary {
                 others.push(run);
@@ -95,7 +97,9 @@ impl State {
             }
         }
         for run in others {
-            self.requeue(id, run, RunState::Queued(Queue::Job), wall);
+            if self.is_queued(run) {
+                self.requeue(id, run, RunState::Queued(Queue::Job), wall);
+            }
         }
     }
 

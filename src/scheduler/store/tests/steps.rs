@@ -17,11 +17,7 @@ fn random_steps_and_turns_keep_the_invariants_and_come_to_an_end() {
     for seed in seeds.iter() {
         println!("STEP_SEED={seed}");
         let mut rng = Rng::new(seed);
-        let mut world = World::default();
-        world.line("vote 1");
-        for number in 1..=NODES {
-            world.line(&format!("node {number} n{number}"));
-        }
+        let mut world = with_nodes();
         for number in 0..JOBS {
             world.apply(any_job(&mut rng, number));
         }
@@ -46,10 +42,51 @@ fn random_steps_and_turns_keep_the_invariants_and_come_to_an_end() {
             assert!(!matches!(change, StateChange::Void(_)), "{record:?} is void");
         }
         assert_eq!(world.state.open_runs().len(), 0, "runs wait for ever");
+        assert_eq!(world.state.chained().count(), 0, "pending fires wait for ever");
     }
     if seeds.has_all_fixed() {
         assert!(waits["parent"] > 5_000 && waits["turn"] > 5_000, "{waits:?}");
     }
+}
+
+#[test]
+fn a_held_run_whose_place_is_taken_stops_its_roll_when_the_job_is_enabled() {
+    let mut rng = Rng::new(1);
+    let mut world = with_nodes();
+    let define = |rolling, disabled| {
+        let spec =
+            Spec { name: "a".into(), run_on: RunOn::All, rolling, disabled, ..Spec::default() };
+        let facts = Facts { overlap: Overlap::Forbid, keep: 100, ..Facts::default() };
+        job_put(&spec, facts)
+    };
+    world.apply(define(2, false));
+    let mut start = |world: &mut World| {
+        let job = world.state.job_named("a").unwrap();
+        world.apply(Record::Claim(claim(&mut rng, &world.state, job)));
+    };
+    start(&mut world);
+    let roll = Vec::from_iter(world.state.open_runs().map(|(run, _)| run));
+    world.apply(define(0, true));
+    for &run in &roll[..2] {
+        world.apply(Record::Release(run));
+        assert_eq!(world.state.queue_of(run), Some(Queue::Held));
+    }
+    start(&mut world);
+    world.apply(define(0, false));
+    let job = world.state.job_named("a").unwrap();
+    for run in roll {
+        let ending = job.execution(run).and_then(|it| it.run.outcome());
+        assert_eq!(ending.map(|it| it.end), Some(FinalState::Missed), "{run}");
+    }
+}
+
+fn with_nodes() -> World {
+    let mut world = World::default();
+    world.line("vote 1");
+    for number in 1..=NODES {
+        world.line(&format!("node {number} n{number}"));
+    }
+    world
 }
 
 /// Each job may run after one with a lower number.
@@ -70,18 +107,22 @@ fn any_job(rng: &mut Rng, number: u64) -> Record {
     }
     spec.disabled = rng.chance(1, 8);
     spec.lock = any(rng, &["", "", "disk"]).into();
+    let facts = Facts {
+        overlap,
+        keep: any(rng, &[0, 2, 100]),
+        retries: any(rng, &[0, 0, 1]),
+        ends: EndRules::new(rng.chance(1, 3), false),
+        ..Facts::default()
+    };
+    job_put(&spec, facts)
+}
+
+fn job_put(spec: &Spec, facts: Facts) -> Record {
     Record::JobPut(JobPut {
         name: spec.name.clone(),
         spec: spec.to_bytes(),
         timing: JobTiming { parent: spec.parent_job.clone(), ..timing("minute") },
-        facts: Facts {
-            disabled: spec.disabled,
-            overlap,
-            per_node: spec.runs_on_each(),
-            keep: any(rng, &[0, 2, 100]),
-            retries: any(rng, &[0, 0, 1]),
-            ends: EndRules::new(rng.chance(1, 3), false),
-        },
+        facts: Facts { disabled: spec.disabled, per_node: spec.runs_on_each(), ..facts },
         mark: None,
         anchor: None,
     })
