@@ -34,9 +34,8 @@ pub(crate) fn has_step(state: &State, job: &Job) -> bool {
     origins.any(|origin| origin.step.is_some() && origin.starts_now(job))
 }
 
-/// The mark that `spec` needs if it enables its job in a pause, where a restore moves no mark.
+/// The mark that `spec` needs if it enables its job. A restore moves no mark of a disabled job.
 pub(crate) fn mark_of_enabling(view: &ApiView<'_>, spec: &Spec) -> Option<Second> {
-    view.state.paused()?;
     let job = view.state.job_named(&spec.name)?;
     let now = view.now.wall.second();
     let enables = job.facts.disabled && !spec.disabled;

@@ -281,9 +281,18 @@ impl Oracle {
             let job = self.state.job(*id).cloned().expect("it is restored");
             // A pause keeps what it has deferred, unless the job gets another schedule.
             let is_same = |old: &Job| old.timing == job.timing;
-            let stays_disabled = old.is_some_and(|old| old.facts.disabled && job.facts.disabled);
+            let was_disabled = old.is_some_and(|old| old.facts.disabled);
+            if job.facts.disabled && !was_disabled {
+                self.edits.disabled_at.insert(*id, now);
+            }
+            // An enable may leave due times undecided if the job was enabled at each of them.
+            let mut may_stay = was_disabled && job.facts.disabled;
+            if was_disabled && let Some(&since) = self.edits.disabled_at.get(id) {
+                let spec = Spec::from_bytes(&job.spec).unwrap();
+                may_stay |= self.next(&job, &spec, since).is_none_or(|due| due > now);
+            }
             let decided = match self.state.paused() {
-                _ if stays_disabled && old.is_some_and(is_same) => job.decided_until,
+                _ if may_stay && old.is_some_and(is_same) => job.decided_until,
                 Some(pause) if pause.defers() && old.is_some_and(is_same) => pause.since.min(now),
                 Some(_) | None => now,
             };

@@ -439,7 +439,7 @@ impl State {
         // job is disabled is left out by the mark of the change that enables it.
         let mut floor = Some(now);
         if let Some(job) = stored.filter(|job| !has_other_timing(job)) {
-            if job.facts.disabled && definition.facts.disabled && self.has_steps(index) {
+            if job.facts.disabled && self.has_steps(index) {
                 floor = None;
             } else if self.paused().is_some_and(Paused::defers) {
                 floor = Some(self.owed_until(now));

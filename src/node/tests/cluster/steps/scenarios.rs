@@ -280,7 +280,9 @@ fn a_due_time_in_a_pause_outlasts_a_suspension_in_which_the_job_is_not_due() {
     check(&[first("", json!({}))], &deployment, "a4@10 a5@10 a6@10", "");
     for (acts, wanted) in [
         ([(30, &pause), (70, &apply_off), (80, &apply_on), (100, &unpause)], "a4@10 a5@10 a6@10"),
+        ([(30, &pause), (70, &apply_off), (80, &unpause), (100, &apply_on)], "a4@10 a5@10 a6@10"),
         ([(30, &pause), (50, &apply_off), (80, &apply_on), (100, &unpause)], ""),
+        ([(30, &pause), (50, &apply_off), (55, &unpause), (100, &apply_on)], ""),
         ([(30, &pause), (70, &disable), (80, &enable), (100, &unpause)], "a4@10 a5@10 a6@10"),
         ([(30, &pause), (70, &disable), (80, &unpause), (100, &enable)], "a4@10 a5@10 a6@10"),
         ([(30, &pause), (50, &disable), (80, &enable), (100, &unpause)], ""),
