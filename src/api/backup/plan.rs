@@ -162,7 +162,7 @@ impl RestorePlan {
     }
 
     /// Gives a definition from a file that does not have the key `disabled` the suspension of the
-    /// stored job, unless that was the work of such a key. Returns whether it did.
+    /// stored or pruned job, unless that was the work of such a key. Returns whether it did.
     pub(super) fn keep_suspension(
         &mut self,
         view: &ApiView<'_>,
@@ -173,7 +173,8 @@ impl RestorePlan {
             return false;
         }
         let name = value("name").and_then(|(_, name)| name.as_str());
-        let job = name.and_then(|name| view.state.job_named(name));
+        let Some(name) = name else { return false };
+        let job = view.state.job_named(name).or_else(|| self.pruned_job(view, name));
         let Some(job) = job.filter(|job| self.editor.scope.contains(job)) else { return false };
         // A suspension that begins or ends before the commit must not be undone.
         self.depend_on(view, &job.name);
@@ -185,6 +186,14 @@ impl RestorePlan {
             object.insert(field.key.into(), stored.remove(field.key).unwrap_or_default());
         }
         true
+    }
+
+    /// The deleted job of the set that has this `name`, unless its suspension would be over.
+    fn pruned_job<'a>(&self, view: &ApiView<'a>, name: &str) -> Option<&'a Job> {
+        let set = self.set.as_ref()?;
+        let job = view.state.deleted_namesake(name, view.now.wall)?;
+        let is_over = job.disabled_until().is_some_and(|until| until <= view.now.wall.second());
+        if !is_over && set_of(&job.spec).as_ref() == Some(set) { Some(job) } else { None }
     }
 
     /// Whether `object` is the job of a file, which is passed over. Among the definitions that a

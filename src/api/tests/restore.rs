@@ -59,6 +59,22 @@ fn only_an_apply_that_does_not_name_disabled_keeps_a_suspension() {
 }
 
 #[test]
+fn a_pruned_job_comes_back_to_its_set_with_its_suspension() {
+    for (set, is_kept) in [("git", true), ("other", false)] {
+        let mut world = why::world();
+        let both = format!("[{},{}]", job("a"), job("b"));
+        restore(&mut world, "/v1/restore?apply&set=git", &both);
+        world.talk(&[("POST /v1/jobs/a/disable", "200")]);
+        restore(&mut world, "/v1/restore?apply&set=git&prune", &format!("[{}]", job("b")));
+        assert!(world.state.job_named("a").is_none());
+        let target = format!("/v1/restore?apply&set={set}");
+        let text = body_text(&restore(&mut world, &target, &format!("[{}]", job("a"))));
+        let is_disabled = world.state.job_named("a").expect(&text).facts.disabled;
+        assert_eq!((text.contains("keeps the"), is_disabled), (is_kept, is_kept), "{text}");
+    }
+}
+
+#[test]
 fn an_apply_fails_if_its_job_is_disabled_before_the_commit() {
     let mut world = why::world();
     restore(&mut world, "/v1/restore?apply", &format!("[{}]", job("a")));

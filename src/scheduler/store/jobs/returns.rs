@@ -229,6 +229,11 @@ impl State {
         newest_first.filter(move |job| remembers && is_deleted_within(job, RETURNS_WITHIN, wall))
     }
 
+    /// The newest deleted job with this `name`, if it may still be continued at `wall`.
+    pub fn deleted_namesake(&self, name: &str, wall: Wall) -> Option<&Job> {
+        self.returnable_jobs(wall).find(|former| *former.name == *name)
+    }
+
     /// Whether a file defines the deleted job `id` again, so that the ends of its open runs still
     /// start the children of that name.
     pub(in crate::store) fn has_returned(&self, id: JobId) -> bool {
@@ -273,7 +278,7 @@ impl State {
         let Some(source) = job.source() else { return };
         let is_silenced = |job: &Job| job.silences().unended(wall).next().is_some();
         // Only the last case needs the comparison with each deleted job, which is slow.
-        let namesake = self.returnable_jobs(wall).find(|former| former.name == job.name);
+        let namesake = self.deleted_namesake(&job.name, wall);
         let former = match namesake.filter(|former| former.awaited_file()) {
             Some(former) if former.source().is_some_and(|it| it.node == source.node) => former,
             _ if !self.returnable_jobs(wall).any(is_silenced) => return,
