@@ -388,7 +388,7 @@ pub(super) fn has_undecided_due_times(view: View<'_>) -> bool {
     view.scheduler.is_waiting()
         || view.scheduler.next_alarm().is_some_and(|due| due <= now)
         || view.scheduler.is_behind()
-        || (view.state().chained().next().is_some() && view.state().paused().is_none())
+        || (view.state().has_claimable_fire() && view.state().paused().is_none())
 }
 
 /// Prevents an edit from making decided due times due again after the clock was set back a

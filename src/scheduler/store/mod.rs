@@ -251,8 +251,8 @@ impl State {
     /// time; [`State::check`] has the others.
     fn complete_record(&mut self, change: &StateChange, index: Index, wall: Wall) {
         assert_eq!(index, self.applying(), "invariant: applied records have consecutive indexes");
-        for id in std::mem::take(&mut self.events.relinked) {
-            self.leave_former_parent(id, index, wall);
+        for relink in std::mem::take(&mut self.events.relinks) {
+            self.settle_relink(relink, index, wall);
         }
         self.grant_locks(wall);
         self.complete_incidents(wall);

@@ -101,9 +101,13 @@ impl Oracle {
                     && ending.end == FinalState::Succeeded
                     && self.chains.children_then.contains(&(*other, child.id))
             });
-            let is_too_late = spec.run_on == RunOn::Parent
-                && self.claimed[&run.group].runs_on_each()
-                && (!has_seen_success || self.has_followed_former_parent(&child.name, run.group));
+            let has_followed = self.has_followed_former_parent(&child.name, run.group);
+            let is_too_late = match spec.run_on {
+                RunOn::Parent => {
+                    self.claimed[&run.group].runs_on_each() && (!has_seen_success || has_followed)
+                }
+                _ => has_followed,
+            };
             if may_run
                 && !is_too_late
                 && spec.parent_on != ParentOn::Failure
@@ -127,9 +131,9 @@ impl Oracle {
     /// Whether `child` has had a fire from another parent for the time that `fire` passes on.
     fn has_followed_former_parent(&self, child: &str, fire: Index) -> bool {
         let Some(times) = self.chains.dues.get(&fire) else { return false };
-        self.chains.followed.keys().any(|own| {
+        self.chains.followed.iter().any(|(own, followed)| {
             self.claimed[own].name == child
-                && self.claimed[own].parent_job != self.claimed[&fire].name
+                && self.claimed[followed].name != self.claimed[&fire].name
                 && self.chains.dues[own].iter().any(|time| times.contains(time))
         })
     }

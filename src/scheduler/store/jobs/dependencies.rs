@@ -185,6 +185,14 @@ impl State {
         self.chains.owed()
     }
 
+    /// Whether a pending fire needs only the decision of the leader.
+    pub fn has_claimable_fire(&self) -> bool {
+        self.chained().any(|(id, end)| match (self.job(id), self.origin(id, end)) {
+            (Some(child), Some(origin)) => origin.is_ready_for(child),
+            (None, _) | (_, None) => true,
+        })
+    }
+
     /// The pending fires of the job: the records that ended the parent's fires, in order.
     pub fn chained_of(&self, id: JobId) -> impl ExactSizeIterator<Item = Index> + '_ {
         static NONE: VecDeque<Index> = VecDeque::new();

@@ -2,6 +2,7 @@
 //!
 //! `facts` is what the state knows of a definition. `dependencies` links parents and children,
 //! `steps` passes results from one to the other, and `origins` says which due time a child follows.
+//! `relinks` finishes a due time whose chain is changed.
 //! `revisions` keeps former schedules, and `versions` former definitions.
 //! `controls` has the `silences` and the rerun skips of a job. `restore`
 //! replaces many jobs at once, and `returns` continues a job whose file was absent. `sets` finds
@@ -16,6 +17,7 @@ pub(super) mod facts;
 pub(super) mod marks;
 pub(super) mod one_offs;
 pub(super) mod origins;
+pub(super) mod relinks;
 pub(super) mod restore;
 pub(super) mod returns;
 pub(super) mod revisions;
@@ -550,6 +552,7 @@ impl State {
         self.save_before(id);
         self.keep_version(id, &spec);
         self.end_silences_of_former_user(id, &spec, wall);
+        self.note_relink(id, &timing.parent);
         let has_outcomes = self.supports(Feature::Outcomes);
         let Some(job) = self.jobs.get_mut(&id) else { unreachable!("every name belongs to a job") };
         self.expiries.remove(job);
@@ -573,7 +576,6 @@ impl State {
             past.history.trim(usize::from(job.facts.keep), has_outcomes);
         }
         if before.parent != job.timing.parent {
-            self.events.relinked.push(id);
             self.chains.unlink(id, &before.parent);
             self.chains.link(id, &job.timing.parent);
         }

@@ -58,8 +58,8 @@ impl Origin {
         !self.is_missed && self.starts_nothing(child)
     }
 
-    /// Whether the fire of `child` can be claimed. A job that has become a barrier since it got the
-    /// fire waits for all results.
+    /// Whether the fire of `child` can be claimed. A barrier has a fire before all results only
+    /// after an edit, and waits for them.
     pub(crate) fn is_ready_for(&self, child: &Job) -> bool {
         child.runs_on_parent() || self.is_complete()
     }

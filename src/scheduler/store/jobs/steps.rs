@@ -9,7 +9,7 @@
 //! Any other child is a *barrier*: it gets its fire when no fire of the parent's due time is open.
 //! `docs/chains.md` has the rules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::{Second, Wall};
@@ -97,23 +97,9 @@ impl Job {
         })
     }
 
-    /// The record that has given this child its parent.
-    fn linked(&self) -> Index {
-        let former = self.revisions().iter().rfind(|it| it.timing.parent != self.timing.parent);
-        former.map_or(Index(self.id.0), |revision| revision.index)
-    }
-
-    /// The due time that this child has got from a former parent in the chain of `parent_due`.
-    pub fn due_time_of_former_parent(&self, parent_due: Wall) -> Option<DueTime<'_>> {
-        let linked = self.linked();
-        if linked.0 == self.id.0 {
-            return None;
-        }
-        self.due_times().find(|due| {
-            due.trigger() == FireTrigger::Parent
-                && due.first_execution().is_some_and(|first| first.group < linked)
-                && self.parent_due_of(due) == Some(parent_due)
-        })
+    /// The origin of a child that follows each node of the open `fire`.
+    pub(super) fn origin_so_far(&self, fire: &Fire) -> Origin {
+        origin_of(self, fire, &Progress::of(self, fire))
     }
 
     /// What has first decided the due time of the fire `group`.
@@ -167,7 +153,9 @@ impl State {
                 continue;
             }
             let origin = if child.runs_on_parent() {
-                self.origin_for_nodes(child, &since_link(child, fire, &whole), fire.per_node)
+                self.origin_for_nodes(child, &child.origin_since_link(fire, &whole), fire.per_node)
+            } else if child.has_run_after_former_parent(&whole) {
+                None
             } else {
                 closed.as_ref().and_then(|closed| self.origin_for_barrier(child, &whole, closed))
             };
@@ -183,11 +171,24 @@ impl State {
         }
         let group = progress.step.fire;
         for (child, origin) in progress.new_followers {
-            self.give_fire(child, group, &origin, index, wall);
-            let parent = self.job_mut(progress.parent);
-            if let Some(fire) = parent.and_then(|job| job.past_mut().history.fire_mut(group)) {
-                fire.followers.push(child);
-            }
+            self.add_follower(progress.parent, group, child, &origin, index, wall);
+        }
+    }
+
+    /// Gives `child` a fire that follows the fire `group` of `parent`.
+    pub(super) fn add_follower(
+        &mut self,
+        parent: JobId,
+        group: Index,
+        child: JobId,
+        origin: &Origin,
+        index: Index,
+        wall: Wall,
+    ) {
+        self.give_fire(child, group, origin, index, wall);
+        let parent = self.job_mut(parent);
+        if let Some(fire) = parent.and_then(|job| job.past_mut().history.fire_mut(group)) {
+            fire.followers.push(child);
         }
     }
 
@@ -426,22 +427,6 @@ impl State {
         nodes.find(|node| claim.targets.contains(node))
     }
 
-    /// Skips the runs of the job `id` that wait for its former parent, on the nodes on which a job
-    /// above its new one is unfinished. The new chain brings these runs again, as it would after a
-    /// missed step, so that a barrier below them goes on waiting.
-    pub(in crate::store) fn leave_former_parent(&mut self, id: JobId, index: Index, wall: Wall) {
-        let Some(job) = self.job(id) else { return };
-        let above = self.ancestors(job).flat_map(Job::open_fires).flat_map(Fire::unfinished);
-        let coming = BTreeSet::from_iter(above.map(|run| run.node));
-        let mut runs = Vec::new();
-        for fire in job.open_fires() {
-            let waiting = fire.runs.iter().filter(|it| it.awaits_parent());
-            runs.extend(waiting.filter(|it| coming.contains(&it.node)).map(|it| fire.run_id(it)));
-        }
-        let skipped = Ending::after_parent(ParentResult::Missed, wall);
-        self.end_queued(runs, skipped, index, wall);
-    }
-
     /// Lets the barriers below the job `id` miss their newest due time if only a node that was just
     /// removed has stopped it. The incident of that node has ended, so nothing else would alert.
     pub(in crate::store) fn miss_barriers(&mut self, id: JobId, wall: Wall) {
@@ -548,38 +533,6 @@ fn origin_of(job: &Job, fire: &Fire, progress: &Progress) -> Origin {
         is_missed: false,
         step: Some(progress.step.clone()),
     }
-}
-
-/// `whole` without the nodes on which the chain has gone on in a former shape: `fire` had ended
-/// there before `child` got its parent, or `child` has had its run there from another parent.
-fn since_link(child: &Job, fire: &Fire, whole: &Origin) -> Origin {
-    let mut origin = whole.clone();
-    if !fire.per_node {
-        return origin;
-    }
-    let linked = child.linked();
-    let mut passed = BTreeSet::new();
-    for execution in fire.executions().filter(|it| it.end_record() < linked) {
-        if !execution.run.retried && !fire.is_unfinished(&execution.run) {
-            passed.insert(execution.run.node);
-        }
-    }
-    if !whole.kind.is_serial()
-        && let Some(former) = child.due_time_of_former_parent(whole.due)
-    {
-        // The other nodes complete that due time, so that a barrier sees all results together.
-        origin.kind = FireKind::AfterRerun;
-        for execution in former.executions() {
-            if execution.run.outcome().is_none_or(|ending| ending.parent_result().is_none()) {
-                passed.insert(execution.run.node);
-            }
-        }
-    }
-    origin.nodes.retain(|node| !passed.contains(node));
-    if let Some(step) = &mut origin.step {
-        step.results.retain(|(node, _)| !passed.contains(node));
-    }
-    origin
 }
 
 /// A due time of a parent whose last open fire has just ended.

@@ -8,6 +8,7 @@ use bellwether_base::time::Wall;
 
 use super::{Ending, Skip};
 use crate::store::audit::entry::{AuditEvent, Audited};
+use crate::store::jobs::relinks::Relink;
 use crate::store::runs::fires::{Execution, RunState};
 
 /// What a record changed, so that the caller can react to it.
@@ -140,7 +141,7 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) unretried: Vec<RunId>,
     pub(in crate::store) followers: Vec<JobId>,
     /// The jobs that have got another parent, which a restore may store only after them.
-    pub(in crate::store) relinked: Vec<JobId>,
+    pub(in crate::store) relinks: Vec<Relink>,
     pub(in crate::store) changed_incidents: BTreeSet<JobId>,
     pub(in crate::store) unretried_losses: Vec<(JobId, Execution)>,
 }

@@ -121,7 +121,8 @@ fn check(jobs: &[Value], acts: &[(u64, Act)], processes: &str, incidents: &str) 
     assert_eq!(found.join(" "), processes, "{acts:?}");
     let mut open = Vec::new();
     for incident in history.fleet.open_incidents() {
-        open.push(format!("{}{}", text(&incident["job_name"]), &text(&incident["node_name"])[1..]));
+        let host = text(&incident["node_name"]).trim_start_matches('n');
+        open.push(format!("{}{host}", text(&incident["job_name"])));
     }
     open.sort();
     assert_eq!(open.join(" "), incidents, "{acts:?}");
@@ -250,6 +251,44 @@ fn a_chain_that_is_changed_under_way_runs_each_step_once_on_each_host() {
     jobs[2] = child("c", "b", "FSS", EACH);
     let inserted = [away, below("v", "a"), below("b", "v")];
     check(&jobs, &inserted, &format!("{early} v6@13 b6@14 c6@15"), "c4");
+}
+
+#[test]
+fn a_step_that_its_new_chain_has_passed_follows_its_former_parent_or_is_missed() {
+    let report = |parent| {
+        let mut report = child("r", parent, "", BARRIER);
+        report["tags"] = json!({"node": "n4"});
+        report
+    };
+    let each = |name, parent| child(name, parent, "", EACH);
+    let a = first("", json!({"start_deadline": "10m"}));
+    let jobs = [a, each("b", "a"), each("c", "b"), report("c")];
+    let until_b = format!("{FIRST_NIGHT} b4@7 b5@7 b6@7");
+    let until_c = format!("{until_b} c4@8 c5@8 c6@8");
+    let whole = format!("{until_c} r4@9");
+    let at = |second, job| (second, Store(job));
+    let rename_b = [at(75, each("u", "a")), at(75, each("c", "u")), (75, Remove("/v1/jobs/b"))];
+    let rename_c = [at(85, each("v", "b")), at(85, report("v")), (85, Remove("/v1/jobs/c"))];
+    // The second request shows that a barrier which waits holds up no deployment.
+    let applied = [at(82, json!([each("v", "b"), report("v")])), at(83, json!([each("w", "v")]))];
+    for acts in [&rename_b[..], &rename_c, &applied, &[at(75, each("c", "a"))]] {
+        let history = check(&jobs, acts, &whole, "");
+        assert!(history.fleet.messages().is_empty(), "{acts:?}");
+    }
+    // One host is behind, so that both chains pass there.
+    let acts = [(50, Away(6, 70)), at(75, each("c", "a"))];
+    let late = "a4@6 a5@6 b4@7 b5@7 c4@8 c5@8 a6@12 b6@13 c6@14 r4@15";
+    check(&jobs, &acts, late, "");
+    let acts = [&acts[..1], &rename_b].concat();
+    check(&jobs, &acts, &late.replace("b6", "u6"), "");
+    // The former parent has not begun.
+    let history = check(&jobs, &[at(75, report("a"))], &until_c, "r");
+    assert!(history.fleet.messages().iter().any(|it| it.event() == "missed" && it.names("r")));
+    let acts = [at(75, report("a")), (200, Rerun("r", 1))];
+    check(&jobs, &acts, &format!("{until_c} r4@20"), "");
+    // A barrier that has had its run does not run again further down.
+    let early = [&jobs[..3], &[report("a")]].concat();
+    check(&early, &[at(85, report("c"))], &format!("{until_b} r4@7 c4@8 c5@8 c6@8"), "");
 }
 
 #[test]
