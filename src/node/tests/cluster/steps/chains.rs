@@ -372,6 +372,21 @@ impl History {
         }
     }
 
+    /// A new leader cannot know whether a host that is away has got its order. It therefore waits
+    /// until the host is back, and not only for the start deadline.
+    fn end_of_wait_for_absent_host(&self, due: &str) -> i64 {
+        let deadline = ms_of(due) + START_DEADLINE_MS;
+        if !self.failovers.iter().any(|at| (ms_of(due)..deadline).contains(at)) {
+            return deadline;
+        }
+        let mut first_starts = BTreeMap::<&str, i64>::new();
+        for process in self.fleet.processes().filter(|it| started_ms(it) >= ms_of(due)) {
+            let first = first_starts.entry(&process.node).or_insert(i64::MAX);
+            *first = started_ms(process).min(*first);
+        }
+        first_starts.into_values().fold(deadline, i64::max)
+    }
+
     fn check_barrier(&mut self, child: &Child, of_parent: &Events) {
         let due_times = BTreeSet::from_iter(of_parent.keys().map(|(_, due)| due));
         for due in due_times {
@@ -391,7 +406,7 @@ impl History {
             let over = ends.iter().max().copied();
             let mut awaited = over;
             if ends.len() < self.hosts {
-                awaited = awaited.max(Some(ms_of(due) + START_DEADLINE_MS));
+                awaited = awaited.max(Some(self.end_of_wait_for_absent_host(due)));
             }
             // A rerun that is requested while the barrier waits takes the place of a failure.
             let is_replaced = |host: &str, event: &Event| {

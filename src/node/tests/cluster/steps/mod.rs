@@ -178,7 +178,10 @@ impl History {
     fn come_to_rest(&mut self) {
         for _ in 0..500 {
             self.fleet.pass_seconds(8);
-            if self.fleet.is_idle() {
+            let is_idle = self.fleet.is_idle();
+            // No run is open between the end of a parent and the claim of its child.
+            let state = &self.fleet.world.watch.oracle.state;
+            if is_idle && state.chained().next().is_none() && state.open_runs().len() == 0 {
                 return;
             }
         }
