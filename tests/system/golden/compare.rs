@@ -29,7 +29,10 @@ const NO_SHELL: [&str; 2] = [
 #[track_caller]
 pub(crate) fn check(baseline: &Baseline, name: &str, got: &str) {
     let mut wanted = fs::read_to_string(baseline.path(name)).unwrap_or_default();
-    wanted = wanted.replace(NO_SHELL[0], NO_SHELL[1]);
+    let is_released = std::env::var_os("GOLDEN_PROGRAM").is_some();
+    if !is_released {
+        wanted = wanted.replace(NO_SHELL[0], NO_SHELL[1]);
+    }
     wanted = wanted.replace("x-ignored-parameters: http-status\n", "");
     if Path::new("/usr/sbin/sendmail").exists() {
         wanted = wanted.replace(NO_SENDMAIL, "");
