@@ -30,8 +30,9 @@ const SYNCS_US: [&str; 2] = ["1000", "10000"];
 const OPEN_CALLS: usize = 300;
 /// With more, curl does not finish its handshakes in time.
 const CURL_RUNNING_MAX: &str = "--max-running=300";
-/// The setting of a new installation.
+/// The default.
 pub(crate) const LIMIT: &str = "--max-callbacks=32";
+const NO_LIMIT: &str = "--max-callbacks=0";
 const START_DEADLINE: Duration = Duration::from_secs(600);
 const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
@@ -208,7 +209,7 @@ fn open_memory(flags: &[&str]) -> f64 {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = silent.local_addr().expect("it listens");
     let receiver = Receiver::start("https", &format!("proxy_pass http://{address}"));
-    let agent = Agent::builder().args(flags.iter().copied()).start();
+    let agent = Agent::builder().args(flags.iter().copied().chain([NO_LIMIT])).start();
     receiver.schedule(&agent, OPEN_CALLS, "2m");
     silent.set_nonblocking(true).expect("it is ours");
     let mut open = Vec::new();
