@@ -35,8 +35,8 @@ impl Job {
     /// The latest time up to `now` until which the job is known to have been decided before the
     /// clock was set back. `None` unless that is later than its `decided_until`.
     ///
-    /// A mark after `now` is ignored, because it may come from a clock that was far ahead. So is the
-    /// end of a skip that was recorded after `now`.
+    /// A mark after `now` is ignored, because it may come from a clock that was far ahead. So is
+    /// the end of a skip that was recorded after `now`.
     pub fn decided_before_step(&self, now: Second) -> Option<Second> {
         let marks = self.former_marks.as_ref()?.marks.iter().map(|mark| mark.decided_until);
         let is_premature =

@@ -1,8 +1,8 @@
 //! Finishes a due time that is under way when a child gets another parent.
 //!
 //! On each node, the child runs once. If it has run there, the new chain passes it over. If the new
-//! chain has still to pass there, the child follows that. Elsewhere it follows its former parent,
-//! or is missed if that has no fire which it could follow.
+//! chain does not bring all its other runs, it follows its former parent, or is missed if that has
+//! no fire which it could follow.
 
 use std::collections::BTreeSet;
 
@@ -13,20 +13,12 @@ use bellwether_job::{ParentOn, Spec};
 use super::Job;
 use super::origins::Origin;
 use crate::store::State;
+use crate::store::record::change::Relink;
 use crate::store::record::step::ParentResult;
 use crate::store::record::{Ending, FireTrigger, SkipReason};
 use crate::store::runs::due_times::DueTime;
 use crate::store::runs::fires::{Execution, Fire, FireKind};
 use crate::store::selection::has_node;
-
-/// A child that the current record gives another parent.
-#[derive(Debug)]
-pub(in crate::store) struct Relink {
-    child: JobId,
-    former_parent: JobId,
-    /// The nodes on which the former chain had not reached the child yet.
-    awaited: BTreeSet<NodeId>,
-}
 
 impl Job {
     /// The record that has given this child its parent.

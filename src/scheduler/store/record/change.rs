@@ -8,7 +8,6 @@ use bellwether_base::time::Wall;
 
 use super::{Ending, Skip};
 use crate::store::audit::entry::{AuditEvent, Audited};
-use crate::store::jobs::relinks::Relink;
 use crate::store::runs::fires::{Execution, RunState};
 
 /// What a record changed, so that the caller can react to it.
@@ -144,6 +143,15 @@ pub(in crate::store) struct RecordEvents {
     pub(in crate::store) relinks: Vec<Relink>,
     pub(in crate::store) changed_incidents: BTreeSet<JobId>,
     pub(in crate::store) unretried_losses: Vec<(JobId, Execution)>,
+}
+
+/// A child that the current record gives another parent.
+#[derive(Debug)]
+pub(in crate::store) struct Relink {
+    pub(in crate::store) child: JobId,
+    pub(in crate::store) former_parent: JobId,
+    /// The nodes on which the former chain had not reached the child yet.
+    pub(in crate::store) awaited: BTreeSet<NodeId>,
 }
 
 impl RecordEvents {
