@@ -84,7 +84,7 @@ fn with_50_failing_jobs_on_200_hosts_the_problems_come_no_later_than_in_the_rele
     let [release, this] = fleets.each_ref().map(Fleet::follower);
     let tab = tab_with_stopwatch(&browser);
     let mut slower = compare_now(&tab, release, this);
-    let failing = format!("{hosts} of {hosts} hosts failing");
+    let failing = format!("{hosts}/{hosts}");
     slower.extend(compare(
         ("status of the release", &|| status_ms(&programs[0], release, &failing)),
         &[("status", &|| status_ms(&programs[1], this, &failing))],
