@@ -286,7 +286,7 @@ fn repeated_due_time<'a>(
     };
     let mut due = job.due_time_after(step.original, origin.due);
     if due.is_none() && job.runs_on_parent() {
-        due = job.due_time_of_former_parent(origin.due);
+        due = job.due_time_of_former_parent(state.job_named(&job.timing.parent)?, origin.due);
     }
     let due = due?;
     // A run on a further node would take the place of another node's failure.

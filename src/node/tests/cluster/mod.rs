@@ -90,6 +90,14 @@ fn somebody_hears_of_each_failure_in_rare_worlds() {
     }
 }
 
+/// A job gets a parent that has two open fires for one due time.
+#[test]
+fn a_job_with_a_new_parent_follows_each_open_fire_of_that_parent() {
+    if let Err(panic) = live(&mut with_starts(1_344)) {
+        resume_unwind(panic);
+    }
+}
+
 /// Runs the simulations. Returns the counts, if the fixed seeds were among them.
 fn simulate(fixed_count: u64, fresh_count: u64, world_of: fn(u64) -> World) -> Option<Seen> {
     let seeds = Seeds::choose(env!("CARGO_PKG_NAME"), "CLUSTER", fixed_count, fresh_count);

@@ -28,8 +28,6 @@ pub(super) struct Chains {
     successes: BTreeSet<Index>,
     /// Each run that has succeeded, with the jobs that were then the children of its job.
     children_then: BTreeSet<(RunId, JobId)>,
-    /// Each fire, with the jobs that have been the children of its job since its claim.
-    children_since: BTreeSet<(Index, JobId)>,
     /// The fire of the parent that each fire of a child follows.
     followed: BTreeMap<Index, Index>,
     /// The due time that each fire passes on to children.
@@ -117,7 +115,7 @@ impl Oracle {
                     && ending.end == FinalState::Succeeded
                     && self.chains.children_then.contains(&(*other, child.id))
             });
-            let has_followed = self.has_followed_former_chain(child.id, run.group);
+            let has_followed = self.has_followed_former_parent(&child.name, run.group);
             let is_too_late = match spec.run_on {
                 RunOn::Parent => {
                     self.claimed[&run.group].runs_on_each() && (!has_seen_success || has_followed)
@@ -138,23 +136,18 @@ impl Oracle {
 
     /// A job that leaves its parent and comes back is a new child to the runs that have ended.
     pub(super) fn forget_former_children(&mut self) {
-        let is_child = |group: &Index, child: &JobId| {
-            let parent = self.claimed[group].name.as_str();
+        self.chains.children_then.retain(|(run, child)| {
+            let parent = self.claimed[&run.group].name.as_str();
             self.state.job(*child).is_some_and(|child| &*child.timing.parent == parent)
-        };
-        self.chains.children_then.retain(|(run, child)| is_child(&run.group, child));
-        self.chains.children_since.retain(|(group, child)| is_child(group, child));
+        });
     }
 
-    /// Whether `child` has had a fire for the time that `fire` passes on, after another fire that
-    /// began before it got its present parent.
-    fn has_followed_former_chain(&self, child: JobId, fire: Index) -> bool {
+    /// Whether `child` has had a fire from another parent for the time that `fire` passes on.
+    fn has_followed_former_parent(&self, child: &str, fire: Index) -> bool {
         let Some(times) = self.chains.dues.get(&fire) else { return false };
-        let Some(job) = self.state.job(child) else { return false };
-        self.chains.followed.iter().any(|(own, &followed)| {
-            *self.claimed[own].name == *job.name
-                && followed != fire
-                && !self.chains.children_since.contains(&(followed, child))
+        self.chains.followed.iter().any(|(own, followed)| {
+            self.claimed[own].name == child
+                && self.claimed[followed].name != self.claimed[&fire].name
                 && self.chains.dues[own].iter().any(|time| times.contains(time))
         })
     }
@@ -174,9 +167,6 @@ impl Oracle {
             dues.extend(earlier.filter_map(|it| self.chains.dues.get(it)).flatten());
         }
         self.chains.dues.insert(group, dues);
-        for child in self.state.children(&self.claimed[&group].name) {
-            self.chains.children_since.insert((group, child.id));
-        }
         let Some(step) = origin.and_then(|origin| origin.step.as_ref()) else { return };
         self.chains.followed.insert(group, step.fire);
         let spec = &self.claimed[&group];
@@ -193,7 +183,7 @@ impl Oracle {
             });
             // A host that had gone on before the job became a child does not follow.
             let is_in_time = self.chains.children_then.contains(&(*run, claim.job))
-                && !self.has_followed_former_chain(claim.job, run.group);
+                && !self.has_followed_former_parent(&spec.name, run.group);
             let is_owed = self.ended[run].end == FinalState::Succeeded
                 && (is_in_time || !self.claimed[&run.group].runs_on_each());
             assert!(!may_run || !is_owed || claim.targets.contains(&run.node), "{claim:?}");

@@ -27,29 +27,39 @@ impl Job {
         former.map_or(Index(self.id.0), |revision| revision.index)
     }
 
-    /// The due time that this child has got from a former parent in the chain of `parent_due`.
-    pub fn due_time_of_former_parent(&self, parent_due: Wall) -> Option<DueTime<'_>> {
+    /// The due time that this child has got in the chain of `parent_due` from another job than
+    /// its present `parent`.
+    pub fn due_time_of_former_parent(
+        &self,
+        parent: &Self,
+        parent_due: Wall,
+    ) -> Option<DueTime<'_>> {
         let linked = self.linked();
         if linked.0 == self.id.0 {
             return None;
         }
+        let is_former =
+            |fire: Index| fire < linked && parent.executions().all(|it| it.group != fire);
         self.due_times().find(|due| {
             let Some(inputs) = self.inputs_of(due) else { return false };
             due.trigger() == FireTrigger::Parent
-                && inputs.step().is_some_and(|step| step.fire < linked)
+                && inputs.step().is_some_and(|step| is_former(step.fire))
                 && inputs.parent_due == Some(parent_due)
         })
     }
 
     /// Whether this barrier has had its run for `origin` after a former parent.
-    pub(super) fn has_run_after_former_parent(&self, origin: &Origin) -> bool {
-        let former = self.due_time_of_former_parent(origin.due);
-        !origin.kind.is_serial() && former.is_some_and(|due| due.executions().any(is_own_run))
+    pub(super) fn has_run_after_former_parent(&self, parent: &Self, origin: &Origin) -> bool {
+        if origin.kind.is_serial() {
+            return false;
+        }
+        let former = self.due_time_of_former_parent(parent, origin.due);
+        former.is_some_and(|due| due.executions().any(is_own_run))
     }
 
     /// `whole` without the nodes on which the chain has gone on in a former shape: `fire` had ended
     /// there before this child got its parent, or the child has had its run there.
-    pub(super) fn origin_since_link(&self, fire: &Fire, whole: &Origin) -> Origin {
+    pub(super) fn origin_since_link(&self, parent: &Self, fire: &Fire, whole: &Origin) -> Origin {
         let mut origin = whole.clone();
         let linked = self.linked();
         if !fire.per_node {
@@ -64,7 +74,7 @@ impl Job {
             }
         }
         if !whole.kind.is_serial()
-            && let Some(former) = self.due_time_of_former_parent(whole.due)
+            && let Some(former) = self.due_time_of_former_parent(parent, whole.due)
         {
             // The other nodes complete that due time, so that a barrier sees all results together.
             origin.kind = FireKind::AfterRerun;

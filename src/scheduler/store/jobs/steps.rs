@@ -153,11 +153,14 @@ impl State {
                 continue;
             }
             let origin = if child.runs_on_parent() {
-                self.origin_for_nodes(child, &child.origin_since_link(fire, &whole), fire.per_node)
-            } else if child.has_run_after_former_parent(&whole) {
-                None
+                let origin = child.origin_since_link(job, fire, &whole);
+                self.origin_for_nodes(child, &origin, fire.per_node)
+            } else if let Some(closed) = &closed
+                && !child.has_run_after_former_parent(job, &whole)
+            {
+                self.origin_for_barrier(child, &whole, closed)
             } else {
-                closed.as_ref().and_then(|closed| self.origin_for_barrier(child, &whole, closed))
+                None
             };
             progress.new_followers.extend(origin.map(|origin| (child.id, origin)));
         }
