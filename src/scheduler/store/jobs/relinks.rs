@@ -2,7 +2,7 @@
 //!
 //! On each node, the child runs once. If it has run there, the new chain passes it over. If the new
 //! chain does not bring all its other runs, it follows its former parent, or is missed if that has
-//! no fire which it could follow.
+//! no fire which it could follow, or is called off.
 
 use std::collections::BTreeSet;
 
@@ -119,8 +119,39 @@ impl State {
         } else {
             awaited.iter().any(|&node| has_node(self, &spec, node))
         };
+        if is_left_out {
+            self.miss_left_out(id, index, wall);
+        }
+    }
+
+    /// Lets the job `id` miss its due time if `parent` is a former one, and its new `results` say
+    /// that it was deleted or killed before it could start. Nothing else would alert.
+    pub(super) fn miss_after_former_parent(
+        &mut self,
+        id: JobId,
+        parent: JobId,
+        results: &[(NodeId, ParentResult)],
+        index: Index,
+        wall: Wall,
+    ) {
+        let Some(child) = self.job(id) else { return };
+        let is_former = self.job_named(&child.timing.parent).is_some_and(|it| it.id != parent);
+        // `settle_relink` decides about a job that gets its new parent in this record.
+        if !is_former || self.events.relinks.iter().any(|it| it.child == id) {
+            return;
+        }
+        let coming = self.unfinished_above(child);
+        let is_left_out = results
+            .iter()
+            .any(|(node, result)| *result == ParentResult::Waived && !coming.contains(node));
+        if is_left_out && child.is_enabled_at(wall.second()) {
+            self.miss_left_out(id, index, wall);
+        }
+    }
+
+    fn miss_left_out(&mut self, id: JobId, index: Index, wall: Wall) {
         // A job for failures would most likely have had nothing to do.
-        if is_left_out && spec.parent_on != ParentOn::Failure {
+        if self.job(id).is_some_and(|job| job.parent_on() != ParentOn::Failure) {
             self.miss(id, 1, SkipReason::Withdrawn, index, wall);
         }
     }

@@ -170,7 +170,8 @@ impl State {
     /// Tells the children. This ends no run, so the depth of a chain costs no stack.
     pub(in crate::store) fn pass_on(&mut self, progress: Progress, index: Index, wall: Wall) {
         for &child in &progress.followers {
-            self.tell_follower(child, &progress, wall);
+            let told = self.tell_follower(child, &progress, wall);
+            self.miss_after_former_parent(child, progress.parent, &told, index, wall);
         }
         let group = progress.step.fire;
         for (child, origin) in progress.new_followers {
@@ -337,20 +338,23 @@ impl State {
         results.into_iter().collect()
     }
 
-    /// Adds the new results to the pending or claimed fire of the follower `id`.
-    fn tell_follower(&mut self, id: JobId, progress: &Progress, wall: Wall) {
+    /// Adds the new results to the pending or claimed fire of the follower `id`, and returns them.
+    fn tell_follower(&mut self, id: JobId, progress: &Progress, wall: Wall) -> ParentResults {
         let group = progress.step.fire;
+        let mut told = ParentResults::new();
         if let Some(Origin { nodes, step: Some(step), .. }) = self.chains.origin_mut(id, group) {
             for &node in nodes.iter() {
                 if step.result_on(node).is_none()
                     && let Some(result) = progress.result_on(node)
                 {
                     step.set_result(node, result);
+                    told.push((node, result));
                 }
             }
-            return self.events.followers.push(id);
+            self.events.followers.push(id);
+            return told;
         }
-        let Some(child) = self.job(id) else { return };
+        let Some(child) = self.job(id) else { return told };
         let mut ready = Vec::new();
         for fire in child.open_fires().filter(|fire| child.followed_fire(fire) == Some(group)) {
             for run in fire.runs.iter().filter(|run| run.awaits_parent()) {
@@ -364,7 +368,9 @@ impl State {
             {
                 step.set_result(run.node, result);
             }
+            told.push((run.node, result));
         }
+        told
     }
 
     /// The runs of `child` on `targets` that do not start with their claim, because the parent has

@@ -86,7 +86,7 @@ fn check(jobs: &[Value], acts: &[(u64, Act)], processes: &str, incidents: &str) 
         match act {
             Mend(job, letters) => history.edit(job, &json!({"env": ends(letters, 2)})),
             Post(path) => drop(history.fleet.post(path, &Value::Null)),
-            Store(jobs) if jobs.is_array() => drop(history.fleet.post("/v1/restore?apply", jobs)),
+            Store(jobs) if jobs.is_array() => apply(&mut history, jobs),
             Store(job) => drop(history.fleet.post("/v1/jobs", job)),
             OnRun(verb, job, number, wanted) => {
                 let (_, runs) = status(
@@ -127,6 +127,13 @@ fn check(jobs: &[Value], acts: &[(u64, Act)], processes: &str, incidents: &str) 
     open.sort();
     assert_eq!(open.join(" "), incidents, "{acts:?}");
     history
+}
+
+fn apply(history: &mut History, jobs: &Value) {
+    let sent = history.fleet.now_ms();
+    history.fleet.post("/v1/restore?apply", jobs);
+    let took = history.fleet.now_ms() - sent;
+    assert!(took < 2_000, "a chain has held up a deployment for {took} ms");
 }
 
 fn restart(history: &mut History, job: &str) {
@@ -269,7 +276,7 @@ fn a_step_that_its_new_chain_has_passed_follows_its_former_parent_or_is_missed()
     let at = |second, job| (second, Store(job));
     let rename_b = [at(75, each("u", "a")), at(75, each("c", "u")), (75, Remove("/v1/jobs/b"))];
     let rename_c = [at(85, each("v", "b")), at(85, report("v")), (85, Remove("/v1/jobs/c"))];
-    // The second request shows that a barrier which waits holds up no deployment.
+    // The second request comes while the barrier waits for its former parent.
     let applied = [at(82, json!([each("v", "b"), report("v")])), at(83, json!([each("w", "v")]))];
     for acts in [&rename_b[..], &rename_c, &applied, &[at(75, each("c", "a"))]] {
         let history = check(&jobs, acts, &whole, "");
@@ -289,6 +296,38 @@ fn a_step_that_its_new_chain_has_passed_follows_its_former_parent_or_is_missed()
     // A barrier that has had its run does not run again further down.
     let early = [&jobs[..3], &[report("a")]].concat();
     check(&early, &[at(85, report("c"))], &format!("{until_b} r4@7 c4@8 c5@8 c6@8"), "");
+}
+
+#[test]
+fn a_step_is_missed_if_the_former_parent_that_it_follows_is_called_off() {
+    let each = |name, parent| child(name, parent, "", EACH);
+    let a = first("", json!({"start_deadline": "10m"}));
+    // n6 is five seconds behind, so that `c` waits for `b` there at second 82.
+    let behind = (50, Away(6, 15));
+    let begun = format!("{FIRST_NIGHT} b4@7 b5@7 b6@7 c4@8 c5@8");
+    // On each host, a rerun would have to follow the new parent, which has never run.
+    for (run_on, ran, rerun) in [(EACH, " d4@9 d5@9", None), (BARRIER, "", Some("d4@20"))] {
+        let last = |parent| {
+            let mut job = child("d", parent, "", run_on);
+            if run_on == BARRIER {
+                job["tags"] = json!({"node": "n4"});
+            }
+            job
+        };
+        let jobs = [a.clone(), each("b", "a"), each("c", "b"), last("c")];
+        let renamed = [each("u", "a"), each("v", "u"), last("v")].map(|job| (82, Store(job)));
+        for end in [Remove("/v1/jobs/c"), OnRun("kill", "c", 6, 200)] {
+            let mut acts = [std::slice::from_ref(&behind), &renamed, &[(83, end)]].concat();
+            let history = check(&jobs, &acts, &format!("{begun}{ran}"), "d");
+            let messages = history.fleet.messages();
+            assert!(messages.iter().any(|it| it.event() == "missed" && it.names("d")), "{acts:?}");
+            acts.push((200, Rerun("d", rerun.iter().count())));
+            match rerun {
+                Some(process) => check(&jobs, &acts, &format!("{begun} {process}"), ""),
+                None => check(&jobs, &acts, &format!("{begun}{ran}"), "d"),
+            };
+        }
+    }
 }
 
 #[test]
