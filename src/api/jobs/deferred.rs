@@ -34,7 +34,7 @@ pub(crate) fn has_step(state: &State, job: &Job) -> bool {
     origins.any(|origin| origin.step.is_some() && origin.starts_now(job))
 }
 
-/// The mark that `spec` needs if it enables its job. A restore moves no mark of a disabled job.
+/// The mark that `spec` needs if it enables its job, and no deferred due time is to be kept.
 pub(crate) fn mark_of_enabling(view: &ApiView<'_>, spec: &Spec) -> Option<Second> {
     let job = view.state.job_named(&spec.name)?;
     let now = view.now.wall.second();

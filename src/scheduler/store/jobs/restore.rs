@@ -435,11 +435,10 @@ impl State {
         }
         let decided_in_backup = definition.mark;
         let start = definition.timing.starts.map(|starts| starts.plus(-1));
-        // A deployment must not drop the due times that a pause has deferred. What passes while the
-        // job is disabled is left out by the mark of the change that enables it.
+        // A deployment must not drop the due times that a pause has deferred.
         let mut floor = Some(now);
         if let Some(job) = stored.filter(|job| !has_other_timing(job)) {
-            if job.facts.disabled && self.has_steps(index) {
+            if self.has_steps(index) && self.keeps_mark_of_disabled(job, &definition) {
                 floor = None;
             } else if self.paused().is_some_and(Paused::defers) {
                 floor = Some(self.owed_until(now));
@@ -466,6 +465,14 @@ impl State {
             self.restore_silences(&name, decisions.silences, index, wall);
         }
         (name, id, result)
+    }
+
+    /// Whether `job` is disabled, and stays so or may still owe a due time from a past pause. If it
+    /// owes none, the mark of `definition` is too old, because it was made before the commit.
+    fn keeps_mark_of_disabled(&self, job: &Job, definition: &Definition) -> bool {
+        let may_owe = definition.mark <= Some(job.decided_until)
+            && self.last_deferral_end().is_some_and(|end| end.second() > job.decided_until);
+        job.facts.disabled && (definition.facts.disabled || may_owe)
     }
 
     fn restore_silences(&mut self, name: &str, restored: Vec<Silence>, index: Index, wall: Wall) {
