@@ -8,7 +8,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
-use bellwether_base::codec::{Codec, fields};
+use bellwether_base::codec::{Codec, SortedSet, fields};
 use bellwether_base::exec::order::Process;
 use bellwether_base::ident::RunId;
 use bellwether_base::time::Mono;
@@ -61,7 +61,7 @@ pub(crate) struct SavedCaller {
     runs: BTreeSet<RunId>,
 }
 
-fields!(SavedCaller { pid, socket, runs });
+fields!(SavedCaller { pid, socket, runs: SortedSet });
 
 impl CallerProcess {
     pub(crate) fn started(child: Spawned, socket: UnixDatagram, profile: Profile) -> Self {
