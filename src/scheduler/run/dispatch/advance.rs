@@ -115,6 +115,9 @@ impl Dispatch {
             Step::Wait(window.deadline)
         } else if needs_release {
             self.less_busy_node(state, job, run, now).map_or(Step::Release, Step::Place)
+        } else if state.has_stopped_roll(run) {
+            // The node was away during its turn, and must not run what has failed meanwhile.
+            Step::End(FinalState::Missed, Reason::Unreachable)
         } else {
             Step::Order
         }

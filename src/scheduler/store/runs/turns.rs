@@ -88,18 +88,22 @@ impl State {
         }
     }
 
-    /// Continues or stops the rolls of the job `id` after `last`, the last attempt on a node. A run
-    /// that ends before its turn is passed over, as on a node that is drained or removed. So is one
-    /// on a node that an edit has taken from the job.
+    /// Whether the open `run` is the first attempt of a roll that has stopped at another node.
+    pub(crate) fn has_stopped_roll(&self, run: RunId) -> bool {
+        let fire = self.open_run(run).and_then(|id| self.fire(id, run.group));
+        let Some(fire) = fire.filter(|fire| fire.is_roll()) else { return false };
+        let is_last = |other: &&Run| !other.retried && !fire.is_unfinished(other);
+        run.attempt == 1 && fire.runs.iter().filter(is_last).any(stops_roll)
+    }
+
+    /// Continues or stops the rolls of the job `id` after `last`, the last attempt on a node.
     pub(super) fn pass_turn(&mut self, id: JobId, last: &Run, index: Index, wall: Wall) {
         let stopped = Reason::Hindered(Hindrance::Stopped);
         let Some(ending) = last.outcome() else { return };
         if ending.reason == Some(stopped) {
             return;
         }
-        let is_passed_over = last.not_before.is_none()
-            || (!last.is_retry() && ending.reason == Some(Reason::Edited));
-        if ending.is_done() || is_passed_over || !rules::failure_stops_roll() {
+        if !stops_roll(last) {
             return self.give_turns(id, wall);
         }
         let Some(job) = self.job(id) else { return };
@@ -119,4 +123,14 @@ impl State {
                 && job.open_fires().all(|fire| !waits(fire) || fire.is_roll())
         })
     }
+}
+
+/// Whether `last`, the last attempt on a node, stops its roll. A run that ends before its turn is
+/// passed over, as on a node that is drained or removed. So is one on a node that an edit has taken
+/// from the job.
+fn stops_roll(last: &Run) -> bool {
+    let Some(ending) = last.outcome() else { return false };
+    let is_passed_over =
+        last.not_before.is_none() || (!last.is_retry() && ending.reason == Some(Reason::Edited));
+    !ending.is_done() && !is_passed_over && rules::failure_stops_roll()
 }
