@@ -224,7 +224,9 @@ impl Trial {
         };
         let (_, after, by) = self.leadership;
         let runs = histories.iter().flat_map(|history| &history.runs);
-        let states: BTreeMap<&str, &str> = runs.map(|run| (&*run.id, &*run.state)).collect();
+        // A run ends once. A success that is reported after it was given up is no second end.
+        let ends = runs.map(|run| (&*run.id, if run.was_lost { "lost" } else { &*run.state }));
+        let states: BTreeMap<&str, &str> = ends.collect();
         for outcome in ["succeeded", "failed", "timed_out", "killed"] {
             let mut least = 0;
             let mut most = 0;
