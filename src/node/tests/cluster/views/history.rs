@@ -10,7 +10,7 @@ use bellwether_base::ident::RunId;
 use bellwether_scheduler::store::{Finished, Operation, Record};
 use serde_json::Value;
 
-use super::jobs::{Job, SHORT};
+use super::jobs::{Job, PINNED, SHORT};
 use super::trial::{Trial, items, ms_of, number, second_of, text};
 use crate::tests::disk::decode;
 use crate::tests::witness::{ProcessEnd, Witness};
@@ -107,7 +107,8 @@ impl Trial {
         journal.note_ends(&mut runs);
         runs.sort_by_key(|run| (run.group, run.attempt));
         let ranges = skips.into_iter().map(Range::of).collect();
-        let removals = if job.is_per_node() { journal.removals } else { Vec::new() };
+        let has_moved = job.name == PINNED && runs.iter().any(|run| run.node != runs[0].node);
+        let removals = if job.is_per_node() || has_moved { journal.removals } else { Vec::new() };
         let mut history = History {
             job,
             runs: runs.clone(),
@@ -331,7 +332,8 @@ impl History {
     }
 
     fn must_stand(&self, key: &str, part: &Run) -> bool {
-        let is_removed = self.removals.iter().any(|it| it.node == key && it.record > part.group);
+        let is_removed =
+            self.removals.iter().any(|it| it.node == part.node && it.record > part.group);
         let is_older = |it: &Run| it.due < part.due && it.group < part.group;
         let was_over = |it: &Run| {
             let mut fire = self.runs.iter().filter(|run| run.group == it.group);
