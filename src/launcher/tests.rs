@@ -88,10 +88,6 @@ struct Agent {
 
 impl Agent {
     fn new(dir: &Dir) -> Self {
-        Self::of_version(dir, protocol::VERSION)
-    }
-
-    fn of_version(dir: &Dir, version: u32) -> Self {
         let deadline = Instant::now() + TIMEOUT;
         let mut stream = loop {
             match connect(dir) {
@@ -101,7 +97,7 @@ impl Agent {
             std::thread::yield_now();
         };
         let mut hello = Vec::new();
-        protocol::encode_hello(version, &mut hello);
+        protocol::encode_hello(protocol::VERSION, &mut hello);
         stream.write_all(&hello).unwrap();
         let reader = EventReader::default();
         let mut agent = Self { stream, reader, instance: Instance(0), table: BTreeMap::new() };
@@ -601,7 +597,7 @@ fn a_client_that_violates_the_protocol_is_dropped_and_the_next_is_served() {
     drop(rig.agent());
     let mismatch = |agent| protocol::ProtocolError::Version { agent, launcher: protocol::VERSION };
     for (bytes, wanted) in [
-        (&[4, 0, 0, 0, 1, 7, 0, 0, 0][..], Some(mismatch(7))),
+        (&[4, 0, 0, 0, 1, 8, 0, 0, 0][..], Some(mismatch(8))),
         (&[4, 0, 0, 0, 1, 99, 0, 0, 0][..], Some(mismatch(99))),
         (&[0xff; 9][..], None),
         (&[0, 0, 0, 0, 200][..], None),
@@ -778,15 +774,6 @@ fn the_whole_output_is_in_the_spool_and_a_silent_run_touches_no_disk() {
         assert!(Instant::now() < until);
         std::thread::yield_now();
     }
-}
-
-#[test]
-fn nothing_is_held_back_from_an_agent_that_cannot_ask_for_it() {
-    let rig = Rig::new();
-    let mut agent = Agent::of_version(&rig.dir, 8);
-    agent.shell(1, "echo short");
-    agent.end(1);
-    assert_eq!(spooled(&rig, 1), b"short\n");
 }
 
 /// Somebody has put something else in the place of the spool.

@@ -57,8 +57,6 @@ pub(crate) struct LauncherLink {
     token: Token,
     connection: Option<LauncherStream>,
     connecting: Backoff,
-    /// The protocol version of the next connection.
-    next_version: u32,
     /// The reads of the spool that need not wait for the launcher any more.
     ready_reads: Vec<SpoolRead>,
     /// The last launcher that this agent has started, and the time of its start.
@@ -90,7 +88,6 @@ struct LauncherStream {
     out: Buffer,
     /// `None` until the launcher has sent its first beat, which comes before its welcome.
     beats: Option<Beats>,
-    version: u32,
     /// The reads of the spool that wait until the launcher has written the output, oldest first.
     waiting_reads: VecDeque<SpoolRead>,
 }
@@ -137,7 +134,6 @@ impl LauncherLink {
             token,
             connection: None,
             connecting,
-            next_version: protocol::VERSION,
             ready_reads: Vec::new(),
             started: None,
             starting,
@@ -241,7 +237,6 @@ impl LauncherLink {
         if question.offset == 0
             && let Some(connection) = &mut self.connection
             && connection.beats.is_some()
-            && connection.version != protocol::PREVIOUS_VERSION
             && connection.waiting_reads.len() < SPOOL_READS_MAX
         {
             protocol::encode_flush(question.run, connection.out.end());
@@ -412,12 +407,10 @@ impl LauncherLink {
         Ok(())
     }
 
-    /// The launcher of the previous release is greeted again, in its version. One of another
-    /// version causes the same error at each attempt to connect, which is logged once.
+    /// A launcher of another version causes the same error at each attempt to connect, which is
+    /// logged once.
     fn handle_error(&mut self, error: ProtocolError) {
-        if matches!(error, ProtocolError::Version { launcher: protocol::PREVIOUS_VERSION, .. }) {
-            self.next_version = protocol::PREVIOUS_VERSION;
-        } else if self.logged_error.replace(error) != Some(error) {
+        if self.logged_error.replace(error) != Some(error) {
             error!(why:% = error; "cannot use the launcher, so this node starts no runs");
         }
     }
@@ -429,14 +422,12 @@ impl LauncherLink {
             return error!(why:% = error; "cannot wait for the launcher");
         }
         let mut out = Buffer::default();
-        let version = std::mem::replace(&mut self.next_version, protocol::VERSION);
-        protocol::encode_hello(version, out.end());
+        protocol::encode_hello(protocol::VERSION, out.end());
         self.connection = Some(LauncherStream {
             stream,
             reader: EventReader::default(),
             out,
             beats: None,
-            version,
             waiting_reads: VecDeque::new(),
         });
     }
@@ -522,30 +513,26 @@ mod tests {
         assert!(asked <= 20, "{asked} times in {} s", now.since(at(0)).as_secs());
     }
 
-    /// Each hello is answered as by a launcher of that version, which then hangs up.
     #[test]
-    fn only_a_launcher_of_the_previous_version_is_greeted_in_its_own() {
-        for (launcher, wanted) in [(8, [9, 8, 9]), (7, [9, 9, 9]), (10, [9, 9, 9])] {
+    fn a_launcher_of_another_version_is_reported() {
+        let agent = protocol::VERSION;
+        for launcher in [agent - 1, agent + 1] {
             let (mut link, dir, _temp) = link();
             let listener = unix_socket::bind(&dir, "launcher.sock").unwrap();
             let poll = Poll::new().unwrap();
-            for (second, agent) in (0..).zip(wanted) {
-                link.tend(poll.registry(), at(second * 1_000));
-                assert_eq!(link.flush(false, at(0)), []);
-                let (mut stream, _) = listener.accept().unwrap();
-                let mut hello = [0; 9];
-                stream.read_exact(&mut hello).unwrap();
-                assert_eq!(u32::from(hello[5]), agent, "launcher {launcher}");
-                if agent != launcher {
-                    let mut reply = Vec::new();
-                    let mismatch = protocol::LauncherReply::Mismatch { agent, launcher };
-                    protocol::encode_answer(&mismatch, &mut reply);
-                    stream.write_all(&reply).unwrap();
-                }
-                hang_up(&stream);
-                link.read(&mut Vec::new());
-                assert_eq!(link.logged_error.is_some(), launcher != 8);
-            }
+            link.tend(poll.registry(), at(0));
+            assert_eq!(link.flush(false, at(0)), []);
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut hello = [0; 9];
+            stream.read_exact(&mut hello).unwrap();
+            assert_eq!(u32::from(hello[5]), agent);
+            let mut reply = Vec::new();
+            let mismatch = protocol::LauncherReply::Mismatch { agent, launcher };
+            protocol::encode_answer(&mismatch, &mut reply);
+            stream.write_all(&reply).unwrap();
+            hang_up(&stream);
+            link.read(&mut Vec::new());
+            assert_eq!(link.logged_error, Some(ProtocolError::Version { agent, launcher }));
         }
     }
 

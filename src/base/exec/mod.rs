@@ -33,9 +33,6 @@ pub const CALLER: [&str; 2] = ["/proc/self/exe", "job-caller"];
 pub const CALL_MARK: &str = "BELLWETHER_CALL";
 /// The value of [`CALL_MARK`] for a call that may share a connection.
 pub const KEEP_ALIVE: &str = "keep-alive";
-/// Begins an input of [`REQUEST`] that must be signed, or must not be redirected. By this line, an
-/// agent of version 0.7.0 keeps the order from a launcher that would ignore that.
-pub const STRICT_REQUEST: &str = "#strict\n";
 /// The variable and its value with which [`REQUEST`] leaves all to curl.
 pub const PREFERS_CURL: (&str, &str) = ("BELLWETHER_HTTP_CLIENT", "curl");
 /// The variables from which curl takes a proxy.

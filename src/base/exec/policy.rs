@@ -205,7 +205,7 @@ fn account(name: &str) -> String {
 }
 
 /// The status is always the last part of a message. Empty parts at its end have no bytes.
-/// Version 0.7.0 could read no further part, so the moved jobs follow the timers, without a unit.
+/// The moved jobs follow the timers, without a unit: that is where protocol 9 has them.
 impl Codec for PolicyStatus {
     fn encode(&self, out: &mut Encoder) {
         out.put(&self.path).put(&self.errors).put(&self.default_user).put(&self.users);

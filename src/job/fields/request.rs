@@ -6,8 +6,6 @@
 
 use std::time::Duration;
 
-use bellwether_base::exec::STRICT_REQUEST;
-
 use super::config::{FINAL_CODE, HEADERS};
 use super::http::{
     self, EXPECT_BODY, OPTIONS_MAX_BYTES, REDIRECTIONS_MAX, config, header, header_name, is_header,
@@ -375,13 +373,11 @@ pub fn input(spec: &Spec, id: u128, attempt: u32) -> Result<String, DefinitionEr
             added.push(("header", Some(format!("{name}: {value}"))));
         }
     }
-    let is_strict = signing_secret.is_some() || http::forbids_redirects(spec);
-    let start = if is_strict { STRICT_REQUEST } else { "" };
-    let text = [start, &own, &config(added)].concat();
+    let text = own.clone() + &config(added);
     if text.len() <= OPTIONS_MAX_BYTES {
         return Ok(text);
     }
-    if is_strict {
+    if signing_secret.is_some() || http::forbids_redirects(spec) {
         let why = format!("with the added headers, the request has over {OPTIONS_MAX_BYTES} bytes");
         return Err(DefinitionError::new("executor_config", why));
     }

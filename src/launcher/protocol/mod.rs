@@ -23,9 +23,6 @@ use crate::spool::SpoolLimits;
 
 /// The version of this protocol.
 pub const VERSION: u32 = 9;
-/// The version of the previous release, which has no [`LauncherRequest::Flush`]. Both sides speak
-/// it too, because they are upgraded one after the other.
-pub const PREVIOUS_VERSION: u32 = 8;
 /// The number with which each welcome begins. It never changes, because `launcher.ends` has it too.
 const WELCOME_FORMAT: u32 = 1;
 /// Maximum number of bytes in the payload of a frame.

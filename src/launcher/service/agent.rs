@@ -67,7 +67,7 @@ impl Service {
 
     fn greet(&mut self, version: u32) {
         let Some(link) = &mut self.link else { return };
-        if version != protocol::VERSION && version != protocol::PREVIOUS_VERSION {
+        if version != protocol::VERSION {
             link.push(&LauncherReply::Mismatch { agent: version, launcher: protocol::VERSION });
             // This message fits in the buffer of a new socket.
             let _ = link.flush();
@@ -75,7 +75,6 @@ impl Service {
             return;
         }
         link.greeted = true;
-        self.spool.allow_holding(version != protocol::PREVIOUS_VERSION);
         self.policy.refresh();
         link.push(&LauncherReply::Tracking(self.cgroups.method()));
         link.push(&LauncherReply::Beat(clock::mono()));

@@ -82,8 +82,6 @@ pub(super) struct Spool {
     /// How long the writes of this turn have taken.
     write_time: Duration,
     held: BTreeMap<RunId, HeldOutput>,
-    /// Whether output may wait for its file.
-    may_hold: bool,
 }
 
 /// Output that has no file yet.
@@ -109,7 +107,6 @@ impl Spool {
             retry_at: None,
             write_time: Duration::ZERO,
             held: BTreeMap::new(),
-            may_hold: true,
         };
         // The default limit of the agent depends on the link. `limit` reports a failure.
         let _ = spool.link();
@@ -184,7 +181,7 @@ impl Spool {
 
     /// Writes output of a run, or holds it back if it is the first and short.
     pub(super) fn write(&mut self, run: RunId, position: OutputPosition, bytes: &[u8]) {
-        let is_first = position.offset == 0 && self.may_hold && self.held.len() < HELD_RUNS_MAX;
+        let is_first = position.offset == 0 && self.held.len() < HELD_RUNS_MAX;
         let may_wait = is_first || self.held.contains_key(&run);
         if may_wait && position.offset + bytes.len() as u64 <= HELD_MAX_BYTES {
             let new = || HeldOutput { bytes: Vec::new(), until: clock::mono() + HELD_FOR };
@@ -194,14 +191,6 @@ impl Spool {
         self.flush(run);
         self.held.remove(&run);
         self.rights.as_root(|| self.write_all(run, position, bytes));
-    }
-
-    /// Sets whether output may wait for its file.
-    pub(super) fn allow_holding(&mut self, may_hold: bool) {
-        self.may_hold = may_hold;
-        if !may_hold {
-            self.flush_all();
-        }
     }
 
     /// When [`Spool::handle_timeout`] must be called.

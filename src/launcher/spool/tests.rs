@@ -17,8 +17,6 @@ fn a_short_output_gets_a_file_only_when_it_is_needed() {
         ("w6 flush w1", Some(7)),
         ("flush w6", None),
         ("w6 flush-other", None),
-        ("w6 forbid", Some(6)),
-        ("forbid w6", Some(6)),
         ("crowd w6", Some(6)),
         ("w6 full flush w1 freed flush", Some(7)),
         ("w6 full flush freed w5000", Some(5_006)),
@@ -32,7 +30,6 @@ fn a_short_output_gets_a_file_only_when_it_is_needed() {
             match event {
                 "flush" => spool.flush(run(1)),
                 "flush-other" => spool.flush(run(2)),
-                "forbid" => spool.allow_holding(false),
                 "copied" | "ended" => spool.end(run(1), event == "copied"),
                 "full" | "freed" => {
                     let reserve_bytes = if event == "full" { u64::MAX } else { 0 };
