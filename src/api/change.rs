@@ -388,7 +388,7 @@ pub(super) fn put_of(view: &ApiView<'_>, job: &ValidJob, times: Times) -> JobPut
     let mut facts = facts(spec);
     let origin = job.run_on_origin.or(stored.map(|stored| stored.facts.ends.run_on_origin()));
     let origin = origin.unwrap_or(RunOnOrigin::Unknown);
-    facts.ends = facts.ends.with_origins(origin, job.is_disabled_by_file, view.state.schema());
+    facts.ends = facts.ends.with_origins(origin, job.is_disabled_by_file);
     JobPut {
         name: spec.name.clone(),
         spec: job.canonical().to_vec(),

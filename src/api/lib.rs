@@ -28,7 +28,7 @@ mod status;
 pub use auth::authorize::{revocation, revoked};
 pub use auth::caller::{Caller, CallerOrigin, Grant, SignOnError, TokenError};
 pub use auth::cross_site::{ForeignPage, check_origin};
-pub use auth::forward::{EPOCH_FIELD, RESPONSE_FIELDS, SENT_FIELDS, forwarded, knows_conditions};
+pub use auth::forward::{EPOCH_FIELD, RESPONSE_FIELDS, SENT_FIELDS, forwarded};
 pub use auth::host_header::HostRule;
 pub use auth::refusal::RequestLine;
 pub use auth::role::{Role, SocketRole};

@@ -328,7 +328,7 @@ pub struct ForwardedRequest {
     pub caller: Caller,
     /// The request, without credentials.
     pub request: Request,
-    /// The only epoch that may handle it; `None` if the sender or the leader is too old for that.
+    /// The only epoch that may handle it; `None` if the message names none.
     pub epoch: Option<Epoch>,
 }
 

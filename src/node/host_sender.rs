@@ -7,7 +7,7 @@ use bellwether_base::ident::{Epoch, RecipientId};
 use bellwether_base::rng::stable_hash;
 use bellwether_notification::recipients;
 use bellwether_scheduler::problems::HostReport;
-use bellwether_scheduler::store::{Finding, ProblemCause, ProblemSubject, SCHEMA_MIN};
+use bellwether_scheduler::store::{Finding, ProblemCause, ProblemSubject};
 
 use crate::local::Local;
 
@@ -16,8 +16,8 @@ use crate::local::Local;
 pub(crate) struct HostSender {
     report: Option<HostReport>,
     runs_left: u32,
-    /// The epoch and the number of the session, and the schema. A leader has the session 0.
-    sent_in: Option<((Epoch, u64), u16)>,
+    /// The epoch and the number of the session. A leader has the session 0.
+    sent_in: Option<(Epoch, u64)>,
 }
 
 impl HostSender {
@@ -48,16 +48,12 @@ impl HostSender {
         self.sent_in = None;
     }
 
-    /// Returns the report if it must be sent in `session` now. It lacks the findings that a leader
-    /// with this `schema` could not read.
-    pub(crate) fn poll(&mut self, session: (Epoch, u64), schema: u16) -> Option<HostReport> {
-        let schema = schema.max(SCHEMA_MIN);
-        if self.sent_in == Some((session, schema)) {
+    /// Returns the report if it must be sent in `session` now.
+    pub(crate) fn poll(&mut self, session: (Epoch, u64)) -> Option<HostReport> {
+        if self.sent_in == Some(session) {
             return None;
         }
-        self.sent_in = Some((session, schema));
-        let mut report = HostReport { runs_left: self.runs_left, ..self.report.clone()? };
-        report.findings.retain(|finding| finding.cause.schema() <= schema);
-        Some(report)
+        self.sent_in = Some(session);
+        Some(HostReport { runs_left: self.runs_left, ..self.report.clone()? })
     }
 }

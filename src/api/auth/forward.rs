@@ -4,10 +4,8 @@
 use std::borrow::Cow;
 
 use bellwether_http::{Headers, Request};
-use bellwether_job::Feature;
 
 use super::caller::{Caller, CallerOrigin};
-use crate::router::params::{DRY_RUN, IF_SEEN, IF_UNDONE, RouteParam, SET, SKIP};
 
 /// The request header fields that are forwarded to the leader. Nodes identify a field by its
 /// position in this list, so new fields must be added at the end.
@@ -34,14 +32,8 @@ pub const RESPONSE_FIELDS: [&str; 12] = [
     crate::ROLLBACK_FIELD,
 ];
 
-/// What the path of a forwarded request begins with if its query has one of [`LIMITING`]. Servers
-/// of version 0.7.0 send such paths.
+/// What a server of version 0.8.0 puts before the path if it forwards a dry run or a set.
 const LIMITED_PATH: &str = "/limited";
-/// Parameters that limit what a change does.
-const LIMITING: [RouteParam; 2] = [DRY_RUN, SET];
-/// Parameters that a leader of version 0.7.0 would ignore.
-const CONDITIONS: [(RouteParam, Feature); 3] =
-    [(IF_UNDONE, Feature::UndoneReruns), (IF_SEEN, Feature::UndoneReruns), (SKIP, Feature::Steps)];
 
 /// Prepares a request and its caller for forwarding to the leader. This node has already authorised
 /// the caller, so the forwarded request has no credentials and no `Host`. It keeps only the header
@@ -54,22 +46,12 @@ pub fn forwarded(mut caller: Caller, mut request: Request) -> (Caller, Request) 
     request.headers = sent_fields(&request.headers);
     request.host = None;
     request.version_10 = false;
-    if has_limiting_param(&request) {
-        request.path.insert_str(0, LIMITED_PATH);
-    }
     (caller, request)
 }
 
-/// Whether a leader with this `schema` knows all conditions of `request`. It would ignore others.
-pub fn knows_conditions(request: &Request, schema: u16) -> bool {
-    let has = |param: &RouteParam| request.query.iter().any(|(key, _)| key == param.key);
-    CONDITIONS.iter().all(|(param, feature)| feature.is_in(schema) || !has(param))
-}
-
-/// The request with the path that the client has sent, which [`forwarded`] may have changed.
+/// The request with the path that the client has sent, that is, without [`LIMITED_PATH`].
 pub(crate) fn with_original_path<'r>(request: &'r Request, caller: &Caller) -> Cow<'r, Request> {
     if caller.origin == CallerOrigin::Forwarded
-        && has_limiting_param(request)
         && let Some(path) = request.path.strip_prefix(LIMITED_PATH)
     {
         return Cow::Owned(Request { path: path.to_owned(), ..request.clone() });
@@ -88,8 +70,4 @@ fn sent_fields(headers: &Headers) -> Headers {
         }
     }
     sent
-}
-
-fn has_limiting_param(request: &Request) -> bool {
-    request.query.iter().any(|(key, _)| LIMITING.iter().any(|param| param.key == key))
 }

@@ -8,7 +8,7 @@
 use serde_json::{Map, Value};
 
 use bellwether_base::time::Wall;
-use bellwether_job::{Context, Draft, Feature, JobSilence, Kept, Mode, Spec, ValidJob};
+use bellwether_job::{Context, Draft, JobSilence, Kept, Mode, Spec, ValidJob};
 use bellwether_scheduler::store::{
     ACTOR_MAX_BYTES, DELETED_MAX, ForeignBackup, Job, JobDecisions, JobPut, PAUSE_NOTE_MAX_BYTES,
     PLANNED_SILENCES_MAX, RestoredPause, Silence,
@@ -62,9 +62,6 @@ impl Decisions {
             None => Some(UNKNOWN_CLUSTER),
             Some(_) if is_own => Some("the backup is of this cluster"),
             Some(_) if !is_admin => Some("that needs the role admin"),
-            Some(_) if !Feature::Backups.is_in(view.state.schema()) => {
-                Some("not all servers are upgraded")
-            }
             Some(_) => None,
         };
         let mut decisions = Self { obstacle, ..Self::new() };

@@ -1,7 +1,6 @@
 //! Finds the due times that wait for the end of the current pause. The rules are in "Pause the
 //! cluster" in `docs/incidents.md`.
 
-use bellwether_base::ident::Index;
 use bellwether_base::time::Second;
 use bellwether_cron::civil::format_utc;
 use bellwether_job::Spec;
@@ -11,7 +10,7 @@ use crate::ApiView;
 
 /// Whether the current pause, or one that begins now, lets chains, rolls and offsets wait.
 pub(crate) fn pause_defers(state: &State) -> bool {
-    state.paused().map_or(state.has_steps(Index(state.applied().0 + 1)), Paused::defers)
+    state.paused().is_none_or(Paused::defers)
 }
 
 /// The first due time of `job` that has passed, and is left to `catchup` when the pause ends.

@@ -71,7 +71,7 @@ pub(crate) fn require_leader(view: &ApiView<'_>, what: &str) -> Result<(), ApiEr
     Err(ApiError::new(code, format!("only the leader knows {what}, and {why}")))
 }
 
-/// Refuses a change that would go to a leader of a version before 0.7.0. That leader would ignore
+/// Refuses a change that would go to a leader of a version before 0.8.0. That leader would ignore
 /// the keys and filters that it does not know.
 ///
 /// # Errors
@@ -80,7 +80,7 @@ pub(crate) fn require_current_leader(view: &ApiView<'_>) -> Result<(), ApiError>
     if obstacle(view) != Some(ErrorCode::NotUpgraded) {
         return Ok(());
     }
-    let message = "the leader is older than version 0.7.0; stop all servers and upgrade them";
+    let message = "the leader is older than version 0.8.0; stop all servers and upgrade them";
     Err(ApiError::new(ErrorCode::NotUpgraded, message))
 }
 

@@ -55,15 +55,17 @@ fn a_dry_run_shows_the_next_due_time_of_a_new_job() {
     ]);
 }
 
-/// An older leader does not know dry runs and sets, and would do more than is wanted.
 #[test]
-fn limited_changes_are_forwarded_under_a_path_that_older_servers_refuse() {
+fn a_dry_run_may_be_forwarded_under_the_path_of_0_8_0() {
     let mut world = world();
-    for (text, path) in
-        [("DELETE /v1/jobs/a", "/v1/jobs/a"), ("DELETE /v1/jobs/a?dry-run", "/limited/v1/jobs/a")]
-    {
-        let (caller, request) = forwarded(world.peer.clone(), request(text));
-        assert_eq!(request.path, path);
+    for (text, prefix) in [
+        ("DELETE /v1/jobs/a", ""),
+        ("DELETE /v1/jobs/a?dry-run", ""),
+        ("DELETE /v1/jobs/a?dry-run", "/limited"),
+    ] {
+        let (caller, mut request) = forwarded(world.peer.clone(), request(text));
+        assert_eq!(request.path, "/v1/jobs/a");
+        request.path.insert_str(0, prefix);
         let own = std::mem::replace(&mut world.peer, caller);
         assert_eq!(world.answer(&request).status, 200, "{text}");
         world.peer = own;
@@ -71,8 +73,6 @@ fn limited_changes_are_forwarded_under_a_path_that_older_servers_refuse() {
         assert_eq!(is_there, text.contains("dry-run"), "{text}");
         world.body(&put("a", ""), 201);
     }
-    let (_, restore) = forwarded(world.peer.clone(), request("POST /v1/restore?set=shop"));
-    assert_eq!(restore.path, "/limited/v1/restore");
     // A client has no use for this path.
     world.talk(&[("DELETE /limited/v1/jobs/a?dry-run", "404")]);
 }

@@ -258,9 +258,22 @@ impl World {
         }
     }
 
+    /// A leader lets each request wait until it has raised the schema. Here the handler gets it at
+    /// once, so that a test can make the data of an older version.
+    fn action(&self, request: &Request) -> ApiAction {
+        let action = handle(self.view(), request, &self.peer);
+        if !matches!(action, ApiAction::Later) || self.state.has_current_schema() {
+            return action;
+        }
+        let view = self.view();
+        let found = table::find(request).ok().unwrap();
+        let call = Call::new(&view, &self.peer, request, &found.route.query, &found.segments);
+        (found.route.handler)(&call).unwrap()
+    }
+
     /// Handles a request: makes its change, reads its stream to the end, and returns the response.
     fn answer(&mut self, request: &Request) -> Response {
-        let answer = match handle(self.view(), request, &self.peer) {
+        let answer = match self.action(request) {
             ApiAction::Now(response) => response,
             ApiAction::Leave => left(&self.view()),
             ApiAction::Transfer(_) => handed_over(&self.view()),

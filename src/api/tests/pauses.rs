@@ -1,7 +1,5 @@
 //! What the API says about the due times in a pause.
 
-use bellwether_scheduler::store::SCHEMA;
-
 use super::why::{at, define, hourly, pass, world};
 use super::*;
 
@@ -87,10 +85,7 @@ fn why_names_the_pause_and_the_key_that_have_left_a_due_time_out() {
 fn a_pause_from_before_the_upgrade_does_not_defer() {
     let mut world = World::of_schema(13);
     world.body(&hourly(""), 201);
-    world.talk(&[
-        ("POST /v1/pause?dry-run=effect", "200 | ~ are not caught up"),
-        ("POST /v1/pause", "200 | ! defers"),
-    ]);
+    world.apply(Record::Operation(store::Operation::Pause(String::new())));
     world.apply(Record::Node(member(1, "n1")));
     pass(&mut world, 90);
     world.talk(&[
@@ -98,18 +93,4 @@ fn a_pause_from_before_the_upgrade_does_not_defer() {
         ("POST /v1/unpause", "200 | ! deferred"),
         ("GET /v1/jobs/a/why?at=13:00", "200 | ~ was paused"),
     ]);
-}
-
-#[test]
-fn a_condition_is_not_forwarded_to_a_leader_that_would_ignore_it() {
-    for (target, is_known) in [
-        ("pause?skip", false),
-        ("unpause?skip", false),
-        ("unpause?if_seen=0", false),
-        ("unpause", true),
-    ] {
-        let request = request(&format!("POST /v1/{target}"));
-        assert_eq!(knows_conditions(&request, 13), is_known, "{target}");
-        assert!(knows_conditions(&request, SCHEMA), "{target}");
-    }
 }

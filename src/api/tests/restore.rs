@@ -191,7 +191,7 @@ fn a_backup_restores_jobs_and_their_counts_in_an_empty_cluster() {
         assert_eq!(lines(&again), lines(&exported), "seed {seed}");
         let facts = |world: &World| -> Vec<Facts> {
             // A backup does not say where `run_on` comes from.
-            let ends = |job: &Job| job.facts.ends.with_origins(RunOnOrigin::Unknown, false, 1);
+            let ends = |job: &Job| job.facts.ends.with_origins(RunOnOrigin::Unknown, false);
             world.state.jobs_by_name().map(|job| Facts { ends: ends(job), ..job.facts }).collect()
         };
         assert_eq!(facts(&other), facts(&world), "seed {seed}");

@@ -26,7 +26,7 @@ use bellwether_api_types::types::{
 use bellwether_base::english::did_you_mean;
 use bellwether_job::fields::value::Word;
 use bellwether_job::node_files::SourceKeys;
-use bellwether_scheduler::store::{ProblemCause, SCHEMA_MIN};
+use bellwether_scheduler::store::ProblemCause;
 
 use crate::command::{CommandLine, Effect};
 pub(super) use bellwether_base::text::percent_encoded as in_path;
@@ -51,7 +51,6 @@ pub(super) struct ApiClient<'a> {
     /// Where the first connection was accepted. What was checked there holds for no other agent.
     endpoint: OnceCell<AgentEndpoint>,
     connector: RefCell<Connector<'a>>,
-    has_checked_schema: Cell<bool>,
     has_warned: Cell<bool>,
     /// What the last change of a dry run would cause, until that is reported.
     pub(super) consequences: Cell<Vec<Consequence>>,
@@ -65,7 +64,6 @@ pub(super) struct ApiRequest {
     body: RequestBody,
     header: Option<(&'static str, String)>,
     may_change: bool,
-    needs_schema: bool,
     is_dry_run: bool,
     wants_effect: bool,
     has_timeout: bool,
@@ -74,7 +72,7 @@ pub(super) struct ApiRequest {
 impl ApiRequest {
     /// A request that changes nothing.
     pub(super) fn get(target: &str) -> Self {
-        Self { may_change: false, needs_schema: false, ..Self::change("GET", target) }
+        Self { may_change: false, ..Self::change("GET", target) }
     }
 
     /// A request that may change something. The method does not tell: `GET /v1/leave` does.
@@ -85,7 +83,6 @@ impl ApiRequest {
             body: RequestBody::Nothing,
             header: None,
             may_change: true,
-            needs_schema: true,
             is_dry_run: false,
             wants_effect: false,
             has_timeout: true,
@@ -122,12 +119,6 @@ impl ApiRequest {
         Self { wants_effect: true, ..self }
     }
 
-    /// Skips [`ApiClient::check_schema`], except in a dry run. Removing the server that keeps the
-    /// schema low must remain possible.
-    pub(super) fn in_any_schema(self) -> Self {
-        Self { needs_schema: false, ..self }
-    }
-
     /// Waits for the response however long it takes.
     pub(super) fn without_timeout(self) -> Self {
         Self { has_timeout: false, ..self }
@@ -147,7 +138,6 @@ impl<'a> ApiClient<'a> {
             timeout: TIMEOUT.into(),
             endpoint: OnceCell::new(),
             connector: Connector::new(line, world).into(),
-            has_checked_schema: false.into(),
             has_warned: false.into(),
             consequences: Cell::default(),
         }
@@ -158,11 +148,7 @@ impl<'a> ApiClient<'a> {
         if request.may_change {
             let command = self.line.command;
             assert!(command.effect == Effect::Changes, "{} must change nothing", command.name);
-            let is_dry_run = request.is_dry_run || self.line.is_dry_run();
-            if request.needs_schema || is_dry_run {
-                self.check_schema()?;
-            }
-            if is_dry_run {
+            if request.is_dry_run || self.line.is_dry_run() {
                 let dry_run = if request.wants_effect { "dry-run=effect" } else { "dry-run" };
                 request.target = match request.target.split_once('?') {
                     Some((path, query)) => format!("{path}?{dry_run}&{query}"),
@@ -173,34 +159,6 @@ impl<'a> ApiClient<'a> {
         let response = self.transmit(request)?;
         self.warn_if_stale(&response);
         Ok(response)
-    }
-
-    /// Refuses a cluster with a server from before version 0.7.0. Such a server ignores the
-    /// parameters that it does not know, and so would select or change every job.
-    pub(super) fn check_schema(&self) -> Result<(), Failure> {
-        if self.has_checked_schema.get() {
-            return Ok(());
-        }
-        let members: Vec<Member<'_>> = match self
-            .accepted(self.transmit(ApiRequest::get("/v1/members?_end=1"))?)
-        {
-            // The request that follows is refused too, and says better why.
-            Err(it) if it.is(ErrorCode::Forbidden) || it.is(ErrorCode::NotAServer) => Vec::new(),
-            response => read_json(response?)?,
-        };
-        // The schema is also low in the first seconds of a new cluster.
-        if members.iter().any(|member| member.protocol_current < SCHEMA_MIN) {
-            let response = self.accepted(self.transmit(ApiRequest::get("/v1/members"))?)?;
-            let all: Vec<Member<'_>> = read_json(response)?;
-            if all.iter().any(|member| member.protocol_max < SCHEMA_MIN) {
-                return Err(Failure::refused(
-                    "a server is older than version 0.7.0; upgrade all servers first, or remove \
-                     that one with: bellwether voters remove NODE",
-                ));
-            }
-        }
-        self.has_checked_schema.set(true);
-        Ok(())
     }
 
     fn transmit(&self, request: ApiRequest) -> Result<ClientResponse, Failure> {

@@ -124,8 +124,8 @@ fn are_processors(processors: &Map<String, Value>) -> bool {
     !processors.is_empty() && !is_stored_form && processors.values().all(has_form)
 }
 
-/// Whether reading `value` gives the value that `spec` has, on every server of the cluster. Clients
-/// post a job as they have read it, and a server of 0.7.0 refuses an informal duration.
+/// Whether reading `value` gives the value that `spec` has. An informal duration does not count,
+/// because Dkron's keys are shown in the syntax of Go.
 fn is_read_as(field: &JobField, value: &Value, spec: &Spec) -> bool {
     if value.as_str().is_some_and(|text| duration::is_informal(text.trim())) {
         return false;

@@ -121,8 +121,8 @@ mod tests {
         // What the old data says of the other server, and the second in which it is registered.
         for (registered, second) in [
             (Some((1, MemberState::Registered)), 10),
-            (Some((12, MemberState::Registered)), 10),
-            (Some((12, MemberState::Left)), 10),
+            (Some((13, MemberState::Registered)), 10),
+            (Some((13, MemberState::Left)), 10),
             (None, 13),
         ] {
             let mut records = records_of(&every_second());

@@ -285,7 +285,6 @@ impl Leader {
         };
         let briefing = briefing(cx.replica.state(), &remaining, node);
         cx.effects.send_session(node, self.sessions.brief(node, &briefing));
-        cx.effects.send_session(node, self.sessions.message(node, SessionBody::ConditionWanted));
         if state == MemberState::Registered {
             self.dispatch.session_began(cx.replica.state(), node, cx.now);
             cx.scheduler.node_came(cx.now);
@@ -510,16 +509,15 @@ mod tests {
         assert_eq!((known.boot, known.refused), (Boot(21), Some(Boot(40))));
     }
 
-    /// A worker needs no journal, so it may be older.
     #[test]
-    fn a_node_older_than_0_7_0_is_refused() {
+    fn a_node_older_than_0_8_0_is_refused() {
         for (server, schema, is_let_in) in
-            [(true, SCHEMA, true), (false, 13, true), (true, 12, false), (false, 12, false)]
+            [(true, SCHEMA, true), (false, 14, true), (true, 13, false), (false, 13, false)]
         {
             let mut leader = node_after(records_of(&every_second()), 0);
             sync(&mut leader);
             let answers = greet_as(&mut leader, Member { server, schema, ..member(7) });
-            let why = "it reads records up to schema 12, and those here have";
+            let why = "it reads records up to schema 13, and those here have";
             let refused =
                 matches!(&answers[..], [SessionBody::Over(Some(text))] if text.starts_with(why));
             assert_eq!(refused, !is_let_in, "{server} {schema}: {answers:?}");

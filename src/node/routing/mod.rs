@@ -216,7 +216,7 @@ impl Node {
     /// Gives the report about this host to the leader, unless it has it.
     fn deliver_host(&mut self) {
         let Some(session) = self.session() else { return };
-        let Some(report) = self.host.poll(session, self.state().schema()) else { return };
+        let Some(report) = self.host.poll(session) else { return };
         if let Some((leader, cx)) = self.leading() {
             leader.receive_host(cx.view(), cx.local.me(), report);
         } else {

@@ -74,7 +74,7 @@ impl Copies {
         let cause = ProblemCause::NodeCopied;
         let mut findings = Vec::new();
         for (&node, known) in &self.0 {
-            if known.is_problem && cause.schema() <= state.schema() {
+            if known.is_problem {
                 findings.push((node, Finding::new(cause, ProblemSubject::Settings, MESSAGE)));
             }
         }

@@ -38,7 +38,8 @@ const COMMON_VARIABLES: [&str; 10] = [
 pub const CATCHUP_VARIABLE: &str = "BELLWETHER_CATCHUP";
 /// In [`HostFacts::cron_lines`], it marks a line that runs nowhere.
 const WITHOUT_CRON: u64 = 0;
-/// There, it marks a host without [`BASH`]. A leader of 0.7.0 could read no further field.
+/// In [`HostFacts::cron_lines`], it marks a host without [`BASH`]. A leader of 0.8.0 looks for it
+/// there, and would refuse a report with a further field.
 const WITHOUT_BASH: u64 = 1;
 
 /// What decides whether a job can run on a host, and runs only once there.

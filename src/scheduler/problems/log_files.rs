@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bellwether_base::ident::{JobId, NodeId};
-use bellwether_job::{Feature, Spec};
+use bellwether_job::Spec;
 
 use super::needs::LiveName;
 use crate::store::{Finding, Job, ProblemCause, ProblemSubject, State};
@@ -43,9 +43,6 @@ impl LogFiles {
             state.job(*job).is_some_and(wants_files) && state.member(*node).is_some()
         });
         let mut findings = Vec::new();
-        if !Feature::JobProblems.is_in(state.schema()) {
-            return findings;
-        }
         for (&(job, node), &lacks_file) in &self.0 {
             if lacks_file && let Some(name) = live_name(job) {
                 let subject = ProblemSubject::Job(name.to_owned());

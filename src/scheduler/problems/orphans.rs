@@ -48,9 +48,6 @@ impl Orphans {
         reports: &BTreeMap<NodeId, HostReport>,
         now: Mono,
     ) -> Vec<(NodeId, Finding)> {
-        if ProblemCause::JobMissing.schema() > state.schema() {
-            return Vec::new();
-        }
         let started: BTreeSet<&str> = self.units.values().map(String::as_str).collect();
         let earlier = std::mem::take(&mut self.found);
         let mut findings = Vec::new();

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bellwether_base::ident::NodeId;
 use bellwether_base::time::Mono;
-use bellwether_job::Feature;
 
 use crate::store::{Finding, MemberState, ProblemCause, ProblemSubject, State};
 
@@ -144,9 +143,6 @@ impl Reach {
     /// The problems with their nodes.
     pub(super) fn findings(&self, state: &State, now: Mono) -> Vec<(NodeId, Finding)> {
         let mut findings = Vec::new();
-        if !Feature::UnsentCalls.is_in(state.schema()) {
-            return findings;
-        }
         for (receiver, routes) in &self.receivers {
             for (&node, route) in routes {
                 let is_member = state.member(node).is_some_and(|it| it.state != MemberState::Left);

@@ -324,17 +324,13 @@ impl ProblemTracker {
         for job in without_zone.filter(|job| !job.facts.disabled).take(PROBLEMS_MAX) {
             add(&mut wanted, &missing_zone(job), None);
         }
-        if ProblemCause::JobInvalid.schema() <= state.schema() {
-            let unreadable = scheduler.unreadable_jobs().iter().filter_map(|id| state.job(*id));
-            for job in unreadable.filter(|job| !job.facts.disabled).take(PROBLEMS_MAX) {
-                add(&mut wanted, &unreadable_job(job), None);
-            }
+        let unreadable = scheduler.unreadable_jobs().iter().filter_map(|id| state.job(*id));
+        for job in unreadable.filter(|job| !job.facts.disabled).take(PROBLEMS_MAX) {
+            add(&mut wanted, &unreadable_job(job), None);
         }
         let live = self.index.of_definitions().iter().filter(|(job, _)| live_name(**job).is_some());
         for (_, finding) in live.take(PROBLEMS_MAX) {
-            if finding.cause.schema() <= state.schema() {
-                add(&mut wanted, finding, None);
-            }
+            add(&mut wanted, finding, None);
         }
         wanted
     }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -282,71 +280,4 @@ mod cluster {
             check_example(line, *needs);
         }
     }
-}
-
-/// Such a server ignores `?dry-run`, `?set` and filters.
-#[test]
-fn a_cluster_before_schema_13_is_sent_no_change_but_the_removal_of_a_node() {
-    let stage = Stage::new(Needs::OpenRun);
-    let path = stage.agents[0].home().join("old.sock");
-    let listener = UnixListener::bind(&path).expect("a socket");
-    let agent = stage.agents[0].unix();
-    let old = std::thread::spawn(move || {
-        let mut changes = Vec::new();
-        for mut client in listener.incoming().flatten() {
-            let mut reader = BufReader::new(&client);
-            let lines = (&mut reader).lines().map_while(Result::ok);
-            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-            let Some(request) = head.first() else { break };
-            // A body that is left unread would reset the connection.
-            let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: "));
-            let mut sent = vec![0; length.map_or(0, |it| it.parse().expect("a number"))];
-            reader.read_exact(&mut sent).expect("the body");
-            let (status, body) = match request.split(' ').collect::<Vec<_>>()[..] {
-                ["GET", "/v1/members?_end=1" | "/v1/members", _] => {
-                    (200, r#"[{"ProtocolCur":12,"ProtocolMax":12}]"#.into())
-                }
-                ["GET", target, _] if !target.starts_with("/v1/leave") => {
-                    let reply = agent.get(target);
-                    (reply.status, reply.text())
-                }
-                _ => {
-                    changes.push(request.clone());
-                    (200, "{}".into())
-                }
-            };
-            let _ = write!(client, "HTTP/1.1 {status} X\r\n\r\n{body}");
-        }
-        changes
-    });
-    let check = |line: &str, code, errors: &[&str]| {
-        check_command(stage.command(line).env("BELLWETHER_ADDR", &path), code, &[], errors);
-    };
-    let remedy = ["upgrade all servers first", "bellwether voters remove"];
-    // These only read, as long as nothing has failed.
-    let reads = |line: &str| line.starts_with("backup") || line.starts_with("rerun");
-    for (line, _) in EXAMPLES.iter().filter(|(line, _)| !line.contains("DIR") && !reads(line)) {
-        check(&format!("{line} --dry-run"), 1, &remedy);
-    }
-    for line in [
-        "run a",
-        "pause",
-        "job apply -f new.conf",
-        "job delete --kind callback --yes",
-        "voters add n2",
-        "jobs --stage failed",
-        "jobs --state failing",
-        "runs --user ann",
-        "status team=shop",
-    ] {
-        check(line, 1, &remedy);
-    }
-    for line in ["jobs", "api /v1/members", "voters remove n2", "node remove n2"] {
-        check(line, 0, &[]);
-    }
-    drop(UnixStream::connect(&path));
-    assert_eq!(
-        old.join().expect("it ends"),
-        ["POST /v1/voters HTTP/1.1", "DELETE /v1/members/n2 HTTP/1.1"]
-    );
 }

@@ -334,9 +334,8 @@ fn a_run_is_requested_again_with_the_same_key() {
     let listener = UnixListener::bind(&path).expect("a socket");
     let server = std::thread::spawn(move || {
         let mut keys = Vec::new();
-        let members = "HTTP/1.1 200 OK\r\n\r\n[]";
         let timeout = "HTTP/1.1 504 X\r\nContent-Length: 2\r\n\r\n{}";
-        for answer in [members, "", timeout, "HTTP/1.1 200 OK\r\n\r\n{}"] {
+        for answer in ["", timeout, "HTTP/1.1 200 OK\r\n\r\n{}"] {
             let (mut client, _) = listener.accept().expect("a request");
             let lines = BufReader::new(client.try_clone().expect("a second descriptor")).lines();
             let lines = lines.map(|line| line.expect("a line")).take_while(|line| !line.is_empty());
@@ -358,12 +357,9 @@ fn a_run_whose_outcome_stays_unknown_is_given_up_by_time() {
     let path = home.path().join("api.sock");
     let listener = UnixListener::bind(&path).expect("a socket");
     std::thread::spawn(move || {
-        for mut client in listener.incoming().flatten() {
-            let lines = BufReader::new(&client).lines().map_while(Result::ok);
-            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
-            if head[0].starts_with("GET /v1/members") {
-                client.write_all(b"HTTP/1.1 200 OK\r\n\r\n[]").expect("it reads");
-            }
+        for client in listener.incoming().flatten() {
+            // It reads the head, and hangs up.
+            BufReader::new(&client).lines().map_while(Result::ok).find(String::is_empty);
         }
     });
     let begun = std::time::Instant::now();

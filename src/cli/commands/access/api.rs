@@ -20,7 +20,7 @@ pub(crate) fn api(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
     };
     check(&method, target).map_err(Failure::usage)?;
     let sent = if cx.is_terminal { indented(target) } else { target.to_owned() };
-    let request = ApiRequest::change(&method, &sent).in_any_schema().without_timeout();
+    let request = ApiRequest::change(&method, &sent).without_timeout();
     let request = match data.map(|data| (data, data.strip_prefix('@'))) {
         None => request,
         Some((data, None)) => request.text(data.to_owned()),

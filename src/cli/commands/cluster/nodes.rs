@@ -143,7 +143,7 @@ pub(crate) fn undrain(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
 }
 
 pub(crate) fn remove(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
-    let request = ApiRequest::change("DELETE", &node_path(cx)).in_any_schema();
+    let request = ApiRequest::change("DELETE", &node_path(cx));
     change_node(cx, request, "was removed", "remove")
 }
 

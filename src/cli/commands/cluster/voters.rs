@@ -30,11 +30,11 @@ pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
 }
 
 pub(crate) fn remove(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
-    change(cx, ApiRequest::post("/v1/voters").in_any_schema(), &json!({ "remove": cx.line.args }))
+    change(cx, ApiRequest::post("/v1/voters"), &json!({ "remove": cx.line.args }))
 }
 
 pub(crate) fn replace(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
-    let request = ApiRequest::post("/v1/voters/replace").in_any_schema();
+    let request = ApiRequest::post("/v1/voters/replace");
     change(cx, request, &json!({ "old": cx.line.arg(0), "new": cx.line.arg(1) }))
 }
 

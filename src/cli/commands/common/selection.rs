@@ -175,9 +175,7 @@ pub(crate) fn check_filters(cx: &CliContext<'_>) -> Result<(), Failure> {
             return Err(Failure::usage(format!("--{option} needs a value")));
         }
     }
-    if user(cx)?.is_some() || is_selecting(cx) || cx.line.has("state") {
-        cx.client.check_schema()?;
-    }
+    user(cx)?;
     Ok(())
 }
 

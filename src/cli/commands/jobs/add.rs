@@ -5,9 +5,8 @@ use std::process::ExitCode;
 use serde_json::{Map, Value};
 
 use bellwether_api::ErrorCode;
-use bellwether_api_types::types::{Job, Member};
+use bellwether_api_types::types::Job;
 use bellwether_base::text::{escape_control, quoted};
-use bellwether_job::Feature;
 use bellwether_job::format::file;
 use bellwether_job::shell_words::shell_word;
 
@@ -19,11 +18,8 @@ use crate::commands::common::states::user_of;
 use crate::context::CliContext;
 
 pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
-    let mut job = definition(cx.line).map_err(Failure::usage)?;
+    let job = definition(cx.line).map_err(Failure::usage)?;
     let name = escape_control(cx.line.arg(0));
-    if job["shell"] == "bash" && !cx.line.has("shell") && !servers_know_bash(cx)? {
-        job["shell"] = true.into();
-    }
     let request = ApiRequest::post("/v1/jobs").json(&job).header("If-None-Match", "*".into());
     match cx.client.fetch(request) {
         Err(failure) if failure.is(ErrorCode::VersionMismatch) => {
@@ -39,15 +35,6 @@ pub(crate) fn add(cx: &CliContext<'_>) -> Result<ExitCode, Failure> {
         log::info!("{name} runs as the user {user}");
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Whether all servers are upgraded. A caller who may not ask gets the refusal of the job instead.
-fn servers_know_bash(cx: &CliContext<'_>) -> Result<bool, Failure> {
-    let members: Vec<Member<'_>> = match cx.client.get("/v1/members?_end=1") {
-        Err(it) if it.is(ErrorCode::Forbidden) || it.is(ErrorCode::NotAServer) => return Ok(true),
-        members => members?,
-    };
-    Ok(members.iter().all(|member| Feature::Bash.is_in(member.protocol_current)))
 }
 
 /// The job that the arguments and options of `add` define.

@@ -19,7 +19,7 @@ use super::table::{ClientRequest, Forwarder, Origin, PeerRequest, Wait};
 use super::{Requests, Responder};
 use crate::OUTCOME_WAIT;
 use crate::effect::{ForwardedRequest, ForwardedResponse, PeerMessage};
-use crate::unavailable::{no_leader, not_upgraded, overloaded_by, stepped_down};
+use crate::unavailable::{no_leader, overloaded_by, stepped_down};
 
 /// Most forwarded requests without a response, and most that wait to be forwarded.
 pub(super) const FORWARDS_MAX: usize = 1_024;
@@ -181,10 +181,6 @@ impl Responder<'_> {
         };
         if self.requests.forwards.sent.len() + self.requests.bodies.sent() >= FORWARDS_MAX {
             return Err(overloaded_by("too many changes are waiting for the leader"));
-        }
-        let member = self.view.state().member(leader.0);
-        if member.is_some_and(|it| !api::knows_conditions(&client.request, it.schema)) {
-            return Err(not_upgraded());
         }
         let (caller, request) = api::forwarded(client.caller.clone(), (*client.request).clone());
         let forwarded = ForwardedRequest { caller, request, epoch: Some(leader.1) };

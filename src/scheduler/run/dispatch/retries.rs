@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
 use bellwether_base::time::Now;
-use bellwether_job::{Feature, Spec};
+use bellwether_job::Spec;
 
 use super::moves::conflicting_groups;
 use super::tracking::is_manual;
@@ -112,10 +112,7 @@ impl Dispatch {
         if self.retries.decided.contains_key(&run) {
             return;
         }
-        let definition = match state.job(job) {
-            Some(job) if Feature::YieldingRetries.is_in(state.schema()) => &job.spec,
-            Some(_) | None => &fire.spec,
-        };
+        let definition = state.job(job).map_or(&fire.spec, |job| &job.spec);
         // Every definition was readable when it was accepted.
         let spec = Spec::from_bytes(definition).unwrap_or_default();
         let by = self.began + SESSIONS_WITHIN;

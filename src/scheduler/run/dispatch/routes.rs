@@ -8,10 +8,10 @@ use std::time::Duration;
 use bellwether_base::exec::order::SpawnOrder;
 use bellwether_base::ident::{JobId, NodeId, RunId};
 use bellwether_base::time::Now;
+use bellwether_job::Spec;
 use bellwether_job::callback::receiver;
 use bellwether_job::fields::http::{self, DEFAULT_TIMEOUT};
 use bellwether_job::fields::request::limit_connecting;
-use bellwether_job::{Feature, Spec};
 
 use super::Dispatch;
 use crate::problems::{CallEnd, Reach};
@@ -149,7 +149,6 @@ impl Dispatch {
         let Some(fire) = state.fire(job, run.group) else { return false };
         self.nodes.session_count() > 1
             && rules::unsent_call_is_tried_again()
-            && Feature::UnsentCalls.is_in(state.schema())
             && state.is_movable(run)
             && fire.targets() == 1
             && fire.retries < u8::MAX

@@ -72,8 +72,7 @@ pub enum SessionBody {
     /// To the node: give back the order for this run, unless it may have a process. The response is
     /// [`RunReport::Withdrawn`] or [`RunReport::Kept`].
     Withdraw(RunId),
-    /// To the node, in each session. A worker of version 0.7.0 sends neither its condition nor its
-    /// files without it.
+    /// To the node, and without effect. Only a leader of version 0.8.0 sends it.
     ConditionWanted,
     /// To the leader: what is wrong with the node. This needs no session, so that a new leader
     /// knows it before it gives the node any work.

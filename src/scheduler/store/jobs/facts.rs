@@ -84,16 +84,16 @@ impl EndRules {
         self.0 & Self::DISABLED_BY_FILE != 0
     }
 
-    /// These rules with other origins, as far as records of `schema` can have them.
-    pub fn with_origins(self, run_on: RunOnOrigin, is_disabled_by_file: bool, schema: u16) -> Self {
+    /// These rules with other origins.
+    pub fn with_origins(self, run_on: RunOnOrigin, is_disabled_by_file: bool) -> Self {
         let mut bits = self.without_origins().0;
         if run_on == RunOnOrigin::Default {
             bits |= Self::DEFAULT_RUN_ON;
         }
-        if run_on == RunOnOrigin::Chosen && Feature::Origins.is_in(schema) {
+        if run_on == RunOnOrigin::Chosen {
             bits |= Self::CHOSEN_RUN_ON;
         }
-        if is_disabled_by_file && Feature::Origins.is_in(schema) {
+        if is_disabled_by_file {
             bits |= Self::DISABLED_BY_FILE;
         }
         Self(bits)

@@ -35,26 +35,12 @@ use crate::store::jobs::{Job, JobPast};
 use crate::store::runs::fires::{Fire, FireKind, Killed, Queue, Run, RunState};
 use crate::store::runs::lost::Lost;
 
-/// The newest schema version of the payloads. The version of a record is stored next to its kind:
-/// see [`Record::schema`]. Schema 2 adds [`Record::ClockSetBack`] and
-/// [`SkipReason::DeadlinePassed`]. All other records have the same fields as in schema 1, but
-/// definitions of jobs may have more keys and values, and names beyond ASCII. A snapshot may then
-/// have former names of nodes and skips because of an overlap. Schema 3 has jobs that queue or
-/// replace their runs, and [`Record::HistoryCleared`]. Schema 4 has [`Record::Interruption`]; the
-/// state then keeps its past: former schedules, deleted jobs, interruptions and the audit trail.
-/// Schema 5 has [`Record::Notifications`], and jobs with recipients of notifications. Schema 6 has
-/// jobs with `disabled_reason`. Schema 7 has jobs with `success_codes`, `secrets` and limits of a
-/// whole run, runs that have lacked memory, reports of runs, and numbers for the audit trail.
-/// Schema 8 is [`Feature::Controls`]. Schema 9 is [`Feature::Outcomes`] and
-/// [`Feature::Conditions`]. Schema 10 is [`Feature::OwedWork`]. Schema 11 is [`Feature::OneOffs`],
-/// [`Feature::Incidents`] and [`Feature::Absences`]. Schema 12 is [`Feature::NodeIncidents`] and
-/// [`Feature::Callbacks`]. Schema 13 is [`Feature::WaitingRuns`] and [`Feature::Endings`].
-/// Schema 14 is [`Feature::Bash`], [`Feature::Origins`], [`Feature::JobProblems`],
-/// [`Feature::UnsentCalls`], [`Feature::Steps`] and [`Feature::Backups`].
+/// The newest schema of the payloads. [`Feature`] says what each schema has added. The schema of a
+/// record is stored next to its kind: see [`Record::schema`].
 pub const SCHEMA: u16 = 14;
-/// The oldest schema with which a node may be in a cluster: that of version 0.7.0. A leader decides
+/// The oldest schema with which a node may be in a cluster: that of version 0.8.0. A leader decides
 /// nothing while [`State::schema`] is lower.
-pub const SCHEMA_MIN: u16 = 13;
+pub const SCHEMA_MIN: u16 = 14;
 /// Maximum length of an actor's name, in bytes.
 pub const ACTOR_MAX_BYTES: usize = 160;
 

@@ -168,7 +168,7 @@ fn the_children_of_reruns_run_one_after_another() {
         let start = format!("put a; put b after=a {overlap}; {reruns}");
         check_rows(&[(&format!("{start}; outcomes 5"), "open waits", formerly)]);
         let end = format!("{start}; end 8.1 succeeded; outcomes 5");
-        assert_eq!(answer(SCHEMA_MIN, &end), "succeeded open", "{overlap}");
+        assert_eq!(answer(Feature::Steps.schema() - 1, &end), "succeeded open", "{overlap}");
         // A pending fire now has the index of the parent's claim.
         let end = end.replace("for=7", "for=6").replace("for=10", "for=9");
         assert_eq!(answer(SCHEMA, &end), "succeeded open", "{overlap}");

@@ -22,7 +22,7 @@ fn answer() -> Box<ForwardedResponse> {
     Box::new(Response::json(201, b"{}".to_vec()).into())
 }
 
-/// The message of a 0.7.0 server that does not know its leader's version yet, without an epoch.
+/// A forwarded request that a leader of any epoch may handle.
 fn forward(number: u64, caller: Caller, request: Request) -> PeerMessage {
     PeerMessage::Forward(number, Box::new(ForwardedRequest { caller, request, epoch: None }))
 }
@@ -236,7 +236,6 @@ fn a_request_that_does_not_fit_in_a_frame_is_refused_by_the_first_node() {
     }
 }
 
-/// A leader of version 0.1.0 refuses a forwarded restore and names itself.
 #[test]
 fn a_restore_is_forwarded_without_its_body_and_a_refusal_is_passed_on() {
     let mut node = follower();
@@ -490,9 +489,9 @@ fn a_limit_to_urls_reaches_the_leader() {
 }
 
 #[test]
-fn no_change_goes_to_a_leader_older_than_0_7_0() {
+fn no_change_goes_to_a_leader_older_than_0_8_0() {
     for path in ["/v1/pause", "/v1/jobs/a/run", "/v1/restore"] {
-        let mut node = follower_of(12);
+        let mut node = follower_of(13);
         ask(&mut node, Method::Post, path, "");
         assert_eq!(crate::testing::answered(&mut node), ["503 not_upgraded"], "{path}");
         assert!(forwards(&mut node).is_empty(), "{path}");

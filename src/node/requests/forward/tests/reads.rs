@@ -50,7 +50,7 @@ fn a_server_forwards_a_read_or_says_why_its_answer_may_be_stale() {
     ] {
         let mut alone = orphan();
         alone.handle(Input::Tick, at(2));
-        let nodes = [follower(), follower_of(12), alone];
+        let nodes = [follower(), follower_of(13), alone];
         assert_eq!(nodes.map(|mut node| fate(&mut node, path)), wanted, "{path}");
     }
 }
