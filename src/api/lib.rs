@@ -565,7 +565,7 @@ fn dispatch(
     if let ApiAction::Stream(_, stream) = &mut action {
         stream.limit_to(&view.scope);
     }
-    attach_key(&mut action, key.map(|sent| sent.key));
+    attach_key(&mut action, key);
     Ok(action)
 }
 

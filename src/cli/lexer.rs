@@ -11,7 +11,7 @@ use getopts::{Fail, HasArg, Matches, Occur, Options};
 
 use bellwether_base::sort::StableSort;
 
-use super::command::{HELP, Kind, Opt, VERBOSE};
+use super::command::{HELP, Kind, Opt};
 
 pub(super) enum Token<'a> {
     /// An option and its value.
@@ -84,10 +84,9 @@ impl Lexer {
     }
 
     /// With an empty variable, `--reason $WHY --dry-run` must not become a real change.
-    /// `--verbose` changes nothing, and released versions take it as a value.
     fn may_be_value(&self, word: &str) -> bool {
         match word.strip_prefix("--") {
-            Some(name) => !name.is_empty() && self.long(name).is_none_or(|it| *it == VERBOSE),
+            Some(name) => !name.is_empty() && self.long(name).is_none(),
             None => true,
         }
     }

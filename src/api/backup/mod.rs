@@ -277,7 +277,7 @@ impl Restore {
     pub fn check_key(&self, view: &ApiView<'_>) -> Result<(), Response> {
         let Some(key) = self.key.clone() else { return Ok(()) };
         let style = JobStyle { secrets: true };
-        idempotency::repeat(&view.within(self.scope()), &key.into(), style).map_or(Ok(()), Err)
+        idempotency::repeat(&view.within(self.scope()), &key, style).map_or(Ok(()), Err)
     }
 
     /// Whether jobs have to be deleted when the others are in force.

@@ -55,7 +55,7 @@ impl TaggedReply {
     /// The response with the JSON `body` and its tag, or 304. `total` is the number of items on all
     /// pages, if it is known.
     pub(crate) fn json(&self, body: Vec<u8>, total: Option<usize>) -> Outcome {
-        // Servers of released versions give the same body this tag.
+        // Not `job_hash`: a server of 0.8.0 behind the same address must give the same tag.
         let print = if self.is_pretty { stable_hash(&pretty(&body)) } else { stable_hash(&body) };
         Outcome::Response(self.complete(Response::json(200, body), total, Some(print)))
     }

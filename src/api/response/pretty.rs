@@ -56,8 +56,7 @@ pub(crate) fn indent_action(action: &mut ApiAction) {
 /// Indents the result of a handler or of a search: a response, and its body if that is a stream.
 pub(super) fn indent_result(response: &mut Response, stream: Option<&mut ResponseStream>) {
     let is_json = response.headers.iter().all(|(name, _)| *name != "Content-Type");
-    // Released versions never indent the error of a search, or that of a reused idempotency key.
-    if !is_json || matches!(response.status, 400 | 409) {
+    if !is_json {
         return;
     }
     match stream {

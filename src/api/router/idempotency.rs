@@ -5,8 +5,7 @@
 //! a repetition is handled like a new request. The node ensures that two changes with the same key
 //! are never in progress at the same time.
 //!
-//! A key is stored with a hash of its request. Up to version 0.2.0, that hash left out most fixed
-//! segments of the path. A stored key may still have such a hash.
+//! A key is stored with a hash of its request, so the way of hashing must not change.
 //!
 //! Each scope has keys of its own, so that no caller can find or occupy those of another scope.
 
@@ -41,21 +40,6 @@ pub(crate) struct RoutedPath<'r> {
     /// The values of these segments.
     pub(crate) segments: &'r [String],
     pub(crate) is_streamed: bool,
-}
-
-/// The checked idempotency key of a request.
-#[derive(Debug)]
-pub(crate) struct SentKey {
-    /// The key as it is to be stored.
-    pub(crate) key: RequestKey,
-    /// The hashes with which this request may have been stored before.
-    prints: [u64; 2],
-}
-
-impl From<RequestKey> for SentKey {
-    fn from(key: RequestKey) -> Self {
-        Self { prints: [key.print; 2], key }
-    }
 }
 
 /// Gives a key to a request that has none, so that `node` can find the change after a failover.
@@ -107,7 +91,7 @@ pub(crate) fn key_of(
     view: &ApiView<'_>,
     request: &Request,
     path: RoutedPath<'_>,
-) -> Result<Option<SentKey>, ApiError> {
+) -> Result<Option<RequestKey>, ApiError> {
     let Some(text) = sent_key(request) else { return Ok(None) };
     let visible = text.bytes().all(|byte| byte.is_ascii_graphic());
     let alone = request.headers.all(HEADER).count() == 1;
@@ -118,22 +102,18 @@ pub(crate) fn key_of(
         return Err(ApiError::new(ErrorCode::BadIdempotencyKey, message));
     }
     let text = stored_key(text, &view.scope).into_owned();
-    let partial = partial_print(request, path);
+    let mut print = partial_print(request, path);
     // Only a restore is streamed. The way in which it adds its body tells it from other routes.
-    if path.is_streamed {
-        return Ok(Some(RequestKey { text, print: partial, status: 200 }.into()));
+    if !path.is_streamed {
+        print = mix(print ^ stable_hash(path.pattern.as_bytes()));
     }
-    let whole = mix(partial ^ stable_hash(path.pattern.as_bytes()));
-    Ok(Some(SentKey {
-        key: RequestKey { text, print: whole, status: 200 },
-        prints: [whole, partial],
-    }))
+    Ok(Some(RequestKey { text, print, status: 200 }))
 }
 
 /// The response to a repeated request; `None` if no change with this key is known.
-pub(crate) fn repeat(view: &ApiView<'_>, sent: &SentKey, style: JobStyle) -> Option<Response> {
-    let (index, stored) = view.state.stored_response(&sent.key.text, view.now.wall)?;
-    if !sent.prints.contains(&stored.key.print) {
+pub(crate) fn repeat(view: &ApiView<'_>, sent: &RequestKey, style: JobStyle) -> Option<Response> {
+    let (index, stored) = view.state.stored_response(&sent.text, view.now.wall)?;
+    if sent.print != stored.key.print {
         let message = format!("{HEADER} was used for another request less than an hour ago");
         return Some(ApiError::new(ErrorCode::IdempotencyKeyReused, message).into());
     }

@@ -1,7 +1,7 @@
 //! Tests of idempotency keys: a repeated request makes its change only once.
 
 use bellwether_base::codec::Encoder;
-use bellwether_base::rng::stable_hash;
+use bellwether_base::rng::{mix, stable_hash};
 use bellwether_http::Method;
 
 use super::*;
@@ -134,7 +134,7 @@ fn print_of(world: &World, request: &Request) -> u64 {
         return restore.key.unwrap().print;
     }
     let found = table::find(request).ok().unwrap();
-    idempotency::key_of(&world.view(), request, found.path()).unwrap().unwrap().key.print
+    idempotency::key_of(&world.view(), request, found.path()).unwrap().unwrap().print
 }
 
 #[test]
@@ -167,18 +167,18 @@ fn a_key_stands_for_the_method_the_path_the_query_and_the_body() {
     world.talk(&[(first, "200 | Idempotent-Replayed: true | ~ \"disabled\":true")]);
 }
 
-/// The hash of a request without query and body in the released versions.
-fn released_print(method: &str, object: &[&str]) -> u64 {
+/// The hash of a request without query and body in version 0.8.0.
+fn released_print(method: &str, route: &str, object: &[&str]) -> u64 {
     let mut all = Encoder::new();
     all.str(method).list(object.iter(), |out, segment| {
         out.str(segment);
     });
     all.list([(); 0].iter(), |_, ()| {}).bytes(&[]);
-    stable_hash(&all.into_bytes())
+    mix(stable_hash(&all.into_bytes()) ^ stable_hash(route.as_bytes()))
 }
 
 #[test]
-fn the_keys_of_released_versions_are_known() {
+fn the_keys_of_0_8_0_are_known() {
     for (text, object) in [
         ("POST /v1/jobs/a", &["a"][..]),
         ("POST /v1/jobs/a/run", &["a"]),
@@ -189,7 +189,8 @@ fn the_keys_of_released_versions_are_known() {
         ("POST /v1/jobs/a/executions/4-n1-1/rerun", &["a", "4-n1-1", "rerun"]),
     ] {
         let request = bare(text);
-        let released = released_print(request.method.name(), object);
+        let route = table::find(&request).ok().unwrap().path().pattern;
+        let released = released_print(request.method.name(), route, object);
         let mut upgraded = routes::world();
         store_key(&mut upgraded, released);
         let before = upgraded.state.applied();

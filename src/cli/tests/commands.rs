@@ -268,7 +268,7 @@ fn exactly_the_commands_that_use_an_agent_can_be_verbose() {
     }
     for (line, wanted) in [
         ("job --verbose show a", "verbose= | a"),
-        ("pause --reason --verbose", "note=--verbose | "),
+        ("pause --reason --verbose", "--note: has no value"),
         ("add a b --verbose rsync", "verbose= | a b rsync"),
         ("add a b -- rsync --verbose", " | a b rsync --verbose"),
         ("add a b rsync --verbose", "it is not clear which words belong to COMMAND"),
