@@ -47,7 +47,7 @@ pub(super) const DKRON: &[Setting] = &[
 /// because it is repeated.
 const ANY_NUMBER: usize = 1_024;
 
-const fn ignored(name: &'static str, kind: ValueKind, why: &'static str) -> Setting {
+pub(super) const fn ignored(name: &'static str, kind: ValueKind, why: &'static str) -> Setting {
     row(name, kind, Support::Ignored(why))
 }
 

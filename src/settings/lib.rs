@@ -18,9 +18,9 @@ pub use budget::DiskBudget;
 pub use table::{LAUNCHER, PEERS_PORT, SMTP_PORT, Settings};
 
 use bellwether_base::text::nearest;
-use dkron::DKRON;
+use dkron::{DKRON, ignored};
 use table::AGENT;
-use types::Setting;
+use types::{Setting, ValueKind};
 
 /// The configuration file that is read if it exists.
 pub const CONFIG_FILE: &str = "/etc/bellwether/bellwether.conf";
@@ -28,8 +28,20 @@ pub const CONFIG_FILE: &str = "/etc/bellwether/bellwether.conf";
 /// [`CONFIG_FILE`] overrides it.
 pub const DEFAULTS_FILE: &str = "/etc/bellwether/defaults.conf";
 
-/// Every setting of an agent.
+/// Former settings that installed files still have. They only warn, and no help or page lists them.
+const RETIRED: &[Setting] = &[
+    ignored("follow-cron", ValueKind::Flag, RETIRED_WHY),
+    ignored("old-handshake", ValueKind::Text, RETIRED_WHY),
+];
+const RETIRED_WHY: &str = "this setting no longer exists; remove it";
+
+/// Every setting that an agent accepts.
 pub fn all() -> impl Iterator<Item = &'static Setting> + Clone {
+    documented().chain(RETIRED)
+}
+
+/// The settings of an agent that the help and the man pages list.
+pub fn documented() -> impl Iterator<Item = &'static Setting> + Clone {
     AGENT.iter().chain(DKRON)
 }
 

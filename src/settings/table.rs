@@ -125,7 +125,6 @@ settings! {
     path("cron-dir", "DIR").help(
         "Like jobs-dir, for files in the format of /etc/cron.d. Cron must not read DIR too.",
     ) => cron_dir: Option<PathBuf>;
-    flag("follow-cron").help("Has no effect: the lines in cron-dir always behave as under cron.");
     flag("watch-files").or("true").help(
         "Whether changes in jobs-dir and cron-dir take effect without a reload. The agent looks \
          once a minute, and reads the files when they have not changed for five seconds. With \
@@ -275,8 +274,6 @@ settings! {
         "A file with the key of this worker, as bellwether keygen --worker prints it. Required if \
          the servers have a server-key. Requires encrypt-file.",
     );
-    text("old-handshake", "POLICY", ValueKind::Word(&["accept", "refuse"], &[]))
-        .help("Has no effect: nodes with a key speak only Noise.");
     flag("insecure").or("false").gives_access().help(
         "Communicates with other hosts without a key. Anyone who can reach this node can then run \
          any command on every node.",

@@ -16,13 +16,13 @@ use crate::format::wrap::wrap_indented;
 /// Longest line of help, in characters.
 const COLUMNS: usize = 80;
 
-/// Settings that have no effect in a configuration file, and a key that everybody would know.
-const NOT_IN_EXAMPLE: [&str; 3] = ["old-handshake", "config", "encrypt"];
+/// A setting that a configuration file cannot have, and a key that everybody would know.
+const NOT_IN_EXAMPLE: [&str; 2] = ["config", "encrypt"];
 
 /// The help of `bellwether agent`.
 pub(super) fn agent() -> String {
     let others = |wanted: fn(&Support) -> bool| {
-        wrapped(&names(settings::all().filter(move |setting| wanted(&setting.status))), "  ")
+        wrapped(&names(settings::documented().filter(move |setting| wanted(&setting.status))), "  ")
     };
     include_str!("agent.txt")
         .replace("{options}\n", &options(works()))
@@ -37,7 +37,7 @@ pub(super) fn launcher() -> String {
 
 /// The settings that have an effect.
 pub(super) fn works() -> impl Iterator<Item = &'static Setting> + Clone {
-    settings::all().filter(|setting| setting.status == Support::Works)
+    settings::documented().filter(|setting| setting.status == Support::Works)
 }
 
 fn options(table: impl Iterator<Item = &'static Setting>) -> String {
@@ -232,7 +232,7 @@ pub(super) fn man_job_keys() -> String {
 /// The names that only Dkron has, for bellwether(8). Neighbours with one reason share an item.
 #[cfg(test)]
 pub(super) fn man_dkron() -> String {
-    let all: Vec<&Setting> = settings::all().collect();
+    let all: Vec<&Setting> = settings::documented().collect();
     let mut text = String::from(".Bl -tag -width Ds\n");
     for group in all.chunk_by(|a, b| a.status == b.status) {
         let what = match group[0].status {

@@ -74,7 +74,8 @@ fn help_and_completions_name_every_setting_and_verb() {
     };
     for setting in settings::all() {
         let flag = format!("--{}", setting.name);
-        assert!(has(&help, &flag), "{flag}");
+        let is_retired = ["follow-cron", "old-handshake"].contains(&setting.name);
+        assert_eq!(has(&help, &flag), !is_retired, "{flag}");
         for text in &shells {
             let text = text.replace(" -l ", " --");
             assert_eq!(has(&text, &flag), setting.status == types::Support::Works, "{flag}");
@@ -131,7 +132,7 @@ fn the_example_of_a_configuration_sets_nothing_and_each_of_its_lines_can_be_used
     }
     let known = settings::all().filter(|setting| setting.status == types::Support::Works);
     let missing: Vec<&str> = known.map(|s| s.name).filter(|name| !names.contains(name)).collect();
-    assert_eq!(missing, ["config", "encrypt", "old-handshake"]);
+    assert_eq!(missing, ["config", "encrypt"]);
 }
 
 #[test]

@@ -12,6 +12,7 @@ use bellwether_notification::NotificationSettings;
 use bellwether_settings as settings;
 use bellwether_settings::Settings;
 use bellwether_settings::types::{Setting, Support};
+use std::assert_matches;
 use std::io::Write;
 use std::time::Duration;
 
@@ -286,6 +287,27 @@ fn check_dkron(setting: &Setting, result: Result<AgentSettings, Vec<String>>) {
         Support::Refused(why) => {
             assert_eq!(result.unwrap_err(), [format!("--{name}: is rejected: {why}")]);
         }
+    }
+}
+
+#[test]
+fn a_retired_setting_only_warns_wherever_it_is_given() {
+    for (name, value, variable) in [
+        ("follow-cron", "true", "BELLWETHER_FOLLOW_CRON"),
+        ("old-handshake", "accept", "BELLWETHER_OLD_HANDSHAKE"),
+    ] {
+        let (_file, path) = file(&format!("{name} = {value}\n"));
+        for (loaded, place) in [
+            (load(&[&format!("--{name}={value}")], &[]), name),
+            (load(&[], &[(variable, value)]), variable),
+            (load(&["--config", &path], &[]), name),
+        ] {
+            let loaded = loaded.unwrap();
+            let end = format!("{place}: has no effect: this setting no longer exists; remove it");
+            assert_matches!(&loaded.warnings[..], [only] if only.ends_with(&end));
+            assert_eq!(loaded.values, Settings::default());
+        }
+        assert!(settings::documented().all(|setting| setting.name != name));
     }
 }
 

@@ -93,21 +93,18 @@ fn each_connection_gets_another_ephemeral_key_even_for_the_same_hello() {
 }
 
 #[test]
-fn an_old_node_that_dials_is_to_be_upgraded_whatever_the_setting_says() {
-    for policy in ["accept", "refuse"] {
-        let home = tempfile::tempdir().expect("a directory");
-        let address = Net::draw().address(1);
-        let builder = Agent::builder().flag("--old-handshake", policy);
-        let mut server = crowd::server(builder, &address, home.path());
-        let hello = hello(&crowd::keyring(home.path()));
-        let start = hello.strip_suffix(b"bw-noise").expect("the mark");
-        let mut tcp = TcpStream::connect(&address).expect("it listens");
-        tcp.set_read_timeout(Some(DEADLINE)).expect("a socket");
-        tcp.write_all(&[start, &[0; 8]].concat()).expect("it is open");
-        assert_eq!(tcp.read(&mut [0; 256]).expect("the end"), 0);
-        let line = server.wait_for_log(UPGRADE);
-        assert!(line.contains(" address=127."), "{line}");
-    }
+fn an_old_node_that_dials_is_to_be_upgraded() {
+    let home = tempfile::tempdir().expect("a directory");
+    let address = Net::draw().address(1);
+    let mut server = crowd::server(Agent::builder(), &address, home.path());
+    let hello = hello(&crowd::keyring(home.path()));
+    let start = hello.strip_suffix(b"bw-noise").expect("the mark");
+    let mut tcp = TcpStream::connect(&address).expect("it listens");
+    tcp.set_read_timeout(Some(DEADLINE)).expect("a socket");
+    tcp.write_all(&[start, &[0; 8]].concat()).expect("it is open");
+    assert_eq!(tcp.read(&mut [0; 256]).expect("the end"), 0);
+    let line = server.wait_for_log(UPGRADE);
+    assert!(line.contains(" address=127."), "{line}");
 }
 
 #[test]
