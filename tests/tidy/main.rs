@@ -21,12 +21,13 @@ type Complaint = String;
 
 type Rule = fn(&Source) -> Vec<Complaint>;
 
-const RULES_OF_SRC: [Rule; 12] = [
+const RULES_OF_SRC: [Rule; 13] = [
     dependencies::directions,
     dependencies::crates,
     dependencies::nouns,
     dependencies::purity,
     shape::columns,
+    shape::conditions,
     shape::file_size,
     shape::leftovers,
     shape::one_voter,

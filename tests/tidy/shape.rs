@@ -148,6 +148,28 @@ fn a_further_copy_of_the_stable_sort_is_seen() {
     crate::check(sorts, "src/api/x.rs", "a.stable_sort();\nb.sort_unstable();\nc.sort = 1;", 0);
 }
 
+/// A condition is an `if`, not a filter that ignores its item. A random choice may be one.
+pub(crate) fn conditions(source: &Source) -> Vec<Complaint> {
+    let mut complaints = Vec::new();
+    for (index, line) in source.product.lines().enumerate() {
+        if line.contains(".filter(|_|") && !line.contains(".filter(|_| rng.") {
+            complaints.push(complain(source, index + 1, "a filter that is a condition: use if"));
+        }
+    }
+    complaints
+}
+
+#[test]
+fn a_filter_that_is_a_condition_is_seen() {
+    crate::check(conditions, "src/x.rs", "job.filter(|_| is_due);", 1);
+    crate::check(
+        conditions,
+        "src/x.rs",
+        "a.filter(|it| it.b);\nc.filter(|_| rng.chance(1, 2));",
+        0,
+    );
+}
+
 /// A cluster of one is no special case.
 pub(crate) fn one_voter(source: &Source) -> Vec<Complaint> {
     let mut complaints = Vec::new();

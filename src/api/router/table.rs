@@ -540,8 +540,10 @@ fn matches(path: &str, segments: &[String]) -> Option<Vec<String>> {
         if rest.starts_with('{') {
             rest = rest.split_once('}')?.1;
             variables.push(segment.clone());
+        } else if segment.contains('/') {
+            return None;
         } else {
-            rest = rest.strip_prefix(segment.as_str()).filter(|_| !segment.contains('/'))?;
+            rest = rest.strip_prefix(segment.as_str())?;
         }
     }
     rest.is_empty().then_some(variables)

@@ -316,9 +316,11 @@ impl CliContext<'_> {
         if self.is_fitted() {
             return terminal_columns().unwrap_or(WIDTH);
         }
+        if self.is_terminal || !self.is_for_people() {
+            return usize::MAX;
+        }
         // watch(1) reads from a pipe, but sets this variable.
-        let given = self.world.variable("COLUMNS").and_then(|it| it.parse().ok());
-        given.filter(|_| self.is_for_people() && !self.is_terminal).unwrap_or(usize::MAX)
+        self.world.variable("COLUMNS").and_then(|it| it.parse().ok()).unwrap_or(usize::MAX)
     }
 
     /// `line` with a newline, and on a terminal broken to its width.

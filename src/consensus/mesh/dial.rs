@@ -152,7 +152,10 @@ impl Mesh {
 
     /// Lets the new stream `id` replace the others that this node has opened for its frames.
     pub(super) fn end_detours(&mut self, id: LinkId) {
-        let Some(link) = self.links.get(&id).filter(|_| !self.is_detour(id)) else { return };
+        let Some(link) = self.links.get(&id) else { return };
+        if self.is_detour(id) {
+            return;
+        }
         let StreamPurpose::Frames(lane, node) = link.purpose else { return };
         for (other, _) in Vec::from_iter(self.dialed(node, lane)) {
             if other != id {

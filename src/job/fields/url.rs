@@ -34,7 +34,7 @@ impl<'a> Url<'a> {
     /// A clause that does not quote the text. Any part of such a text may be a password.
     pub fn parse(text: &'a str) -> Result<Self, &'static str> {
         let trimmed = text.trim();
-        let parts = trimmed.split_once("://").filter(|_| is_url(trimmed));
+        let parts = if is_url(trimmed) { trimmed.split_once("://") } else { None };
         let (scheme, rest) = parts.ok_or("is not an HTTP URL")?;
         // curl passes over a third slash.
         let rest = rest.strip_prefix('/').unwrap_or(rest);

@@ -92,7 +92,10 @@ impl FileJob {
                 let lines = || value.split('\n').zip(number + 1..);
                 let ends = || lines().filter(|(inner, _)| last_word(inner) == end);
                 let is_swallowing = ends().any(|(inner, _)| inner.contains("<<"));
-                let Some((inner, at)) = ends().next().filter(|_| is_swallowing) else { return };
+                if !is_swallowing {
+                    return;
+                }
+                let Some((inner, at)) = ends().next() else { return };
                 let end = shown_end(end);
                 let why = if inner.contains("<<") {
                     format!(

@@ -459,9 +459,12 @@ mod tests {
             let time =
                 |since| format!("?since={}", bellwether_cron::civil::format_utc(at(since).wall));
             let enable = format!("/v1/jobs/a/enable{}", since.map_or_else(String::new, time));
-            let pause = [(4, "/v1/pause"), (6, "/v1/unpause?skip")].into_iter().filter(|_| pauses);
-            let requests = [(2, "/v1/jobs/a/disable")].into_iter().chain(pause);
-            for (second, target) in requests.chain([(8, &*enable), (9, &*enable)]) {
+            let mut requests = vec![(2, "/v1/jobs/a/disable")];
+            if pauses {
+                requests.extend([(4, "/v1/pause"), (6, "/v1/unpause?skip")]);
+            }
+            requests.extend([(8, &*enable), (9, &*enable)]);
+            for (second, target) in requests {
                 node.handle(Input::Tick, at(second));
                 sync(&mut node);
                 ask(&mut node, Method::Post, target, "");

@@ -30,7 +30,8 @@ fn messages(steps: &str) -> String {
             'x' => outages.start_failed(now.wall),
             _ => is_down = !is_down,
         }
-        for (outage, to) in outages.undelivered().into_iter().filter(|_| !is_down) {
+        let deliverable = if is_down { Vec::new() } else { outages.undelivered() };
+        for (outage, to) in deliverable {
             sent.push(format!(
                 "{number} {}",
                 if outage.is_over { "end" } else { outage.kind.name() }

@@ -149,7 +149,7 @@ impl<'a> NotificationFacts<'a> {
             let mut misses = state.notifications().notified_misses(id);
             misses.any(|((_, to), _)| to == notification.recipient)
         };
-        let recovered = job.filter(|_| alert == NotificationKind::Recovery);
+        let recovered = if alert == NotificationKind::Recovery { job } else { None };
         Self {
             state,
             notification,
@@ -359,8 +359,10 @@ impl<'a> NotificationFacts<'a> {
     /// The nodes whose incidents this recovery has ended, although the job has not run there.
     fn nodes_without_success(&self) -> Vec<&str> {
         let mut names = Vec::new();
-        let recovered = self.job.filter(|_| self.alert == NotificationKind::Recovery);
-        let (Some(job), Some(success)) = (recovered, self.execution) else { return names };
+        if self.alert != NotificationKind::Recovery {
+            return names;
+        }
+        let (Some(job), Some(success)) = (self.job, self.execution) else { return names };
         for incident in job.incidents().ended() {
             if let Some(node) = incident.node
                 && let Some(end) = &incident.end

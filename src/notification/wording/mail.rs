@@ -194,7 +194,9 @@ fn summary_text(message: &NotificationMessage<'_, '_>, limits: MessageLimits) ->
     let all = message::folded(message.facts.iter());
     for &(facts, count) in all.iter().take(limits.notifications) {
         text += &format!("[{}] ", facts.label());
-        if let Some(call) = facts.call.as_ref().filter(|_| count > 1) {
+        if count > 1
+            && let Some(call) = &facts.call
+        {
             text += &format!("{}, such as ", call.in_words(count));
         }
         text += &format!("{}\n", facts.headline());

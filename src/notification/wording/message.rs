@@ -330,7 +330,9 @@ fn names_by_group(facts: &[&NotificationFacts<'_>]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut names = Vec::new();
     for (facts, count) in folded(facts.iter().copied()) {
-        if let Some(call) = facts.call.as_ref().filter(|_| count > 1) {
+        if count > 1
+            && let Some(call) = &facts.call
+        {
             names.push(call.in_words(count));
             continue;
         }

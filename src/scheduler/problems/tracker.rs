@@ -141,7 +141,7 @@ impl ProblemTracker {
             | StateChange::JobDeleted(id)
             | StateChange::Completed(id, ..) => {
                 let was_indexed = self.index.remove(*id);
-                let read = state.job(*id).filter(|_| self.unread.has_passed(*id));
+                let read = if self.unread.has_passed(*id) { state.job(*id) } else { None };
                 let is_indexed = read.is_some_and(|job| self.index.add(job));
                 let has_unit = self.orphans.note(*id, read);
                 let is_about_job = |finding: &Finding| !finding.job.is_empty();

@@ -322,10 +322,14 @@ fn lock_deadline(state: &State, job: &Job, starts: RunStarts<'_>) -> Option<Seco
 
 /// When undone work of `job` was last acknowledged, or went with its node.
 fn dismissed_at(job: &Job) -> Option<Wall> {
-    let acknowledged = job.incidents().acknowledged_at();
-    let removed = last_removal(job, Removed::Node);
-    let acknowledged = acknowledged.filter(|_| rules::acknowledged_work_is_excused());
-    acknowledged.max(removed.filter(|_| rules::removed_work_is_excused()))
+    let mut excused = None;
+    if rules::acknowledged_work_is_excused() {
+        excused = job.incidents().acknowledged_at();
+    }
+    if rules::removed_work_is_excused() {
+        excused = excused.max(last_removal(job, Removed::Node));
+    }
+    excused
 }
 
 /// When such a removal last ended an incident of `job`.

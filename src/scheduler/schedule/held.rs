@@ -43,7 +43,7 @@ pub fn is_miss_held(state: &State, job: &Job, incident: &Incident, now: Wall) ->
 
 /// Whether `incident` has an open catch-up.
 fn is_catching_up(state: &State, job: &Job, incident: &Incident) -> bool {
-    let node = incident.node.filter(|_| rules::catchup_holds_own_miss());
+    let node = if rules::catchup_holds_own_miss() { incident.node } else { None };
     let is_own = |it: Execution| {
         node.is_none_or(|node| state.is_same_node(it.run.node, node))
             && it.run.outcome().is_none_or(|ending| ending.end != FinalState::Missed)

@@ -305,7 +305,7 @@ fn job_affected(record: &Record, state: &State) -> Option<JobId> {
 /// The job whose run has succeeded, or had nothing to do, according to `record`.
 fn job_completed(record: &Record, state: &State) -> Option<JobId> {
     let Record::Finished(Finished { run, ending, .. }) = record else { return None };
-    state.open_run(*run).filter(|_| ending.is_done())
+    if ending.is_done() { state.open_run(*run) } else { None }
 }
 
 #[cfg(test)]

@@ -37,7 +37,9 @@ impl Certificate {
         let mut openssl = Command::new("faketime");
         openssl.args(["-f", &format!("{offset_s:+}"), "openssl", "req", "-x509", "-nodes"]);
         openssl.args(["-subj", &format!("/CN={name}"), "-out", &file, "-keyout", &key]);
-        openssl.args(ECDSA.split(' ').filter(|_| !options.contains("-newkey")));
+        if !options.contains("-newkey") {
+            openssl.args(ECDSA.split(' '));
+        }
         let made = openssl.args(options.split_whitespace()).output().expect("faketime is there");
         assert!(made.status.success(), "{made:?}");
         Self { file, key }

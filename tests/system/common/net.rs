@@ -84,7 +84,7 @@ pub(crate) fn leader_of(servers: &[Agent]) -> usize {
     };
     wait_until(DEADLINE, "one server leads", || {
         let leaders: Vec<usize> = (0..servers.len()).filter(leads).collect();
-        leaders.first().copied().filter(|_| leaders.len() == 1)
+        if let [leader] = leaders[..] { Some(leader) } else { None }
     })
 }
 

@@ -147,7 +147,8 @@ impl Writer {
                     0 => ask("POST", collection, body, Effect::Put),
                     _ => ask("PUT", path, body, Effect::Put),
                 };
-                let version = self.ledger.version(&ask.name).filter(|_| is_first && !keyed);
+                let version =
+                    if is_first && !keyed { self.ledger.version(&ask.name) } else { None };
                 ask.if_match = version.map(|version| version.to_string());
                 ask
             }

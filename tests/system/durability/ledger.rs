@@ -137,7 +137,9 @@ impl Ledger {
     /// Makes the change of a request, and says what it is answered.
     pub(crate) fn apply(&mut self, ask: &Arc<Ask>) -> Expected {
         let given = ask.key.as_ref().and_then(|key| self.given.get(key));
-        if let Some(given) = given.filter(|_| ask.effect != Effect::Refused) {
+        if ask.effect != Effect::Refused
+            && let Some(given) = given
+        {
             return Expected::Replayed(given.clone());
         }
         let expected = self.change(ask);
@@ -161,7 +163,8 @@ impl Ledger {
             (Effect::Refused, _) => Expected::Refused,
             (Effect::Look, Some(_)) => Expected::Shown,
             (Effect::Put | Effect::Merge, job) => {
-                let stored = job.filter(|_| ask.effect == Effect::Merge).map(|job| &job.fields);
+                let stored =
+                    if ask.effect == Effect::Merge { job.map(|job| &job.fields) } else { None };
                 let mut fields = stored.cloned().unwrap_or_else(defaults);
                 let body = ask.body.as_ref().and_then(Value::as_object).expect("a definition");
                 merge(&mut fields, body);

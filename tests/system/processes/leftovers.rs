@@ -41,7 +41,7 @@ pub(crate) fn listed(agent: &Agent) -> Vec<Value> {
     wait_until(DEADLINE, "all nodes respond", || {
         let reply = agent.get("/v1/leftovers");
         let list = (reply.status == 200).then(|| reply.json())?;
-        list["runs"].as_array().filter(|_| list["unknown"] == json!([])).cloned()
+        if list["unknown"] == json!([]) { list["runs"].as_array().cloned() } else { None }
     })
 }
 

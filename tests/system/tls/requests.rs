@@ -45,7 +45,10 @@ pub(super) fn site() -> Option<Site> {
 
 #[test]
 fn a_named_ca_is_the_only_ca() {
-    let Some(site) = site().filter(|_| has(&[Need::MountNamespaces])) else { return };
+    let Some(site) = site() else { return };
+    if !has(&[Need::MountNamespaces]) {
+        return;
+    }
     let receiver = Receiver::always(OK);
     let front = Front::start(&site, &site.certificate, "", &receiver);
     let private = &*Certificate::new(site.path(), "private", "").file;

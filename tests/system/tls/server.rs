@@ -198,7 +198,10 @@ fn large_bodies_and_followed_output_arrive_whole() {
     // Nobody reads meanwhile, so the sockets fill up.
     let id = wait_until(DEADLINE, "the run has ended", || {
         let runs = agent.unix().get("/v1/jobs/waits/executions").json();
-        Some(runs[0]["id"].as_str().filter(|_| runs[0]["state"] == "succeeded")?.to_owned())
+        if runs[0]["state"] != "succeeded" {
+            return None;
+        }
+        runs[0]["id"].as_str().map(str::to_owned)
     });
     reader.read_to_string(&mut output).expect("text");
     let whole: String = (1..=900_000).map(|number| format!("{number}\n")).collect();

@@ -257,8 +257,11 @@ fn a_crash_at_any_step_of_a_full_disk_loses_nothing_that_was_acknowledged() {
             DiskFault::NoSpace,
             DiskFault::ShortNoSpace,
         ] {
-            let some = some.into_iter().filter(|_| fault == DiskFault::Crash);
-            for survival in [none, all].into_iter().chain(some) {
+            let mut survivals = vec![none, all];
+            if fault == DiskFault::Crash {
+                survivals.extend(some);
+            }
+            for survival in survivals {
                 let what = format!("{fault:?} at step {step}, {survival:?} survives");
                 let mut life = Life::new(&disk);
                 life.disk.set_fault(step, fault);

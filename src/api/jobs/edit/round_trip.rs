@@ -60,7 +60,8 @@ pub(super) fn keep_edits(
         }
         return origin;
     }
-    let Some(ReadVersion { spec, run_on_origin }) = read.filter(|_| draft.has("run_on")) else {
+    let read = if draft.has("run_on") { read } else { None };
+    let Some(ReadVersion { spec, run_on_origin }) = read else {
         return keep_default_run_on(view.job_named(name), draft);
     };
     let is_default = run_on_origin == RunOnOrigin::Default;

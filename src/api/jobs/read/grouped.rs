@@ -89,7 +89,9 @@ impl GroupedPage {
             let all = troubled.iter().chain(troubled_callbacks).chain(others);
             let entries = Vec::from(page.cut(all.copied()));
             for (position, RankedJob { id, .. }) in entries.iter().enumerate() {
-                if let Some(group) = view.state.group_of(*id).filter(|_| groups.contains(id)) {
+                if groups.contains(id)
+                    && let Some(group) = view.state.group_of(*id)
+                {
                     self.tallies.push_back((position, GroupTally::new(view.state, group)));
                 }
             }

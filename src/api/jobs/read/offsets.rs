@@ -12,7 +12,10 @@ use crate::types::{NodeOffset, Offsets};
 
 /// The offsets of the first `max` nodes that may run `job`; `None` if it has no `spread`.
 pub(crate) fn of(view: &ApiView<'_>, job: &Job, max: usize) -> Option<Offsets> {
-    let spread = Spread::of(&job.spec).filter(|_| job.timing.parent.is_empty())?;
+    if !job.timing.parent.is_empty() {
+        return None;
+    }
+    let spread = Spread::of(&job.spec)?;
     let spec = stored_spec(job).ok()?;
     let mut all = Vec::new();
     for member in view.state.members() {

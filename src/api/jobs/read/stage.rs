@@ -89,7 +89,10 @@ pub(crate) fn lasts_until(view: &ApiView<'_>, job: &Job) -> Option<Second> {
 
 impl<'a> OneOff<'a> {
     pub(crate) fn of(view: &ApiView<'a>, job: &'a Job) -> Option<Self> {
-        let at = one_off_time(&job.timing.schedule).filter(|_| job.timing.parent.is_empty())?;
+        if !job.timing.parent.is_empty() {
+            return None;
+        }
+        let at = one_off_time(&job.timing.schedule)?;
         let is_excluded = job.timing.starts.is_some_and(|starts| at < starts)
             || job.timing.expires.is_some_and(|expires| expires < at);
         let mut due = if is_excluded { None } else { Some(at) };

@@ -470,7 +470,8 @@ fn long(
 }
 
 fn suspended(view: &ApiView<'_>, job: &Job) -> Option<JobState> {
-    let owed = deferred::first(view, job).filter(|_| one_off_time(&job.timing.schedule).is_some());
+    let is_one_off = one_off_time(&job.timing.schedule).is_some();
+    let owed = if is_one_off { deferred::first(view, job) } else { None };
     let (since, until, what, note) = if job.facts.disabled {
         let disabling = job.revisions().iter().rfind(|revision| !revision.disabled);
         let since = disabling.map(|revision| revision.until);

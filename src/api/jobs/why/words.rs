@@ -339,7 +339,9 @@ impl Wording {
             let mut text =
                 format!("It ran at {started} on {node}{others} and {end}{tries} after {took}");
             // The cause of a failure has the status.
-            if let Some(status) = ending.http_status.filter(|_| ending.is_done()) {
+            if ending.is_done()
+                && let Some(status) = ending.http_status
+            {
                 text += &format!(", with the status {status}");
             }
             return text;

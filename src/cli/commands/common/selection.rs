@@ -260,7 +260,10 @@ pub(crate) fn is_selecting(cx: &CliContext<'_>) -> bool {
 /// deleted jobs.
 pub(crate) fn all_of_user(cx: &CliContext<'_>) -> Result<Option<JobsOfUser>, Failure> {
     let is_only_selector = cx.line.args.is_empty() && !cx.line.has("set") && !has_filter(cx);
-    let Some(user) = user(cx)?.filter(|_| is_only_selector) else { return Ok(None) };
+    let Some(user) = user(cx)? else { return Ok(None) };
+    if !is_only_selector {
+        return Ok(None);
+    }
     check_filters(cx)?;
     let query = format!("?user={}", in_path(user));
     let deleted: Vec<DeletedJob> = cx.client.get(&format!("/v1/deleted-jobs{query}"))?;

@@ -82,7 +82,7 @@ fn list_due_times(cx: &CliContext<'_>, target: &str) -> Result<(), Failure> {
     let total = response.total.unwrap_or(0);
     let jobs: Vec<UpcomingJob<'_>> = read_json(response)?;
     // After this time, the jobs that the response lacks would be missing.
-    let end = jobs.last().filter(|_| total > jobs.len() as u64).map(|last| last.next);
+    let end = if total > jobs.len() as u64 { jobs.last().map(|last| last.next) } else { None };
     let mut frequent = Vec::new();
     let mut entries: Vec<(Wall, Entry<'_>)> = Vec::new();
     for job in &jobs {

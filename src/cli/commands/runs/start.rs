@@ -137,9 +137,11 @@ pub(super) fn conclude_start(
         return cx.report(&message, &format!("start nothing: {message}")).map(|()| 0);
     }
     // A dry run shows this among its consequences.
-    for warning in job.totals.warnings.iter().filter(|_| !cx.line.is_dry_run()) {
-        if let Some(clause) = warning.to_string().strip_prefix(EPHEMERAL_WARNING) {
-            log::warn!("{}: {clause}", job.name);
+    if !cx.line.is_dry_run() {
+        for warning in &job.totals.warnings {
+            if let Some(clause) = warning.to_string().strip_prefix(EPHEMERAL_WARNING) {
+                log::warn!("{}: {clause}", job.name);
+            }
         }
     }
     if cx.line.has("follow") && !cx.line.is_dry_run() {

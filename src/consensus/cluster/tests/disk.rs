@@ -28,7 +28,10 @@ pub(super) fn encode(config: &Config) -> Vec<u8> {
 }
 
 pub(super) fn decode(raw: &RawRecord) -> Option<Config> {
-    let (&count, nodes) = raw.payload.split_first().filter(|_| raw.kind == CONFIG)?;
+    if raw.kind != CONFIG {
+        return None;
+    }
+    let (&count, nodes) = raw.payload.split_first()?;
     let nodes: Vec<NodeId> = nodes.iter().map(|&id| node(id.into())).collect();
     let count = usize::from(count);
     let voters = Voters::new(nodes[..count].to_vec())?;

@@ -418,7 +418,10 @@ fn at_rest(world: &mut World) {
     let chain = world.checks.chain_of(end);
     for node in config.nodes() {
         let server = &world.servers[&node];
-        let Some(up) = server.up.as_ref().filter(|_| !server.refused) else { continue };
+        if server.refused {
+            continue;
+        }
+        let Some(up) = &server.up else { continue };
         let same = up.applied == end && up.journal.chain(end) == chain;
         let durable = server.disk.durable.journal.chain(end) == chain && server.disk.is_idle();
         world.checks.require(same && durable, || {

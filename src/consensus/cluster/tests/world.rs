@@ -344,7 +344,9 @@ impl World {
             let met = self.servers.get_mut(&one).expect("a server").starts.meet(&peer, None);
             let up = self.up(one);
             let Err(why) = met else {
-                if let Some(up) = up.filter(|_| met == Ok(true)) {
+                if met == Ok(true)
+                    && let Some(up) = up
+                {
                     up.consensus.began_anew(other);
                 }
                 continue;
@@ -720,8 +722,9 @@ impl World {
     /// epoch.
     pub(super) fn leaders(&self) -> Vec<NodeId> {
         let leads = |server: &Server| {
-            let up = server.up.as_ref().filter(|_| !server.paused && !server.refused);
-            up.is_some_and(|up| up.consensus.log().is_established())
+            !server.paused
+                && !server.refused
+                && server.up.as_ref().is_some_and(|up| up.consensus.log().is_established())
         };
         self.servers.iter().filter(|(_, server)| leads(server)).map(|(&id, _)| id).collect()
     }
@@ -756,8 +759,8 @@ impl World {
         let Some(up) = self.up(id) else { return false };
         let leads = up.consensus.election().leads().is_some();
         let free = up.consensus.may_change_voters() || is_injected(InjectedFault::TwoConfigChanges);
-        let Some(old) = up.consensus.config().filter(|_| leads && free) else { return false };
-        if !old.may_become(&next) || *old == next {
+        let Some(old) = up.consensus.config() else { return false };
+        if !leads || !free || !old.may_become(&next) || *old == next {
             return false;
         }
         self.append(id, CONFIG, encode(&next));

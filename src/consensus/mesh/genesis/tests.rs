@@ -63,7 +63,9 @@ impl World {
     fn crash(&mut self, at: usize) {
         let machine = &mut self.machines[at];
         machine.founding = None;
-        if let Some((_, genesis)) = machine.keeping.take().filter(|_| self.rng.chance(1, 2)) {
+        if let Some((_, genesis)) = machine.keeping.take()
+            && self.rng.chance(1, 2)
+        {
             machine.disk = Some(genesis);
         }
     }

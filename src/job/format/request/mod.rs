@@ -600,8 +600,11 @@ fn about_due_times(
     let traits = JobTraits { zone, name: &spec.name, anchor: context.now };
     let schedule = &expression.schedule;
     // With a short interval, nobody cares at which minute the runs come.
-    let first = schedule.next_after(context.now, &traits).filter(|_| schedule.is_every());
-    if spec.starts_at.is_some() && first.is_some_and(|first| first - context.now >= 3_600) {
+    if spec.starts_at.is_some()
+        && schedule.is_every()
+        && let Some(first) = schedule.next_after(context.now, &traits)
+        && first - context.now >= 3_600
+    {
         let why = "@every counts from the time at which its schedule is stored, not from this one; \
                    for a certain day or hour, use a schedule with fields";
         warnings.push(format!("starts_at: {why}"));
@@ -620,7 +623,7 @@ fn check_starts(
     schedule: Option<&Schedule>,
     now: Second,
 ) -> Result<Option<String>, DefinitionError> {
-    let schedule = schedule.filter(|_| spec.parent_job.is_empty());
+    let schedule = if spec.parent_job.is_empty() { schedule } else { None };
     spec.params.check_declarations(schedule.is_some_and(Schedule::is_manual))?;
     match schedule.filter(|schedule| !schedule.is_manual()) {
         Some(schedule) => spread::check(spec, schedule, now).map(|()| None),

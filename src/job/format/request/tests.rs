@@ -1246,7 +1246,9 @@ fn damaged_bodies_and_stored_bytes_never_panic() {
         // If damaged bytes are accepted, they must be the canonical form of another definition.
         // A NUL in the note is repaired.
         let has_nul = bytes.windows(6).any(|escape| escape == br"\u0000");
-        if let Some(read) = Spec::from_bytes(&bytes).ok().filter(|_| !has_nul) {
+        if let Ok(read) = Spec::from_bytes(&bytes)
+            && !has_nul
+        {
             assert_eq!(read.to_bytes(), bytes, "seed {seed}");
         }
         Pretty::default().feed(&bytes, &mut Vec::new());

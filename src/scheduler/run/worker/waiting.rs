@@ -84,7 +84,7 @@ impl WaitingOrders {
     /// How long the oldest order has been waiting.
     pub(super) fn longest_wait(&self, now: Mono) -> Duration {
         let waiting = self.arrivals.first().map(|&(arrived, _)| arrived);
-        let expired = self.expired.values().next().filter(|_| now < self.expired_until);
+        let expired = if now < self.expired_until { self.expired.values().next() } else { None };
         let oldest = waiting.into_iter().chain(expired.copied()).min();
         oldest.map_or(Duration::ZERO, |arrived| now.since(arrived))
     }

@@ -265,7 +265,7 @@ impl State {
             let first = earlier.first_execution().map(|first| first.group);
             let repeated = last_repeated_success(&earlier);
             follow_up.completed_since =
-                repeated.filter(|_| self.supports(Feature::SplitBackfills)).or(first);
+                if self.supports(Feature::SplitBackfills) { repeated.or(first) } else { first };
         }
         Some(follow_up)
     }

@@ -296,7 +296,10 @@ impl State {
         reason: &str,
         wall: Wall,
     ) -> StateChange {
-        let Some(job) = self.job(id).filter(|_| self.stores_incidents) else {
+        if !self.stores_incidents {
+            return StateChange::Void(Some(id));
+        }
+        let Some(job) = self.job(id) else {
             return StateChange::Void(Some(id));
         };
         let mut cancelled: Vec<RunId> = job.queued_catchups().map(|it| it.id()).collect();

@@ -514,7 +514,8 @@ impl State {
     /// Requests the lock of the definition `spec` for `run`, which has just got its place. Returns
     /// the state that the run is to get.
     pub(super) fn request_lock(&mut self, id: JobId, run: RunId, spec: &[u8]) -> RunState {
-        let Some(lock) = Lock::of(spec).filter(|_| rules::needs_lock(run)) else {
+        let lock = if rules::needs_lock(run) { Lock::of(spec) } else { None };
+        let Some(lock) = lock else {
             return self.admitted_state(run, spec);
         };
         match self.locks.request(run, &lock) {

@@ -67,7 +67,7 @@ fn any_ending(rng: &mut Rng) -> Ending {
     let reason = maybe(rng, |rng| any(rng, &reasons));
     let number = (!matches!(reason, Some(Reason::Process(_)))).then(|| rng.next_u64() as i32);
     let by_signal = rng.chance(1, 2);
-    let mut exit_code = number.filter(|_| !by_signal);
+    let mut exit_code = if by_signal { None } else { number };
     let mut http_status = None;
     if exit_code.is_some() && rng.chance(1, 3) {
         exit_code = Some(rng.below(256) as i32);
@@ -77,7 +77,7 @@ fn any_ending(rng: &mut Rng) -> Ending {
         end: any(rng, &ENDS),
         reason,
         exit_code,
-        signal: number.filter(|_| by_signal),
+        signal: if by_signal { number } else { None },
         http_status,
         started: Wall(any_number(rng) as i64),
         finished: Wall(any_number(rng) as i64),

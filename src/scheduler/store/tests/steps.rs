@@ -149,7 +149,8 @@ fn claim(rng: &mut Rng, state: &State, job: &Job) -> Claim {
 /// A record with which the leader or a node moves the open work on; `None` if there is none.
 fn progress(rng: &mut Rng, state: &State) -> Option<Record> {
     let mut records = Vec::new();
-    for (id, end) in state.chained().filter(|_| state.paused().is_none()) {
+    let chained = if state.paused().is_none() { state.chained().collect() } else { Vec::new() };
+    for (id, end) in chained {
         let (job, origin) = (state.job(id)?, state.origin(id, end)?);
         let mut claim = Claim { parent: Some(end), ..claim(rng, state, job) };
         claim.trigger = FireTrigger::Parent;

@@ -297,7 +297,8 @@ fn the_agent_chooses_the_nodes_of_a_child_or_a_roll_unless_the_user_does() {
     ] {
         unfold(&tab, &if is_new { "#/new".into() } else { format!("#/jobs/{name}/edit") });
         let essentials = [("name", name), ("schedule", "@manually"), ("command", "true")];
-        for (field, text) in essentials.iter().filter(|_| is_new).chain(fields) {
+        let essentials = if is_new { &essentials[..] } else { &[] };
+        for (field, text) in essentials.iter().chain(fields) {
             fill(&tab, field, text);
         }
         if shown.is_empty() {

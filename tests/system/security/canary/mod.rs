@@ -164,7 +164,10 @@ impl Site {
                 ["/v1/jobs", "/v1/audit"].iter().any(|it| route.path.starts_with(it));
             let canaries = if has_commands { &[SECRET][..] } else { &[SECRET, ARGUMENT] };
             let names = if is_for_job { &names[..] } else { &names[..1] };
-            for name in names.iter().filter(|_| !route.path.ends_with("/leave")) {
+            if route.path.ends_with("/leave") {
+                continue;
+            }
+            for name in names {
                 let reply = as_auditor(agent, "GET", &route.path_for(name), None);
                 assert_ne!(reply.status, 401);
                 leaks.search(&route.path, &reply.text(), canaries);
