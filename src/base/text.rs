@@ -84,11 +84,7 @@ pub fn glob_matches(pattern: &str, name: &str) -> bool {
 
 /// The longest beginning of `text` that has at most `max` bytes.
 pub fn shortened(text: &str, max: usize) -> &str {
-    let mut end = text.len().min(max);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
+    &text[..text.floor_char_boundary(max)]
 }
 
 /// The first `max` of `names` for people, such as `a, b, c and 7 more`.

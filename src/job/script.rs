@@ -106,10 +106,8 @@ fn commands_of(words: &CommandWords) -> Vec<SimpleCommand<'_>> {
 }
 
 fn hides_failure(commands: &[SimpleCommand<'_>]) -> bool {
-    commands.windows(2).any(|pair| {
-        pair[1].is_piped
-            && SINKS.contains(&pair[1].program())
-            && !SOURCES.contains(&pair[0].program())
+    commands.array_windows().any(|[source, sink]| {
+        sink.is_piped && SINKS.contains(&sink.program()) && !SOURCES.contains(&source.program())
     })
 }
 

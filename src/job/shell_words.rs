@@ -82,9 +82,7 @@ impl CommandWords {
             return false;
         }
         let mut is_in_exec_of_find = false;
-        for pair in self.words.windows(2) {
-            let word = &pair[0];
-            let next = &pair[1];
+        for [word, next] in self.words.array_windows() {
             let is_operator = word.is_plain && ["&&", "||", "|", "&"].contains(&&*word.text);
             let has_semicolon =
                 word.has_operator && word.text.ends_with(';') && !is_in_exec_of_find;
@@ -122,9 +120,8 @@ impl CommandWords {
         }
         let mut has_shell = false;
         let mut is_in_exec_of_find = false;
-        for (at, pair) in self.words[..self.end].windows(2).enumerate() {
-            let before = &*pair[0].text;
-            let word = &pair[1];
+        for (at, [before, word]) in self.words[..self.end].array_windows().enumerate() {
+            let before = &*before.text;
             has_shell |= SHELLS.contains(&file_name(before));
             is_in_exec_of_find |= ["-exec", "-execdir"].contains(&before);
             let is_script = has_shell && before.starts_with('-') && before.ends_with('c');

@@ -41,7 +41,7 @@ pub(super) fn check(spec: &Spec, schedule: &Schedule, now: Second) -> Result<(),
     let traits = JobTraits { zone: &Zone::utc(), name: &spec.name, anchor: now };
     let next = |at: &Second| schedule.next_after(*at, &traits);
     let times: Vec<Second> = std::iter::successors(next(&now), next).take(SEARCHED_MAX).collect();
-    let intervals = times.windows(2).map(|pair| (pair[1] - pair[0]).unsigned_abs());
+    let intervals = times.array_windows().map(|&[due, next]| (next - due).unsigned_abs());
     match intervals.min().map(Duration::from_secs) {
         Some(shortest) if shortest < spread => {
             let shortest = duration::format(shortest);

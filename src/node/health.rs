@@ -245,6 +245,8 @@ impl NodeHealth {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bellwether_api::host::ProblemKind;
     use bellwether_base::exec::order::{
         LauncherCommand, LauncherEvent, ListedRun, StartFailure, StartStage,
@@ -300,7 +302,7 @@ mod tests {
         node.handle(Input::Tick, at(3));
         sync(&mut node);
         let problems = Vec::from_iter(node.state().standing_problems().map(|(_, it)| &it.finding));
-        assert!(matches!(problems[..], [it] if it.job == "a"), "{problems:?}");
+        assert_matches!(problems[..], [it] if it.job == "a");
         assert!(problems[0].message.contains("cannot read its stored definition"), "{problems:?}");
     }
 
@@ -363,7 +365,7 @@ mod tests {
             space(&mut node, DiskSpace::Low);
             ask(&mut node, method, path, body);
             let statuses: Vec<u16> = sync(&mut node).iter().map(|it| it.status).collect();
-            assert!(matches!(statuses[..], [200 | 201]), "{path}: {statuses:?}");
+            assert_matches!(statuses[..], [200 | 201], "{path}");
         }
     }
 
@@ -439,7 +441,7 @@ mod tests {
             let id = bellwether_scheduler::run::launch::execution_id(node.state(), run);
             ask(&mut node, method, &path.replace("RUN", &id), body);
             let statuses: Vec<u16> = sync(&mut node).iter().map(|it| it.status).collect();
-            assert!(matches!(statuses[..], [200 | 201]), "{path}, {room:?}: {statuses:?}");
+            assert_matches!(statuses[..], [200 | 201], "{path}, {room:?}");
         }
     }
 

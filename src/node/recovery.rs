@@ -230,6 +230,7 @@ impl Recovery {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use bellwether_base::ident::{ClusterId, Epoch, Index, JobId, Lineage, StoreId};
@@ -395,7 +396,7 @@ mod tests {
         let upgrade = Record::Node(Member { schema: SCHEMA, ..me });
         let state = recovered(vec![upgrade, Record::Finished(failed), Record::Retry(retry)], &[]);
         let retry = state.job(JobId(4)).unwrap().execution(RunId { attempt: 2, ..run() }).unwrap();
-        assert!(matches!(retry.run.state, RunState::Ended(it) if it.end == FinalState::Lost));
+        assert_matches!(retry.run.state, RunState::Ended(it) if it.end == FinalState::Lost);
     }
 
     #[test]

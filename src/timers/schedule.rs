@@ -228,7 +228,7 @@ fn stepped(values: &Values, range: RangeInclusive<u64>, may_have_star: bool) -> 
     let all: Vec<u64> = values.iter().copied().collect();
     let [first, second, .., last] = all[..] else { return listed };
     let step = second - first;
-    if all.windows(2).any(|pair| pair[1] - pair[0] != step) {
+    if all.array_windows().any(|[a, b]| b - a != step) {
         return listed;
     }
     let is_whole = may_have_star && first == *range.start() && last + step > *range.end();

@@ -234,7 +234,7 @@ fn failover(program: &Program, tools: &Tools, offset: Duration) -> [f64; 2] {
         }
     }
     times.sort_by(f64::total_cmp);
-    let gaps = Sample::new(times.windows(2).map(|pair| pair[1] - pair[0]).collect());
+    let gaps = Sample::new(times.array_windows().map(|[a, b]| b - a).collect());
     [gaps.max(), f64::from(started)]
 }
 

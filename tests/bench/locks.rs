@@ -82,5 +82,5 @@ fn intervals(stamps: &Path) -> Vec<f64> {
     let text = fs::read_to_string(stamps).unwrap_or_default();
     let times = text.lines().filter_map(|line| line.split_once(' ')?.0.parse().ok());
     let times: Vec<u64> = times.collect();
-    times.windows(2).map(|pair| pair[1].saturating_sub(pair[0]) as f64 / 1e6).collect()
+    times.array_windows().map(|&[a, b]| b.saturating_sub(a) as f64 / 1e6).collect()
 }

@@ -3,6 +3,7 @@
 
 use crate::common::{Agent, Client, Connection, DEADLINE, wait_until};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -279,7 +280,7 @@ fn change_much(client: &Client, number: usize) {
         let made = client.put("/v1/jobs/contended", job("contended", "true"));
         made.expect(201);
         let deleted = client.delete("/v1/jobs/contended", "");
-        assert!(matches!(deleted.status, 200 | 404), "{}", deleted.text());
+        assert_matches!(deleted.status, 200 | 404, "{}", deleted.text());
     }
 }
 
@@ -614,7 +615,7 @@ fn a_paused_agent_runs_nothing_and_with_skip_does_not_catch_up() {
     let lines = wait_for_lines(&witness, before + 2);
     let mut due: Vec<i64> = lines.iter().map(|line| line.parse().expect("a number")).collect();
     due.sort_unstable();
-    let steps: Vec<i64> = due.windows(2).map(|two| two[1] - two[0]).collect();
+    let steps: Vec<i64> = due.array_windows().map(|[a, b]| b - a).collect();
     assert!(steps[before - 1] > 2, "the pause is passed over: {steps:?}");
     assert!(steps.iter().enumerate().all(|(at, &step)| at == before - 1 || step == 1), "{steps:?}");
     assert_eq!(agent.get("/v1/jobs/a").expect(200).json()["missed_count"], 0);

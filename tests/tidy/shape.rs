@@ -92,11 +92,11 @@ pub(crate) fn sleeps(source: &Source) -> Vec<Complaint> {
         functions.iter().any(|f| is_sleeper(f.name) && (f.first_line..=f.last_line).contains(&line))
     };
     let mut complaints = Vec::new();
-    for pair in tokens(&source.code).windows(2) {
-        let name = pair[0].text;
-        let line = pair[0].line;
+    for [word, next] in tokens(&source.code).array_windows() {
+        let name = word.text;
+        let line = word.line;
         let sleeps = matches!(name, "sleep" | "sleep_ms" | "park_timeout" | "usleep" | "nanosleep");
-        if sleeps && pair[1].text == "(" && !allowed(line) {
+        if sleeps && next.text == "(" && !allowed(line) {
             complaints.push(complain(source, line, format!("{name} outside {}", SLEEPERS[0].1)));
         }
     }
@@ -131,12 +131,12 @@ pub(crate) fn sorts(source: &Source) -> Vec<Complaint> {
     if source.path == "src/base/sort.rs" {
         return complaints;
     }
-    for call in tokens(&source.product).windows(3) {
-        let name = call[1].text;
+    for [before, method, after] in tokens(&source.product).array_windows() {
+        let name = method.text;
         let is_stable = matches!(name, "sort" | "sort_by" | "sort_by_key" | "sort_by_cached_key");
-        if is_stable && call[0].text == "." && call[2].text == "(" {
+        if is_stable && before.text == "." && after.text == "(" {
             let what = format!("{name} is compiled for each call: use stable_{name}");
-            complaints.push(complain(source, call[1].line, what));
+            complaints.push(complain(source, method.line, what));
         }
     }
     complaints

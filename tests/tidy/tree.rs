@@ -88,8 +88,8 @@ pub(crate) fn crates_of(package: &str) -> BTreeSet<String> {
 /// The names in `mod name;`.
 fn modules(code: &str) -> Vec<&str> {
     let tokens = tokens(code);
-    let declared = tokens.windows(3).filter(|t| t[0].text == "mod" && t[2].text == ";");
-    declared.map(|t| t[1].text).collect()
+    let declared = tokens.array_windows().filter(|[a, _, b]| a.text == "mod" && b.text == ";");
+    declared.map(|[_, name, _]| name.text).collect()
 }
 
 /// Where the modules of the file at `path` are.

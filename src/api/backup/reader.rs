@@ -321,6 +321,8 @@ pub(crate) fn malformed(position: TextPosition, why: &str) -> ApiError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bellwether_base::rng::Rng;
     use bellwether_http::Body;
 
@@ -536,7 +538,7 @@ mod tests {
                 reader.feed(b"{\"a\":\"", false);
                 let mut length = "{\"a\":\"\"}".len();
                 while length < OBJECT_MAX_BYTES + over {
-                    assert!(matches!(reader.next(), Ok(ReadStep::NeedsMore)), "{length}");
+                    assert_matches!(reader.next(), Ok(ReadStep::NeedsMore), "{length}");
                     let piece = 1024.min(OBJECT_MAX_BYTES + over - length);
                     reader.feed(&vec![b'x'; piece], false);
                     length += piece;
@@ -552,7 +554,7 @@ mod tests {
         let mut reader = ObjectReader::new(None);
         reader.feed(b"[", false);
         for _ in 0..4_096 {
-            assert!(matches!(reader.next(), Ok(ReadStep::NeedsMore)));
+            assert_matches!(reader.next(), Ok(ReadStep::NeedsMore));
             reader.feed(&[b' '; 1024], false);
         }
         assert!(reader.text.capacity() < 8 * 1024, "{}", reader.text.capacity());

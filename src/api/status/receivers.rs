@@ -163,9 +163,9 @@ fn steps(classes: &Classes<'_>, bounds: &[i64]) -> Vec<ReceiverStep> {
     let mut by_start = BTreeMap::<i64, StageCounts>::new();
     for (class, members) in classes {
         let counts = members.by_time.counts_before(bounds);
-        for (start, pair) in bounds.iter().zip(counts.windows(2)) {
-            if pair[0] < pair[1] {
-                *by_start.entry(*start).or_default().of(class.stage) += pair[1] - pair[0];
+        for (start, [before, after]) in bounds.iter().zip(counts.array_windows()) {
+            if before < after {
+                *by_start.entry(*start).or_default().of(class.stage) += after - before;
             }
         }
     }

@@ -106,7 +106,7 @@ fn disabled_when_and_by(view: &ApiView<'_>, job: &Job) -> (Option<Wall>, String)
     let terms = |spec: &[u8]| (disabled_reason(spec), disabled_until(spec));
     let versions = view.state.versions(job);
     if let Some([before, after]) =
-        versions.windows(2).rfind(|pair| terms(&pair[0].spec) != terms(&pair[1].spec))
+        versions.array_windows().rfind(|[old, new]| terms(&old.spec) != terms(&new.spec))
         && job.revisions().iter().all(|it| it.disabled || it.index.0 <= before.number)
     {
         return (Some(view.state.stored_at(after)), after.author.to_string());

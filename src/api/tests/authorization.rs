@@ -1,5 +1,6 @@
 //! Tests of who may change which job, for each route in the table and each role.
 
+use std::assert_matches;
 use std::rc::Rc;
 
 use bellwether_job::Spec;
@@ -145,7 +146,7 @@ fn a_restore_fails_if_a_job_was_given_to_another_user_meanwhile() {
         };
         let bytes = br#"[{"name":"a","schedule":"@daily","command":"x"}]"#.to_vec();
         restore.feed(&BodyPiece { bytes, is_last: true });
-        assert!(matches!(restore.next(&world.view(), 1), Ok(ReadStep::Item(_))));
+        assert_matches!(restore.next(&world.view(), 1), Ok(ReadStep::Item(_)));
         world.talk(&[(&put("a", r#""run_as_user":"root""#), "201")]);
         assert_eq!(
             restore.settle(&world.view()).map_err(|error| error.code),

@@ -29,8 +29,8 @@ fn job(name: &str, parent: &str, keys: &Value) -> Value {
 /// The jobs `a`, `b` and so on, each below the one before.
 fn chain(keys: &Value) -> Vec<Value> {
     let names = ["", "a", "b", "c"];
-    let all = keys.as_array().unwrap().iter().zip(names.windows(2));
-    all.map(|(keys, names)| job(names[1], names[0], keys)).collect()
+    let all = keys.as_array().unwrap().iter().zip(names.array_windows());
+    all.map(|(keys, [parent, name])| job(name, parent, keys)).collect()
 }
 
 /// Sends `body`, and says what that has made of the `run_on` of the job `name`.

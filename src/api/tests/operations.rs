@@ -1,5 +1,7 @@
 //! Tests of the routes for operators: their effects and their errors.
 
+use std::assert_matches;
+
 use serde_json::Value;
 
 use bellwether_scheduler::run::session::{RunReport, SessionBody, SessionMessage};
@@ -81,7 +83,7 @@ fn the_leader_shows_when_each_node_last_answered() {
     assert_eq!(world.body("GET /v1/members?cluster", 200)[1]["last_seen"], Value::Null);
     let follower = ApiView { leader: Some((node(2), Epoch(1))), ..world.view() };
     let forwarded = handle(follower, &request("GET /v1/members?cluster"), &world.peer);
-    assert!(matches!(forwarded, ApiAction::Forward));
+    assert_matches!(forwarded, ApiAction::Forward);
 }
 
 /// Everyone who may start jobs could fill the memory.
@@ -483,11 +485,11 @@ fn a_paused_cluster_shows_the_pause_and_needs_force_for_manual_runs() {
         ("POST /v1/jobs/a/run", "200"),
         (&on_create, "201 | X-Execution-Group: 14"),
     ]);
-    assert!(matches!(
+    assert_matches!(
         handle(world.view(), &request("POST /v1/pause"), &world.peer),
         ApiAction::Change(change)
             if change.record == Record::Operation(Operation::Pause(String::new()))
-    ));
+    );
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tokens that may only call some URLs.
 
+use std::assert_matches;
+
 use bellwether_job::ALL_FIELDS;
 use serde_json::{Value, json};
 
@@ -157,7 +159,7 @@ fn no_route_reaches_another_job_with_a_matching_name() {
             let response = world.ask(text);
             let route = table::find(&request(text)).ok().unwrap().route;
             if route.path.contains("{job}") || (route.changes && !text.ends_with("[]")) {
-                assert!(matches!(response.status, 403 | 404), "{text}: {}", body_text(&response));
+                assert_matches!(response.status, 403 | 404, "{text}: {}", body_text(&response));
             } else {
                 assert!(!body_text(&response).contains(":\"a\""), "{text}");
             }

@@ -14,7 +14,7 @@ impl Voters {
     /// The voters `nodes`; `None` if there are none or too many, or if a node occurs twice.
     pub fn new(mut nodes: Vec<NodeId>) -> Option<Self> {
         nodes.sort_unstable();
-        let has_duplicate = nodes.windows(2).any(|pair| pair[0] == pair[1]);
+        let has_duplicate = nodes.array_windows().any(|[a, b]| a == b);
         if has_duplicate || nodes.is_empty() || nodes.len() > VOTERS_MAX {
             return None;
         }

@@ -105,10 +105,10 @@ impl Tails {
             return Index(0);
         }
         let mut after = Index(0);
-        for pair in self.files.windows(2) {
-            bytes -= pair[0].bytes;
+        for [file, next] in self.files.array_windows() {
+            bytes -= file.bytes;
             count -= 1;
-            after = pair[1].first;
+            after = next.first;
             if bytes <= self.max_bytes / 2 && count <= TAIL_FILES_MAX / 2 {
                 break;
             }

@@ -45,7 +45,7 @@ pub(super) fn progression(bits: u64) -> Option<(u8, u8, u8)> {
     let first = *all.first()?;
     let last = *all.last()?;
     let step = all.get(1)? - first;
-    all.windows(2).all(|pair| pair[1] - pair[0] == step).then_some((first, last, step))
+    all.array_windows().all(|[a, b]| b - a == step).then_some((first, last, step))
 }
 
 /// The positions of the set bits, lowest first.

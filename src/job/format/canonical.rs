@@ -312,6 +312,8 @@ fn push_pairs(texts: &[u8], out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::testing::{random_spec, random_totals};
     use crate::{RunOn, Shell, render};
@@ -333,7 +335,7 @@ mod tests {
             // An API response contains a definition but is not a canonical form.
             let mut shown = Vec::new();
             render(&bytes, &random_totals(&mut rng), &mut shown);
-            assert!(matches!(Spec::from_bytes(&shown), Err(CanonicalError::UnknownKey(_))));
+            assert_matches!(Spec::from_bytes(&shown), Err(CanonicalError::UnknownKey(_)));
         }
     }
 

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use bellwether_base::buffer::KEEP_MAX_BYTES;
 use bellwether_base::exec::ProcessLimits;
 use bellwether_base::exec::order::{
@@ -212,7 +214,7 @@ fn an_order_that_fits_no_frame_is_not_written() {
     let before = bytes.len();
     let large = order(1, Program::Shell("x".repeat(PAYLOAD_MAX_BYTES)));
     let reply = encode_command(&LauncherCommand::Spawn(large), &mut bytes);
-    assert!(matches!(reply, Err(ProtocolError::TooLong(_))), "{reply:?}");
+    assert_matches!(reply, Err(ProtocolError::TooLong(_)));
     assert_eq!(bytes.len(), before);
 }
 

@@ -326,7 +326,7 @@ mod tests {
             assert_eq!(files[count - 1].0, last * MIB, "{limit} {printed}");
             let bytes: u64 = files.iter().map(|(_, length)| length).sum();
             assert!(bytes >= limit.min(printed), "{limit} {printed}: {bytes}");
-            let gaps = files.windows(2).filter(|pair| pair[0].0 + pair[0].1 != pair[1].0);
+            let gaps = files.array_windows().filter(|[file, next]| file.0 + file.1 != next.0);
             assert!(gaps.count() <= 1, "{files:?}");
             let in_first_half = files.iter().filter(|file| file.0 + file.1 <= limit / 2).count();
             assert!(limit < 2 * MIB || printed < limit || in_first_half as u64 == limit / 2 / MIB);

@@ -408,6 +408,8 @@ pub(super) fn keep_decided_due_times(view: View<'_>, record: &mut Record) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bellwether_base::time::Second;
     use bellwether_http::{Body, Method};
     use bellwether_job::{Catchup, Spec};
@@ -437,7 +439,7 @@ mod tests {
             ask(&mut node, Method::Patch, "/v1/jobs/a", change);
             answers.extend(sync(&mut node));
             let statuses: Vec<u16> = answers.iter().map(|answer| answer.status).collect();
-            assert!(matches!(statuses[..], [200..=299]), "{change}: {statuses:?}");
+            assert_matches!(statuses[..], [200..=299], "{change}");
             let job = node.state().job_named("a").unwrap();
             assert_eq!(job.executions().count() as i64, owed, "{change} after {owed} s");
             assert_eq!(job.decided_until, at(owed).wall.second(), "{change} after {owed} s");
@@ -527,7 +529,7 @@ mod tests {
             let before = node.state().job_named("a").unwrap().clone();
             ask(&mut node, Method::Patch, "/v1/jobs/a", change);
             let statuses: Vec<u16> = sync(&mut node).iter().map(|answer| answer.status).collect();
-            assert!(matches!(statuses[..], [200..=299]), "{change}: {statuses:?}");
+            assert_matches!(statuses[..], [200..=299], "{change}");
             let after = node.state().job_named("a").unwrap();
             let missed = [after, &before].map(|job| job.counts().missed_count);
             assert_eq!(missed[0], missed[1], "{change} after {expired} s");

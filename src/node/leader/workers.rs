@@ -343,6 +343,8 @@ fn members_soon(view: View<'_>) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bellwether_base::ident::{Boot, ClusterId, JobId, Lineage, StoreId};
     use bellwether_scheduler::store::{Claim, FireTrigger, Inputs, SCHEMA};
 
@@ -451,7 +453,7 @@ mod tests {
         let mut leader = node_after(records, 0);
         sync(&mut leader);
         let restarted = Member { boot: Boot(2), ..known.clone() };
-        assert!(matches!(greet_as(&mut leader, known)[..], [SessionBody::Welcome(..), ..]));
+        assert_matches!(greet_as(&mut leader, known)[..], [SessionBody::Welcome(..), ..]);
         for _ in 0..2 {
             assert_eq!(greet_as(&mut leader, restarted.clone()), []);
         }
@@ -540,7 +542,7 @@ mod tests {
         }
         sync(&mut leader);
         assert_eq!(leader.state().members().len(), MEMBERS_MAX);
-        assert!(matches!(greet(&mut leader, 4)[..], [SessionBody::Over(Some(_))]));
+        assert_matches!(greet(&mut leader, 4)[..], [SessionBody::Over(Some(_))]);
         let chunks = leader.state().snapshot();
         assert!(chunks.iter().all(|chunk| chunk.len() < CHUNK_MAX_BYTES));
     }

@@ -61,10 +61,7 @@ pub(crate) fn between(earlier: Wall, later: Wall) -> Duration {
 pub(crate) fn last_lines(output: &[u8], lines: usize, max: usize) -> String {
     let output = String::from_utf8_lossy(output);
     let output = output.trim_end();
-    let mut start = output.len().saturating_sub(max);
-    while !output.is_char_boundary(start) {
-        start += 1;
-    }
+    let start = output.ceil_char_boundary(output.len().saturating_sub(max));
     let mut ends = output[start..].rmatch_indices('\n').map(|(at, _)| start + at + 1);
     let start = ends.nth(lines.saturating_sub(1)).unwrap_or(start);
     match &output[start..] {

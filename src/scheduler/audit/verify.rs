@@ -262,6 +262,8 @@ impl fmt::Display for Finding {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::audit::{LogEntry, Positions, PositionsKind};
     use bellwether_json::object::ToJson;
@@ -300,7 +302,7 @@ mod tests {
             assert_eq!(verify(oldest_kept, today, &head).0, [], "{today}");
             let first = oldest_kept + period_days;
             let (findings, new_head) = verify(first, today, &head);
-            assert!(matches!(findings[..], [Finding::Removed(..)]), "{today}: {findings:?}");
+            assert_matches!(findings[..], [Finding::Removed(..)], "{today}");
             assert_eq!(verify(first, today, &new_head).0, [], "the new head acknowledges it");
         }
         let without_landmarks = Positions { landmarks: Vec::new(), ..head };

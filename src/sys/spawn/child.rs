@@ -287,9 +287,7 @@ fn chdir(directory: &CStr) -> Result<(), i32> {
 ///
 /// The search changes the working directory. The caller then changes it again, or fails.
 fn probe_absence(ancestors: &[CString], mut errno: i32) -> bool {
-    for pair in ancestors.windows(2) {
-        let directory = &pair[0];
-        let parent = &pair[1];
+    for [directory, parent] in ancestors.array_windows() {
         if errno == libc::ENOTDIR {
             // A part of the path is not a directory.
             return true;

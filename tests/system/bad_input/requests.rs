@@ -1,5 +1,7 @@
 //! Requests that are framed well and make no sense, and those of a size at a limit.
 
+use std::assert_matches;
+
 use super::{Calm, check_refusal, names};
 use crate::common::{Agent, Connection};
 
@@ -284,7 +286,7 @@ fn a_length_that_promises_more_than_memory_is_refused_at_once() {
         let mut connection = calm.agent.tcp().connect().expect("it listens");
         connection.send(head.as_bytes()).expect("it is sent");
         let reply = connection.reply("POST").expect("a reply");
-        assert!(matches!(reply.status, 400 | 413), "{length:?} gives {}", reply.status);
+        assert_matches!(reply.status, 400 | 413, "{length:?} gives {}", reply.status);
     }
     calm.check("lengths that nobody can mean");
 }

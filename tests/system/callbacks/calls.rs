@@ -1,5 +1,6 @@
 //! What a receiver gets from an agent, and what users learn about its response.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -129,7 +130,7 @@ fn a_call_is_signed_for_its_receiver_or_not_sent() {
             assert!((0..60).contains(&age), "{request}");
             let wanted = Vec::from_iter(keys.iter().map(|key| signature(&request, key)));
             assert_eq!(header(&request, "webhook-signature"), wanted.join(" "));
-            assert!(matches!(&other.take()[..], [only] if !only.contains("signature")));
+            assert_matches!(&other.take()[..], [only] if !only.contains("signature"));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The built-in client and curl send the same requests, and make the same of the responses, in a
 //! process of their own and in a caller.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Ipv6Addr, TcpListener, TcpStream};
 use std::process::Command;
@@ -341,7 +342,7 @@ fn curl_gets_what_is_unusual_and_without_it_nothing_is_sent() {
         for sender in WITH_FALLBACK {
             assert_eq!(sender.send(&input, env), (0, SUCCESS.into()), "{input}");
             let requests = receiver.take();
-            assert!(matches!(&requests[..], [only] if only.contains("curl/")), "{requests:?}");
+            assert_matches!(&requests[..], [only] if only.contains("curl/"));
         }
     }
     let file = tempfile::NamedTempFile::new().expect("a file");

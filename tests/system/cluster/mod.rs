@@ -570,7 +570,7 @@ fn one_survivor_continues_without_a_second_start_and_the_old_servers_stop() {
     wait_for_starts(2);
     let mut all = starts();
     all.sort_unstable();
-    assert!(all.windows(2).all(|pair| pair[0] != pair[1] && !pair[0].is_empty()), "{all:?}");
+    assert!(all.array_windows().all(|[a, b]| a != b && !a.is_empty()), "{all:?}");
 }
 
 /// The server `n1`, and the worker `n2`.

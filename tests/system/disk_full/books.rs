@@ -3,6 +3,7 @@
 
 use crate::common::{Agent, DEADLINE, wait_until};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
@@ -90,7 +91,7 @@ impl Ticking {
         for at in self.starts() {
             assert!(started.insert(at), "second {at} was started twice");
             let told = decided.get(&at).map(|item| state(item));
-            assert!(matches!(told, Some("succeeded" | "lost")), "second {at} ran: {told:?}");
+            assert_matches!(told, Some("succeeded" | "lost"), "second {at} ran");
         }
         let ran = |item: &&Value| state(item) == "succeeded";
         for item in books.iter().filter(ran) {

@@ -1,5 +1,7 @@
 //! Pages of others in the user's browser, and what a path could be taken for.
 
+use std::assert_matches;
+
 use super::{ask, jobs, routes, with_job};
 use crate::common::{Agent, Client, Reply};
 use serde_json::json;
@@ -112,7 +114,7 @@ fn a_change_comes_from_a_tool_or_from_our_own_page() {
             let head = format!("{head} HTTP/1.1\r\nHost: {own}\r\n{fields}");
             let reply = ask(&agent.tcp(), &head, body);
             if allowed {
-                assert!(matches!(reply.status, 200 | 201), "{head}: {}", reply.text());
+                assert_matches!(reply.status, 200 | 201, "{head}: {}", reply.text());
             } else {
                 assert_eq!(reply.status, 403, "{head}");
                 assert_eq!(reply.json()["code"], json!("cross_site"), "{head}");

@@ -2,6 +2,7 @@
 
 use crate::common::{Agent, DEADLINE, wait_until};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -59,7 +60,7 @@ fn nothing_that_came_from_outside_steers_the_reader_of_a_log() {
         json!({"name": "x", "schedule": "@daily", "command": "true", evil: evil}),
     ] {
         let reply = unix.post("/v1/jobs", &body);
-        assert!(matches!(reply.status, 201 | 400), "{body}");
+        assert_matches!(reply.status, 201 | 400, "{body}");
         assert!(!reply.text().contains(|c: char| c.is_control()), "{:?}", reply.text());
         for (name, value) in &reply.headers {
             assert!(!value.contains(|c: char| c.is_control()), "{name}: {value:?}");

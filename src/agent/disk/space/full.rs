@@ -2,6 +2,8 @@
 //! no room and the ballast that is there once more, a crash loses nothing that was acknowledged,
 //! and what is left starts again.
 
+use std::assert_matches;
+
 use bellwether_base::ident::{ClusterId, Epoch, Index, Lineage, NodeId, StoreId, Ticket};
 use bellwether_consensus::cluster::Promise;
 use bellwether_consensus::journal::sim::{DiskFault, SimStorage, Survival};
@@ -200,7 +202,7 @@ impl Life {
         // As full as it was; there may be no start then, but only if there is nothing to give up.
         let had_ballast = self.disk.reserved_bytes(BALLAST).is_ok();
         let contents = start(&mut self.disk).unwrap_or_else(|error| {
-            assert!(matches!(error, BootError::Full), "{what}: {error}");
+            assert_matches!(error, BootError::Full, "{what}: {error}");
             assert!(!had_ballast, "{what}: a ballast lets a full node start");
             let more = 4 * (BALLAST_BYTES + LEFT_BYTES);
             self.disk.set_capacity(Some(self.disk.used_bytes() + more));

@@ -97,8 +97,8 @@ pub(in crate::jobs) fn since_success(view: &ApiView<'_>, job: &Job) -> Option<Ch
         return None;
     }
     let remains = |change: &KeyChange| found.iter().any(|it| it.key == change.key);
-    let mut edits = versions.windows(2);
-    let last = &edits.rfind(|pair| changes(&pair[0].spec, &pair[1].spec).iter().any(remains))?[1];
+    let mut edits = versions.array_windows();
+    let [_, last] = edits.rfind(|[old, new]| changes(&old.spec, &new.spec).iter().any(remains))?;
     Some(ChangeSinceSuccess {
         version: versions[0].number,
         time: view.state.stored_at(last),

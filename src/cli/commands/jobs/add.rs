@@ -118,11 +118,11 @@ fn processor(text: &str) -> Option<(&str, Map<String, Value>)> {
 /// Refuses a sign of the shell that is a word of its own. [`command`] would quote it.
 fn check_operators(words: &[String]) -> Result<(), String> {
     let is_remote = words.first().is_some_and(|program| program.ends_with("ssh"));
-    for pair in words.windows(2) {
+    for [before, word] in words.array_windows() {
         // After an option, `|` may be a separator.
-        let is_value = pair[0].len() == 2 && pair[0].starts_with('-') && pair[1] == "|";
-        if ["&&", "||", "|", ">", ">>"].contains(&&*pair[1]) && !is_value && !is_remote {
-            let sign = quoted(&pair[1]);
+        let is_value = before.len() == 2 && before.starts_with('-') && word == "|";
+        if ["&&", "||", "|", ">", ">>"].contains(&word.as_str()) && !is_value && !is_remote {
+            let sign = quoted(word);
             return Err(format!("{sign} would be an argument; put the whole COMMAND in quotes"));
         }
     }

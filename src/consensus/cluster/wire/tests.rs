@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Wall;
 
@@ -179,7 +181,7 @@ fn an_impossible_body_is_refused() {
         let mut frame = framed(&envelope(message));
         let at = frame.len() - from_end;
         frame[at] = byte;
-        assert!(matches!(read(&frame), Err(WireError::Body(..))), "{frame:?}");
+        assert_matches!(read(&frame), Err(WireError::Body(..)), "{frame:?}");
     }
 }
 

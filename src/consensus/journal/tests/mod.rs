@@ -2,6 +2,8 @@
 
 mod padding;
 
+use std::assert_matches;
+
 use bellwether_base::codec::{Decoder, Encoder};
 use bellwether_base::ident::{Boot, ClusterId, Epoch, Lineage, NodeId, StoreId};
 use bellwether_base::rng::Rng;
@@ -1308,7 +1310,7 @@ fn a_crash_at_any_step_keeps_the_output_that_was_not_thinned_out() {
 fn existing_files_are_never_replaced_by_new_ones() {
     let mut disk = at_rest().disk;
     let before = disk.steps();
-    assert!(matches!(Journal::create(&mut disk, settings()), Err(OpenError::Exists { .. })));
+    assert_matches!(Journal::create(&mut disk, settings()), Err(OpenError::Exists { .. }));
     let made = RunsLog::create(&mut disk, OWNER.store).map(|_| ());
     assert_eq!(made, Err(OpenError::Exists { file: "runs".into() }));
     let made = HardFile::create(&mut disk, &hard(1)).map(|_| ());

@@ -2,6 +2,7 @@
 
 mod node;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -365,7 +366,7 @@ fn one_search_reads_and_returns_a_limited_amount() {
         let filter = AuditFilter { who, ..AuditFilter::default() };
         let query = AuditQuery { log: LogName::Changes, bound: Bound::Oldest, count: 99, filter };
         let event = server.ask(AuditTask::Search(RequestId(1), query.into()));
-        assert!(matches!(event, ArchiveEvent::Page(_, Ok(page)) if page.next == Some(next)));
+        assert_matches!(event, ArchiveEvent::Page(_, Ok(page)) if page.next == Some(next));
     }
 }
 

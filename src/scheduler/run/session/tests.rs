@@ -1,5 +1,7 @@
 //! A leader and a node, without a network between them.
 
+use std::assert_matches;
+
 use bellwether_base::ident::{Boot, Index, NodeId, StoreId};
 
 use super::leader_session::GREETING_SPREAD;
@@ -41,7 +43,7 @@ fn session() -> (Sessions, LeaderSession) {
     assert_eq!(received, Some(SessionBody::Greeting(Box::new(member(2)))));
     let welcome = leader.welcome(node(2), Mono(SECOND)).unwrap();
     let received = leader_session.receive(node(1), welcome, Mono(6 * SECOND + 1_000));
-    assert!(matches!(received, Some(SessionBody::Welcome(..))), "{received:?}");
+    assert_matches!(received, Some(SessionBody::Welcome(..)));
     (leader, leader_session)
 }
 

@@ -560,6 +560,8 @@ fn the_number_of_runs_in_a_worker_is_limited() {
 }
 
 mod ends {
+    use std::assert_matches;
+
     use bellwether_base::exec::order::{EndCause, Exit, ExitStatus};
     use bellwether_base::ident::{Index, NodeId};
     use bellwether_base::time::Wall;
@@ -578,7 +580,7 @@ mod ends {
             let table = vec![(run(), ListedRun::Ended(exit()))];
             worker.launcher(LauncherEvent::Welcome { instance: LAUNCHER, table }, NOW);
             let first = reports(&mut worker);
-            assert!(matches!(first[..], [RunReport::Ended(..)]), "{first:?}");
+            assert_matches!(first[..], [RunReport::Ended(..)]);
             worker.leader_began(Epoch(2));
             assert_eq!(reports(&mut worker), first);
             worker.set_disk_full(true, NOW);

@@ -5,6 +5,8 @@ mod backlog;
 mod deadlines;
 mod waits;
 
+use std::assert_matches;
+
 use bellwether_base::ident::{Boot, Epoch, NodeId, StoreId};
 use bellwether_base::rng::Rng;
 use bellwether_base::time::Mono;
@@ -695,7 +697,7 @@ fn due_times_that_are_given_up_are_never_decided_again() {
         assert_eq!(decisions.join(" "), given_up, "{what}");
         for record in records {
             let change = leader.apply(record, at(95));
-            assert!(matches!(change, StateChange::Skipped(_)), "{what}: {change:?}");
+            assert_matches!(change, StateChange::Skipped(_), "{what}");
         }
         leader.lead(95);
         assert_eq!(leader.fire(95), "", "{what}");

@@ -1,5 +1,7 @@
 //! What strangers send to the cluster's port.
 
+use std::assert_matches;
+
 use bellwether::cluster::wire::FRAME_MAX_BYTES;
 use bellwether::ident::{Boot, ClusterId, Lineage, NodeId, StoreId};
 use bellwether::mesh::seal::{
@@ -110,7 +112,7 @@ fn changed_reply(edits: &[u8]) {
     let mut hello = Vec::new();
     let mut dialer = begin(&ring, &mut hello);
     let mut good = Vec::new();
-    assert!(matches!(accept().take(&ring, &mut hello.as_slice(), &mut good), Ok(None)));
+    assert_matches!(accept().take(&ring, &mut hello.as_slice(), &mut good), Ok(None));
     let bytes = edited(&good, edits);
     let session = dialer.take(&ring, &mut bytes.as_slice(), &mut Vec::new());
     assert_eq!(matches!(session, Ok(Some(_))), bytes.starts_with(&good));
@@ -164,7 +166,7 @@ fn talk() -> Talk {
     let mut acceptor = accept();
     let mut reply = Vec::new();
     let first = acceptor.take(&ring, &mut said.as_slice(), &mut reply);
-    assert!(matches!(first, Ok(None)));
+    assert_matches!(first, Ok(None));
     let finish_at = said.len();
     let ours = initiator.take(&ring, &mut reply.as_slice(), &mut said);
     let mut ours = ours.ok().flatten().expect("the answer is good");

@@ -4,6 +4,7 @@ use crate::mesh::seal::datagram::{PAYLOAD_MAX_BYTES, Sealer};
 use crate::mesh::seal::keys::{KeyId, KeyPurpose, generate};
 use bellwether_base::fault::{InjectedFault, Injection};
 use bellwether_base::rng::Rng;
+use std::assert_matches;
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -208,7 +209,7 @@ fn a_recording_is_never_verified() {
             for datagram in &recorded {
                 // Its own datagrams come back as well.
                 let opened = restarted.open(datagram, at(1));
-                assert!(matches!(opened, Ok(false) | Err(SealError::Own)), "{opened:?}");
+                assert_matches!(opened, Ok(false) | Err(SealError::Own));
             }
         }
         assert_eq!(restarted.opener.peers(), 0, "a recording leaves nothing");

@@ -1,6 +1,8 @@
 mod reads;
 mod revocation;
 
+use std::assert_matches;
+
 use bellwether_api::{Caller, Role};
 use bellwether_base::ident::Epoch;
 use bellwether_consensus::cluster::wire::FRAME_MAX_BYTES;
@@ -298,7 +300,7 @@ fn a_follower_passes_on_the_wanted_pieces_of_its_own_restores_only() {
         assert_eq!(messages(&mut node), [PeerMessage::BodyPiece(number, piece, None)]);
     }
     node.handle(Input::Peer(other(), PeerMessage::BodyWanted(number, 0)), now);
-    assert!(matches!(node.poll_effect(), Some(Effect::ReadBody(RequestId(1)))));
+    assert_matches!(node.poll_effect(), Some(Effect::ReadBody(RequestId(1))));
     let piece = BodyPiece { bytes: b"[".to_vec(), is_last: false };
     node.handle(Input::Body(RequestId(1), Some(piece.clone())), now);
     assert_eq!(messages(&mut node), [PeerMessage::BodyPiece(number, 0, Some(piece))]);

@@ -1,5 +1,7 @@
 mod noise;
 
+use std::assert_matches;
+
 use bellwether_base::ident::{Boot, ClusterId, Lineage, NAME_MAX_BYTES, StoreId};
 use bellwether_base::rng::Rng;
 
@@ -329,7 +331,7 @@ fn a_worker_proves_its_own_name_and_is_no_server() {
     assert_eq!(begun.map(drop), Err(SealError::NoKey));
     let stolen = Keyring { server: w1.worker.clone(), ..w1.clone() };
     let (_, hello) = initiate(1, &stolen, Proof::Server, 0);
-    assert!(matches!(accept(2, &ring, 0).error(&hello), SealError::UnknownKey(_)));
+    assert_matches!(accept(2, &ring, 0).error(&hello), SealError::UnknownKey(_));
     for name in ["", "-w", "a b", "é"] {
         let (_, hello) = initiate(1, &w1, Proof::Worker(name.into()), 0);
         assert_eq!(accept(2, &ring, 0).error(&hello), SealError::NotOurs, "{name:?}");
