@@ -439,7 +439,7 @@ fn with_transient_workers(all: usize, present: usize) -> World {
         world.watch.is_passive = true;
         world.machines[0].work = false;
         for machine in &mut world.machines[1..] {
-            machine.remove_after = Some(Duration::from_secs(120));
+            machine.remove_after = Some(Duration::from_mins(2));
         }
         for machine in &mut world.machines[1 + present..] {
             machine.agent_at = NEVER;
@@ -498,7 +498,7 @@ fn transient_workers_are_replaced_without_a_message_and_hold_up_no_child() {
 fn what_is_due_while_the_last_worker_finishes_its_runs_outlasts_a_restart_of_the_server() {
     let mut world = with_transient_workers(2, 1);
     let worker = world.machines[1].node.as_mut().expect("it runs");
-    worker.local.settings.stops_jobs = Some(Duration::from_secs(60));
+    worker.local.settings.stops_jobs = Some(Duration::from_mins(1));
     let env =
         json!({ EDITION: "1", FAILS_PERCENT: "0", LASTS_MIN_MS: "8000", LASTS_MAX_MS: "8000" });
     add(&mut world, "open", json!({ "schedule": once(20), "run_on": "any", "env": env }));
@@ -601,7 +601,7 @@ fn the_last_voter_lacks_a_leader_and_only_those_that_stay_away_are_reported_afte
 fn a_node_that_leaves_reports_the_ends_of_its_runs() {
     let mut world = with_one_worker();
     world.watch.is_passive = true;
-    world.machines[1].launcher.lasts = Some(Duration::from_secs(900));
+    world.machines[1].launcher.lasts = Some(Duration::from_mins(15));
     add(&mut world, "a", json!({ "schedule": daily(15), "lock": "db", "tags": { "node": "n2" } }));
     pass_until(&mut world, 20);
     world.fault(Fault::Leave(1, FOR_GOOD));

@@ -246,7 +246,7 @@ fn an_ordered_run_moves_only_if_its_node_gives_the_order_back() {
 fn runs_that_leave_together_share_a_node_only_if_they_may_overlap() {
     for (concurrency, wanted) in [("allow", 2), ("forbid", 1), ("queue", 1)] {
         let mut world = with_two_workers(2);
-        world.machines[OTHER_WORKER].launcher.lasts = Some(Duration::from_secs(60));
+        world.machines[OTHER_WORKER].launcher.lasts = Some(Duration::from_mins(1));
         for at in [0, 1, 2, OTHER_WORKER] {
             set_drained(&mut world, at, true);
         }
@@ -321,7 +321,7 @@ fn a_moment_without_a_launcher_takes_nothing_from_the_deadline_of_a_lock_waiter(
 /// Starts a job of an hour on the node `at`.
 fn start_long_run(world: &mut World, at: usize) -> RunId {
     add(world, "hog", json!({ "tags": { "node": format!("n{}", at + 1) } }));
-    world.machines[at].launcher.lasts = Some(Duration::from_secs(3_600));
+    world.machines[at].launcher.lasts = Some(Duration::from_hours(1));
     let run = start(world, "hog");
     world.machines[at].launcher.lasts = None;
     assert!(world.machines[at].launcher.running().any(|other| other == run));

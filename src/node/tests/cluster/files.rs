@@ -323,7 +323,7 @@ fn the_jobs_of_a_node_that_is_removed_or_renamed_are_deleted() {
 fn the_job_of_a_file_does_not_overlap_with_its_run_under_a_former_name_of_the_node() {
     let mut world = with_two_workers(4);
     for at in [WORKER, LIAR] {
-        world.machines[at].launcher.lasts = Some(std::time::Duration::from_secs(900));
+        world.machines[at].launcher.lasts = Some(std::time::Duration::from_mins(15));
         store(&mut world, at, &[("f", "[a]|concurrency = forbid")]);
     }
     assert_eq!(request(&mut world, Method::Post, "/v1/jobs/a.n5/run", ""), 200);

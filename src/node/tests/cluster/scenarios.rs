@@ -121,7 +121,7 @@ fn the_runs_that_are_queued_on_a_replaced_node_do_not_wait_for_it() {
     let mut world = calm(3, 5);
     let old = follower(&world);
     for machine in &mut world.machines {
-        machine.launcher.lasts = Some(Duration::from_secs(600));
+        machine.launcher.lasts = Some(Duration::from_mins(10));
     }
     let body = r#"{"name":"a","schedule":"@manually","command":"true","run_on":"all",
         "concurrency":"queue","queue_max":5,"start_deadline":"1h"}"#;
@@ -240,7 +240,7 @@ fn cut_off_for_hours(transcript: Transcript) -> Transcript {
     let gone = 2;
     let hour = 3_600 * SECOND;
     for at in [away, gone] {
-        world.machines[at].launcher.lasts = Some(Duration::from_secs(7 * 3_600 + 600));
+        world.machines[at].launcher.lasts = Some(Duration::from_mins(430));
     }
     world.tale = transcript;
     world.remark("two workers are cut off with a run each, one for 7 hours, one for ever");
@@ -680,7 +680,7 @@ fn a_snapshot_with_an_open_run() {
     let mut world = World::of(Crew::of(1), Plan::calm(0), Rng::new(1)).without_clients();
     world.snapshot_bytes = 1;
     world.pass(5 * SECOND);
-    with_job(&mut world, r#""all""#, Duration::from_secs(60));
+    with_job(&mut world, r#""all""#, Duration::from_mins(1));
     let run = run_manually(&mut world, 0);
     for note in 0..40 {
         let body = format!(r#"{{"note":"{note}"}}"#);

@@ -22,8 +22,8 @@ use super::machine::Machine;
 use super::releases::Releases;
 
 /// How long a run stays open if its node is silent.
-const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);
-const LOST_GRACE: Duration = Duration::from_secs(60);
+const LOST_AFTER: Duration = Duration::from_hours(6);
+const LOST_GRACE: Duration = Duration::from_mins(1);
 /// The largest difference between clocks that were not set, in milliseconds.
 const SKEW_MS: i64 = 1_000;
 

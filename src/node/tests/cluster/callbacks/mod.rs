@@ -60,7 +60,7 @@ fn prepared(
 fn as_containers(machines: &mut [Machine]) {
     machines[0].work = false;
     for machine in &mut machines[1..] {
-        machine.remove_after = Some(Duration::from_secs(120));
+        machine.remove_after = Some(Duration::from_mins(2));
     }
     for machine in &mut machines[3..] {
         machine.agent_at = NEVER;

@@ -67,7 +67,7 @@ fn a_leader_sends_no_heartbeat_after_five_minutes_without_any_worker() {
         for machine in &mut fleet.world.machines[3..] {
             machine.work = !steps.starts_with("idle");
             if steps.starts_with("transient") {
-                machine.remove_after = Some(Duration::from_secs(3_600));
+                machine.remove_after = Some(Duration::from_hours(1));
             }
         }
         fleet.pass_seconds(10);

@@ -28,7 +28,7 @@ pub(super) fn with_job(keys: Value) -> Fleet {
     if keys["note"] == "transient" {
         // That oracle does not know which runs the state waives.
         fleet.world.watch.is_passive = true;
-        fleet.world.machines[2].remove_after = Some(Duration::from_secs(60));
+        fleet.world.machines[2].remove_after = Some(Duration::from_mins(1));
     }
     fleet.pass_seconds(5);
     add(&mut fleet, "a", keys);

@@ -135,7 +135,7 @@ fn a_host_that_returns_without_its_jobs_is_a_standing_problem() {
         fleet.world.input(0, Input::Host(Box::default()));
         if steps.starts_with("transient") {
             fleet.world.watch.is_passive = true;
-            fleet.world.machines[1].remove_after = Some(Duration::from_secs(3_600));
+            fleet.world.machines[1].remove_after = Some(Duration::from_hours(1));
             act(&mut fleet, "stop 2 1, wait 10");
         }
         act(&mut fleet, &format!("{}, wait 200", steps.trim_start_matches("transient, ")));
