@@ -27,16 +27,16 @@ const GO_UNITS: &Units = &[
     (&["us", "µs", "μs"], Duration::from_micros(1)),
     (&["ms"], Duration::from_millis(1)),
     (&["s"], Duration::from_secs(1)),
-    (&["m"], Duration::from_secs(60)),
-    (&["h"], Duration::from_secs(3_600)),
+    (&["m"], Duration::from_mins(1)),
+    (&["h"], Duration::from_hours(1)),
 ];
 
 /// The other units that people write. `M` is not among them, as it may mean minutes or months.
 const HUMAN_UNITS: &Units = &[
     (&["msec", "millisecond", "milliseconds"], Duration::from_millis(1)),
     (&["sec", "secs", "second", "seconds"], Duration::from_secs(1)),
-    (&["min", "mins", "minute", "minutes"], Duration::from_secs(60)),
-    (&["hr", "hrs", "hour", "hours"], Duration::from_secs(3_600)),
+    (&["min", "mins", "minute", "minutes"], Duration::from_mins(1)),
+    (&["hr", "hrs", "hour", "hours"], Duration::from_hours(1)),
     (&["d", "day", "days"], Duration::from_secs(DAY_SECONDS)),
     (&["w", "week", "weeks"], Duration::from_secs(7 * DAY_SECONDS)),
     (&["mo", "month", "months"], Duration::from_secs(30 * DAY_SECONDS)),

@@ -65,7 +65,7 @@ impl Default for ConnectionLimits {
             fields_max: 100,
             body_max_bytes: 1024 * 1024,
             streamed: None,
-            idle: Duration::from_secs(60),
+            idle: Duration::from_mins(1),
             header_wait: Duration::from_secs(10),
             body_wait: Duration::from_secs(30),
             body_rate_min: 1024,

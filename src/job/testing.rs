@@ -101,7 +101,7 @@ pub fn random_spec(rng: &mut Rng) -> Spec {
         queue_max: 1 + rng.below(100),
         limits: random_limits(rng),
         notify: (0..rng.below(3)).map(|_| random_rule(rng)).collect(),
-        expect: rng.chance(1, 3).then(|| seconds(rng, 90_000) + Duration::from_secs(60)),
+        expect: rng.chance(1, 3).then(|| seconds(rng, 90_000) + Duration::from_mins(1)),
         warn_after: rng.chance(1, 3).then(|| seconds(rng, 90_000)),
         disabled_reason: String::new(),
         success_codes: Some(ExitCodes::new((0..rng.below(3)).map(|_| rng.below(256) as u8)))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bellwether_base::time::Mono;
 
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_mins(1);
 /// Files that have not changed for this time count as completely written.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
 /// After so many looks that each find another change, somebody is told.

@@ -73,7 +73,7 @@ pub(crate) const PID: &str = "launcher.pid";
 /// The log of a launcher that an agent has started.
 pub const LOG: &str = "launcher.log";
 /// How long a launcher continues to run when it has no agent and no runs.
-pub const IDLE_EXIT: Duration = Duration::from_secs(60);
+pub const IDLE_EXIT: Duration = Duration::from_mins(1);
 
 #[cfg(test)]
 mod tests;

@@ -14,7 +14,7 @@ use bellwether_scheduler::store::{Entry, RELEASE, Record, State};
 use super::rules::{self, CORRECTION_MS, STEP_MS};
 
 /// How long a node waits after its start for a wrong clock to be set.
-pub(crate) const CLOCK_TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const CLOCK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A leader decides nothing while its clock differs by more than this from the voters' clocks.
 pub(super) const OFF_MS: i64 = 5_000;

@@ -25,7 +25,7 @@ pub(crate) const OVERDUE: Duration = Duration::from_secs(5);
 /// Runs start on time again when none has waited for longer than this.
 const ON_TIME: Duration = Duration::from_secs(2);
 /// How often the log repeats that runs start late.
-const LATE_AGAIN: Duration = Duration::from_secs(60);
+const LATE_AGAIN: Duration = Duration::from_mins(1);
 
 /// How often a node repeats to its leader what is wrong with it.
 pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(2);

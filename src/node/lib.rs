@@ -79,7 +79,7 @@ const BY_SCHEDULER: &str = "scheduler";
 const OUTCOME_WAIT: Duration = Duration::from_secs(10);
 /// How long a node waits for the next message about a restore. This is longer than a client may be
 /// silent.
-const PIECE_WAIT: Duration = Duration::from_secs(60);
+const PIECE_WAIT: Duration = Duration::from_mins(1);
 
 /// One node.
 pub struct Node {

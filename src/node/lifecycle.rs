@@ -16,7 +16,7 @@ use crate::effect::{Effect, Effects};
 /// How long a leader tries to hand over.
 pub(crate) const HANDOVER_WAIT: Duration = Duration::from_secs(5);
 /// How long a leader that has handed over because of a time zone does not do so again.
-const ZONES_TRIED: Duration = Duration::from_secs(3_600);
+const ZONES_TRIED: Duration = Duration::from_hours(1);
 /// How long a node that leaves the cluster waits until the registry has recorded this.
 const LEAVE_WAIT: Duration = Duration::from_secs(15);
 /// How long jobs that end with this node have from SIGTERM to SIGKILL at most; the `kill_grace` of

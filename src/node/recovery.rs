@@ -401,7 +401,7 @@ mod tests {
 
     #[test]
     fn a_run_whose_offset_has_passed_may_have_started() {
-        let spec = Spec { spread: Some(Duration::from_secs(3_600)), ..every_second() };
+        let spec = Spec { spread: Some(Duration::from_hours(1)), ..every_second() };
         let Record::Claim(manual) = claim() else { panic!("a claim") };
         let due = Some(at(1).wall.second());
         let scheduled = Record::Claim(Claim { due, trigger: FireTrigger::Schedule, ..manual });

@@ -36,8 +36,8 @@ const METRICS_JOBS_MAX: u64 = 10_000;
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const TIB: u64 = 1 << 40;
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3_600);
+const MINUTE: Duration = Duration::from_mins(1);
+const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = HOUR.saturating_mul(24);
 
 /// Log levels of Dkron, and the levels that they stand for.

@@ -161,7 +161,7 @@ mod tests {
     fn a_timer_fires_at_its_time_and_not_before() {
         let timer = WallTimer::new().unwrap();
         assert_eq!(timer.read().unwrap(), Alarm::NotYet);
-        assert!(!timer.arm(Some(now().wall + Duration::from_secs(3_600))).unwrap());
+        assert!(!timer.arm(Some(now().wall + Duration::from_hours(1))).unwrap());
         assert_eq!(timer.read().unwrap(), Alarm::NotYet);
         let moment = now().wall + Duration::from_millis(20);
         timer.arm(Some(moment)).unwrap();

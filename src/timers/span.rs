@@ -9,12 +9,12 @@ const UNITS: &Units = &[
     (&["usec", "us", "\u{b5}s", "\u{3bc}s"], Duration::from_micros(1)),
     (&["msec", "ms"], Duration::from_millis(1)),
     (&["seconds", "second", "sec", "s", ""], Duration::from_secs(1)),
-    (&["minutes", "minute", "min", "m"], Duration::from_secs(60)),
-    (&["hours", "hour", "hr", "h"], Duration::from_secs(3_600)),
-    (&["days", "day", "d"], Duration::from_secs(86_400)),
-    (&["weeks", "week", "w"], Duration::from_secs(7 * 86_400)),
-    (&["months", "month", "M"], Duration::from_secs(2_629_800)),
-    (&["years", "year", "y"], Duration::from_secs(31_557_600)),
+    (&["minutes", "minute", "min", "m"], Duration::from_mins(1)),
+    (&["hours", "hour", "hr", "h"], Duration::from_hours(1)),
+    (&["days", "day", "d"], Duration::from_hours(24)),
+    (&["weeks", "week", "w"], Duration::from_hours(7 * 24)),
+    (&["months", "month", "M"], Duration::from_mins(43_830)),
+    (&["years", "year", "y"], Duration::from_hours(8_766)),
 ];
 
 /// The length of a span, [`Duration::MAX`] for `infinity`; `None` if systemd would not accept it.

@@ -33,7 +33,7 @@ const CURL_RUNNING_MAX: &str = "--max-running=300";
 /// The default.
 pub(crate) const LIMIT: &str = "--max-callbacks=32";
 const NO_LIMIT: &str = "--max-callbacks=0";
-const START_DEADLINE: Duration = Duration::from_secs(600);
+const START_DEADLINE: Duration = Duration::from_mins(10);
 const SYSTEM_ROOTS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 pub(crate) fn measure(runs: usize) {

@@ -28,7 +28,7 @@ const BURST_JOBS: usize = 1_000;
 const SILENCE: Duration = Duration::from_secs(10);
 const FAILOVER_JOBS: usize = 5;
 const FAILOVER_S: u64 = 20;
-const ELECTION_DEADLINE: Duration = Duration::from_secs(120);
+const ELECTION_DEADLINE: Duration = Duration::from_mins(2);
 /// `stamp.c` needs a due time, and Dkron passes none to its jobs.
 const UNKNOWN_DUE: &str = "unknown";
 

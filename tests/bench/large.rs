@@ -41,7 +41,7 @@ const REST_S: u64 = 10;
 /// Jobs that are sent at once to be restored.
 const RESTORED_AT_ONCE: usize = 100;
 /// How long it may take until all of them are in force.
-const IN_FORCE_MAX: Duration = Duration::from_secs(300);
+const IN_FORCE_MAX: Duration = Duration::from_mins(5);
 
 /// Jobs of the directory that is changed all the time, and who changes them.
 const DISK_JOBS: u64 = 100_000;
@@ -102,11 +102,11 @@ pub(crate) fn snapshot(tools: &Tools, runs: usize) {
         let dir = write_journal(jobs, &tools.stamp, &stamps);
         let agent = Agent::builder().data_dir(dir.path()).start();
         let begun = lateness::unix_time().as_secs() + 1;
-        wait_until(Duration::from_secs(300), "the snapshot is in force", || {
+        wait_until(Duration::from_mins(5), "the snapshot is in force", || {
             dir.path().join("snapshot").exists().then_some(())
         });
         let ended = lateness::unix_time().as_secs();
-        wait_until(Duration::from_secs(60), "as much time has gone by again", || {
+        wait_until(Duration::from_mins(1), "as much time has gone by again", || {
             (lateness::unix_time().as_secs() > ended + REST_S + 2).then_some(())
         });
         drop(agent);
@@ -238,7 +238,7 @@ fn watch(dir: &Path, live: f64) -> (f64, f64) {
     let first = inode();
     let mut rest = 0.0_f64;
     let mut writing = 0.0_f64;
-    wait_until(Duration::from_secs(600), "there is another snapshot", || {
+    wait_until(Duration::from_mins(10), "there is another snapshot", || {
         let is_writing = || dir.join("snapshot.tmp").exists();
         let before = is_writing();
         let ratio = bytes_in(dir) as f64 / live;

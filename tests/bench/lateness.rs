@@ -162,7 +162,7 @@ fn run(tools: &Tools, load: Load) -> Run {
     }
     let lateness = |file: &Path, first: u64| {
         let dues: Vec<u64> = (0..load.rounds as u64).map(|n| first + n * load.period_s).collect();
-        wait_until(Duration::from_secs(60), "every job has run", || {
+        wait_until(Duration::from_mins(1), "every job has run", || {
             let found = read(file, &dues);
             (found.len() >= load.jobs * load.rounds).then(|| Sample::new(found))
         })

@@ -144,7 +144,7 @@ pub(crate) fn scraped(runs: usize) {
             let job = json!({"schedule": "@manually", "command": "/bin/false"});
             agent.unix().put(&format!("/v1/jobs/bad-{number}?runoncreate"), job).expect(201);
         }
-        wait_until(Duration::from_secs(300), "all runs have ended", || {
+        wait_until(Duration::from_mins(5), "all runs have ended", || {
             (agent.unix().get("/v1/busy").json() == json!([])).then_some(())
         });
         let before = process_time(&agent);
@@ -190,7 +190,7 @@ pub(crate) fn noisy(tools: &Tools, runs: usize) {
         pass(Duration::from_secs(3));
         let begun = lateness::unix_time().as_secs() + 1;
         agent.post("/v1/jobs/loud/run", "").expect(200);
-        wait_until(Duration::from_secs(300), "it has printed all", || {
+        wait_until(Duration::from_mins(5), "it has printed all", || {
             let job = agent.unix().get("/v1/jobs/loud").expect(200).json();
             (job["success_count"] == 1).then_some(())
         });
@@ -212,5 +212,5 @@ pub(crate) fn noisy(tools: &Tools, runs: usize) {
 pub(crate) fn pass(time: Duration) {
     let end = Instant::now() + time;
     let is_over = || (Instant::now() >= end).then_some(());
-    wait_until(time + Duration::from_secs(60), "the time has passed", is_over);
+    wait_until(time + Duration::from_mins(1), "the time has passed", is_over);
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// Bytes that the run prints.
 const PRINTED: usize = 1_000_000_000;
 /// How long one run may take.
-const LONGEST: Duration = Duration::from_secs(300);
+const LONGEST: Duration = Duration::from_mins(5);
 
 /// Measures so many times and prints what was found.
 pub(crate) fn measure(runs: usize) {

@@ -41,7 +41,7 @@ pub(crate) fn pages() {
         let path = format!("/v1/jobs/{}/run", first_job(&agent, number));
         agent.post(&path, "").expect(200);
     }
-    wait_until(Duration::from_secs(60), "the runs have ended", || {
+    wait_until(Duration::from_mins(1), "the runs have ended", || {
         (agent.get("/v1/busy?_end=0").header("x-total-count") == Some("0")).then_some(())
     });
     println!("\npages of {JOBS} jobs");

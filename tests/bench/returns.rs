@@ -24,7 +24,7 @@ const LEAD_S: u64 = 20;
 /// From the first due time until the default `start_deadline` of the second has passed, and more.
 const OUTAGE_S: u64 = 70;
 const QUIET: Duration = Duration::from_secs(10);
-const PHASE_MAX: Duration = Duration::from_secs(300);
+const PHASE_MAX: Duration = Duration::from_mins(5);
 
 const PHASES: [&str; 3] = ["the runs are missed", "nothing happens", "the workers return"];
 

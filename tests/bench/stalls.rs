@@ -28,7 +28,7 @@ const ZONES: [&str; 4] = ["Europe/Paris", "America/Santiago", "Australia/Lord_Ho
 const HISTORY_MAX: u64 = 10_000;
 /// How long a body is read before the client goes away.
 const BODY_TIME: Duration = Duration::from_millis(200);
-const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
+const HEAD_TIMEOUT: Duration = Duration::from_mins(5);
 const IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// The longest wait for `/health`, and the most processor time of the event loop during one wait.

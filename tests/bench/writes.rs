@@ -61,7 +61,7 @@ fn measure_runs(programs: &[PathBuf], minutes: usize) {
         }
     }
     // The first minute includes the creation of the jobs and of the file system.
-    pass(Duration::from_secs(60));
+    pass(Duration::from_mins(1));
     let mut counts = Vec::new();
     for _ in 0..=minutes {
         let now = unix_time().as_secs();

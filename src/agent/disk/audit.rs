@@ -41,8 +41,8 @@ const FLUSH_BYTES: usize = 256 * 1024;
 const WAKE_AT: usize = 512;
 /// When old entries first expire after the start, and how often then. One segment goes at a time,
 /// so that a clock that is wrong for a while does not empty the log.
-const EXPIRE_FIRST: Duration = Duration::from_secs(600);
-const EXPIRE_EVERY: Duration = Duration::from_secs(3_600);
+const EXPIRE_FIRST: Duration = Duration::from_mins(10);
+const EXPIRE_EVERY: Duration = Duration::from_hours(1);
 
 /// The event loop's side of the thread.
 #[derive(Debug)]

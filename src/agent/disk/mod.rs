@@ -47,7 +47,7 @@ const QUEUE_MAX: usize = 16_384;
 /// write, while disk space is low.
 const ROOM_PAUSE: Duration = Duration::from_secs(1);
 /// How often it checks the free space while there is enough, and nothing is written.
-const IDLE_PAUSE: Duration = Duration::from_secs(60);
+const IDLE_PAUSE: Duration = Duration::from_mins(1);
 /// For how long the free space counts as known while there is enough. A write that finds none says
 /// so by itself.
 const SPACE_KNOWN: Duration = Duration::from_millis(20);

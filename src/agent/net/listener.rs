@@ -18,7 +18,7 @@ use super::tls::TlsSocket;
 /// How many connections may wait at each listener until they are accepted.
 pub(crate) const WAITING_MAX: i32 = 4_096;
 /// How long a client may be unreachable before its connection is closed.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
+const CLIENT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A listening socket.
 #[derive(Debug)]

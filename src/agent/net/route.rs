@@ -14,7 +14,7 @@ use crate::PeerSettings;
 
 /// How long the start waits for a route. The names of containers resolve some time after they
 /// start.
-const ROUTE_WAIT: Duration = Duration::from_secs(60);
+const ROUTE_WAIT: Duration = Duration::from_mins(1);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// Gives `peers` an address to advertise, unless they have one.

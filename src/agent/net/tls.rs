@@ -21,7 +21,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of bytes that are encrypted before the kernel has taken those before them.
 const WRITE_MAX_BYTES: usize = 32 * 1024;
 /// How long the check of a client certificate holds for further requests on its connection.
-const CHECK_HOLDS: Duration = Duration::from_secs(60);
+const CHECK_HOLDS: Duration = Duration::from_mins(1);
 /// The paths that need no client certificate: most health checks cannot send one.
 const OPEN_PATHS: [&str; 2] = ["/health", "/ready"];
 

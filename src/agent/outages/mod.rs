@@ -22,7 +22,7 @@ use crate::processes::launcher_client::LauncherLink;
 const FILE: &str = "outages";
 const FILE_MAX_BYTES: u64 = 16 * 1_024;
 /// The longest time between two attempts. Each process has ended by then.
-const RETRY_MAX: Duration = Duration::from_secs(60);
+const RETRY_MAX: Duration = Duration::from_mins(1);
 /// The pause after the first failure, which doubles. After a boot, the network may lack only that.
 const RETRY_MIN: Duration = Duration::from_secs(2);
 

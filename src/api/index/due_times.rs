@@ -18,7 +18,7 @@ const STEP_MIN: i64 = 60;
 const STEP_DEFAULT: i64 = 900;
 /// How long the counts are used for further requests: if jobs have changed since, and if not.
 const CHANGED_USED: Duration = Duration::from_secs(2);
-const UNCHANGED_USED: Duration = Duration::from_secs(60);
+const UNCHANGED_USED: Duration = Duration::from_mins(1);
 
 /// The steps of a timeline.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -35,7 +35,7 @@ const LISTS_MAX: usize = 64;
 /// summary and that of the lanes, with as many jobs as there may be.
 const ENTRIES_MAX: usize = 5 * JOBS_MAX + 2 * DELETED_MAX + ENDED_INCIDENTS_MAX;
 /// How long a list is kept after the last request for it.
-const UNUSED_MAX: Duration = Duration::from_secs(60);
+const UNUSED_MAX: Duration = Duration::from_mins(1);
 /// The same for the list of callbacks, which must last from one scrape of the metrics to the next.
 const CALLBACKS_UNUSED_MAX: Duration = Duration::from_secs(330);
 

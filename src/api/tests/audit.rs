@@ -26,7 +26,7 @@ fn world() -> World {
     world.apply(Record::Node(current(3, "n3")));
     world.apply(Record::Config(Servers::of(ClusterId(5), vec![node(1), node(2)])));
     world.live.extend([node(2), node(3)]);
-    world.heard_until.extend([2, 3].map(|id| (node(id), Mono(0) + Duration::from_secs(7_200))));
+    world.heard_until.extend([2, 3].map(|id| (node(id), Mono(0) + Duration::from_hours(2))));
     world.talk(&[
         (&put("a", ""), "201"),
         (&put("a", r#""owner":"ann""#), "201"),
@@ -41,7 +41,7 @@ fn world() -> World {
     let trigger = FireTrigger::Schedule;
     world.apply(Record::Claim(Claim { targets: vec![node(4)], due, trigger, ..claim }));
     world.apply(Record::Node(Member { server: false, ..current(4, "w") }));
-    world.now.mono = world.now.mono + Duration::from_secs(3_600);
+    world.now.mono = world.now.mono + Duration::from_hours(1);
     world
 }
 

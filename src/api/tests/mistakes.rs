@@ -156,7 +156,7 @@ fn times_and_durations_have_the_syntax_of_queries() {
     }
     world.talk(&[(&put("a", r#""expect":"8d12h""#), "201")]);
     let spec = Spec::from_bytes(&world.state.job_named("a").unwrap().spec).unwrap();
-    assert_eq!(spec.expect, Some(Duration::from_secs(204 * 3_600)));
+    assert_eq!(spec.expect, Some(Duration::from_hours(204)));
 }
 
 #[test]

@@ -358,7 +358,7 @@ fn no_view_takes_a_run_that_may_be_alive_for_unstarted_or_ended() {
     world.end(6, 1, FinalState::Succeeded, b"");
     world.end(6, 3, FinalState::Succeeded, b"");
     world.dispatch = Dispatch::new(Epoch(2), &world.state, &world.scheduler, 0, world.now);
-    world.now.mono = world.now.mono + Duration::from_secs(60);
+    world.now.mono = world.now.mono + Duration::from_mins(1);
     world.talk(&[
         ("GET /v1/jobs/a/why", "200 | ~ It may be running | ! waits"),
         ("POST /v1/jobs/a/executions/6-n2-1/forget", "200"),

@@ -84,7 +84,7 @@ fn of_several_nodes_with_one_name_only_one_that_has_left_is_chosen() {
             world.apply(Record::Node(Member { state: MemberState::Left, ..member(id, "n1") }));
         }
         world.apply(Record::Config(Servers::of(ClusterId(5), nodes(before))));
-        world.now.mono = world.now.mono + Duration::from_secs(60);
+        world.now.mono = world.now.mono + Duration::from_mins(1);
         world.talk(&[(&request, response)]);
         assert_eq!(world.state.servers().wanted, nodes(after), "{request} with {before:?}");
     }

@@ -41,7 +41,7 @@ const RESPONSE_MAX_BYTES: u64 = 16 * 1024 * 1024;
 /// How many names are searched for one that is similar to an unknown one.
 pub(super) const NAMES_MAX: usize = 10_000;
 /// How long the agent may be silent, unless a command sets another time.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Sends the requests of one command to one agent.
 pub(super) struct ApiClient<'a> {

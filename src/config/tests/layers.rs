@@ -25,10 +25,8 @@ fn file(text: &str) -> (tempfile::NamedTempFile, String) {
 }
 
 fn default_notifications(node_name: &str) -> NotificationSettings {
-    let rule = NotificationRule {
-        remind: Some(Duration::from_secs(86_400)),
-        ..NotificationRule::default()
-    };
+    let rule =
+        NotificationRule { remind: Some(Duration::from_hours(24)), ..NotificationRule::default() };
     NotificationSettings {
         node_name: node_name.into(),
         rules: vec![rule.into_fallback("root")],
@@ -118,7 +116,7 @@ fn everything_given_arrives() {
                 metrics_jobs: 0,
                 metrics_dkron: true,
                 server: Some(true),
-                leave_timeout: Some(Duration::from_secs(60)),
+                leave_timeout: Some(Duration::from_mins(1)),
                 ..Settings::default()
             },
             http_addrs: ["127.0.0.1:0", "127.0.0.1:0", "[::1]:5"]
@@ -139,7 +137,7 @@ fn everything_given_arrives() {
             tags: vec![pair("a", "2"), pair("m", ""), pair("z", "1")],
             job_env: Vec::new(),
             stops_jobs: false,
-            leave_timeout: Duration::from_secs(60),
+            leave_timeout: Duration::from_mins(1),
             notifications: default_notifications("beta"),
             mail_password_file: None,
             peers: None,

@@ -13,7 +13,7 @@ fn notifications(flags: &[&str]) -> NotificationSettings {
 }
 
 fn rule(mail: &str) -> NotificationRule {
-    let remind = Some(std::time::Duration::from_secs(86_400));
+    let remind = Some(std::time::Duration::from_hours(24));
     NotificationRule { mail: mail.into(), remind, ..NotificationRule::default() }
 }
 

@@ -27,7 +27,7 @@ pub(super) const HEARTBEAT: Duration = Duration::from_millis(250);
 /// A voter requests pre-votes if it has received no message from a leader for this time and a
 /// random part of [`ELECTION_SPREAD`].
 const ELECTION: Duration = Duration::from_millis(1_500);
-const ELECTION_SPREAD: Duration = Duration::from_millis(1_000);
+const ELECTION_SPREAD: Duration = Duration::from_secs(1);
 /// A voter that has received a message from a leader within this time supports no other node.
 pub(super) const STICKY: Duration = Duration::from_millis(1_500);
 /// How long a voter waits after the end of the leader's process, so that the others learn of it,
@@ -39,11 +39,11 @@ pub(super) const PRE_VOTE: Duration = Duration::from_millis(500);
 pub(super) const BULLY: Duration = Duration::from_millis(200);
 /// The shortest and the longest time that a candidate waits for votes. It depends on how slow its
 /// disk is.
-pub(super) const CANDIDACY: Duration = Duration::from_millis(1_000);
-const CANDIDACY_MAX: Duration = Duration::from_millis(4_000);
+pub(super) const CANDIDACY: Duration = Duration::from_secs(1);
+const CANDIDACY_MAX: Duration = Duration::from_secs(4);
 /// The wait after a failed attempt. It doubles with each failure, up to the second value.
 const BACK_OFF: Duration = Duration::from_millis(250);
-const BACK_OFF_MAX: Duration = Duration::from_millis(8_000);
+const BACK_OFF_MAX: Duration = Duration::from_secs(8);
 
 /// A candidate estimates the speed of its disk from this many of its last promises.
 const WRITES_KEPT: usize = 10;

@@ -19,10 +19,10 @@ use super::voters::{Config, Voters};
 pub(super) const QUORUM: Duration = Duration::from_millis(1_500);
 /// A leader steps down if its disk has written nothing for this time, and a majority could elect
 /// another leader.
-pub(super) const STALLED: Duration = Duration::from_millis(10_000);
+pub(super) const STALLED: Duration = Duration::from_secs(10);
 /// If a follower has been silent for this time, the leader repeats the records that may have been
 /// lost.
-const RESEND: Duration = Duration::from_millis(1_000);
+const RESEND: Duration = Duration::from_secs(1);
 
 /// Most reads that wait for a round. Further ones fail.
 pub const READS_MAX: usize = 1_024;

@@ -51,7 +51,7 @@ use link::PeerLink;
 pub const SERVERS_MAX: usize = 16;
 /// How often the same refusal is reported at most, and how many different refusals are reported in
 /// this time.
-const REFUSAL_REPORTED_EVERY: Duration = Duration::from_secs(600);
+const REFUSAL_REPORTED_EVERY: Duration = Duration::from_mins(10);
 const REFUSALS_REPORTED_MAX: usize = 16;
 
 /// The id of a stream. No id is used twice.

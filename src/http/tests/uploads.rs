@@ -90,7 +90,7 @@ fn a_client_waits_until_its_piece_is_taken_and_that_time_does_not_count() {
             assert!(peer.connection.held_bytes() < HELD_MAX_BYTES);
         }
         // The client cannot send, so it is not slow.
-        peer.wait(Duration::from_secs(3_600));
+        peer.wait(Duration::from_hours(1));
         assert_eq!(peer.connection.poll_timeout(), None);
         peer.connection.poll_body(peer.now).expect("a piece");
         assert!(peer.connection.poll_body(peer.now).is_none() && peer.connection.wants_read());

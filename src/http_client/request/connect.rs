@@ -17,7 +17,7 @@ use super::{message, roots};
 use crate::tcp::{self, TimedStream};
 
 /// The time between keepalive probes, as in curl.
-const KEEPALIVE: Duration = Duration::from_secs(60);
+const KEEPALIVE: Duration = Duration::from_mins(1);
 
 /// A hop of which nothing was sent yet.
 pub(super) struct Prepared {

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     const DEADLINE: Duration = Duration::from_secs(30);
-    const NEVER: Duration = Duration::from_secs(3_600);
+    const NEVER: Duration = Duration::from_hours(1);
 
     fn wait_until(what: &str, is_so: impl Fn() -> bool) {
         let began = Instant::now();

@@ -27,7 +27,7 @@ pub const RECIPIENT_MAX_BYTES: usize = 2_048;
 pub const AFTER_MAX: u64 = 1_000;
 /// The range of the reminder interval.
 const REMIND: OptionalDuration = OptionalDuration {
-    range: Duration::from_secs(60)..=Duration::from_secs(365 * 86_400),
+    range: Duration::from_mins(1)..=Duration::from_hours(365 * 24),
     zero_is_none: true,
 };
 /// The value that stands for no notifications at all.

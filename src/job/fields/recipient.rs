@@ -272,7 +272,7 @@ mod tests {
         let rule =
             |mail: &str| NotificationRule { mail: mail.into(), ..NotificationRule::default() };
         let notify = vec![rule("a, b"), rule("c")];
-        let expect = Some(std::time::Duration::from_secs(3_600));
+        let expect = Some(std::time::Duration::from_hours(1));
         let spec = Spec { name: "x".into(), notify: notify.clone(), expect, ..Spec::default() };
         let bytes = spec.to_bytes();
         let mut reader = SpecReader::new(&bytes);

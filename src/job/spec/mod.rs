@@ -56,7 +56,7 @@ pub const PAYLOAD_MAX_BYTES: usize = 32_000;
 /// Longest `source_file`, in bytes.
 pub const SOURCE_MAX_BYTES: usize = 512;
 /// The longest wait before a retry of a job with at most ten retries.
-pub const RETRY_WAIT_MAX: Duration = Duration::from_secs(300);
+pub const RETRY_WAIT_MAX: Duration = Duration::from_mins(5);
 /// A job with more retries than this may wait longer than [`RETRY_WAIT_MAX`].
 pub const FEW_RETRIES_MAX: u64 = 10;
 
@@ -70,10 +70,10 @@ const VARIABLES: TextsLimits =
     TextsLimits { count_max: 256, key_max_bytes: 256, value_max_bytes: 16_384 };
 
 const SECOND: Duration = Duration::from_secs(1);
-const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3_600);
-const DAY: Duration = Duration::from_secs(86_400);
-const YEAR: Duration = Duration::from_secs(365 * 86_400);
+const MINUTE: Duration = Duration::from_mins(1);
+const HOUR: Duration = Duration::from_hours(1);
+const DAY: Duration = Duration::from_hours(24);
+const YEAR: Duration = Duration::from_hours(365 * 24);
 
 /// Values of a job that are kept as the client has sent them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -28,7 +28,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// of a lookup comes sooner, and that for the beat of an idle agent later.
 const BUSY_STEP_INTERVAL: Range<Duration> = Duration::from_secs(1)..LOOKUP_INTERVAL;
 /// How long a user that was found may stay expired while the launcher is idle.
-const UNUSED_INTERVAL: Duration = Duration::from_secs(15 * 60);
+const UNUSED_INTERVAL: Duration = Duration::from_mins(15);
 /// How long a run waits for the lookup of such a user, before it starts with the last result.
 const RENEWAL_WAIT: Duration = Duration::from_millis(500);
 /// With this many lookups in progress, only those begin that a run waits for.

@@ -24,7 +24,7 @@ const FILES_MAX: usize = 32_768;
 /// before the end of the run is committed.
 const COPIES_MAX: usize = 1_024;
 /// How long the output of an ended run is kept: until the next run of a monthly job has ended.
-const AGE_MAX: Duration = Duration::from_secs(32 * 86_400);
+const AGE_MAX: Duration = Duration::from_hours(32 * 24);
 /// The unit in which file systems usually allocate space.
 const BLOCK_BYTES: u64 = 4_096;
 

@@ -41,7 +41,7 @@ const WRITE_MAX: Duration = Duration::from_millis(5);
 const HELD_MAX_BYTES: u64 = 4_096;
 const HELD_RUNS_MAX: usize = 1_024;
 /// How long it may wait. A launcher that is killed loses it.
-const HELD_FOR: Duration = Duration::from_secs(60);
+const HELD_FOR: Duration = Duration::from_mins(1);
 
 /// How much disk space the spool may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -12,7 +12,7 @@ use super::slot::{EndFailure, Failure, RunSlot, SlotState};
 use super::{RUNS_MAX, RunTable};
 
 /// The longest grace period of a run when the launcher is stopped.
-pub const STOP_GRACE_MAX: Duration = Duration::from_secs(60);
+pub const STOP_GRACE_MAX: Duration = Duration::from_mins(1);
 
 impl RunTable {
     /// The table of a launcher that continues with these runs.

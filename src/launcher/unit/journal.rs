@@ -17,7 +17,7 @@ use bellwether_sys::file;
 const OPTIONS: [&str; 6] =
     ["--quiet", "--no-pager", "--all", "--output=cat", "--boot=0", "--show-cursor"];
 /// How long journalctl may be silent.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+const SILENCE_MAX: Duration = Duration::from_mins(1);
 /// The beginning of the line that `--show-cursor` adds after the last message.
 const CURSOR_PREFIX: &[u8] = b"-- cursor: ";
 /// Most bytes of that line. It has less than 200.

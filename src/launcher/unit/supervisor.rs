@@ -41,7 +41,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Within these limits, the pause is this many times as long as the last read.
 const PAUSE_FACTOR: u32 = 20;
 /// How long systemd may be out of reach before the result counts as unknown.
-const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
+const UNREACHABLE_MAX: Duration = Duration::from_mins(2);
 
 /// The end of a supervisor whose order has expired before it could start the unit.
 const EXPIRED: UnitEnd = UnitEnd::Failed(FAILED, AbnormalEnd::DeadlinePassed);

@@ -19,7 +19,7 @@ use crate::view::View;
 /// How long a server waits for entries before it asks the next server.
 const ASK_AGAIN: Duration = Duration::from_secs(2);
 /// How long a server waits for one that does not respond, if the others lack the entries.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(600);
+const GIVE_UP_AFTER: Duration = Duration::from_mins(10);
 /// How long entries may be missing before that is a problem of the node.
 const PROBLEM_AFTER: Duration = Duration::from_secs(10);
 

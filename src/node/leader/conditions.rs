@@ -24,7 +24,7 @@ const REPORT_COUNTS_FOR: Duration = REPORT_EVERY.saturating_mul(3);
 const RECORD_AFTER: Duration = Duration::from_secs(2);
 /// How long the leader's own condition lasts before it hands over, and when it tries again.
 const HAND_OVER_AFTER: Duration = Duration::from_secs(5);
-const HAND_OVER_AGAIN: Duration = Duration::from_secs(60);
+const HAND_OVER_AGAIN: Duration = Duration::from_mins(1);
 
 /// What a leader needs to decide the conditions.
 pub(super) struct ConditionWatch {

@@ -26,7 +26,7 @@ const _: () = assert!(MEMBERS_MAX > SESSIONS_MAX);
 // One chunk of a snapshot must hold all members, the servers and some numbers.
 const _: () = assert!((MEMBERS_MAX + 64) * MEMBER_MAX_BYTES < CHUNK_MAX_BYTES);
 /// Another data directory may take over the name of a node that was silent for this time.
-const TAKE_OVER_AFTER: Duration = Duration::from_secs(60);
+const TAKE_OVER_AFTER: Duration = Duration::from_mins(1);
 
 impl Leader {
     /// Announces this leader, ends the sessions of silent nodes, and continues with the runs.

@@ -23,7 +23,7 @@ use super::{misses, reminders};
 /// A job that changes more often between failures and successes within [`DAY`] is unstable.
 const CHANGES_MAX: usize = 6;
 /// The time in which changes count, and after which it is repeated that a job is unstable.
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 /// How often a job is examined while one of its runs would be long if it were running, or keeps it
 /// from being late. No record says when a run starts, or whether its node responds.
 const START_CHECK_SECONDS: i64 = 5;

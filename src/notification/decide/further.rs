@@ -12,7 +12,7 @@ use bellwether_scheduler::store::{Incident, IncidentKind, Job, NotifiedAlert, St
 
 /// The least time from any message about an alert to such a repetition. Nodes that fail in turn
 /// keep the alert open, so the job never counts as unstable.
-const REPEAT_AFTER: Duration = Duration::from_secs(3_600);
+const REPEAT_AFTER: Duration = Duration::from_hours(1);
 
 /// The failures that have begun since the last message to a recipient.
 pub(super) struct FurtherFailures<'a> {

@@ -16,7 +16,7 @@ use bellwether_scheduler::store::{
 use super::cluster::{ClusterAlerts, Course};
 
 /// A condition that has lasted for this time is reported. An agent or a launcher restarts in less.
-const REPORTED_AFTER: Duration = Duration::from_secs(60);
+const REPORTED_AFTER: Duration = Duration::from_mins(1);
 /// By how much the beginning of one silence may differ when the leader computes it again.
 const ROUNDING: Duration = Duration::from_millis(2);
 /// Most workers and other nodes without a vote of whose loss one recipient knows. Further ones are

@@ -15,10 +15,10 @@ use bellwether_job::{NotificationKind, NotificationRule};
 use bellwether_scheduler::store::ABSENCE_GRACE;
 
 /// For how long a node must lack a leader, and then have one again, before it says so.
-const LEADERLESS_FOR: Duration = Duration::from_secs(120);
-const LED_FOR: Duration = Duration::from_secs(60);
+const LEADERLESS_FOR: Duration = Duration::from_mins(2);
+const LED_FOR: Duration = Duration::from_mins(1);
 /// How long it is tried to deliver the end of an alert.
-const END_TIMEOUT: Duration = Duration::from_secs(86_400);
+const END_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// Whether a node reaches a leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -12,7 +12,7 @@ use super::cluster::{ClusterAlerts, Course};
 /// node looks again only after that minute, and needs some seconds to see that it is mended.
 const NOTIFIED_AFTER: Duration = Duration::from_secs(75);
 /// The end of a problem is notified if it has not returned within this time.
-const OVER_AFTER: Duration = Duration::from_secs(60);
+const OVER_AFTER: Duration = Duration::from_mins(1);
 
 /// Adds the notifications that are due about standing problems at `now` to `changes`.
 pub fn examine_problems(

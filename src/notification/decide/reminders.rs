@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_base::time::Wall;
 
 /// The interval of a rule that names none.
-pub(super) const DAILY: Duration = Duration::from_secs(86_400);
+pub(super) const DAILY: Duration = Duration::from_hours(24);
 
 /// When the alert is repeated that was last sent at `sent`. All daily reminders are due at 12:00
 /// UTC, so that they are one message. The first comes after half a day at the earliest.
@@ -33,7 +33,7 @@ mod tests {
             ("01T23:59:59", 24, "02T12:00:00"),
             ("01T03:00:00", 4, "01T07:00:00"),
         ] {
-            assert_eq!(due(at(sent), Duration::from_secs(hours * 3_600)), at(wanted), "{sent}");
+            assert_eq!(due(at(sent), Duration::from_hours(hours)), at(wanted), "{sent}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_base::time::Mono;
 
 /// How often the numbers are logged at most.
-const LOGGED_EVERY: Duration = Duration::from_secs(60);
+const LOGGED_EVERY: Duration = Duration::from_mins(1);
 
 /// Why notifications are dropped.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

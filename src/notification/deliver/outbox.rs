@@ -30,7 +30,7 @@ use crate::wording::message::is_of_callback;
 use crate::wording::readable::between;
 
 /// How long notifications are gathered after a message.
-const GATHERED: Duration = Duration::from_secs(60);
+const GATHERED: Duration = Duration::from_mins(1);
 /// Reminders about jobs, nodes and standing problems are decided apart, within this time.
 const REMINDERS_GATHERED: Duration = Duration::from_secs(10);
 /// How long to wait after the first attempts to deliver a message, and after each further one.
@@ -40,15 +40,15 @@ const WAITS: [Duration; 4] = [
     Duration::from_secs(9),
     Duration::from_secs(27),
 ];
-const LAST_WAIT: Duration = Duration::from_secs(60);
+const LAST_WAIT: Duration = Duration::from_mins(1);
 /// The longest wait that a webhook can ask for.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
+const RETRY_AFTER_MAX: Duration = Duration::from_mins(5);
 /// How long it is tried to deliver a message.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(3_600);
+const DELIVERY_TIMEOUT: Duration = Duration::from_hours(1);
 /// How long it is tried to tell a program that an alert has ended.
-const END_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
+const END_TIMEOUT: Duration = Duration::from_hours(7 * 24);
 /// How long the report of a run's end waits for that of its start, and how often it looks.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(60);
+const ORDER_TIMEOUT: Duration = Duration::from_mins(1);
 const ORDER_EVERY: Duration = Duration::from_secs(1);
 /// Most messages that are being delivered at the same time, and most of them to recipients whose
 /// last attempt has failed.

@@ -12,7 +12,7 @@ use super::LogName;
 use super::entry::{LogEntry, REFUSE};
 
 /// The length of a window.
-pub(super) const WINDOW: Duration = Duration::from_secs(60);
+pub(super) const WINDOW: Duration = Duration::from_mins(1);
 /// Most callers that are told apart in one window.
 pub(super) const CALLERS_MAX: usize = 100;
 /// Most kinds of requests of one caller that are told apart in one window.

@@ -274,7 +274,7 @@ mod tests {
     /// Verifies the entries `first` to `today` on that day. Each has the number of its day.
     fn verify(first: u64, today: u64, head: &Positions) -> (Vec<Finding>, Positions) {
         let time = |day: u64| Wall(day as i64 * DAY_MS);
-        let age = Duration::from_secs(AGE_DAYS * 86_400);
+        let age = Duration::from_hours(AGE_DAYS * 24);
         let mut verifier =
             Verifier::new(head.logs.clone()).keeping(head.landmarks.clone(), age, time(today));
         let mut previous = ORIGIN;

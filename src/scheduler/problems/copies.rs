@@ -15,7 +15,7 @@ use crate::store::{Finding, Member, MemberState, ProblemCause, ProblemSubject, S
 /// For how long an agent must be rejected, until that is a problem.
 const PROBLEM_AFTER: Duration = Duration::from_secs(10);
 /// An agent that has not asked for this time is gone. One that knows no leader asks all servers.
-const GONE_AFTER: Duration = Duration::from_secs(60);
+const GONE_AFTER: Duration = Duration::from_mins(1);
 
 const MESSAGE: &str = "an agent is rejected, because another one has started from a copy of the \
                        same data directory; the log of the leader has its address; stop the wrong \

@@ -20,7 +20,7 @@ use crate::schedule::{any_node_fits, fits, wanted_nodes};
 use crate::store::{Finding, Job, Member, ProblemCause, ProblemSubject, State};
 
 /// How long a launcher may take to report the comment of a line that has just been moved.
-pub(super) const MOVE_SETTLES_IN: Duration = Duration::from_secs(120);
+pub(super) const MOVE_SETTLES_IN: Duration = Duration::from_mins(2);
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Needs {

@@ -14,10 +14,10 @@ use crate::store::{Finding, MemberState, ProblemCause, ProblemSubject, State};
 /// For how long a failed call counts against its node.
 const FAILURE_COUNTS_FOR: Duration = Duration::from_secs(10);
 /// For how long one node must fail while another gets through, until that is a problem.
-const PROBLEM_AFTER: Duration = Duration::from_secs(5 * 60);
+const PROBLEM_AFTER: Duration = Duration::from_mins(5);
 /// A node that has not called a receiver for this time has no problem with it.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(3_600);
-const SWEEP_EVERY: Duration = Duration::from_secs(60);
+const FORGOTTEN_AFTER: Duration = Duration::from_hours(1);
+const SWEEP_EVERY: Duration = Duration::from_mins(1);
 /// Most receivers that are remembered. The failures of further ones are not.
 pub(super) const RECEIVERS_MAX: usize = 10_000;
 

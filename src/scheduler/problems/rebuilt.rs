@@ -25,9 +25,9 @@ use crate::store::{
 /// Most jobs of files that are remembered for one host. These keep its problem standing.
 const JOBS_MAX: usize = 100;
 /// For how long a host counts as just installed. Its tags and files arrive within seconds.
-const NEW_FOR: Duration = Duration::from_secs(600);
+const NEW_FOR: Duration = Duration::from_mins(10);
 /// The longest time from the deletion of a job to the record of its problem.
-const RECORDED_WITHIN: Duration = Duration::from_secs(60);
+const RECORDED_WITHIN: Duration = Duration::from_mins(1);
 
 /// The hosts that are compared with their old entries.
 #[derive(Debug)]

@@ -38,11 +38,11 @@ const _: () = assert!(PROBLEMS_MAX < PROBLEMS_KEPT_MAX);
 const COMPARE_EVERY: Duration = Duration::from_millis(100);
 /// A problem also ends when the last due time of its jobs has passed, and begins when a moved line
 /// has settled.
-const REVIEW_EVERY: Duration = Duration::from_secs(60);
+const REVIEW_EVERY: Duration = Duration::from_mins(1);
 /// A problem that returns within this time keeps its beginning.
-const RETURNS_WITHIN: Duration = Duration::from_secs(60);
+const RETURNS_WITHIN: Duration = Duration::from_mins(1);
 /// How long a problem is kept after its end, for the notification that may still wait.
-const ENDED_KEPT: Duration = Duration::from_secs(24 * 3_600);
+const ENDED_KEPT: Duration = Duration::from_hours(24);
 /// The work of one step. A unit is the look at one job, or at the needs of one group of jobs.
 const STEP_WORK: usize = 2_000;
 /// The work of parsing a definition.

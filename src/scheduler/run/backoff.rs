@@ -8,7 +8,7 @@ use bellwether_job::Spec;
 use bellwether_job::spec::{FEW_RETRIES_MAX, RETRY_WAIT_MAX};
 
 /// The longest wait of a job with more than [`FEW_RETRIES_MAX`] retries.
-const LONG_WAIT_MAX: Duration = Duration::from_secs(3_600);
+const LONG_WAIT_MAX: Duration = Duration::from_hours(1);
 
 /// The longest wait of a job with so many `retries`.
 pub(super) fn ceiling(retries: u64) -> Duration {

@@ -12,9 +12,9 @@ use bellwether_job::{Executor, Spec};
 
 /// The longest time that a run stays open while its node has no session. After that, the run is
 /// lost.
-pub(super) const LOST_AFTER: Duration = Duration::from_secs(6 * 3_600);
+pub(super) const LOST_AFTER: Duration = Duration::from_hours(6);
 /// How long after the timeout of a run the leader still waits for the session of its node.
-pub(super) const LOST_GRACE: Duration = Duration::from_secs(60);
+pub(super) const LOST_GRACE: Duration = Duration::from_mins(1);
 /// The same for a callback.
 const CALL_GRACE: Duration = Duration::from_secs(10);
 

@@ -23,12 +23,12 @@ const SUCCESSES: usize = 20;
 /// With fewer successful runs than this, the usual duration of a run is unknown.
 const SUCCESSES_MIN: usize = 3;
 /// The time after which a run is long if the usual duration is unknown.
-const LONG_WITHOUT_HISTORY: Duration = Duration::from_secs(6 * 3_600);
+const LONG_WITHOUT_HISTORY: Duration = Duration::from_hours(6);
 /// How many of the newest runs [`usual_duration`] searches for successes. The number is small,
 /// because a list of runs calls that function for each row.
 const LISTED_SEARCHED_MAX: usize = 100;
 /// The least time that is allowed for a run, however short the last ones were.
-const SPARE_MIN: Duration = Duration::from_secs(60);
+const SPARE_MIN: Duration = Duration::from_mins(1);
 /// With this many replaced fires in a row, a job has too little time for its runs.
 const REPLACED_MIN: u32 = 2;
 /// Most runs of one job that are searched. Older ones count as dropped from the history.

@@ -16,7 +16,7 @@ use super::{ProblemCause, StandingProblem, State, StateChange, rules};
 
 /// How long a node may be away after its stop, or after the end of its drain. A node that has been
 /// back for this long gets a new grace period at its next stop.
-pub const ABSENCE_GRACE: Duration = Duration::from_secs(600);
+pub const ABSENCE_GRACE: Duration = Duration::from_mins(10);
 /// A silence counts from the last message of a node, so it may seem to begin this much too early.
 const LAST_MESSAGE_WITHIN: Duration = Duration::from_secs(5);
 

@@ -18,7 +18,7 @@ use super::{State, rules};
 
 const TAG: &str = "bellwether.remove-after";
 /// The shortest `remove-after`. A healthy node can be silent for a shorter time, as in an election.
-pub const REMOVE_AFTER_MIN: Duration = Duration::from_secs(60);
+pub const REMOVE_AFTER_MIN: Duration = Duration::from_mins(1);
 
 impl Member {
     /// Registers the setting `remove-after`.

@@ -245,7 +245,7 @@ impl SpawnReport {
                 SpawnProgress::Started => return Ok(()),
                 SpawnProgress::Failed(error) => return Err(error),
                 SpawnProgress::Pending => {
-                    let hour = std::time::Duration::from_secs(3_600);
+                    let hour = std::time::Duration::from_hours(1);
                     file::wait_readable(self.pipe.as_fd(), hour)
                         .map_err(|error| failed(SpawnStep::Pipe, &error))?;
                 }

@@ -85,7 +85,7 @@ fn with_decisions(host: &Host) -> Agent {
     host.write_jobs();
     let agent = host.start();
     wait_for_text(&agent, "jobs", "plain.n0");
-    let tomorrow = format_utc(clock::now().wall + Duration::from_secs(86_400));
+    let tomorrow = format_utc(clock::now().wall + Duration::from_hours(24));
     for words in [
         "add report @manually -- true",
         "job disable purge.n0 --reason audit",

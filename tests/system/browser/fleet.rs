@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::common::{Agent, Builder, Net, leader_of, wait_until};
 
 /// Many agents share the processors.
-pub(super) const SETTLES_WITHIN: Duration = Duration::from_secs(120);
+pub(super) const SETTLES_WITHIN: Duration = Duration::from_mins(2);
 const SERVERS: usize = 3;
 
 /// The workers are called `n4`, `n5` and so on.

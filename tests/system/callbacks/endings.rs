@@ -14,7 +14,7 @@ use crate::common::commands::{command, screen, wait_for_text};
 use crate::common::{Agent, DEADLINE, wait_until};
 
 /// Thousands of jobs in a debug build, beside other tests.
-const MANY_WITHIN: Duration = Duration::from_secs(240);
+const MANY_WITHIN: Duration = Duration::from_mins(4);
 
 fn named(name: &str, receiver: &Receiver, at: Timestamp) -> Value {
     let mut job = callback(&format!("{}{name}", receiver.url()), at);

@@ -123,7 +123,7 @@ fn a_wiped_server_fails_the_probe_of_the_manifest_until_it_votes_again() {
     let [first, _, wiped] = &mut cluster.agents[..] else { unreachable!() };
     let await_status = |agent: &Agent, path: &str, status: u16| {
         let has_status = || Some(agent.get(path)).filter(|reply| reply.status == status);
-        wait_until(Duration::from_secs(180), path, has_status)
+        wait_until(Duration::from_mins(3), path, has_status)
     };
     await_status(wiped, path, 200);
     wiped.stop();

@@ -16,7 +16,7 @@ use std::time::Duration;
 /// The most due times that one `rerun --since` starts.
 const RERUNS_MAX: usize = 100;
 /// How long they may take.
-const RERUNS_WITHIN: Duration = Duration::from_secs(300);
+const RERUNS_WITHIN: Duration = Duration::from_mins(5);
 /// For how many due times of a job with the same tries `why` is asked.
 const QUESTIONS_MAX: usize = 2;
 

@@ -41,10 +41,10 @@ const SECONDS: u64 = 15;
 /// The longest time between two steps of a round. It exceeds the timeouts of elections and streams.
 const STEP_MAX_MS: u64 = 6_000;
 /// How long a cluster may take to run all jobs again after its faults have ended.
-const RECOVERS_WITHIN: Duration = Duration::from_secs(60);
+const RECOVERS_WITHIN: Duration = Duration::from_mins(1);
 /// How long the jobs for the commands are due at most. After that, their histories would drop
 /// skips. They end after half of a shorter soak.
-const COMMANDS_DUE_FOR: Duration = Duration::from_secs(300);
+const COMMANDS_DUE_FOR: Duration = Duration::from_mins(5);
 /// The size of a disk, and what is added for the audit log of each second.
 const DISK_KIB: u64 = 32 * 1024;
 const DISK_KIB_PER_SECOND: u64 = 16;

@@ -15,7 +15,7 @@ use std::time::Duration;
 pub(crate) const FINAL: [&str; 7] =
     ["succeeded", "failed", "killed", "timed_out", "lost", "skipped", "missed"];
 /// Longer than any trial.
-const FOR_EVER: Duration = Duration::from_secs(3_600);
+const FOR_EVER: Duration = Duration::from_hours(1);
 
 /// What was answered during a trial.
 #[derive(Debug, Default)]

@@ -14,7 +14,7 @@ use crate::router::params::{BEGINS_AT, ENDS_AFTER, ENDS_AT, RouteParam};
 use crate::{ApiError, Call};
 
 /// How far ahead such an end may be.
-const AHEAD_MAX: Duration = Duration::from_secs(366 * 86_400);
+const AHEAD_MAX: Duration = Duration::from_hours(366 * 24);
 
 /// Removes `for` and `until` from the keys of a body. Returns the first whole second that is not
 /// before the end that they give; `None` if they give none.

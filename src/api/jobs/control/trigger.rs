@@ -36,7 +36,7 @@ use crate::runs::render::Style;
 use crate::{ApiView, Call, Handled, Scope, conflict};
 
 /// The longest time that a client can wait for the end of a run.
-const WAIT_MAX: Duration = Duration::from_secs(3_600);
+const WAIT_MAX: Duration = Duration::from_hours(1);
 
 /// What a warning begins with if a manual run takes the place of a due time.
 pub const EPHEMERAL_WARNING: &str = "ephemeral: ";

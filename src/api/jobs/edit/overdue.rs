@@ -11,7 +11,7 @@ use bellwether_scheduler::store::{Job, OneOffResult};
 use crate::ApiView;
 
 /// How long ago the time of a job without a `start_deadline` of its own may be, and still run.
-const PASSED_MAX: Duration = Duration::from_secs(3_600);
+const PASSED_MAX: Duration = Duration::from_hours(1);
 
 pub(super) const TOO_LATE: &str = "schedule: the time has passed by more than start_deadline; \
                                    to run it anyway, use @after";

@@ -32,7 +32,7 @@ use crate::runs::render::HistoryEntry;
 use crate::types::{ExecutionState, FailedDueTime, JsonStr};
 
 /// Well above the lease of an order, after which a node that is cut off starts no run.
-const START_MARGIN: Duration = Duration::from_secs(60);
+const START_MARGIN: Duration = Duration::from_mins(1);
 
 /// What a rerun is to do.
 pub(super) struct Work {

@@ -31,7 +31,7 @@ use bellwether_config::World;
 /// however many tabs it has.
 const CONNECTIONS_MAX: usize = 64;
 /// How long the agent may say nothing.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// The size of the pieces in which a response is passed on.
 const PIECE_BYTES: usize = 16 * 1024;
 /// The only names by which a browser on this host calls the port, also through `ssh -L`.

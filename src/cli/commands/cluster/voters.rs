@@ -21,7 +21,7 @@ use crate::format::table::{Format, TableRows, copy};
 use crate::poll::pause;
 
 /// How long a command waits until its change of the voters is complete.
-const CHANGE_WAIT: Duration = Duration::from_secs(60);
+const CHANGE_WAIT: Duration = Duration::from_mins(1);
 /// After this time, it says what it waits for.
 const PROGRESS_AFTER: Duration = Duration::from_secs(3);
 

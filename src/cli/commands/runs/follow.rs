@@ -215,7 +215,7 @@ impl Detach {
 
     fn wait(signals: &SignalPipe, id: &Mutex<String>) {
         let code = loop {
-            let _ = wait_readable(signals.as_fd(), Duration::from_secs(3_600));
+            let _ = wait_readable(signals.as_fd(), Duration::from_hours(1));
             match signals.next() {
                 Ok(Some(Signal::Interrupt)) => break 130,
                 Ok(Some(Signal::Terminate)) => break 143,

@@ -18,7 +18,7 @@ pub(super) const SPREAD_EVERY: Duration = Duration::from_millis(200);
 /// How often member lists are exchanged with a random member.
 pub(super) const LIST_EVERY: Duration = Duration::from_secs(30);
 /// How often member lists are exchanged with a dead member and with a join address.
-pub(super) const RECONNECT_EVERY: Duration = Duration::from_secs(60);
+pub(super) const RECONNECT_EVERY: Duration = Duration::from_mins(1);
 /// How often a join address is tried while no member is known.
 pub(super) const JOIN_EVERY: Duration = Duration::from_secs(1);
 /// Missing descriptions are requested again after this time.
@@ -26,15 +26,15 @@ pub(super) const QUERY_EVERY: Duration = Duration::from_secs(1);
 /// The pause before the next request when descriptions have just arrived.
 pub(super) const QUERY_PAUSE: Duration = Duration::from_millis(50);
 /// A live member without a description is removed after this time, because it may not exist.
-pub(super) const UNDESCRIBED: Duration = Duration::from_secs(60);
+pub(super) const UNDESCRIBED: Duration = Duration::from_mins(1);
 /// The time between two rounds in which a node announces that it leaves.
 pub(super) const LEAVE_EVERY: Duration = Duration::from_millis(200);
 /// A member that is dead or has left is removed after this time.
-pub(super) const REMOVE_AFTER: Duration = Duration::from_secs(24 * 3_600);
+pub(super) const REMOVE_AFTER: Duration = Duration::from_hours(24);
 /// If a timer of a node fires this late, the node was suspended and has missed responses.
 pub(super) const LATE: Duration = Duration::from_millis(500);
 /// Messages of other clusters are reported once in this time.
-pub(super) const FOREIGN_EVERY: Duration = Duration::from_secs(3_600);
+pub(super) const FOREIGN_EVERY: Duration = Duration::from_hours(1);
 
 /// How long a suspicion lasts in a cluster of `nodes` nodes: 4·max(1, log10 n) s, rounded down to
 /// half a second.

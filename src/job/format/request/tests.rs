@@ -800,7 +800,7 @@ fn a_job_comes_back_as_it_was_sent() {
         "timeout":"5m\r\n","concurrency":" forbid"}"#;
     let spec = parsed(spaced, None, Mode::Replace).spec;
     check_received(&spec, spaced);
-    assert_eq!((&*spec.timezone, spec.timeout), ("Asia/Tokyo", Some(Duration::from_secs(300))));
+    assert_eq!((&*spec.timezone, spec.timeout), ("Asia/Tokyo", Some(Duration::from_mins(5))));
     // Each key keeps its JSON type, and a short time gets the format that clients expect.
     for (sent, shown) in [
         (r#""timeout":60,"keep":"7""#, r#""timeout":"1m0s","keep":7"#),

@@ -31,7 +31,7 @@ use crate::view::View;
 use long_outputs::LongOutput;
 
 /// An attempt has failed if the launcher has not reported its end after this time.
-const UNHEARD: Duration = Duration::from_secs(60);
+const UNHEARD: Duration = Duration::from_mins(1);
 /// Most ended messages and their notifications in one record, with 8 to 40 bytes each.
 const SETTLED_MAX: usize = 10_000;
 const _: () = assert!(MESSAGE_MAX < SETTLED_MAX);
@@ -42,11 +42,11 @@ const DEFERRED_MAX: usize = 16;
 /// Most jobs and nodes that a line in the log names.
 const NAMED_MAX: usize = 20;
 /// How often another service is notified that the cluster works.
-const BEAT_EVERY: Duration = Duration::from_secs(60);
+const BEAT_EVERY: Duration = Duration::from_mins(1);
 /// How long that waits if the cluster does not work. A new leader has no launcher for a moment.
 const BEAT_AGAIN: Duration = Duration::from_secs(1);
 /// For how long a leader that has no worker still says that the cluster works.
-const BEAT_WITHOUT_WORKERS_FOR: Duration = Duration::from_secs(5 * 60);
+const BEAT_WITHOUT_WORKERS_FOR: Duration = Duration::from_mins(5);
 /// How often the leader looks for nodes that are lost or back.
 const NODES_EVERY: Duration = Duration::from_secs(5);
 

@@ -22,7 +22,7 @@ use crate::store::{AuditAction, AuditCounts, AuditDetails, AuditEntry};
 
 const DAY_MS: i64 = 86_400_000;
 /// A segment of this log is complete with five entries.
-const SMALL: Retention = Retention { age: Duration::from_secs(86_400 * 120), bytes: 12 * 900 };
+const SMALL: Retention = Retention { age: Duration::from_hours(120 * 24), bytes: 12 * 900 };
 const LARGE: Retention = Retention { bytes: 1 << 30, ..SMALL };
 
 struct Server {

@@ -21,7 +21,7 @@ use crate::store::{FinalState, Reason, State};
 const GRANTS_PER_TURN: usize = 256;
 /// For how long after a success its receiver counts as working, beyond the start deadline. A new
 /// leader waits this long for the first success.
-const SUCCESS_WITHIN: Duration = Duration::from_secs(60);
+const SUCCESS_WITHIN: Duration = Duration::from_mins(1);
 
 impl Dispatch {
     /// The receiver at which `run` waits for a slot.

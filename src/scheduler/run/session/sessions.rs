@@ -17,7 +17,7 @@ const NODES_PER_BEAT_SECOND: u32 = 50;
 /// A node that was silent for this many beats gets no new work that another node could do.
 const BEATS_UNTIL_DOUBTED: u32 = 3;
 /// For this time, a new leader ends no session because of silence.
-const GRACE_AFTER_FAILOVER: Duration = Duration::from_secs(120);
+const GRACE_AFTER_FAILOVER: Duration = Duration::from_mins(2);
 /// Most nodes with a session.
 pub const SESSIONS_MAX: usize = 1_100;
 

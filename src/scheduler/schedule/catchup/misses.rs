@@ -23,7 +23,7 @@ use crate::store::{
 
 /// For how long an ended incident still allows a catch-up. A newer run that has waited for the same
 /// node can succeed, and end the incident, before the catch-up is claimed.
-const ENDED_LATELY: Duration = Duration::from_secs(600);
+const ENDED_LATELY: Duration = Duration::from_mins(10);
 
 /// A node, or with `None` the cluster.
 type Place = Option<NodeId>;

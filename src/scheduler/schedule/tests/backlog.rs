@@ -9,7 +9,7 @@ use crate::store::Servers;
 #[test]
 fn due_times_that_wait_for_room_run_until_their_start_deadline() {
     let every = Spec { start_deadline: Duration::from_secs(5), ..spec("@every 1s") };
-    let long = Spec { start_deadline: Duration::from_secs(3_600), ..spec("@every 1s") };
+    let long = Spec { start_deadline: Duration::from_hours(1), ..spec("@every 1s") };
     let none = Spec { catchup: Catchup::Skip, ..every.clone() };
     let daily = spec("@every 24h");
     let all = Spec { catchup: Catchup::All, catchup_max: 8, ..every.clone() };

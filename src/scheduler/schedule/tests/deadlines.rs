@@ -127,7 +127,7 @@ fn a_job_is_late_when_the_first_due_time_since_its_last_success_has_led_to_none(
 
 #[test]
 fn a_job_that_has_never_had_anything_to_do_is_late_after_its_expect() {
-    let expect = Spec { expect: Some(Duration::from_secs(5_400)), ..spec("0 * * * *") };
+    let expect = Spec { expect: Some(Duration::from_mins(90)), ..spec("0 * * * *") };
     let past = [Skipped(HOUR, Reason::SkipCode), Skipped(2 * HOUR, Reason::SkipCode)];
     let (leader, id) = after(&expect, 100, &past);
     let job = leader.state.job(id).unwrap();
@@ -137,7 +137,7 @@ fn a_job_that_has_never_had_anything_to_do_is_late_after_its_expect() {
 
 #[test]
 fn a_job_with_spread_is_late_only_after_its_last_offset() {
-    let spread = Spec { spread: Some(Duration::from_secs(1_800)), ..spec("0 * * * *") };
+    let spread = Spec { spread: Some(Duration::from_mins(30)), ..spec("0 * * * *") };
     let (leader, id) = after(&spread, 100, &[Open(HOUR)]);
     let job = leader.state.job(id).unwrap();
     let late = leader.scheduler.late_from(&leader.state, job, &RecentRuns::of(job), 1);
@@ -195,7 +195,7 @@ fn only_jobs_with_due_times_can_be_late_and_notices_may_wait_for_further_ones() 
         (with("0 * * * *", false), 3, Some(4 * HOUR + 120)),
         (with("0 * * * *", true), 1, None),
         (with("@manually", false), 1, None),
-        (Spec { start_deadline: Duration::from_secs(900), ..spec("0 * * * *") }, 1, Some(8_160)),
+        (Spec { start_deadline: Duration::from_mins(15), ..spec("0 * * * *") }, 1, Some(8_160)),
     ] {
         let (leader, id) = after(&spec, 100, &[ByHand(HOUR + 9), ByHand(HOUR + 10)]);
         let job = leader.state.job(id).unwrap();
@@ -206,7 +206,7 @@ fn only_jobs_with_due_times_can_be_late_and_notices_may_wait_for_further_ones() 
 
 #[test]
 fn expect_applies_before_the_first_success() {
-    let with = |schedule| Spec { expect: Some(Duration::from_secs(7_200)), ..spec(schedule) };
+    let with = |schedule| Spec { expect: Some(Duration::from_hours(2)), ..spec(schedule) };
     let later = Spec { starts_at: Some(at(9 * HOUR).wall), ..with("@manually") };
     for (spec, past, late) in [
         (with("0 * * * *"), &[Good(HOUR, 10)][..], Some(3 * HOUR + 10)),
@@ -228,7 +228,7 @@ fn expect_applies_before_the_first_success() {
 #[test]
 fn a_live_process_postpones_lateness_until_it_is_long() {
     let hourly = spec("0 * * * *");
-    let warning = Spec { warn_after: Some(Duration::from_secs(600)), ..hourly.clone() };
+    let warning = Spec { warn_after: Some(Duration::from_mins(10)), ..hourly.clone() };
     let expecting = Spec { expect: Some(Duration::from_secs(4_000)), ..hourly.clone() };
     let usual = [Good(HOUR, 900), Good(2 * HOUR, 900), Good(3 * HOUR, 900), Open(4 * HOUR)];
     for (spec, past, late) in [

@@ -163,7 +163,7 @@ fn a_new_leader_claims_the_due_times_that_waited_for_a_node_until_their_deadline
 #[test]
 fn many_new_connections_cause_only_one_new_try() {
     let mut missing = on(RunOn::Count(3), "@every 100s");
-    missing.start_deadline = Duration::from_secs(600);
+    missing.start_deadline = Duration::from_mins(10);
     let (mut leader, _) = leadership(3, &missing);
     assert_eq!(leader.fire(100), "");
     let looks = Cell::new(0);

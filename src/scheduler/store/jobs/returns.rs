@@ -19,7 +19,7 @@ use crate::store::record::{DueRange, JobReturn, Member, MemberState, Skip, SkipR
 use crate::store::{State, StateChange};
 
 /// How long after its deletion a job may be continued.
-const RETURNS_WITHIN: Duration = Duration::from_secs(30 * 86_400);
+const RETURNS_WITHIN: Duration = Duration::from_hours(30 * 24);
 
 /// A job that is created within this time after a deletion counts as part of the same change.
 const REPLACES_WITHIN: Duration = Duration::from_secs(5);

@@ -22,7 +22,7 @@ pub const SUBSCRIPTIONS_MAX: usize = 2 * NOTIFIED_MAX;
 pub(super) const DEFERRED_MAX: usize = 1_000;
 /// Most recipients whose last failed message is remembered, and for how long.
 pub(super) const GIVEN_UP_MAX: usize = 1_000;
-const GIVEN_UP_KEPT: Duration = Duration::from_secs(86_400);
+const GIVEN_UP_KEPT: Duration = Duration::from_hours(24);
 
 /// What is needed to notify a command or a webhook of the end of an alert. It is kept until that
 /// notification is delivered or given up.

@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn an_offset_never_changes_and_the_offsets_of_a_fleet_are_even() {
-    let spread = Spread(Duration::from_secs(1_800));
+    let spread = Spread(Duration::from_mins(30));
     let offsets = ["db1", "db2", "web1"].map(|node| spread.offset("backup", node).as_secs());
     assert_eq!(offsets, [598, 273, 591]);
     let mut tenths = [0; 10];

@@ -106,7 +106,7 @@ fn no_live_member_is_declared_dead_and_the_traffic_is_low() {
 fn peace(lost: u64, minutes: u64) -> usize {
     let count = nodes();
     let mut world = World::acquainted(count, Net::lan(lost), 1);
-    world.run_for(Duration::from_secs(60 * minutes));
+    world.run_for(Duration::from_mins(minutes));
     let sent = world.nodes.iter().flat_map(|node| node.sent_bytes.iter().skip(1));
     let lists: u64 = world.nodes.iter().map(|node| node.list_bytes).sum();
     let gossips = world.nodes.iter().filter_map(|node| node.gossip.as_ref());

@@ -46,7 +46,7 @@ fn spec() -> Spec {
         schedule: "@every 10s".into(),
         timezone: "UTC".into(),
         command: "echo 'a b' c".into(),
-        start_deadline: Duration::from_secs(60),
+        start_deadline: Duration::from_mins(1),
         ..Spec::default()
     }
 }
