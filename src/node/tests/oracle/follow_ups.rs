@@ -8,7 +8,7 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_job::spec::RETRY_WAIT_MAX;
 use bellwether_job::{Feature, Spec};
 use bellwether_scheduler::store::{
-    Claim, Ending, FinalState, FireTrigger, Original, ParentResult, Reason, Repeat, Retry,
+    Claim, Ending, FinalState, FireTrigger, FirstDecision, ParentResult, Reason, Repeat, Retry,
     StateChange,
 };
 
@@ -145,7 +145,7 @@ impl Oracle {
         if claim.trigger == FireTrigger::Manual {
             key.manual = Some(index);
         }
-        if let Some(&Repeat { original: Original::Fire(first), .. }) = claim.inputs.repeats()
+        if let Some(&Repeat { original: FirstDecision::Fire(first), .. }) = claim.inputs.repeats()
             && self.due_fires.contains_key(&DueKey { manual: Some(first), ..key })
         {
             key.manual = Some(first);

@@ -24,8 +24,8 @@ use bellwether_base::time::{Second, Wall};
 use bellwether_cron::Schedule;
 use bellwether_job::Spec;
 use bellwether_scheduler::store::{
-    Claim, Ending, Entry, FinalState, FireTrigger, Job, Member, Operation, Original, Queue, Reason,
-    Record, State, StateChange,
+    Claim, Ending, Entry, FinalState, FireTrigger, FirstDecision, Job, Member, Operation, Queue,
+    Reason, Record, State, StateChange,
 };
 
 use self::chains::Chains;
@@ -332,7 +332,7 @@ impl Oracle {
     fn attempts_before(&self, claim: &Claim, spec: &Spec) -> u64 {
         let Some(repeat) = claim.inputs.repeats().filter(|it| it.is_node_catchup) else { return 0 };
         let missed = self.ended.iter().filter(|(run, ending)| {
-            repeat.original == Original::Fire(run.group)
+            repeat.original == FirstDecision::Fire(run.group)
                 && ending.end == FinalState::Missed
                 && (!spec.runs_on_each() || claim.targets.contains(&run.node))
         });
