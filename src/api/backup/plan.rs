@@ -42,7 +42,7 @@ pub(crate) const COMPARED_MAX: usize = 10_000;
 
 /// The next check before the commit.
 #[derive(Debug)]
-enum Step {
+enum PlanPhase {
     /// The jobs are still being read.
     Reading,
     /// The stored jobs that the definitions or their authorization depend on are as they were.
@@ -81,7 +81,7 @@ pub(super) struct RestorePlan {
     unchanged: UnchangedJobs,
     /// The versions of stored jobs that must not change until the commit; `None` for no job.
     dependencies: BTreeMap<String, Option<u64>>,
-    step: Step,
+    phase: PlanPhase,
     /// What changes in replaced jobs, unless this is a dry run.
     pub(super) differences: BTreeMap<String, Vec<JobDifference>>,
     /// What a dry run says about each job, as JSON.
@@ -146,7 +146,7 @@ impl RestorePlan {
             locks: RestoredLocks::default(),
             unchanged: UnchangedJobs::new(),
             dependencies: BTreeMap::new(),
-            step: Step::Reading,
+            phase: PlanPhase::Reading,
             differences: BTreeMap::new(),
             rows: BTreeMap::new(),
             rows_bytes: 0,
@@ -339,7 +339,7 @@ impl RestorePlan {
 
     /// Whether [`Self::settle`] has been called, and must be called again.
     pub(super) fn is_settling(&self) -> bool {
-        !matches!(self.step, Step::Reading | Step::Done)
+        !matches!(self.phase, PlanPhase::Reading | PlanPhase::Done)
     }
 
     /// Makes the next checks before the jobs take effect, and chooses the jobs to delete. Other
@@ -351,25 +351,27 @@ impl RestorePlan {
     pub(crate) fn settle(&mut self, view: &ApiView<'_>) -> Result<bool, ApiError> {
         let view = &view.within(&self.editor.scope);
         let budget = &mut Budget::step();
-        while !matches!(self.step, Step::Done) {
+        while !matches!(self.phase, PlanPhase::Done) {
             if budget.is_spent() {
                 return Ok(false);
             }
-            self.step = match std::mem::replace(&mut self.step, Step::Done) {
-                Step::Reading => Step::Dependencies,
-                Step::Dependencies => self.check_dependencies(view, budget)?,
-                Step::Unchanged(last) => self.check_unchanged(view, last, budget)?,
-                Step::Removals(last, members) => self.find_removals(view, last, members, budget)?,
-                Step::Links(mut check) => {
+            self.phase = match std::mem::replace(&mut self.phase, PlanPhase::Done) {
+                PlanPhase::Reading => PlanPhase::Dependencies,
+                PlanPhase::Dependencies => self.check_dependencies(view, budget)?,
+                PlanPhase::Unchanged(last) => self.check_unchanged(view, last, budget)?,
+                PlanPhase::Removals(last, members) => {
+                    self.find_removals(view, last, members, budget)?
+                }
+                PlanPhase::Links(mut check) => {
                     let is_done =
                         check.step(view, &self.links, &self.pruned, self.replace, budget)?;
-                    if is_done { Step::Locks } else { Step::Links(check) }
+                    if is_done { PlanPhase::Locks } else { PlanPhase::Links(check) }
                 }
-                Step::Locks => {
+                PlanPhase::Locks => {
                     let is_done = self.replace || self.locks.step(view, &self.pruned, budget)?;
-                    if is_done { Step::Done } else { Step::Locks }
+                    if is_done { PlanPhase::Done } else { PlanPhase::Locks }
                 }
-                Step::Done => Step::Done,
+                PlanPhase::Done => PlanPhase::Done,
             };
         }
         Ok(true)
@@ -379,15 +381,15 @@ impl RestorePlan {
         &mut self,
         view: &ApiView<'_>,
         budget: &mut Budget,
-    ) -> Result<Step, ApiError> {
+    ) -> Result<PlanPhase, ApiError> {
         while !budget.is_spent() {
             let Some((name, version)) = self.dependencies.pop_first() else {
-                return Ok(Step::Unchanged(None));
+                return Ok(PlanPhase::Unchanged(None));
             };
             budget.spend(1);
             check_unchanged(view, &name, version)?;
         }
-        Ok(Step::Dependencies)
+        Ok(PlanPhase::Dependencies)
     }
 
     fn check_unchanged(
@@ -395,19 +397,19 @@ impl RestorePlan {
         view: &ApiView<'_>,
         last: Option<Rc<str>>,
         budget: &mut Budget,
-    ) -> Result<Step, ApiError> {
+    ) -> Result<PlanPhase, ApiError> {
         let start = last.map_or(Unbounded, Excluded);
         for (name, job) in self.unchanged.range((start, Unbounded)) {
             check_unchanged(view, name, Some(job.version))?;
             budget.spend(1);
             if budget.is_spent() {
-                return Ok(Step::Unchanged(Some(Rc::clone(name))));
+                return Ok(PlanPhase::Unchanged(Some(Rc::clone(name))));
             }
         }
         if self.prune || (self.is_dry && self.replace) {
-            Ok(Step::Removals(None, SetMembers::default()))
+            Ok(PlanPhase::Removals(None, SetMembers::default()))
         } else {
-            Ok(Step::Links(LinkCheck::default()))
+            Ok(PlanPhase::Links(LinkCheck::default()))
         }
     }
 
@@ -418,7 +420,7 @@ impl RestorePlan {
         last: Option<Rc<str>>,
         mut members: SetMembers,
         budget: &mut Budget,
-    ) -> Result<Step, ApiError> {
+    ) -> Result<PlanPhase, ApiError> {
         let names = view.state.names_in((last.as_deref().map_or(Unbounded, Excluded), Unbounded));
         for job in names.filter_map(|(_, id)| view.state.job(*id)) {
             if view.selects_within(job, budget) {
@@ -433,7 +435,7 @@ impl RestorePlan {
             }
             budget.spend(1);
             if budget.is_spent() {
-                return Ok(Step::Removals(Some(Rc::clone(&job.name)), members));
+                return Ok(PlanPhase::Removals(Some(Rc::clone(&job.name)), members));
             }
         }
         for SparedJob { job, warning } in members.spare(view, &self.links) {
@@ -455,7 +457,7 @@ impl RestorePlan {
             }
         }
         self.pruned = pruned;
-        Ok(Step::Links(LinkCheck::default()))
+        Ok(PlanPhase::Links(LinkCheck::default()))
     }
 
     /// The rows of a dry run, in the order of the names.

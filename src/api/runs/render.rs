@@ -12,7 +12,7 @@ use bellwether_scheduler::store::{Closure, Execution, Job, Killed, RunState, Ski
 
 use super::activity::{Activity, OpenRun};
 use super::contact::contact;
-use super::resolution::{self, Sequel};
+use super::resolution::{self, ResolvedAs};
 use crate::ApiView;
 use crate::types::{self, ExecutionState};
 use bellwether_api_types::reason::Cause;
@@ -110,7 +110,7 @@ impl HistoryEntry<'_> {
     }
 
     /// What has followed a failure or a miss, if `style` shows that.
-    pub(crate) fn resolution<'j>(&self, job: &'j Job, style: Style) -> Option<Sequel<'j>> {
+    pub(crate) fn resolution<'j>(&self, job: &'j Job, style: Style) -> Option<ResolvedAs<'j>> {
         match self {
             _ if !style.resolution => None,
             HistoryEntry::Run(execution) => resolution::of_run(job, execution),

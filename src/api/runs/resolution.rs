@@ -9,10 +9,10 @@ use bellwether_scheduler::store::{
 use crate::types::Resolution;
 
 /// What has followed a failure or a miss, with the end of its incident if it was that.
-pub(crate) type Sequel<'a> = (Resolution, Option<&'a Closure>);
+pub(crate) type ResolvedAs<'a> = (Resolution, Option<&'a Closure>);
 
 /// What has followed `run`; `None` if nothing has, or nothing had to.
-pub(super) fn of_run<'a>(job: &'a Job, run: &Execution) -> Option<Sequel<'a>> {
+pub(super) fn of_run<'a>(job: &'a Job, run: &Execution) -> Option<ResolvedAs<'a>> {
     let ending = run.run.outcome()?;
     if matches!(ending.end, FinalState::Succeeded | FinalState::Skipped) {
         return None;
@@ -39,7 +39,7 @@ pub(super) fn of_run<'a>(job: &'a Job, run: &Execution) -> Option<Sequel<'a>> {
 }
 
 /// The same for the due times that the record `index` has skipped.
-pub(super) fn of_skip<'a>(job: &'a Job, index: Index, skip: &Skip) -> Option<Sequel<'a>> {
+pub(super) fn of_skip<'a>(job: &'a Job, index: Index, skip: &Skip) -> Option<ResolvedAs<'a>> {
     if skip.reason.outcome() == FinalState::Skipped {
         return None;
     }
@@ -59,7 +59,7 @@ fn of_incident(
     job: &Job,
     record: Index,
     is_meant: impl Fn(&Incident) -> bool,
-) -> Option<Sequel<'_>> {
+) -> Option<ResolvedAs<'_>> {
     let incidents = job.incidents().ended().iter().filter(|incident| is_meant(incident));
     let mut ends = incidents.filter_map(|incident| incident.end.as_ref());
     let closure = &ends.find(|end| end.record >= record)?.closure;

@@ -25,7 +25,7 @@ use bellwether_job::{Concurrency, Executor, Lock, RunOn, Shell, Spec, SpecReader
 use super::{backoff, rules};
 use crate::schedule::{Scheduler, choose_other};
 use crate::store::{
-    Fire, FireKind, Job, Original, ParentResult, Queue, Run, RunState, Skip, State, Step,
+    Fire, FireKind, FirstDecision, Job, ParentResult, Queue, Run, RunState, Skip, State, Step,
 };
 
 /// Most bytes of output that the runs of one fire write to the journal together.
@@ -279,7 +279,7 @@ fn claim_without_due_time(job: &Job, fire: &Fire, run: RunId) -> Option<Index> {
         Some(repeat) => repeat.original,
         None => job.original_of(&job.due_time_of(run)?),
     };
-    let Original::Fire(group) = original else { return None };
+    let FirstDecision::Fire(group) = original else { return None };
     let repeated = job.newest_executions().find(|it| it.group == group)?;
     repeated.due.is_none().then_some(group)
 }

@@ -73,7 +73,7 @@ pub use record::hindrance::Hindrance;
 pub use record::inputs::{Inputs, Repeat, Successors};
 pub use record::problem::{Finding, ProblemCause, ProblemId, ProblemSubject, StandingProblem};
 pub use record::report::RunReport;
-pub use record::step::{Original, ParentResult, ParentResults, Step};
+pub use record::step::{FirstDecision, ParentResult, ParentResults, Step};
 pub use record::{
     Claim, ClockReturn, DueRange, Ending, Entry, FinalState, Finished, FireTrigger, ForeignBackup,
     JobDecisions, JobPut, JobReturn, KeyedRecord, LatePut, LockMiss, Member, MemberState,

@@ -13,7 +13,7 @@ use bellwether_scheduler::store::{Execution, FinalState, Impairment, Job, Reason
 
 use super::WhyQuestion;
 use super::explanation::{
-    Account, Circumstance, Event, Explained, ParentEnd, ParentResult, Remedy, Sequel,
+    Account, Circumstance, Event, Explained, LaterEvent, ParentEnd, ParentResult, Remedy,
 };
 use crate::cluster::health::{NO_COMMIT, why_no_commit};
 use crate::jobs::read::state::problems_of;
@@ -71,16 +71,16 @@ impl WhyQuestion<'_> {
             remedy.get_or_insert(Remedy::RunLessOften);
         }
         match self.awaited_lock(&account.event) {
-            Some(clause) => account.sequel = Some(Sequel::AwaitedLock(clause)),
+            Some(clause) => account.later = Some(LaterEvent::AwaitedLock(clause)),
             None => remedy = remedy.or(account.remedy.take()),
         }
-        if account.sequel.is_none()
+        if account.later.is_none()
             && let Some((run, since)) = self.overlapping_run(&account.event)
         {
             let id = execution_id(self.view.state, run);
             let node = node_name(self.view.state, run).into_owned();
             remedy.get_or_insert(Remedy::Kill(id.clone()));
-            account.sequel = Some(Sequel::StillRunning { id, node, since: since.second() });
+            account.later = Some(LaterEvent::StillRunning { id, node, since: since.second() });
         }
         if is_latest && let Some(long) = self.long_run() {
             let node = long.node_name.raw().to_owned();

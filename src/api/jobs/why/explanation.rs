@@ -42,7 +42,7 @@ pub(super) struct Account {
     pub(super) notes: Vec<Note>,
     pub(super) event: Event,
     /// What has followed, or will.
-    pub(super) sequel: Option<Sequel>,
+    pub(super) later: Option<LaterEvent>,
     pub(super) remedy: Option<Remedy>,
     /// When the cluster decided this, if it did.
     pub(super) decided: Option<Wall>,
@@ -57,7 +57,7 @@ impl From<Event> for Account {
         Self {
             notes: Vec::new(),
             event,
-            sequel: None,
+            later: None,
             remedy: None,
             decided: None,
             executions: Vec::new(),
@@ -295,7 +295,7 @@ pub(super) struct Ended {
 }
 
 #[derive(Debug)]
-pub(super) enum Sequel {
+pub(super) enum LaterEvent {
     /// It is caught up if one of the nodes, or each, works again by this time.
     AwaitedCatchup {
         nodes: Vec<String>,

@@ -21,8 +21,8 @@ use bellwether_scheduler::store::{
 
 use super::WhyQuestion;
 use super::explanation::{
-    Account, Act, CatchupLimit, Ended, Event, Holder, Note, Outage, ParentEnd, ParentResult,
-    Remedy, RunResult, Sequel, Skipped, Unstarted,
+    Account, Act, CatchupLimit, Ended, Event, Holder, LaterEvent, Note, Outage, ParentEnd,
+    ParentResult, Remedy, RunResult, Skipped, Unstarted,
 };
 use crate::jobs::read::state;
 use crate::jobs::stored::stored_spec;
@@ -145,7 +145,7 @@ impl<'a> WhyQuestion<'a> {
     }
 
     /// Who has acknowledged `due` and why, as long as its incident is kept.
-    fn acknowledgement(&self, due: &DueTime<'_>) -> Option<Sequel> {
+    fn acknowledgement(&self, due: &DueTime<'_>) -> Option<LaterEvent> {
         if due.is_open() || due.is_done() {
             return None;
         }
@@ -165,13 +165,13 @@ impl<'a> WhyQuestion<'a> {
                 && let Closure::Acknowledged { author, reason } = &end.closure
             {
                 let by = Act { at: end.at.second(), actor: author.to_string() };
-                return Some(Sequel::Acknowledged(Some(by), reason.to_string()));
+                return Some(LaterEvent::Acknowledged(Some(by), reason.to_string()));
             }
             if !is_of_schedule {
                 return None;
             }
         }
-        if is_of_schedule { Some(Sequel::Acknowledged(None, String::new())) } else { None }
+        if is_of_schedule { Some(LaterEvent::Acknowledged(None, String::new())) } else { None }
     }
 
     /// What is still undone.
@@ -221,7 +221,7 @@ impl<'a> WhyQuestion<'a> {
         };
         let mut account = self.of_run(&run, &[]);
         account.executions = vec![execution_id(self.view.state, run.id())];
-        account.sequel = self.acknowledgement(&dropped::due_time_of(self.job, &run));
+        account.later = self.acknowledgement(&dropped::due_time_of(self.job, &run));
         let role =
             |due: &DueTime<'_>| due.runs.iter().find(|it| it.execution.id() == run.id()).copied();
         let found = self.job.due_times().find_map(|due| Some((role(&due)?.role, due)));
@@ -251,7 +251,7 @@ impl<'a> WhyQuestion<'a> {
         let ids = due.executions().map(|run| execution_id(self.view.state, run.id()));
         account.executions = ids.collect();
         if let Some(acknowledged) = self.acknowledgement(due) {
-            account.sequel = Some(acknowledged);
+            account.later = Some(acknowledged);
         } else if let Some(catchup) = self.awaited_catchup(due) {
             self.add_catchup(&mut account, &catchup);
         } else if account.remedy.is_none() {
@@ -284,7 +284,7 @@ impl<'a> WhyQuestion<'a> {
         nodes.sort_unstable();
         let needs_each = self.job.facts.per_node;
         let until = if catchup.until == NO_END { None } else { Some(catchup.until) };
-        account.sequel = Some(Sequel::AwaitedCatchup { nodes, needs_each, until });
+        account.later = Some(LaterEvent::AwaitedCatchup { nodes, needs_each, until });
         let drained = catchup.nodes.iter().find(|node| state.is_drained(**node));
         if let Some(name) = drained.and_then(|node| state.last_name(*node)) {
             account.remedy = Some(Remedy::Undrain(name.into()));
@@ -431,8 +431,8 @@ impl<'a> WhyQuestion<'a> {
         let mut skips = self.job.skips().filter(|entry| covers(&entry.skip));
         let entry = skips.next()?;
         if self.job.was_rerun(due) {
-            let sequel = Some(Sequel::ForgottenRerun);
-            return Some(Account { sequel, ..self.of_skip(due, entry.wall, &entry.skip) });
+            let later = Some(LaterEvent::ForgottenRerun);
+            return Some(Account { later, ..self.of_skip(due, entry.wall, &entry.skip) });
         }
         Some(self.of_due_time(&DueTime { at: due, count: 1, skip: Some(entry), runs: Vec::new() }))
     }
@@ -448,10 +448,10 @@ impl<'a> WhyQuestion<'a> {
         let mut remedy = None;
         match (skip.reason, self.job.facts.overlap) {
             (SkipReason::WindowPassed | SkipReason::Paused, _) => {
-                let sequel = self.catchup_limit(due, wall).map(Sequel::NotCaughtUp);
+                let later = self.catchup_limit(due, wall).map(LaterEvent::NotCaughtUp);
                 return Account {
                     decided: Some(wall),
-                    sequel,
+                    later,
                     ..self.interrupted(due, wall).into()
                 };
             }

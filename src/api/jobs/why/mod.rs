@@ -33,7 +33,7 @@ use bellwether_http::{Body, Response};
 use bellwether_job::format::canonical::disabled_reason;
 use bellwether_job::{SpecReader, warnings};
 use bellwether_scheduler::store::{Job, JobTiming, Paused, Revision};
-use explanation::{Account, Act, Deletion, End, Event, Explained, Note, Remedy, Sequel};
+use explanation::{Account, Act, Deletion, End, Event, Explained, LaterEvent, Note, Remedy};
 use moment::Subject;
 use reply::WhyReply;
 use words::Wording;
@@ -434,8 +434,8 @@ impl WhyQuestion<'_> {
         let due = self.due()?;
         let (pause, _) = self.view.state.former_deferral(due)?;
         let change = self.in_force()?.ended.filter(|change| change.until <= pause.until)?;
-        let sequel = Some(Sequel::DroppedBy(end_of_revision(change)));
-        Some(Account { sequel, ..self.was_paused(due)?.into() })
+        let later = Some(LaterEvent::DroppedBy(end_of_revision(change)));
+        Some(Account { later, ..self.was_paused(due)?.into() })
     }
 
     /// The past pause that has dropped or deferred `due`.

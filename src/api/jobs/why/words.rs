@@ -12,8 +12,8 @@ use bellwether_job::node_files::Source;
 use bellwether_scheduler::store::{FinalState, Paused, Silence, SkipReason};
 
 use super::explanation::{
-    Account, Act, CatchupLimit, Circumstance, Deletion, End, Ended, Event, Explained, Holder, Note,
-    Outage, ParentEnd, ParentResult, Remedy, RunResult, Sequel, Skipped, Unstarted,
+    Account, Act, CatchupLimit, Circumstance, Deletion, End, Ended, Event, Explained, Holder,
+    LaterEvent, Note, Outage, ParentEnd, ParentResult, Remedy, RunResult, Skipped, Unstarted,
 };
 use crate::listed;
 use crate::runs::activity::{Activity, OpenRun};
@@ -43,10 +43,10 @@ impl Wording {
             sentences.push(self.circumstance(circumstance));
         }
         for account in [&explained.account].into_iter().chain(&explained.last_problem) {
-            let Account { notes, event, sequel, .. } = account;
+            let Account { notes, event, later, .. } = account;
             sentences.extend(notes.iter().map(|note| self.note(note)));
             sentences.push(self.event(event, output));
-            sentences.extend(sequel.iter().map(|sequel| self.sequel(sequel)));
+            sentences.extend(later.iter().map(|later| self.later(later)));
         }
         sentences.join(" ")
     }
@@ -359,9 +359,9 @@ impl Wording {
         format!("It may have run{since} on {node}{others}, and {end}{tries} at {lost}")
     }
 
-    fn sequel(&self, sequel: &Sequel) -> String {
-        match sequel {
-            Sequel::AwaitedCatchup { nodes, needs_each, until } => {
+    fn later(&self, later: &LaterEvent) -> String {
+        match later {
+            LaterEvent::AwaitedCatchup { nodes, needs_each, until } => {
                 let names: Vec<&str> = nodes.iter().map(String::as_str).collect();
                 let which = match names.len() {
                     1 => "",
@@ -376,17 +376,19 @@ impl Wording {
                     listed(&names)
                 )
             }
-            Sequel::Acknowledged(Some(Act { at, actor }), reason) => {
+            LaterEvent::Acknowledged(Some(Act { at, actor }), reason) => {
                 format!("It was acknowledged at {} by {actor}{}.", self.time(*at), quoted(reason))
             }
-            Sequel::Acknowledged(None, _) => "It was acknowledged.".into(),
-            Sequel::NotCaughtUp(limit) => not_caught_up(*limit),
-            Sequel::DroppedBy(Act { at, actor }) => {
+            LaterEvent::Acknowledged(None, _) => "It was acknowledged.".into(),
+            LaterEvent::NotCaughtUp(limit) => not_caught_up(*limit),
+            LaterEvent::DroppedBy(Act { at, actor }) => {
                 format!("It was dropped when {actor} changed the job at {}.", self.time(*at))
             }
-            Sequel::ForgottenRerun => "It was rerun later, but that run is no longer kept.".into(),
-            Sequel::AwaitedLock(clause) => format!("That run is queued: {clause}."),
-            Sequel::StillRunning { id, node, since } => {
+            LaterEvent::ForgottenRerun => {
+                "It was rerun later, but that run is no longer kept.".into()
+            }
+            LaterEvent::AwaitedLock(clause) => format!("That run is queued: {clause}."),
+            LaterEvent::StillRunning { id, node, since } => {
                 format!("The run {id} has been running on {node} since {}.", self.time(*since))
             }
         }

@@ -10,7 +10,8 @@ use bellwether_base::sort::StableSort;
 use bellwether_base::time::{Second, Wall};
 use bellwether_scheduler::schedule::{RERUNS_MAX, Unsuccessful, is_open};
 use bellwether_scheduler::store::{
-    DueTime, Execution, FinalState, FireTrigger, Incident, IncidentKind, Job, Original, WorkValues,
+    DueTime, Execution, FinalState, FireTrigger, FirstDecision, Incident, IncidentKind, Job,
+    WorkValues,
 };
 
 use super::planner::{Work, add_left_out, at_rerun, candidates, listed};
@@ -99,10 +100,10 @@ fn with_last_runs<'a>(
     wanted
 }
 
-fn identity(job: &Job, due: &DueTime<'_>) -> (Second, Option<Wall>, Original, Option<Index>) {
+fn identity(job: &Job, due: &DueTime<'_>) -> (Second, Option<Wall>, FirstDecision, Option<Index>) {
     match job.original_of(due) {
         // A fire that only an incident keeps is the same due time as its reruns in the history.
-        original @ Original::Fire(_) => (due.at, None, original, None),
+        original @ FirstDecision::Fire(_) => (due.at, None, original, None),
         original => {
             let first_run = due.first_execution().map(|execution| execution.group);
             (due.at, job.parent_due_of(due), original, first_run)

@@ -22,7 +22,7 @@ pub(super) const UNABLE_BEFORE: Duration = Duration::from_secs(1);
 
 /// What the leader does next with a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Step {
+pub(super) enum Action {
     /// Nothing until the next event.
     Idle,
     /// Nothing until the next event, or this time.
@@ -52,7 +52,7 @@ impl Dispatch {
                 self.step_of_unsent(state, job, run, tracked.phase, &tracked.window, now)
             }
             Phase::Sent(delivery) => self.step_of_sent(state, run, delivery, &tracked.window, now),
-            Phase::Moving | Phase::Ending => Step::Idle,
+            Phase::Moving | Phase::Ending => Action::Idle,
         };
         self.take_step(state, job, run, step, now);
     }
@@ -65,61 +65,61 @@ impl Dispatch {
         phase: Phase,
         window: &StartWindow,
         now: Now,
-    ) -> Step {
+    ) -> Action {
         if let Some(why) = state.why_unwanted(run) {
-            return Step::End(FinalState::Skipped, why);
+            return Action::End(FinalState::Skipped, why);
         }
         if window.is_expired(now) {
-            return Step::End(FinalState::Missed, Reason::Expired);
+            return Action::End(FinalState::Missed, Reason::Expired);
         }
         let fit = EditFit::of(state, run);
         if fit == EditFit::Refused {
             // The failure before a retry is reported in any case.
             let end = if run.attempt == 1 { FinalState::Missed } else { FinalState::Skipped };
-            return Step::End(end, Reason::Edited);
+            return Action::End(end, Reason::Edited);
         }
         let slot = self.receivers.slot(run);
         let needs_release = state.is_queued(run);
         if phase == Phase::Releasing || (needs_release && slot == Some(Slot::Awaited)) {
-            return Step::Idle;
+            return Action::Idle;
         }
         if let Some(node) = self.better_node(state, job, run, now) {
-            return Step::Move(node);
+            return Action::Move(node);
         }
         let node = self.nodes.get(run.node);
         if !node.has_session() {
             return self.step_without_session(state, run, phase, window, now);
         }
         if now.mono < window.not_before {
-            return Step::Wait(window.not_before);
+            return Action::Wait(window.not_before);
         }
         if now.mono >= window.deadline && phase != Phase::Admitted && !self.awaits_slot(run) {
             return self.miss(run, window, Reason::Unreachable, now);
         }
         if fit == EditFit::NeedsOtherNode {
-            return Step::Wait(window.deadline);
+            return Action::Wait(window.deadline);
         }
         match slot {
             None | Some(Slot::Held) => {}
             Some(Slot::Ahead) if needs_release => {}
-            Some(Slot::Unneeded | Slot::Awaited | Slot::Ahead) => return Step::AwaitSlot,
+            Some(Slot::Unneeded | Slot::Awaited | Slot::Ahead) => return Action::AwaitSlot,
         }
         if node.is_removed {
-            Step::Wait(window.deadline.max(now.mono + LOST_GRACE))
+            Action::Wait(window.deadline.max(now.mono + LOST_GRACE))
         } else if self.files.is_outdated(run) {
-            Step::End(FinalState::Missed, Reason::Unreachable)
+            Action::End(FinalState::Missed, Reason::Unreachable)
         } else if node.link() == Link::Retired || self.awaits_file_of(state, job, run.node) {
-            Step::Wait(window.deadline)
+            Action::Wait(window.deadline)
         } else if !node.can_start() && (needs_release || slot.is_some()) {
             // Calls would pile up at an impaired node, and start together when it works again.
-            Step::Wait(window.deadline)
+            Action::Wait(window.deadline)
         } else if needs_release {
-            self.less_busy_node(state, job, run, now).map_or(Step::Release, Step::Place)
+            self.less_busy_node(state, job, run, now).map_or(Action::Release, Action::Place)
         } else if state.has_stopped_roll(run) {
             // The node was away during its turn, and must not run what has failed meanwhile.
-            Step::End(FinalState::Missed, Reason::Unreachable)
+            Action::End(FinalState::Missed, Reason::Unreachable)
         } else {
-            Step::Order
+            Action::Order
         }
     }
 
@@ -130,21 +130,21 @@ impl Dispatch {
         phase: Phase,
         window: &StartWindow,
         now: Now,
-    ) -> Step {
+    ) -> Action {
         if self.awaits_slot(run) {
-            return Step::Idle;
+            return Action::Idle;
         }
         let until = window.waits_until(state, run, now);
         let expected = self.node_expected_until(run);
         let may_wait = rules::run_waits_for_session() || phase != Phase::Admitted;
         if (now.mono >= until && !self.waits_for_disk) || !may_wait {
-            Step::GiveUp(FinalState::Missed)
+            Action::GiveUp(FinalState::Missed)
         } else if now.mono < window.not_before {
-            Step::Wait(window.not_before)
+            Action::Wait(window.not_before)
         } else if window.outlasts_nodes && now.mono < expected {
-            Step::Wait(expected)
+            Action::Wait(expected)
         } else {
-            Step::Wait(until)
+            Action::Wait(until)
         }
     }
 
@@ -155,9 +155,9 @@ impl Dispatch {
         delivery: Delivery,
         window: &StartWindow,
         now: Now,
-    ) -> Step {
+    ) -> Action {
         if self.is_reachable(run.node) {
-            return Step::Idle;
+            return Action::Idle;
         }
         let has_process = matches!(delivery.progress, Progress::Running(_));
         let (end, at) = if has_process && !rules::started_run_is_lost() {
@@ -165,7 +165,7 @@ impl Dispatch {
         } else {
             (FinalState::Lost, self.lost_at(state, run))
         };
-        if now.mono < at { Step::Wait(at) } else { Step::GiveUp(end) }
+        if now.mono < at { Action::Wait(at) } else { Action::GiveUp(end) }
     }
 
     /// The step after the node of the open `run` has reported that it has no process. `None` if the
@@ -177,24 +177,24 @@ impl Dispatch {
         delivery: Delivery,
         window: &StartWindow,
         now: Now,
-    ) -> Option<Step> {
+    ) -> Option<Action> {
         let node = self.nodes.get(run.node);
         if let Some(why) = state.why_unwanted(run) {
             // The report may be older than the last order.
             if delivery.is_ordered && !state.is_to_end(run) && self.may_be_taken_back(run) {
-                return Some(Step::Withdraw);
+                return Some(Action::Withdraw);
             }
-            Some(Step::End(FinalState::Skipped, why))
+            Some(Action::End(FinalState::Skipped, why))
         } else if window.is_expired(now) {
-            Some(Step::End(FinalState::Missed, Reason::Expired))
+            Some(Action::End(FinalState::Missed, Reason::Expired))
         } else if now.mono < window.deadline {
             // The report may be older than the last order, so the run must not move.
             if !delivery.is_ordered || node.link() == Link::Retired {
                 None
             } else if node.is_removed {
-                Some(Step::Idle)
+                Some(Action::Idle)
             } else {
-                Some(Step::Order)
+                Some(Action::Order)
             }
         } else if self.was_away_at(run.node, window.deadline) {
             Some(self.miss(run, window, Reason::Unreachable, now))
@@ -207,14 +207,14 @@ impl Dispatch {
 
     /// The end of a run whose deadline has passed. If its node was unable before, that is the
     /// reason.
-    fn miss(&self, run: RunId, window: &StartWindow, otherwise: Reason, now: Now) -> Step {
+    fn miss(&self, run: RunId, window: &StartWindow, otherwise: Reason, now: Now) -> Action {
         let node = self.nodes.get(run.node);
         let is_cause = node.unable_for(now) >= now.mono.since(window.deadline) + UNABLE_BEFORE;
         let why = match node.inability() {
             Some(Condition { cause, .. }) if is_cause => Reason::Unable(cause),
             Some(_) | None => otherwise,
         };
-        Step::End(FinalState::Missed, why)
+        Action::End(FinalState::Missed, why)
     }
 
     pub(super) fn take_step(
@@ -222,35 +222,35 @@ impl Dispatch {
         state: &State,
         job: JobId,
         run: RunId,
-        step: Step,
+        step: Action,
         now: Now,
     ) {
         if self.phase(run) == Phase::Admitted {
             self.set_phase(run, Phase::Unsent);
         }
         match step {
-            Step::Idle => {}
+            Action::Idle => {}
             // The wait for a slot has a limit of its own.
-            Step::Wait(_) if self.awaits_slot(run) => {}
-            Step::Wait(until) => self.checks.arm(until, run),
-            Step::AwaitSlot => self.queue_call(state, run, now),
-            Step::Move(node) => self.leave(state, run, node),
-            Step::Place(node) => {
+            Action::Wait(_) if self.awaits_slot(run) => {}
+            Action::Wait(until) => self.checks.arm(until, run),
+            Action::AwaitSlot => self.queue_call(state, run, now),
+            Action::Move(node) => self.leave(state, run, node),
+            Action::Place(node) => {
                 let slot = self.receivers.slot(run).unwrap_or(Slot::Unneeded);
                 self.leave(state, run, node);
                 self.receivers.place(run, node, slot);
             }
-            Step::Release => {
+            Action::Release => {
                 self.set_phase(run, Phase::Releasing);
                 self.append(Record::Release(run));
                 if !rules::order_needs_release() {
                     self.order(state, job, run, now);
                 }
             }
-            Step::Order => self.order(state, job, run, now),
-            Step::Withdraw => self.take_back(run),
-            Step::End(end, why) => self.decide(run, end, why, now),
-            Step::GiveUp(end) => {
+            Action::Order => self.order(state, job, run, now),
+            Action::Withdraw => self.take_back(run),
+            Action::End(end, why) => self.decide(run, end, why, now),
+            Action::GiveUp(end) => {
                 let is_replaced = state.is_replaced(run.node);
                 let why = if is_replaced { Reason::StoreReplaced } else { Reason::Unreachable };
                 let ending = self.given_up(run, why, now.wall);

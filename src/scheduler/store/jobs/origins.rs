@@ -11,7 +11,7 @@ use bellwether_job::{Catchup, Feature, ParentOn, RunOn, SpecReader};
 use super::{Job, RecordedSkip};
 use crate::store::State;
 use crate::store::record::inputs::Inputs;
-use crate::store::record::step::{Original, ParentResult, Step};
+use crate::store::record::step::{FirstDecision, ParentResult, Step};
 use crate::store::runs::due_times::DueTime;
 use crate::store::runs::fires::FireKind;
 
@@ -198,8 +198,8 @@ impl Job {
     /// [`DueTime::scheduled_for`]. Returns `None` if the history has no such original fire.
     pub(crate) fn original_time(&self, run: RunId) -> Option<Wall> {
         match self.repeat_of(run.group).map(|repeat| repeat.original) {
-            Some(Original::Fire(group)) => self.past.as_ref()?.history.scheduled_for(group),
-            Some(Original::Skip(_) | Original::Absent) => None,
+            Some(FirstDecision::Fire(group)) => self.past.as_ref()?.history.scheduled_for(group),
+            Some(FirstDecision::Skip(_) | FirstDecision::Absent) => None,
             None => self.due_time_of(run).map(|due| due.scheduled_for()),
         }
     }

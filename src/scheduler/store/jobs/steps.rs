@@ -17,7 +17,7 @@ use bellwether_job::{ParentOn, Spec, SpecReader};
 
 use super::Job;
 use super::origins::Origin;
-use crate::store::record::step::{Original, ParentResult, ParentResults, Step};
+use crate::store::record::step::{FirstDecision, ParentResult, ParentResults, Step};
 use crate::store::record::{Claim, Ending, FinalState, FireTrigger, Reason};
 use crate::store::runs::due_times::DueTime;
 use crate::store::runs::fires::{Fire, FireKind, Killed, Queue, Run, RunState};
@@ -85,12 +85,12 @@ impl Job {
 
     /// The newest due time of this child that follows the due time of its parent with this
     /// `original` and this time: see [`Job::original_of`] and [`Job::due_for_children`].
-    pub fn due_time_after(&self, original: Original, parent_due: Wall) -> Option<DueTime<'_>> {
+    pub fn due_time_after(&self, original: FirstDecision, parent_due: Wall) -> Option<DueTime<'_>> {
         self.due_times().find(|due| {
             let Some(inputs) = self.inputs_of(due) else { return false };
             // Only a fire stands for exactly one due time.
             let has_its_time =
-                matches!(original, Original::Fire(_)) || inputs.parent_due == Some(parent_due);
+                matches!(original, FirstDecision::Fire(_)) || inputs.parent_due == Some(parent_due);
             inputs.step().is_some_and(|step| step.original == original)
                 && has_its_time
                 && due.trigger() != FireTrigger::Manual
@@ -103,8 +103,8 @@ impl Job {
     }
 
     /// What has first decided the due time of the fire `group`.
-    pub(in crate::store) fn original_of_fire(&self, group: Index) -> Original {
-        self.repeat_of(group).map_or(Original::Fire(group), |repeat| repeat.original)
+    pub(in crate::store) fn original_of_fire(&self, group: Index) -> FirstDecision {
+        self.repeat_of(group).map_or(FirstDecision::Fire(group), |repeat| repeat.original)
     }
 }
 
@@ -118,8 +118,8 @@ impl State {
     /// due time keep the older rules: its children may still wait on the nodes that have succeeded.
     pub fn fire_has_steps(&self, job: &Job, group: Index) -> bool {
         match job.original_of_fire(group) {
-            Original::Fire(first) | Original::Skip(first) => self.has_steps(first),
-            Original::Absent => self.has_steps(group),
+            FirstDecision::Fire(first) | FirstDecision::Skip(first) => self.has_steps(first),
+            FirstDecision::Absent => self.has_steps(group),
         }
     }
 
@@ -440,7 +440,9 @@ impl State {
     /// removed has stopped it. The incident of that node has ended, so nothing else would alert.
     pub(in crate::store) fn miss_barriers(&mut self, id: JobId, wall: Wall) {
         for below in self.descendants(id) {
-            if let Some(origin) = self.job(below).and_then(|it| self.unstopped_origin(it, wall)) {
+            if let Some(origin) =
+                self.job(below).and_then(|it| self.origin_of_stopped_barrier(it, wall))
+            {
                 let missed = Origin { kind: FireKind::AfterRerun, is_missed: true, ..origin };
                 self.give_fire(below, self.applying(), &missed, self.applying(), wall);
             }
@@ -449,7 +451,7 @@ impl State {
 
     /// What the newest due time of the barrier `child` has followed, if its parent has stopped it
     /// then, and would start it now.
-    fn unstopped_origin(&self, child: &Job, wall: Wall) -> Option<Origin> {
+    fn origin_of_stopped_barrier(&self, child: &Job, wall: Wall) -> Option<Origin> {
         let newest = child.due_times().next()?;
         let is_stopped = child.needs_all_nodes()
             && child.is_enabled_at(wall.second())

@@ -11,7 +11,7 @@ use bellwether_job::fields::params::{NAME_MAX_BYTES, PARAMS_MAX, VALUES_MAX_BYTE
 use bellwether_job::fields::value::Texts;
 
 use super::added::Added;
-use super::step::{Original, Step};
+use super::step::{FirstDecision, Step};
 
 /// The inputs of a fire. Its retries and reruns have the same ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -33,7 +33,7 @@ pub struct Inputs {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Repeat {
     /// The fire or the skip that has first decided the due time.
-    pub original: Original,
+    pub original: FirstDecision,
     /// Whether the leader catches up what a node has missed. Otherwise a user has asked.
     pub is_node_catchup: bool,
     /// The hosts of the due time that were rebuilt since. Schemas before 14 do not have them.

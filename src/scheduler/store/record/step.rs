@@ -30,9 +30,9 @@ pub enum ParentResult {
 /// The result of a parent on each of its nodes, in order of node.
 pub type ParentResults = Vec<(NodeId, ParentResult)>;
 
-/// The fire or the skip that has first decided a due time.
+/// The fire or the skip that has first decided a due time: the *original* that its reruns name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Original {
+pub enum FirstDecision {
     /// There is none, as in a backfill.
     Absent,
     /// The fire that was claimed at this index.
@@ -47,7 +47,7 @@ pub struct Step {
     /// The claim of the parent's fire.
     pub fire: Index,
     /// What has first decided the due time of that fire.
-    pub original: Original,
+    pub original: FirstDecision,
     /// The results that are known so far.
     pub results: ParentResults,
 }
@@ -63,7 +63,7 @@ variants!(ParentResult "result of a parent" {
     TimedOut = 7 "timed_out",
     Failed = 8 "failed",
 });
-variants!(Original "original of a rerun" {
+variants!(FirstDecision "original of a rerun" {
     Absent = 0 "absent",
     Fire = 1 "fire" (claim),
     Skip = 2 "skip" (skip),

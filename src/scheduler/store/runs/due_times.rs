@@ -20,7 +20,7 @@ use super::fires::{Execution, verdict_of};
 use crate::store::State;
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::inputs::{Repeat, Successors};
-use crate::store::record::step::{Original, ParentResult};
+use crate::store::record::step::{FirstDecision, ParentResult};
 use crate::store::record::{Ending, FinalState, FireTrigger, Skip};
 
 /// One due time, or the range of a skip.
@@ -531,18 +531,18 @@ impl Job {
     }
 
     /// The fire or the skip that has decided `due`, which its reruns name.
-    pub fn original_of(&self, due: &DueTime<'_>) -> Original {
+    pub fn original_of(&self, due: &DueTime<'_>) -> FirstDecision {
         if let Some(entry) = due.skip {
-            return Original::Skip(entry.index);
+            return FirstDecision::Skip(entry.index);
         }
         if let Some(first) = due.first_execution()
             && first.trigger != FireTrigger::Rerun
         {
-            return Original::Fire(first.group);
+            return FirstDecision::Fire(first.group);
         }
         match due.executions().find_map(|rerun| self.repeat_of(rerun.group)) {
             Some(repeat) => repeat.original,
-            None => Original::Absent,
+            None => FirstDecision::Absent,
         }
     }
 

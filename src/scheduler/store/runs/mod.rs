@@ -38,7 +38,7 @@ use super::compat::follow_ups::FollowUp;
 use super::jobs::origins::Origin;
 use super::jobs::{Job, JobPast};
 use super::record::hindrance::Hindrance;
-use super::record::step::Original;
+use super::record::step::FirstDecision;
 use super::record::{Claim, Ending, FinalState, Finished, FireTrigger, Reason, Retry};
 use super::{State, StateChange, rules};
 use bellwether_base::ident::{Index, JobId, NodeId, RunId};
@@ -204,7 +204,7 @@ impl State {
         let Some(repeat) = claim.inputs.repeats() else {
             return self.note_guessed_rerun(claim.job, due);
         };
-        if let Original::Skip(entry) = repeat.original
+        if let FirstDecision::Skip(entry) = repeat.original
             && let Some(job) = self.jobs.get_mut(&claim.job)
         {
             job.note_rerun_in(entry, due);
@@ -468,7 +468,7 @@ fn retries_left(job: &Job, claim: &Claim) -> u8 {
         return 0;
     }
     let repeat = claim.inputs.repeats().filter(|repeat| repeat.is_node_catchup);
-    let Some(Original::Fire(group)) = repeat.map(|repeat| repeat.original) else {
+    let Some(FirstDecision::Fire(group)) = repeat.map(|repeat| repeat.original) else {
         return job.facts.retries;
     };
     let mut used = None;

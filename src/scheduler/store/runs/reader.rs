@@ -18,7 +18,7 @@ use super::summary::Summary;
 use crate::store::compat::guessed::Candidates;
 use crate::store::jobs::{Job, RecordedSkip};
 use crate::store::record::FireTrigger;
-use crate::store::record::step::Original;
+use crate::store::record::step::FirstDecision;
 use crate::store::rules;
 
 impl Job {
@@ -42,7 +42,7 @@ impl Job {
         if run.trigger != FireTrigger::Rerun {
             return false;
         }
-        let Original::Fire(first) = self.original_of_fire(run.group) else { return false };
+        let FirstDecision::Fire(first) = self.original_of_fire(run.group) else { return false };
         self.fire(first).is_some()
     }
 
@@ -172,7 +172,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
             let remaining = self.candidates.add_to_fire(&mut due, unnamed);
             self.put_back(at, remaining);
         }
-        let reruns = self.take_reruns(at, Some(Original::Fire(last.group)));
+        let reruns = self.take_reruns(at, Some(FirstDecision::Fire(last.group)));
         // Some nodes may be rerun while others are still open. The due time has no outcome yet.
         let is_pending = !reruns.is_empty() && due.is_open();
         if is_pending {
@@ -202,7 +202,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
                 let remaining = self.candidates.add_to_skip(&mut due, unnamed);
                 self.put_back(at, remaining);
             }
-            self.add_named(&mut due, Original::Skip(entry.index));
+            self.add_named(&mut due, FirstDecision::Skip(entry.index));
             if !due.runs.is_empty() {
                 self.ready.push_front(due);
             }
@@ -232,7 +232,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
     }
 
     /// Adds the reruns that name `original` to `due`, oldest first.
-    fn add_named(&mut self, due: &mut DueTime<'a>, original: Original) {
+    fn add_named(&mut self, due: &mut DueTime<'a>, original: FirstDecision) {
         for rerun in self.take_reruns(due.at, Some(original)).into_iter().rev() {
             due.add_fire(self.job, rerun);
         }
@@ -240,7 +240,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
 
     /// Takes the reruns of the second `at` that name `original`, newest first. With `None`, takes
     /// those that name no original.
-    fn take_reruns(&mut self, at: Second, original: Option<Original>) -> Vec<FireRuns> {
+    fn take_reruns(&mut self, at: Second, original: Option<FirstDecision>) -> Vec<FireRuns> {
         let Some(reruns) = self.reruns.get_mut(&at) else { return Vec::new() };
         let job = self.job;
         let taken = reruns.extract_if(.., |rerun| named_original(job, rerun) == original).collect();
@@ -261,7 +261,7 @@ impl<'a, R: Iterator<Item = Execution>> DueTimes<'a, R> {
 }
 
 /// `None` if the claim of `rerun` has an older schema, which does not name the original.
-fn named_original(job: &Job, rerun: &FireRuns) -> Option<Original> {
+fn named_original(job: &Job, rerun: &FireRuns) -> Option<FirstDecision> {
     let repeat = job.repeat_of(rerun[0].execution.group)?;
     if rules::original_is_read() { Some(repeat.original) } else { None }
 }

@@ -196,7 +196,9 @@ fn a_child_that_does_not_follow_a_success_has_a_record() {
 
 #[test]
 fn the_original_of_a_rerun_survives_encoding_and_needs_the_new_schema() {
-    for original in [Original::Absent, Original::Fire(Index(5)), Original::Skip(Index(u64::MAX))] {
+    for original in
+        [FirstDecision::Absent, FirstDecision::Fire(Index(5)), FirstDecision::Skip(Index(u64::MAX))]
+    {
         let Record::Claim(mut claim) = World::default().record(&["claim", "4", "due=5", "rerun"])
         else {
             panic!("a claim")

@@ -167,7 +167,7 @@ impl World {
                 parent: number("for").map(|end| Index(end as u64)),
                 inputs: match number("of") {
                     Some(claim) => Inputs::default().repeating(Repeat {
-                        original: Original::Fire(Index(claim as u64)),
+                        original: FirstDecision::Fire(Index(claim as u64)),
                         is_node_catchup: false,
                         successors: Successors::default(),
                     }),
