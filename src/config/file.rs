@@ -12,6 +12,7 @@ use super::given::{GivenSetting, SettingError, SettingSource};
 /// The settings in the file `name`, which contains `bytes`, and all errors in it.
 pub fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>) {
     let (mut entries, mut errors) = key_value::parse(name, bytes, setting);
+    // For Dkron's YAML or JSON, the first error also shows the same settings in our syntax.
     if bytes.len() <= key_value::FILE_MAX_BYTES
         && let Ok(content) = text::undecoded_lines(bytes)
         && key_value::format_of_dkron(content).is_some()
@@ -35,8 +36,9 @@ pub fn parse(name: &str, bytes: &[u8]) -> (Vec<GivenSetting>, Vec<SettingError>)
     (given.collect(), errors.collect())
 }
 
-/// Whether the value of `entry` runs into a secret, as after `echo … >> FILE` if the last line had
-/// no end. Messages would quote that secret as a part of a path.
+/// Whether the value of `entry` contains a second setting with a secret, as in
+/// `data-dir = /srvencrypt = KEY`. `echo … >> FILE` causes that if the last line had no end. A
+/// message about the path would then show the key.
 fn has_next_entry(entry: &Assignment<'_, Setting>) -> bool {
     if dkron::may_be_secret(entry.key) {
         return false;
@@ -45,7 +47,7 @@ fn has_next_entry(entry: &Assignment<'_, Setting>) -> bool {
     secrets.any(|setting| {
         let parts = entry.value.split_once(setting.name);
         let Some((before, after)) = parts else { return false };
-        // A tag may be `disk-encrypt=true`.
+        // `disk-encrypt=true` is a valid tag, so a bare `=` counts only after a name with a dash.
         let has_sign =
             after.starts_with(" = ") || after.starts_with('=') && setting.name.contains('-');
         !before.is_empty() && has_sign

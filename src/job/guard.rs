@@ -1,8 +1,8 @@
 //! Crontab lines of the form `TEST && COMMAND`, which exit with 1 whenever there is nothing to do.
 //!
-//! The job of such a line exits with [`SKIP_CODE`] if the test is false. Version 0.6.0 has put the
-//! line in an `if` instead. Whatever compares a job with a line undoes both. The state depends on
-//! [`unwrapped`] and [`without_skip`], so their results must never change.
+//! The job of such a line exits with [`SKIP_CODE`] if the test is false. A stored job may instead
+//! have the line inside an `if`, so whatever compares a job with a line undoes both forms. The
+//! state depends on [`unwrapped`] and [`without_skip`], so their results must never change.
 
 use std::borrow::Cow;
 

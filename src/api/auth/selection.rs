@@ -1,5 +1,6 @@
-//! The jobs that a client has chosen to see: by a part of the name, by metadata and by tags, and by
-//! what tells callbacks apart.
+//! The filters with which a request narrows its jobs, such as `?metadata[team]=shop`.
+//!
+//! A scope says which jobs a caller may see. A [`Selection`] says which of them it wants to see.
 
 use bellwether_job::SpecReader;
 use bellwether_job::callback::{is_callback, receiver, short_receiver};
@@ -12,7 +13,7 @@ use crate::ApiView;
 use crate::jobs::read::stage;
 use crate::types::Stage;
 
-/// The jobs that meet all of its conditions. The default has none.
+/// Conditions that a job must all meet. The default has no condition, and so selects every job.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Selection {
     /// A part of the name or of the display name, in lower case.
@@ -20,11 +21,12 @@ pub(crate) struct Selection {
     pub(crate) metadata: Vec<(String, String)>,
     pub(crate) tags: Vec<(String, String)>,
     pub(crate) is_callback: Option<bool>,
-    /// With or without its scheme.
+    /// The server that the job calls, with or without the scheme of its URL.
     pub(crate) receiver: Option<String>,
-    /// Any of these, unless there is none.
+    /// The job must be in one of these stages. An empty list is no condition.
     pub(crate) stages: Vec<Stage>,
-    /// The same for the response to the last attempt. `None` stands for an attempt without one.
+    /// The last attempt must have got one of these HTTP statuses, where `None` stands for no
+    /// response. An empty list is no condition.
     pub(crate) statuses: Vec<Option<u16>>,
 }
 
@@ -33,7 +35,8 @@ impl Selection {
         *self == Self::default()
     }
 
-    /// Whether a job can enter or leave it without a record: see [`stage::lasts_until`].
+    /// Whether it selects by stage. A stage changes with time alone, so the selected jobs can then
+    /// change without a record: see [`stage::lasts_until`].
     pub(crate) fn has_stages(&self) -> bool {
         !self.stages.is_empty()
     }

@@ -24,20 +24,21 @@ json_struct! {
         pub schedules_differ: bool,
         /// The jobs by their state and its cause, worst first.
         pub parts: Vec<GroupPart>,
-        /// If fields names group: like recent of a job, with the worst result of any host.
+        /// The newest results, as in the key recent of a job; each is the worst of any host. This
+        /// key and those after it are sent only if the parameter fields contains group.
         #[serde(skip_serializing_if = "JsonStr::is_empty")]
         pub recent: JsonStr<'static>,
-        /// If fields names group: the longest last run of any host, in milliseconds.
+        /// The duration of the slowest of the hosts' last runs, in milliseconds.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub last_duration_ms: Option<u64>,
-        /// If fields names group: when the last run of any host ended.
+        /// When the newest of the hosts' last runs ended.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(with = "rfc3339")]
         pub last_finished_at: Option<Wall>,
-        /// If fields names group: the drain that stops the next run on some hosts.
+        /// The drain that stops the next run on some hosts.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub drain: Option<Stop>,
-        /// The same for a drain or for a node that does not work.
+        /// What stops the next run on some hosts: a drain, or a node that does not work.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub stop: Option<Stop>,
     }
@@ -64,7 +65,8 @@ json_struct! {
 
     /// The key of a job object that stands for its group.
     pub struct GroupKeys {
-        /// The group that the job stands for in a grouped list, if fields names it.
+        /// The group that the job stands for in a grouped list. It is sent only if the parameter
+        /// fields contains group.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub group: Option<JobGroup>,
     }

@@ -1,10 +1,13 @@
 //! The Unicode classes in regular expressions, such as `\p{L}`, as ranges of characters.
+//!
+//! Go's expressions have these classes, but `regex-lite` has none. So a class is replaced by its
+//! ranges, which are computed from the standard library when it is first used.
 
 use std::sync::OnceLock;
 
 /// The names of the classes.
 pub(super) const NAMES: [&str; 7] = ["L", "Lu", "Ll", "N", "Z", "Cc", "Any"];
-/// No later character is in a class, apart from `Any`.
+/// The search for ranges ends here, because only `Any` contains later characters.
 const LAST: char = '\u{3ffff}';
 
 /// The characters that are in the class `name`, or those that are not, as they are written between
@@ -13,12 +16,13 @@ pub(super) fn ranges(name: &str, is_negated: bool) -> Option<&'static str> {
     static RANGES: [[OnceLock<String>; 2]; NAMES.len()] =
         [const { [const { OnceLock::new() }; 2] }; NAMES.len()];
     let known = &RANGES[NAMES.iter().position(|known| *known == name)?][usize::from(is_negated)];
-    // No class can be empty.
+    // `[]` is no valid expression, so the negation of `Any` counts as unknown.
     Some(&**known.get_or_init(|| written(|c| has(name, c) != is_negated)))
         .filter(|ranges| !ranges.is_empty())
 }
 
-/// The standard library counts vowel signs as letters, and a few modifiers as lower case.
+/// Whether `c` is in the class `name`. This is close to Unicode's categories, but the standard
+/// library also counts vowel signs as letters, and a few modifiers as lower case.
 fn has(name: &str, c: char) -> bool {
     let is_enclosed = matches!(c, '\u{24b6}'..='\u{24e9}' | '\u{1f130}'..='\u{1f189}');
     let is_letter = || c.is_alphabetic() && !c.is_numeric() && !is_enclosed;
@@ -33,6 +37,7 @@ fn has(name: &str, c: char) -> bool {
     }
 }
 
+/// The characters for which `has` is true, as ranges such as `\x{41}-\x{5a}`.
 fn written(has: impl Fn(char) -> bool) -> String {
     let mut text = String::new();
     let mut chars = ('\0'..=LAST).chain([char::MAX]).peekable();

@@ -1,4 +1,8 @@
-//! Sets the time of a turn, and acts on steps of the wall clock.
+//! Sets the time by which the node decides while it handles one input, which is called a *turn*.
+//!
+//! That is the wall clock, but a leader whose clock is ahead of the voters' clocks uses theirs, so
+//! that one wrong clock starts no job early. `crate::clock` finds out whether the wall clock has
+//! jumped, and this module acts on that.
 
 use bellwether_base::time::{Now, Wall};
 use bellwether_cron::civil::format_utc;
@@ -17,8 +21,8 @@ impl Node {
         Some(Wall(due.wall().0.saturating_add(self.clock.ahead_ms())))
     }
 
-    /// Sets the time of this turn. A leader's time is never much later than the voters' clocks.
-    /// Returns whether the clock is as expected, so that nothing follows from it.
+    /// Sets the time of this turn, and handles a jump of the clock. Returns false if the clock has
+    /// jumped or was corrected, or if this node is handing over its leadership.
     pub(super) fn check_clock(&mut self, now: Now) -> bool {
         let leads = self.leads();
         let voters = if leads { self.replica.consensus().voters_clock(now) } else { None };

@@ -1,5 +1,9 @@
-//! Finds the undecided due times of a job. The search starts at the newest one, because there may
-//! be very many after an outage.
+//! Finds the due times of a job that have neither a claim nor a skip yet: those after its *mark*,
+//! `decided_until`.
+//!
+//! Suppose a job is due each second, and the cluster was down for a week. Listing 600,000 due times
+//! would block the leader, so [`Undecided`] keeps only the oldest and the newest, and the search
+//! for those that are caught up goes backwards from the newest.
 
 use bellwether_base::time::Second;
 
@@ -13,7 +17,9 @@ pub(super) const COUNT_MAX: u32 = 10_000;
 /// The undecided due times of a job: those after the last decided one, up to now.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Undecided {
+    /// All due times up to this time are decided.
     mark: Second,
+    /// The oldest undecided due time. It is `None` exactly if `newest` is.
     first: Option<Second>,
     newest: Option<Second>,
 }
@@ -44,8 +50,8 @@ impl Undecided {
         self.newest
     }
 
-    /// The oldest `count` of the due times that the `limits` allow. The limits always select the
-    /// newest due times.
+    /// The due times to claim next, oldest first, and at most `count`. The `limits` allow the
+    /// newest due times, so this walks back to the oldest allowed one, and lists from there.
     pub(super) fn wanted(
         &self,
         limits: CatchupLimits<'_>,

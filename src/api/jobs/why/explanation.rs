@@ -1,4 +1,8 @@
-//! An explanation as a value. The other modules decide it, and `words` turns it into text.
+//! The facts in a response of `why`. The other modules find them, and `words` turns them into text.
+//!
+//! Suppose a silenced job has missed 03:00, and will catch it up. The silence is a [`Circumstance`]
+//! of the job. The [`Account`] of 03:00 has the miss as its [`Event`], and the catch-up as its
+//! [`LaterEvent`]. A [`Remedy`] says what the user can do.
 
 use std::time::Duration;
 
@@ -20,6 +24,7 @@ use bellwether_api_types::reason::Cause;
 pub(super) struct Explained {
     /// What holds for the job as a whole, the most general first.
     pub(super) circumstances: Vec<Circumstance>,
+    /// What has become of the time that was asked about.
     pub(super) account: Account,
     /// The last failure or miss of a job that is no longer due, or that still has an open run.
     pub(super) last_problem: Option<Account>,
@@ -35,13 +40,12 @@ pub(super) enum Deletion {
     WithoutFile(Second),
 }
 
-/// What has become of one time.
+/// What has become of one due time, or of a time at which the job was not due.
 #[derive(Debug)]
 pub(super) struct Account {
     /// What the reader must know first.
     pub(super) notes: Vec<Note>,
     pub(super) event: Event,
-    /// What has followed, or will.
     pub(super) later: Option<LaterEvent>,
     pub(super) remedy: Option<Remedy>,
     /// When the cluster decided this, if it did.
@@ -67,16 +71,17 @@ impl From<Event> for Account {
     }
 }
 
-/// When a user has done something.
+/// Who has done something, and when.
 #[derive(Debug)]
 pub(super) struct Act {
     pub(super) at: Second,
     pub(super) actor: String,
 }
 
+/// Something that holds for the job as a whole, whichever time was asked about.
 #[derive(Debug)]
 pub(super) enum Circumstance {
-    /// With the present time.
+    /// The job has this silence. The time is the present one.
     Silence(Silence, Wall),
     /// The leader starts nothing, for the reason in this clause.
     Stalled(String),
@@ -294,6 +299,7 @@ pub(super) struct Ended {
     pub(super) is_still_running: bool,
 }
 
+/// What has followed the [`Event`] of an [`Account`], or will.
 #[derive(Debug)]
 pub(super) enum LaterEvent {
     /// It is caught up if one of the nodes, or each, works again by this time.

@@ -44,7 +44,7 @@ struct WorkerSession {
     next_received: u64,
     received: Mono,
     beat_at: Mono,
-    /// The last one that it was sent.
+    /// The briefing that the node has got last in this session, so that only a change is sent.
     briefing: Option<Briefing>,
 }
 

@@ -57,8 +57,9 @@ impl Job {
         former.is_some_and(|due| due.executions().any(is_own_run))
     }
 
-    /// `whole` without the nodes on which the chain has gone on in a former shape: `fire` had ended
-    /// there before this child got its parent, or the child has had its run there.
+    /// The part of `whole` that this child still has to follow after it got `parent`. So that it
+    /// runs only once on each node, two kinds of nodes are left out: those on which the parent's
+    /// `fire` had ended before, and those on which the child has run after its former parent.
     pub(super) fn origin_since_link(&self, parent: &Self, fire: &Fire, whole: &Origin) -> Origin {
         let mut origin = whole.clone();
         let linked = self.linked();

@@ -96,8 +96,15 @@ pub struct Run {
     pub version: u64,
     /// Whether the run was retried: another attempt exists.
     pub retried: bool,
-    /// The earliest start of a retry or of a run with an offset, or when the run became ready or
-    /// last left a queue. Not kept after the fire has ended.
+    /// The time from which the run may start, and from which its start deadline counts; `None`
+    /// stands for the time of the claim. It is the end of a retry's backoff or of an offset, or
+    /// else when the run last left a queue. It is not kept after the fire has ended.
+    ///
+    /// Invariants:
+    /// - A retry has one from its beginning, and so has a run that awaits its offset.
+    /// - A run in the queue for its parent or its turn has one exactly if it
+    ///   [is ready](Self::is_ready).
+    /// - A run of a roll that has ended without one has not had its turn.
     pub not_before: Option<Wall>,
     /// Whether the run must end before its time. Not kept after the fire has ended.
     pub killed: Killed,
