@@ -415,7 +415,7 @@ impl Fire {
     }
 
     /// The newest run of each target.
-    fn last_attempts(&self) -> impl Iterator<Item = &Run> {
+    pub(super) fn last_attempts(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(|run| !run.retried)
     }
 

@@ -92,8 +92,7 @@ impl State {
     pub(crate) fn has_stopped_roll(&self, run: RunId) -> bool {
         let fire = self.open_run(run).and_then(|id| self.fire(id, run.group));
         let Some(fire) = fire.filter(|fire| fire.is_roll()) else { return false };
-        let is_last = |other: &&Run| !other.retried && !fire.is_unfinished(other);
-        run.attempt == 1 && fire.runs.iter().filter(is_last).any(stops_roll)
+        run.attempt == 1 && fire.last_attempts().any(|it| !fire.is_unfinished(it) && stops_roll(it))
     }
 
     /// Continues or stops the rolls of the job `id` after `last`, the last attempt on a node.
