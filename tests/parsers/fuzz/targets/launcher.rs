@@ -105,11 +105,14 @@ pub(crate) fn launcher_policy(bytes: &[u8]) {
         assert!(String::from_utf8_lossy(file).contains(name), "{name:?} is not in the file");
     }
     assert_eq!(decode_canonical(&grants.to_bytes()).as_ref(), Some(grants));
-    let formatted = format_policy(&policy);
-    // Only the quotes of its neighbours can keep such a name from ending in a comment.
-    let has_hash = formatted.contains(" #") || formatted.contains("\t#");
-    if policy.errors.is_empty() && !has_hash {
-        assert_eq!(parse_policy("policy", formatted.as_bytes()), policy);
+    if policy.errors.is_empty() {
+        // Each user is written on its own line, without the neighbours whose quotes may have kept
+        // a `#` in its name from beginning a comment.
+        let mut plain = policy.clone();
+        for names in [&mut plain.grants.users, &mut plain.grants.any_writer] {
+            names.retain(|name| !name.contains(" #") && !name.contains("\t#"));
+        }
+        assert_eq!(parse_policy("policy", format_policy(&plain).as_bytes()), plain);
     }
     let saved: Grants = decode_canonical(saved).unwrap_or_default();
     let narrowed = grants.clone().within(&saved);
