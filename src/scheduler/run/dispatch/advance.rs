@@ -1,4 +1,4 @@
-//! Decides the next step of a run, and takes it. Each event that may let a run go on calls
+//! Decides the next action of a run, and takes it. Each event that may let a run go on calls
 //! [`Dispatch::advance`].
 
 use std::time::Duration;
@@ -43,21 +43,23 @@ pub(super) enum Action {
 }
 
 impl Dispatch {
-    /// Takes the next step of `run`, if that is open and tracked.
+    /// Takes the next action of `run`, if that is open and tracked.
     pub(super) fn advance(&mut self, state: &State, run: RunId, now: Now) {
         let Some(job) = state.open_run(run) else { return };
         let Some(tracked) = self.runs.get(&(run.node, run)) else { return };
-        let step = match tracked.phase {
+        let action = match tracked.phase {
             Phase::Admitted | Phase::Unsent | Phase::Releasing => {
-                self.step_of_unsent(state, job, run, tracked.phase, &tracked.window, now)
+                self.action_for_unsent(state, job, run, tracked.phase, &tracked.window, now)
             }
-            Phase::Sent(delivery) => self.step_of_sent(state, run, delivery, &tracked.window, now),
+            Phase::Sent(delivery) => {
+                self.action_for_sent(state, run, delivery, &tracked.window, now)
+            }
             Phase::Moving | Phase::Ending => Action::Idle,
         };
-        self.take_step(state, job, run, step, now);
+        self.take_action(state, job, run, action, now);
     }
 
-    fn step_of_unsent(
+    fn action_for_unsent(
         &self,
         state: &State,
         job: JobId,
@@ -88,7 +90,7 @@ impl Dispatch {
         }
         let node = self.nodes.get(run.node);
         if !node.has_session() {
-            return self.step_without_session(state, run, phase, window, now);
+            return self.action_without_session(state, run, phase, window, now);
         }
         if now.mono < window.not_before {
             return Action::Wait(window.not_before);
@@ -123,7 +125,7 @@ impl Dispatch {
         }
     }
 
-    fn step_without_session(
+    fn action_without_session(
         &self,
         state: &State,
         run: RunId,
@@ -148,7 +150,7 @@ impl Dispatch {
         }
     }
 
-    fn step_of_sent(
+    fn action_for_sent(
         &self,
         state: &State,
         run: RunId,
@@ -168,9 +170,9 @@ impl Dispatch {
         if now.mono < at { Action::Wait(at) } else { Action::GiveUp(end) }
     }
 
-    /// The step after the node of the open `run` has reported that it has no process. `None` if the
-    /// run is unsent again.
-    pub(super) fn step_after_return(
+    /// The action after the node of the open `run` has reported that it has no process. `None` if
+    /// the run is unsent again.
+    pub(super) fn action_after_return(
         &self,
         state: &State,
         run: RunId,
@@ -217,18 +219,18 @@ impl Dispatch {
         Action::End(FinalState::Missed, why)
     }
 
-    pub(super) fn take_step(
+    pub(super) fn take_action(
         &mut self,
         state: &State,
         job: JobId,
         run: RunId,
-        step: Action,
+        action: Action,
         now: Now,
     ) {
         if self.phase(run) == Phase::Admitted {
             self.set_phase(run, Phase::Unsent);
         }
-        match step {
+        match action {
             Action::Idle => {}
             // The wait for a slot has a limit of its own.
             Action::Wait(_) if self.awaits_slot(run) => {}

@@ -3,7 +3,7 @@
 //! The dispatch keeps information that is not in the journal: which nodes have a session, and the
 //! [`Phase`] of each run. A new leader begins with the open runs of the state, and asks the nodes
 //! about them. The node calls this module for applied records, sessions and reports, and does what
-//! [`Dispatch::poll`] returns. `advance` decides each step of a run:
+//! [`Dispatch::poll`] returns. `advance` decides each action of a run:
 //!
 //! | phase | event | next phase |
 //! |---|---|---|
@@ -404,8 +404,8 @@ impl Dispatch {
             // The run gets more time when the disk has space again.
             self.set_phase(run, Phase::Unsent);
             self.checks.arm(now.mono, run);
-        } else if let Some(step) = self.step_after_return(state, run, delivery, &window, now) {
-            self.take_step(state, job, run, step, now);
+        } else if let Some(action) = self.action_after_return(state, run, delivery, &window, now) {
+            self.take_action(state, job, run, action, now);
         } else {
             self.set_phase(run, Phase::Unsent);
             self.advance(state, run, now);
