@@ -31,8 +31,8 @@ pub(crate) const ROWS_MAX: usize = 10;
 const NAMED_MAX: usize = 10;
 /// Most authors that a row names.
 const AUTHORS_MAX: usize = 2;
-/// Most callbacks that a row lists for an action on them.
-pub(super) const LISTED_MAX: usize = 500;
+/// Most jobs in one action of the dashboard, and so most callbacks that a row lists for one.
+pub(crate) const SELECTED_MAX: usize = 500;
 /// The filter for the stage of a [`Key`] that is `retrying`.
 pub(super) const RETRYING: &str = "running,retrying";
 
@@ -198,7 +198,7 @@ impl Key {
         };
         CallbackSet {
             count,
-            names: if count > LISTED_MAX { Vec::new() } else { names.to_vec() },
+            names: if count > SELECTED_MAX { Vec::new() } else { names.to_vec() },
             receiver: self.receiver.clone().into(),
             stage: stage.into(),
             http_status: http_status.into(),

@@ -125,3 +125,10 @@ fn other_paths_lead_to_the_pages_below_any_prefix() {
         assert_eq!((response.status, found), (status, field.1), "{text}");
     }
 }
+
+/// The page acts on the names in a row without counting them.
+#[test]
+fn a_row_lists_as_many_callbacks_as_the_page_can_select() {
+    let limit = format!("export const SELECTED_MAX = {};", status::callbacks::SELECTED_MAX);
+    assert!(body_text(&ask("GET /ui/actions/jobs.js")).contains(&limit));
+}

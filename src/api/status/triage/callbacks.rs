@@ -15,13 +15,13 @@ use crate::index::Pending;
 use crate::index::job_lists::ListQuery;
 use crate::jobs::read::state::{problems_of, stage_text};
 use crate::status::callbacks::{
-    Answer, CallbackParts, EXAMINED_MAX, Key, LISTED_MAX, RETRYING, ROWS_MAX, others_row,
+    Answer, CallbackParts, EXAMINED_MAX, Key, RETRYING, ROWS_MAX, SELECTED_MAX, others_row,
 };
 use crate::status::problems::Problems;
 use crate::types::{ATTENTION, JobGroup, JobStateName, JsonStr, RowKind, Stage, TriageRow};
 
 /// So many retried callbacks include those for a row, whichever of them are among the problems.
-const READ_MAX: usize = 2 * EXAMINED_MAX + LISTED_MAX;
+const READ_MAX: usize = 2 * EXAMINED_MAX + SELECTED_MAX;
 
 /// The rows of `parts`.
 pub(super) fn with_problem(
@@ -93,7 +93,7 @@ pub(super) fn retrying(view: &ApiView<'_>, problems: &Problems) -> Result<Vec<Tr
         let mut shown = BTreeSet::from_iter(problems.callbacks.retrying(receiver, status));
         shown.extend(problems.silenced_callbacks.retrying(receiver, status));
         let others = oldest.into_iter().filter_map(|id| view.state.job(id));
-        let others = others.filter(|job| !shown.contains(&*job.name)).take(LISTED_MAX);
+        let others = others.filter(|job| !shown.contains(&*job.name)).take(SELECTED_MAX);
         let others = Vec::from_iter(others);
         let count = all.saturating_sub(shown.len());
         let (Some(job), 1..) = (others.first(), count) else { continue };
